@@ -27,7 +27,9 @@ fn files_below(folder: &Path, extension: &str, found: &mut Vec<PathBuf>) {
 
 fn sources() -> Vec<(PathBuf, String)> {
     let mut paths = Vec::new();
-    files_below(&root().join("crates"), "rs", &mut paths);
+    for folder in ["cores", "crates"] {
+        files_below(&root().join(folder), "rs", &mut paths);
+    }
     assert!(paths.len() > 50, "the sources are not where they are looked for");
     let read = |path: PathBuf| {
         let text = fs::read_to_string(&path).expect("sources are UTF-8");
@@ -66,8 +68,8 @@ fn nothing_is_left_for_later() {
 fn every_dependency_is_explained() {
     let explained = fs::read_to_string(root().join("docs/dependencies.md")).expect("it exists");
     let mut manifests = Vec::new();
-    for entry in fs::read_dir(root().join("crates")).expect("it exists") {
-        manifests.push(entry.expect("readable").path().join("Cargo.toml"));
+    for folder in ["cores", "crates"] {
+        files_below(&root().join(folder), "toml", &mut manifests);
     }
     let mut unexplained = BTreeSet::new();
     for manifest in manifests {
@@ -113,14 +115,14 @@ fn the_client_is_built_without_what_only_nodes_need() {
     let tree = String::from_utf8(tree.stdout).expect("names are text");
     assert!(tree.contains("onefold-kv"), "{tree}");
     for crate_name in ["fjall", "onefold-raft", "onefold-log", "onefold-table", "onefold-replica"] {
-        assert!(!tree.lines().any(|line| line.starts_with(crate_name)), "{tree}");
+        assert!(!tree.lines().any(|line| line.split(' ').next() == Some(crate_name)), "{tree}");
     }
 }
 
 #[test]
 fn every_row_of_compatibility_names_a_test() {
     let mut tests = String::new();
-    for (folder, extension) in [("crates", "rs"), ("tests/clients", "go")] {
+    for (folder, extension) in [("cores", "rs"), ("crates", "rs"), ("tests/clients", "go")] {
         let mut paths = Vec::new();
         files_below(&root().join(folder), extension, &mut paths);
         for path in paths {

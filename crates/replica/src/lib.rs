@@ -34,7 +34,6 @@ mod inbox;
 mod lease;
 mod lifecycle;
 pub mod liveness;
-mod machine;
 mod metrics;
 mod persist;
 mod propose;
@@ -53,9 +52,9 @@ pub use error::{ChangeError, GroupError, HostError, ProposeError, ReadError, Tra
 pub use group::{AnswerSize, Consistency, Group, Leadership};
 pub use host::{Formation, GroupSpec, Host};
 pub use liveness::{Lives, NodeLife};
-pub use machine::{Apply, StateMachine};
 pub use metrics::{GroupMetrics, HostMetrics, NodeMetrics};
 pub use onefold_raft::MembershipChange;
+pub use onefold_replica_core::{Apply, StateMachine};
 pub use onefold_types::SessionTag;
 pub use snapshot::SnapshotMetrics;
 pub use state::sessions::{SESSION_ANSWERS_MAX, SESSION_IDLE_MS_MIN, SESSIONS_MAX};

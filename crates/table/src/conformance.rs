@@ -7,8 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use onefold_types::GroupId;
 
-use crate::view::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use crate::{Batch, KeyRange, Order, Overlay, Scan, Space, Table, TableError, View};
+use crate::{
+    Batch, KEY_BYTES_MAX, KeyRange, Order, Overlay, Scan, Space, Table, TableError,
+    VALUE_BYTES_MAX, View,
+};
 
 type Pair = (Bytes, Bytes);
 

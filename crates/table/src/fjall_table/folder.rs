@@ -19,8 +19,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use super::synced::SyncedFile;
-use crate::TableError;
-use crate::fjall_table::TABLE_FORMAT;
+use crate::{TABLE_FORMAT, TableError};
 
 const MAGIC: &[u8; 8] = b"OFTABLE\0";
 const FORMAT_FILE_BYTES: usize = 24;

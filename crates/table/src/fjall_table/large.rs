@@ -19,9 +19,7 @@ use fjall::{Slice, Snapshot};
 use parking_lot::{Condvar, MutexGuard, RwLock, RwLockReadGuard};
 
 use super::{DATA_PREFIX, FjallTable, State, Store, Writer, Written, add};
-use crate::batch::Part;
-use crate::range::joined;
-use crate::{Batch, KeyRange, Operation, TableError};
+use crate::{Batch, KeyRange, Operation, Part, TableError, joined};
 
 /// Operations from which on a batch is written in pieces: fewer keep others waiting for a few hundredths
 /// of a second at most.

@@ -37,13 +37,9 @@ use self::large::{Hidden, Parts, is_large};
 use self::synced::SyncedFile;
 use self::tidy::Tidier;
 use self::values::Values;
-use crate::batch::Part;
-use crate::range::joined;
-use crate::view::KEY_BYTES_MAX;
-use crate::{Batch, KeyRange, Operation, Order, Scan, Table, TableError, View};
-
-/// The newest format of table folders that this program reads and the one that it writes.
-pub const TABLE_FORMAT: u32 = 3;
+use crate::{
+    Batch, KEY_BYTES_MAX, KeyRange, Operation, Order, Part, Scan, Table, TableError, View, joined,
+};
 
 /// fjall's keyspace that holds everything.
 const KEYSPACE: &str = "table";

@@ -1,0 +1,34 @@
+//! Identifiers and limits that every layer of Onefold shares.
+//!
+//! The room at the bottom of the house: plain values without behaviour, so that a term can never be
+//! passed where an index is meant. Nothing in here does I/O, and nothing depends on another crate of
+//! the workspace.
+
+#![cfg_attr(not(test), no_std)]
+
+extern crate alloc;
+#[cfg(feature = "std")]
+extern crate std;
+
+mod durations;
+mod identifiers;
+pub mod limits;
+mod location;
+mod locations;
+#[cfg(feature = "std")]
+mod seldom;
+mod serialized;
+mod session;
+pub mod share;
+
+pub use durations::{BUCKET_BOUNDS_SECONDS, DurationCounts, DurationHistogram};
+pub use identifiers::{
+    ChunkId, ChunkVersion, ClusterId, GroupId, LogIndex, NodeId, Revision, SessionId, Term,
+    Timestamp,
+};
+pub use location::{LOCATION_NAME_CHARACTERS_MAX, Location};
+pub use locations::{Distance, Locations, Spread};
+#[cfg(feature = "std")]
+pub use seldom::Seldom;
+pub use serialized::serialize_after;
+pub use session::SessionTag;
