@@ -160,7 +160,8 @@ fn without_numbers(line: &str) -> String {
         line.replace_range(begin..end, "N");
     }
     match line.rsplit_once('/') {
-        Some((name, id)) if id.len() >= 15 && id.chars().all(|c| c.is_ascii_hexdigit()) => {
+        // Leading zeros are not printed, so the length of a lease tells nothing.
+        Some((name @ ("name" | "office"), id)) if u64::from_str_radix(id, 16).is_ok() => {
             format!("{name}/SESSION")
         }
         _ => line,
