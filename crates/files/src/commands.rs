@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_replica::{Consistency, Group, ProposeError, ReadError};
+use onefold_replica::{AnswerSize, Consistency, Group, ProposeError, ReadError};
 use onefold_table::SpaceView;
 use tokio::sync::Semaphore;
 
@@ -73,9 +73,10 @@ impl Commands {
         once: Once,
     ) -> Result<Reply, FilesError> {
         let _permit = self.inner.permits.acquire().await.expect("the semaphore is never closed");
-        let (group, size) = (&self.inner.group, command.answer_size());
+        let size = if command.has_small_answer() { AnswerSize::Small } else { AnswerSize::Any };
+        let group = &self.inner.group;
         let answer = group.propose_sized(command.encode(), Some(once.tag()), size, DEADLINE).await;
-        decode_answer(&answer.map_err(FilesError::from)?)
+        decode_answer(&answer.map_err(propose_failed)?)
     }
 
     /// Checks early what a command will check again, so that nobody sends bytes in vain. A state that
@@ -84,7 +85,8 @@ impl Commands {
         &self,
         check: impl Fn(&SpaceView) -> Result<(), FilesError>,
     ) -> Result<(), FilesError> {
-        let known = self.inner.group.read(Consistency::Local, DEADLINE).await?;
+        let known =
+            self.inner.group.read(Consistency::Local, DEADLINE).await.map_err(read_failed)?;
         if check(&known).is_ok() {
             return Ok(());
         }
@@ -93,37 +95,37 @@ impl Commands {
 
     /// A state that shows everything acknowledged before the call.
     pub(crate) async fn view(&self) -> Result<SpaceView, FilesError> {
-        Ok(self.inner.group.read(Consistency::Linearizable, DEADLINE).await?)
+        self.inner.group.read(Consistency::Linearizable, DEADLINE).await.map_err(read_failed)
     }
 
     /// A state that shows everything acknowledged before so long ago.
     pub(crate) async fn recent_view(&self, lag_max: Duration) -> Result<SpaceView, FilesError> {
-        Ok(self.inner.group.read(Consistency::BoundedStale(lag_max), DEADLINE).await?)
+        self.inner
+            .group
+            .read(Consistency::BoundedStale(lag_max), DEADLINE)
+            .await
+            .map_err(read_failed)
     }
 }
 
-impl From<ProposeError> for FilesError {
-    fn from(error: ProposeError) -> Self {
-        let reason = error.to_string();
-        match error {
-            ProposeError::Overloaded { .. } => Self::Overloaded { reason },
-            ProposeError::TooLarge { bytes, bytes_max } => Self::TooLarge {
-                what: "the file's description".to_owned(),
-                bytes: bytes as u64,
-                maximum: bytes_max as u64,
-            },
-            error if error.is_not_executed() => Self::Unavailable { reason },
-            _ => Self::Unknown { reason },
-        }
+pub(crate) fn propose_failed(error: ProposeError) -> FilesError {
+    let reason = error.to_string();
+    match error {
+        ProposeError::Overloaded { .. } => FilesError::Overloaded { reason },
+        ProposeError::TooLarge { bytes, bytes_max } => FilesError::TooLarge {
+            what: "the file's description".to_owned(),
+            bytes: bytes as u64,
+            maximum: bytes_max as u64,
+        },
+        error if error.is_not_executed() => FilesError::Unavailable { reason },
+        _ => FilesError::Unknown { reason },
     }
 }
 
-impl From<ReadError> for FilesError {
-    fn from(error: ReadError) -> Self {
-        let reason = error.to_string();
-        match error {
-            ReadError::Overloaded { .. } => Self::Overloaded { reason },
-            _ => Self::Unavailable { reason },
-        }
+pub(crate) fn read_failed(error: ReadError) -> FilesError {
+    let reason = error.to_string();
+    match error {
+        ReadError::Overloaded { .. } => FilesError::Overloaded { reason },
+        _ => FilesError::Unavailable { reason },
     }
 }

@@ -30,13 +30,10 @@ mod commands;
 mod content;
 #[cfg(feature = "node")]
 pub mod core;
-mod etag;
 #[cfg(feature = "node")]
 mod local;
 #[cfg(feature = "node")]
 mod master;
-#[cfg(feature = "node")]
-mod namespace;
 #[cfg(feature = "node")]
 mod read;
 mod remote;
@@ -45,6 +42,10 @@ mod sessions;
 pub mod testing;
 #[cfg(feature = "node")]
 mod write;
+
+use onefold_files_core::etag;
+#[cfg(feature = "node")]
+use onefold_files_core::namespace;
 
 pub use api::{
     AppendRequest, Appended, Attributes, BucketInfo, ByteStream, Condition, CopyOptions,

@@ -5,10 +5,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 
-use super::error::FilesError;
-use super::info::{FileInfo, Quota, RecordPage, RemovedInfo, Totals};
-use super::path::FilePath;
 use super::system::FileSystem;
+use super::{FileInfo, FilePath, FilesError, Quota, RecordPage, RemovedInfo, Totals};
 
 /// A file system whose files change and grow, and whose folders have snapshots.
 #[async_trait]

@@ -9,13 +9,11 @@ use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 
-use super::error::FilesError;
-use super::info::{
-    AppendRequest, Appended, BucketInfo, Condition, CopyOptions, CreateOptions, FileInfo,
-    FinishOptions, ListPage, ListRequest, PartPage, Removal, SplitPage, SplitRequest, UploadPage,
-    Usage,
+use super::{
+    AppendRequest, Appended, BucketInfo, Condition, CopyOptions, CreateOptions, FileInfo, FilePath,
+    FilesError, FinishOptions, ListPage, ListRequest, PartPage, Removal, SplitPage, SplitRequest,
+    UploadPage, Usage,
 };
-use super::path::FilePath;
 
 /// Pieces of a file in order, each at most [`PIECE_BYTES_MAX`](super::limits::PIECE_BYTES_MAX) and
 /// verified. After an error the stream ends.

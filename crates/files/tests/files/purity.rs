@@ -2,8 +2,7 @@
 //! thread, randomness, or map without an order.
 use std::path::{Path, PathBuf};
 
-const PURE: [&str; 18] = [
-    "src/namespace",
+const PURE: [&str; 17] = [
     "src/chunk/appends.rs",
     "src/chunk/format.rs",
     "src/chunk/image.rs",

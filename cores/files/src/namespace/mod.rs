@@ -1,0 +1,50 @@
+//! The namespace: which files there are, and where their bytes lie. A deterministic state machine,
+//! replicated by a Raft group of its own; its leader is what GFS calls the master.
+//!
+//! ```text
+//! Command ─▶ apply ─┬─ tree     directories and their entries
+//!                   ├─ files    put, remove, rename, copy
+//!                   ├─ replace  a folder in the place of another one
+//!                   ├─ append   records at the end of files, ranges written anew
+//!                   ├─ removed  what can be brought back
+//!                   ├─ snapshot second directories with the same content, by layers
+//!                   ├─ versions what was replaced and removed, settings of buckets
+//!                   ├─ uploads  multipart
+//!                   └─ chunks   allocate, seal, references, garbage
+//! SpaceView ─▶ query, walk      stat, list, splits: reads, never through the log
+//! ```
+//!
+//! A directory is a stack of layers, nearly always one; entries are keyed `(layer, name)`, a file's name
+//! as it is, a sub-directory's with a `/` at its end. So a file `a` and a folder `a/` live beside each other as in
+//! S3, walking the tree in key order gives keys in byte order, and renaming a folder moves one entry.
+//! A directory exists exactly as long as it has entries; `mkdir` makes an entry with an empty name.
+//!
+//! This room never reads a clock, a disk or a random number: time comes with the command.
+
+mod append;
+mod chunks;
+mod command;
+mod files;
+mod keys;
+mod layers;
+mod query;
+mod records;
+mod relocate;
+mod removed;
+mod replace;
+mod snapshot;
+mod state;
+#[cfg(test)]
+mod tests;
+mod tree;
+mod uploads;
+mod version_list;
+mod versions;
+mod walk;
+
+pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
+pub use files::check_attributes;
+pub use query::Query;
+pub use records::{ChunkRecord, ChunkState, Content, Counters, Extent, FileRecord};
+pub use relocate::{Hollow, Users};
+pub use state::Namespace;

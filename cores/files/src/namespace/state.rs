@@ -1,0 +1,268 @@
+//! The state machine: from a command to a change and an answer.
+
+use alloc::borrow::ToOwned;
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+
+use bytes::Bytes;
+use onefold_replica_core::{Apply, StateMachine};
+use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
+use onefold_types::{Term, Timestamp};
+
+use super::command::{Command, Reply, encode_answer};
+use super::keys;
+use super::records::{BucketRecord, Counters, corrupt, decode, encode};
+use super::tree::{get_bucket, no_such_bucket};
+use crate::api::{FilesError, Removal, Totals};
+
+/// Most bytes of a row's key; the table needs some in front of it.
+const ROW_KEY_BYTES_MAX: usize = KEY_BYTES_MAX - 64;
+
+/// The namespace of the file system as a replicated state machine. All its state is in its table.
+#[derive(Debug, Default)]
+pub struct Namespace;
+
+/// More than any cluster holds. Snapshots of snapshots could count the same bytes beyond all numbers.
+pub(super) const USED_MAX: u64 = 1 << 60;
+
+/// Why a command changed nothing: it was refused, or the disk is broken.
+pub(super) enum Stop {
+    Refused(FilesError),
+    Table(TableError),
+}
+
+impl From<FilesError> for Stop {
+    fn from(error: FilesError) -> Self {
+        Self::Refused(error)
+    }
+}
+
+impl From<TableError> for Stop {
+    fn from(error: TableError) -> Self {
+        Self::Table(error)
+    }
+}
+
+pub(super) type Applied<T> = Result<T, Stop>;
+
+/// One command being applied: its writes stay apart until it has succeeded.
+pub(super) struct Change<'a> {
+    term: Term,
+    pub(super) time: Timestamp,
+    pub(super) table: Overlay<'a>,
+    pub(super) counters: Counters,
+    /// What becomes of a file that another one replaces in a bucket without versions.
+    pub(super) replaced: Removal,
+    /// Buckets that the command changes, as they are now, and what they held before.
+    buckets: BTreeMap<String, (BucketRecord, Totals)>,
+}
+
+impl Change<'_> {
+    /// A number that was never given out before.
+    pub(super) fn next_id(&mut self) -> u64 {
+        self.counters.last_id += 1;
+        self.counters.last_id
+    }
+
+    /// A bucket as the command has left it so far.
+    pub(super) fn bucket(&self, bucket: &str) -> Applied<BucketRecord> {
+        if let Some((record, _)) = self.buckets.get(bucket) {
+            return Ok(record.clone());
+        }
+        Ok(get_bucket(&self.table, bucket)?.ok_or_else(|| no_such_bucket(bucket))?)
+    }
+
+    /// The same, to be changed.
+    pub(super) fn change_bucket(&mut self, bucket: &str) -> Applied<&mut BucketRecord> {
+        if !self.buckets.contains_key(bucket) {
+            let record = self.bucket(bucket)?;
+            let before = record.used();
+            self.buckets.insert(bucket.to_owned(), (record, before));
+        }
+        let (record, _) = self.buckets.get_mut(bucket).expect("it was entered just now");
+        Ok(record)
+    }
+
+    /// Removes a bucket that holds nothing.
+    pub(super) fn forget_bucket(&mut self, bucket: &str) {
+        self.buckets.remove(bucket);
+        self.table.delete(keys::bucket(bucket));
+    }
+
+    /// Writes the changed buckets, unless one holds more than it may and more than before.
+    fn settle_buckets(&mut self) -> Applied<()> {
+        for (name, (record, before)) in core::mem::take(&mut self.buckets) {
+            let used = record.used();
+            let exceeds = |now: u64, before: u64, most: Option<u64>| {
+                most.filter(|most| now > *most && now > before)
+            };
+            let broken = match exceeds(used.bytes, before.bytes, record.quota.bytes) {
+                Some(most) => Some(format!("{} bytes of {most}", used.bytes)),
+                None => exceeds(used.files, before.files, record.quota.files)
+                    .map(|most| format!("{} files of {most}", used.files)),
+            };
+            if let Some(reason) = broken {
+                return Err(FilesError::QuotaExceeded { bucket: name, reason }.into());
+            }
+            self.counters.used = self.counters.used + used - before;
+            if self.counters.used.bytes.max(self.counters.used.files) > USED_MAX {
+                let reason = "the files would have more than an exabyte; remove snapshots first";
+                return Err(FilesError::Invalid { reason: reason.to_owned() }.into());
+            }
+            self.table.put(keys::bucket(&name), encode(&record));
+        }
+        Ok(())
+    }
+
+    fn carry_out(&mut self, command: Command) -> Applied<Reply> {
+        let reply = self.dispatch(command)?;
+        self.settle_buckets()?;
+        Ok(reply)
+    }
+
+    fn dispatch(&mut self, command: Command) -> Applied<Reply> {
+        match command {
+            Command::CreateBucket { bucket } => self.create_bucket(&bucket),
+            Command::CreateBucketWith { bucket, settings } => {
+                self.create_bucket(&bucket)?;
+                for (setting, value) in settings {
+                    self.set_setting(&bucket, setting, Some(value))?;
+                }
+                Ok(Reply::Done)
+            }
+            Command::DeleteBucket { bucket } => self.delete_bucket(&bucket),
+            Command::PutFile { bucket, key, content, etag, options } => {
+                self.put_file(&bucket, &key, content, etag, options)
+            }
+            Command::MakeDirectory { bucket, key, etag } => {
+                self.make_directory(&bucket, &key, etag)
+            }
+            Command::Remove { bucket, keys, removal } => self.remove(&bucket, &keys, removal),
+            Command::RemovePrefix { bucket, prefix, limit, removal } => {
+                self.remove_prefix(&bucket, &prefix, limit, removal)
+            }
+            Command::Rename { from, to, condition } => self.rename(&from, &to, &condition),
+            Command::Replace { from, to } => self.replace(&from, &to),
+            Command::Copy { from, to, options } => self.copy(&from, None, &to, options),
+            Command::CopyVersion { from, version, to, options } => {
+                self.copy(&from, version, &to, options)
+            }
+            Command::CreateUpload { bucket, key, options } => {
+                self.create_upload(&bucket, &key, options)
+            }
+            Command::PutPart { bucket, key, upload, number, content, etag, options } => {
+                self.put_part((&bucket, &key, &upload), number, content, etag, options)
+            }
+            Command::CompleteUpload { bucket, key, upload, parts, condition, options } => {
+                self.complete_upload((&bucket, &key, &upload), &parts, &condition, options)
+            }
+            Command::AbortUpload { bucket, key, upload } => {
+                self.abort_upload((&bucket, &key, &upload))
+            }
+            Command::Allocate { replicas, writer } => self.allocate(replicas, writer),
+            Command::BeginSeal { chunk } => self.begin_seal(chunk),
+            Command::FinishSeal { chunk, version, length, survivors } => {
+                self.finish_seal(chunk, version, length, &survivors)
+            }
+            Command::AddReplica { chunk, version, node, instead_of } => {
+                self.add_replica(chunk, version, node, instead_of)
+            }
+            Command::DropReplica { chunk, version, node } => {
+                self.drop_replica(chunk, version, node)
+            }
+            Command::Touch { chunks } => self.touch(&chunks),
+            Command::Collect { grace_ms, limit } => self.collect(grace_ms, limit),
+            Command::Snapshot { from, to } => self.snapshot(&from, &to),
+            Command::SetQuota { bucket, quota } => {
+                self.change_bucket(&bucket)?.quota = quota;
+                Ok(Reply::Done)
+            }
+            Command::Restore { bucket, key, to } => self.restore(&bucket, &key, to.as_deref()),
+            Command::Exchange { bucket, key } => self.exchange(&bucket, &key),
+            Command::Keeping(command) => {
+                self.replaced = Removal::Undoable;
+                self.dispatch(*command)
+            }
+            Command::Purge { grace_ms, limit } => self.purge(grace_ms, limit),
+            Command::Reclaim { limit } => self.reclaim(limit),
+            Command::Merge { limit } => self.merge(limit),
+            Command::Decision { term, command } if term == self.term => self.dispatch(*command),
+            Command::Decision { .. } => {
+                let reason = "the leader that decided this was replaced".to_owned();
+                Err(FilesError::Unavailable { reason }.into())
+            }
+            Command::Settle => Ok(Reply::Done),
+            Command::Relocate { row, moves } => self.relocate(row, moves),
+            Command::Append { bucket, key, extents, lengths, options, offset } => {
+                self.append((&bucket, &key), extents, lengths, options, offset)
+            }
+            Command::WriteAt { bucket, key, offset, extents, etag } => {
+                self.write_at((&bucket, &key), offset, extents, etag.as_deref())
+            }
+            Command::Truncate { bucket, key, size } => self.truncate((&bucket, &key), size),
+            Command::SetVersioning { bucket, versioning } => {
+                self.set_versioning(&bucket, versioning)
+            }
+            Command::SetSetting { bucket, setting, value } => {
+                self.set_setting(&bucket, setting, value)
+            }
+            Command::RemoveVersions { bucket, targets } => self.remove_versions(&bucket, &targets),
+            Command::ChangeHeaders { bucket, key, version, expected, changes } => {
+                self.change_headers((&bucket, &key), version, &expected, changes)
+            }
+        }
+    }
+}
+
+/// Applies one command to the state below `table`, all of it or nothing.
+pub(super) fn apply(
+    (term, time): (Term, Timestamp),
+    table: &mut Overlay<'_>,
+    command: &[u8],
+) -> Result<Result<Reply, FilesError>, TableError> {
+    // A replica that cannot read what the others can must stop, or it would drift from them.
+    let command = Command::decode(command).map_err(|error| corrupt("command", error))?;
+    let counters = match table.get(keys::COUNTERS)? {
+        Some(bytes) => decode::<Counters>("counters", &bytes)?,
+        None => Counters::default(),
+    };
+    let before = counters.clone();
+    let (table_now, buckets) = (Overlay::new(&*table), BTreeMap::new());
+    let replaced = Removal::Final;
+    let mut change = Change { term, time, table: table_now, counters, replaced, buckets };
+    let reply = match change.carry_out(command) {
+        Ok(reply) => reply,
+        Err(Stop::Refused(error)) => return Ok(Err(error)),
+        Err(Stop::Table(error)) => return Err(error),
+    };
+    if change.counters != before {
+        change.table.put(keys::COUNTERS, encode(&change.counters));
+    }
+    // Names grow when folders are moved into others, and what the table refuses stops the node.
+    if change.table.keys().any(|key| key.len() > ROW_KEY_BYTES_MAX) {
+        let reason = "a key would become too long; move its folder up first".to_owned();
+        return Ok(Err(FilesError::Invalid { reason }));
+    }
+    let changes = change.table.into_changes();
+    table.extend(changes);
+    Ok(Ok(reply))
+}
+
+impl StateMachine for Namespace {
+    fn apply(&mut self, context: &mut Apply<'_, '_>, command: &Bytes) -> Result<Bytes, TableError> {
+        let answer = apply((context.term, context.time), context.table, command)?;
+        Ok(encode_answer(&answer))
+    }
+
+    fn may_gather(&self) -> bool {
+        // Nobody is told of changes.
+        true
+    }
+
+    fn restored(&mut self, view: &SpaceView) -> Result<(), TableError> {
+        // Nothing is cached; but a format that this version cannot read is refused at once.
+        view.get(keys::COUNTERS)?
+            .map_or(Ok(()), |bytes| decode::<Counters>("counters", &bytes).map(drop))
+    }
+}
