@@ -17,27 +17,20 @@
 //! Only when a server stands and when a leader gives up depend on this. Safety depends on neither, nor
 //! on what other servers do.
 
-use onefold_types::{NodeId, Term};
+use onefold_types::{AdaptiveTimeout, NodeId, Term};
 
 use crate::{
     fingerprint::Fingerprint,
     message::{Body, Message},
 };
 
-/// Election timeouts of calm after which timeouts are halved.
-const CALM_ELECTIONS: u32 = 60;
-
-/// How often that calm may be doubled where delays come back after it.
+/// How often the calm before a halving may be doubled where delays come back after it.
 const RELAPSES_MAX: u32 = 4;
 
 /// What a server knows about how fast its group is.
 #[derive(Clone, Debug)]
 pub(crate) struct Patience {
-    /// The timeout before it was ever doubled, in ticks.
-    election_ticks: u32,
-    doublings_max: u32,
-    /// How often the timeouts were doubled.
-    doublings: u32,
+    timeout: AdaptiveTimeout,
     /// How often delays came back after the timeouts were halved; each asks for twice the calm.
     relapses: u32,
     /// The timeouts were halved since delays last caused an election.
@@ -60,9 +53,7 @@ pub(crate) struct Patience {
 impl Patience {
     pub(crate) fn new(election_ticks: u32, doublings_max: u32) -> Self {
         Self {
-            election_ticks,
-            doublings_max,
-            doublings: 0,
+            timeout: AdaptiveTimeout::new(election_ticks, doublings_max),
             relapses: 0,
             has_halved: false,
             calm_ticks: 0,
@@ -75,17 +66,17 @@ impl Patience {
     }
 
     pub(crate) fn fingerprint(&self, to: &mut Fingerprint<'_>) {
-        to.add((self.doublings, self.missed, self.is_answered));
+        to.add((self.doublings(), self.missed, self.is_answered));
     }
 
     /// How often the timeouts are doubled.
     pub(crate) fn doublings(&self) -> u32 {
-        self.doublings
+        self.timeout.doublings()
     }
 
     /// The shortest timeout at present, in ticks.
     pub(crate) fn timeout(&self) -> u32 {
-        self.election_ticks.saturating_mul(1 << self.doublings)
+        self.timeout.ticks()
     }
 
     /// The leader was silent for so long that its follower stands.
@@ -107,7 +98,9 @@ impl Patience {
 
     /// A question to others and their answer took at least so many ticks.
     pub(crate) fn round_trip(&mut self, ticks: u32) {
-        while self.doublings < self.doublings_max && self.timeout() < ticks.saturating_mul(2) {
+        while self.doublings() < self.timeout.doublings_max()
+            && self.timeout() < ticks.saturating_mul(2)
+        {
             self.was_hasty();
         }
         self.was_silent(ticks);
@@ -115,7 +108,7 @@ impl Patience {
 
     /// Whether the next round of heartbeats is to be timed.
     pub(crate) fn wants_to_ask(&self) -> bool {
-        self.doublings_max > 0 && self.question.is_none()
+        self.timeout.doublings_max() > 0 && self.question.is_none()
     }
 
     /// The leader sends this round of heartbeats for the first time.
@@ -150,9 +143,9 @@ impl Patience {
             return false;
         }
         self.missed += 1;
-        self.was_silent(self.missed.saturating_mul(self.election_ticks));
+        self.was_silent(self.missed.saturating_mul(self.timeout.ticks_min()));
         let awaits_first = !self.is_answered && is_majority_up;
-        let doublings = if awaits_first { self.doublings_max } else { self.doublings };
+        let doublings = if awaits_first { self.timeout.doublings_max() } else { self.doublings() };
         let steps_down = self.missed >= 1 << doublings;
         if steps_down {
             self.missed = 0;
@@ -168,17 +161,17 @@ impl Patience {
 
     /// A tick with a leader.
     pub(crate) fn tick(&mut self) {
-        if self.doublings == 0 && self.relapses == 0 {
+        if self.doublings() == 0 && self.relapses == 0 {
             return;
         }
         self.calm_ticks += 1;
-        if self.calm_ticks < self.election_ticks.saturating_mul(CALM_ELECTIONS << self.relapses) {
+        if u64::from(self.calm_ticks) < self.timeout.calm_ticks() << self.relapses {
             return;
         }
-        if self.doublings == 0 {
+        if self.doublings() == 0 {
             self.relapses -= 1;
         } else if self.is_calm() {
-            self.doublings -= 1;
+            self.timeout.halve();
             self.has_halved = true;
         }
         self.look_anew();
@@ -187,21 +180,21 @@ impl Patience {
     /// A group that has nothing to do is not one that is late.
     pub(crate) fn fell_quiet(&mut self) {
         if self.is_calm() {
-            self.doublings = self.doublings.saturating_sub(1);
+            self.timeout.halve();
         }
         self.look_anew();
     }
 
     /// Whether half the timeouts would do.
     fn is_calm(&self) -> bool {
-        self.silence_max.saturating_mul(4) < self.timeout()
+        self.timeout.is_calm(self.silence_max.into())
     }
 
     fn was_hasty(&mut self) {
         if core::mem::take(&mut self.has_halved) {
             self.relapses = (self.relapses + 1).min(RELAPSES_MAX);
         }
-        self.doublings = (self.doublings + 1).min(self.doublings_max);
+        self.timeout.double();
         self.look_anew();
     }
 

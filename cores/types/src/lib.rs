@@ -10,8 +10,10 @@ extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;
 
+mod adaptive_timeout;
 mod durations;
 mod identifiers;
+mod leadership;
 pub mod limits;
 mod location;
 mod locations;
@@ -21,11 +23,13 @@ mod serialized;
 mod session;
 pub mod share;
 
+pub use adaptive_timeout::AdaptiveTimeout;
 pub use durations::{BUCKET_BOUNDS_SECONDS, DurationCounts, DurationHistogram};
 pub use identifiers::{
     ChunkId, ChunkVersion, ClusterId, GroupId, LogIndex, NodeId, Revision, SessionId, Term,
     Timestamp,
 };
+pub use leadership::Leadership;
 pub use location::{LOCATION_NAME_CHARACTERS_MAX, Location};
 pub use locations::{Distance, Locations, Spread};
 #[cfg(feature = "std")]

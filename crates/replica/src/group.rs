@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_raft::MembershipChange;
 use onefold_table::SpaceView;
-use onefold_types::{GroupId, LogIndex, NodeId, SessionTag, Term};
+pub use onefold_types::Leadership;
+use onefold_types::{GroupId, LogIndex, NodeId, SessionTag};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -46,17 +47,6 @@ pub enum Consistency {
     BoundedStale(Duration),
     /// Whatever this replica has applied.
     Local,
-}
-
-/// Who leads a group.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Leadership {
-    /// The leader, if one is known.
-    pub leader: Option<NodeId>,
-    /// The term.
-    pub term: Term,
-    /// Whether this replica is the leader.
-    pub is_self: bool,
 }
 
 /// How long a transfer of leadership may take before it is asked for again.

@@ -44,7 +44,9 @@
 //! # }
 //! ```
 //!
-//! What this room must never do: retry a call by itself (only the caller knows whether that is
+//! Callers that outlive a node do so with [`AnyNode`], [`LeaderSearch`] and [`Sessions`].
+//!
+//! What this room must never do: retry a call unasked (only the caller knows whether that is
 //! safe; see [`CallError::is_unsent`]), hold an unbounded queue, or let a malformed frame do more
 //! than end the connection that it came on.
 
@@ -58,6 +60,7 @@ mod limits;
 mod link;
 mod method;
 mod peers;
+mod reach;
 mod registry;
 mod router;
 mod server;
@@ -73,6 +76,7 @@ pub use identity::{Identity, IdentityCell};
 pub use limits::Limits;
 pub use method::{Class, Method, MethodId};
 pub use peers::{Peers, Routes};
+pub use reach::{AnyNode, Attempts, LeaderSearch, Persistence, Reply, Sessions, Turn};
 pub use router::{Caller, Router};
 pub use server::Server;
 pub use status::{Counter, KindCounter, TransportStatus};

@@ -147,11 +147,21 @@ impl Peers {
         body: Bytes,
         timeout: Duration,
     ) -> Result<(M::Response, Bytes), CallError> {
-        let link = self.node_link(to, class).ok_or_else(|| CallError::Unreachable {
-            address: format!("node {to}"),
-            source: io::Error::new(io::ErrorKind::NotFound, "its address is not known"),
-        })?;
+        let link = self.node_link(to, class).ok_or_else(|| unknown(to))?;
         call::<M>(&link, request, body, timeout).await
+    }
+
+    /// A small [`call`](Self::call): of [`Class::Call`], and without a body either way.
+    ///
+    /// # Errors
+    /// As [`call`](Self::call).
+    pub async fn ask<M: Method>(
+        &self,
+        to: NodeId,
+        request: &M::Request,
+        timeout: Duration,
+    ) -> Result<M::Response, CallError> {
+        Ok(self.call::<M>(to, Class::Call, request, Bytes::new(), timeout).await?.0)
     }
 
     /// Calls whatever node listens at an address: for clients, and for nodes that are being formed.
@@ -211,22 +221,39 @@ async fn call<M: Method>(
     body: Bytes,
     timeout: Duration,
 ) -> Result<(M::Response, Bytes), CallError> {
-    let protocol = |reason: String, unsent| CallError::Protocol {
-        address: link.address().to_owned(),
-        method: M::NAME,
-        reason,
-        unsent,
-    };
+    let head = head_after_header(request);
+    let (head, body) = exchange(link, M::ID, M::NAME, head, body, timeout).await?;
+    match postcard::from_bytes(&head) {
+        Ok(response) => Ok((response, body)),
+        Err(error) => Err(misfit(link, M::NAME, &error, false)),
+    }
+}
+
+/// All of a call that does not depend on its types, so that it is not compiled for each method.
+async fn exchange(
+    link: &Arc<Link>,
+    method: MethodId,
+    name: &'static str,
+    head: postcard::Result<Vec<u8>>,
+    body: Bytes,
+    timeout: Duration,
+) -> Result<(Bytes, Bytes), CallError> {
     let deadline = Instant::now() + timeout.min(TIMEOUT_MAX);
-    let head = head_after_header(request)
-        .map_err(|error| protocol(format!("the request does not encode: {error}"), true))?;
+    let head = head.map_err(|error| misfit(link, name, &error, true))?;
     let connection = timeout_at(deadline, link.connection()).await.unwrap_or_else(|_| {
         let source = io::Error::new(io::ErrorKind::TimedOut, "no connection in the time allowed");
         Err(CallError::Unreachable { address: link.address().to_owned(), source })
     })?;
-    let request = Request { method: M::ID, name: M::NAME, head, body, deadline, timeout };
-    let (head, body) = connection.call(request).await?;
-    let response = postcard::from_bytes(&head)
-        .map_err(|error| protocol(format!("the response does not decode: {error}"), false))?;
-    Ok((response, body))
+    connection.call(Request { method, name, head, body, deadline, timeout }).await
+}
+
+fn misfit(link: &Link, method: &'static str, error: &postcard::Error, unsent: bool) -> CallError {
+    let what = if unsent { "the request does not encode" } else { "the response does not decode" };
+    let (address, reason) = (link.address().to_owned(), format!("{what}: {error}"));
+    CallError::Protocol { address, method, reason, unsent }
+}
+
+fn unknown(node: NodeId) -> CallError {
+    let source = io::Error::new(io::ErrorKind::NotFound, "its address is not known");
+    CallError::Unreachable { address: format!("node {node}"), source }
 }

@@ -95,9 +95,32 @@ impl Router {
                 Ok((head, body))
             })
         });
+        self.insert(M::ID, M::NAME, handle);
+    }
+
+    fn insert(&mut self, method: MethodId, name: &str, handle: Box<Handle>) {
         let handler = CallHandler { handle, response_bytes: AtomicUsize::new(0) };
-        let before = self.calls.insert(M::ID, Arc::new(handler));
-        assert!(before.is_none(), "method {} ({}) has two handlers", M::ID, M::NAME);
+        let before = self.calls.insert(method, Arc::new(handler));
+        assert!(before.is_none(), "method {method} ({name}) has two handlers");
+    }
+
+    /// Has `handler` answer a method without bodies, whoever calls it, with a clone of `service` each
+    /// time. All else is as for [`call`](Self::call).
+    ///
+    /// # Panics
+    /// When the method already has a handler.
+    pub fn answer<M, S, F, Fut>(&mut self, _method: M, service: &S, handler: F)
+    where
+        M: Method,
+        S: Clone + Send + Sync + 'static,
+        F: Fn(S, M::Request) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<M::Response, RemoteError>> + Send + 'static,
+    {
+        let service = service.clone();
+        self.call::<M, _, _>(move |_, request, _| {
+            let response = handler(service.clone(), request);
+            async move { Ok((response.await?, Bytes::new())) }
+        });
     }
 
     /// Has `handler` answer the calls of the method `M` that nodes of the cluster make, with the node
