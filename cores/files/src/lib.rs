@@ -4,6 +4,8 @@
 //! Without the feature `node` only what clients need is here.
 
 #![cfg_attr(not(test), no_std)]
+// Clients need only a part of what nodes share with them.
+#![cfg_attr(not(feature = "node"), allow(dead_code))]
 
 extern crate alloc;
 
@@ -12,3 +14,4 @@ pub mod content;
 pub mod etag;
 #[cfg(feature = "node")]
 pub mod namespace;
+pub mod request;

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use onefold_replica::{AnswerSize, Consistency, Group, ProposeError, ReadError};
 use onefold_table::SpaceView;
+use onefold_transport::Sessions;
 use tokio::sync::Semaphore;
 
 use crate::api::FilesError;
 use crate::namespace::{Command, Reply, decode_answer};
-use crate::sessions::{Once, Sessions};
+use crate::sessions::{Once, sessions};
 
 /// Most commands of one node under way at once; more wait their turn.
 const COMMANDS_MAX: usize = 256;
@@ -33,7 +34,7 @@ struct Inner {
 
 impl Commands {
     pub(crate) fn new(group: Group) -> Self {
-        let (sessions, permits) = (Sessions::default(), Semaphore::new(COMMANDS_MAX));
+        let (sessions, permits) = (sessions(), Semaphore::new(COMMANDS_MAX));
         Self { inner: Arc::new(Inner { group, sessions, permits }), once: None }
     }
 
@@ -63,7 +64,7 @@ impl Commands {
             return self.run_once(command, once).await;
         }
         let turn = self.inner.sessions.turn();
-        self.run_once(command, turn.once).await
+        self.run_once(command, Once::from(&turn)).await
     }
 
     /// Carries out a command unless one of this name was: then it answers what that did.
@@ -108,7 +109,7 @@ impl Commands {
     }
 }
 
-pub(crate) fn propose_failed(error: ProposeError) -> FilesError {
+fn propose_failed(error: ProposeError) -> FilesError {
     let reason = error.to_string();
     match error {
         ProposeError::Overloaded { .. } => FilesError::Overloaded { reason },
@@ -122,7 +123,7 @@ pub(crate) fn propose_failed(error: ProposeError) -> FilesError {
     }
 }
 
-pub(crate) fn read_failed(error: ReadError) -> FilesError {
+fn read_failed(error: ReadError) -> FilesError {
     let reason = error.to_string();
     match error {
         ReadError::Overloaded { .. } => FilesError::Overloaded { reason },

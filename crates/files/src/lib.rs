@@ -31,6 +31,8 @@ mod content;
 #[cfg(feature = "node")]
 pub mod core;
 #[cfg(feature = "node")]
+mod hosted;
+#[cfg(feature = "node")]
 mod local;
 #[cfg(feature = "node")]
 mod master;
@@ -52,9 +54,10 @@ pub use api::{
     CreateOptions, ErrorKind, FileInfo, FilePath, FileReader, FileSystem, FileWriter, FilesError,
     FilesMetrics, FinishOptions, HeaderChanges, ListEntry, ListPage, ListRequest, NativeFiles,
     PartInfo, PartPage, Quota, RangeSource, RecordPage, Removal, RemoveCondition, RemoveTarget,
-    Removed, RemovedInfo, Scrub, ServerUsage, Setting, Split, SplitPage, SplitRequest, Totals,
-    UploadInfo, UploadPage, Usage, VERSION_HEADER, Version, VersionEntry, VersionPage,
-    VersionedFiles, Versioning, VersionsRequest, limits, lock, validate_bucket_name, validate_key,
+    Removed, RemovedInfo, Request, Response, Scrub, ServerUsage, Setting, Split, SplitPage,
+    SplitRequest, Totals, UploadInfo, UploadPage, Usage, VERSION_HEADER, Version, VersionEntry,
+    VersionPage, VersionedFiles, Versioning, VersionsRequest, WriteTarget, limits, lock,
+    validate_bucket_name, validate_key,
 };
 #[cfg(feature = "node")]
 pub use chunk::{ChunkError, StoreError};

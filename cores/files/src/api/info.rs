@@ -29,7 +29,7 @@ const CHECKSUM_HEADERS: &str = "x-amz-checksum-";
 
 impl Attributes {
     /// Forgets checksums of bytes that have changed.
-    pub fn forget_checksums(&mut self) {
+    pub(crate) fn forget_checksums(&mut self) {
         self.headers.retain(|name, _| !name.starts_with(CHECKSUM_HEADERS));
     }
 

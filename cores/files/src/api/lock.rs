@@ -82,7 +82,7 @@ impl DefaultLock {
 /// # Errors
 /// `Internal` when the bucket's setting cannot be read: what should be locked must not be stored
 /// unlocked.
-pub fn apply_default(
+pub(crate) fn apply_default(
     attributes: &mut Attributes,
     setting: &[u8],
     now: Timestamp,

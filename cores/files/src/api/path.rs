@@ -34,7 +34,7 @@ impl FilePath {
 
     /// The path of a file that is there. Its key may be longer than a new one's, since a folder above it
     /// may have got a longer name.
-    pub fn existing(bucket: &str, key: &str) -> Self {
+    pub(crate) fn existing(bucket: &str, key: &str) -> Self {
         Self { bucket: bucket.to_owned(), key: key.to_owned() }
     }
 

@@ -6,7 +6,6 @@
 //! shortest of the survivors.
 
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use onefold_table_core::{KeyRange, Order, TableError, View};
@@ -14,6 +13,7 @@ use onefold_types::limits::{CHUNK_BYTES_MAX, CHUNK_REPLICAS};
 use onefold_types::{ChunkId, ChunkVersion, NodeId, Timestamp};
 
 use super::command::{COMMAND_CHUNKS_MAX, Reply};
+use super::files::invalid;
 use super::keys;
 use super::records::{ChunkRecord, ChunkState, Content, Extent, corrupt, decode, encode};
 use super::state::{Applied, Change};
@@ -24,10 +24,6 @@ pub(super) fn get_chunk(
     chunk: ChunkId,
 ) -> Result<Option<ChunkRecord>, TableError> {
     view.get(&keys::chunk(chunk))?.map(|bytes| decode("chunk", &bytes)).transpose()
-}
-
-fn invalid(reason: impl Into<String>) -> FilesError {
-    FilesError::Invalid { reason: reason.into() }
 }
 
 impl Change<'_> {

@@ -22,7 +22,8 @@ const COMMAND_FORMAT: u8 = 2;
 /// Most chunks that one command names.
 pub const COMMAND_CHUNKS_MAX: usize = 1000;
 
-/// One change of the namespace, carried out whole or not at all.
+/// One change of the namespace, carried out whole or not at all. Only nodes make these: no call of a
+/// client takes one. The order of variants and fields is the format of the log, so new ones go last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "fields are the arguments of the call of the same name")]
 pub enum Command {
@@ -170,8 +171,7 @@ pub enum Command {
     },
     /// Brings back what was removed last under the key, under that or another one.
     Restore {
-        bucket: String,
-        key: String,
+        path: FilePath,
         to: Option<String>,
     },
     /// Gives up to `limit` things up that were removed longer ago than this.
@@ -210,8 +210,7 @@ pub enum Command {
     },
     /// Cuts a file off, or makes it longer with zeros.
     Truncate {
-        bucket: String,
-        key: String,
+        file: FilePath,
         size: u64,
     },
     /// The bytes of these extents of a file, whose record is this row, lie elsewhere too: it refers to
@@ -239,10 +238,7 @@ pub enum Command {
     Keeping(Box<Command>),
     /// Brings back what was removed last under a key, in the place of what is there, which is kept as
     /// removed.
-    Exchange {
-        bucket: String,
-        key: String,
-    },
+    Exchange(FilePath),
     CreateBucketWith {
         bucket: String,
         settings: Vec<(Setting, Bytes)>,

@@ -96,8 +96,7 @@ fn check_condition(
 }
 
 /// Bounds what is stored with a file.
-/// Refuses attributes beyond their bound.
-pub fn check_attributes(attributes: &Attributes) -> Result<(), FilesError> {
+pub(super) fn check_attributes(attributes: &Attributes) -> Result<(), FilesError> {
     let bytes = attributes.size_bytes();
     if bytes <= limits::ATTRIBUTE_BYTES_MAX {
         return Ok(());

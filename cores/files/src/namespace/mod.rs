@@ -2,6 +2,7 @@
 //! replicated by a Raft group of its own; its leader is what GFS calls the master.
 //!
 //! ```text
+//! Request ─▶ work               a Command, or a question for query
 //! Command ─▶ apply ─┬─ tree     directories and their entries
 //!                   ├─ files    put, remove, rename, copy
 //!                   ├─ replace  a folder in the place of another one
@@ -33,7 +34,9 @@ mod relocate;
 mod removed;
 mod replace;
 mod snapshot;
+mod splits;
 mod state;
+mod target;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -41,10 +44,11 @@ mod uploads;
 mod version_list;
 mod versions;
 mod walk;
+mod work;
 
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
-pub use files::check_attributes;
 pub use query::Query;
 pub use records::{ChunkRecord, ChunkState, Content, Counters, Extent, FileRecord};
 pub use relocate::{Hollow, Users};
-pub use state::Namespace;
+pub use state::{Namespace, apply};
+pub use work::{Question, Work};

@@ -150,6 +150,7 @@ impl Query<'_> {
     /// Where the records of a file are.
     pub fn records(&self, bucket: &str, key: &str, from: u64, limit: usize) -> Answer<RecordPage> {
         let FileRecord { info, records, .. } = self.file(bucket, key)?;
+        let limit = limit.min(limits::APPEND_RECORDS_MAX);
         Ok(super::append::records(self.0, (&records, info.size), from, limit)?)
     }
 

@@ -178,8 +178,8 @@ impl Change<'_> {
                 self.change_bucket(&bucket)?.quota = quota;
                 Ok(Reply::Done)
             }
-            Command::Restore { bucket, key, to } => self.restore(&bucket, &key, to.as_deref()),
-            Command::Exchange { bucket, key } => self.exchange(&bucket, &key),
+            Command::Restore { path, to } => self.restore(path.bucket(), path.key(), to.as_deref()),
+            Command::Exchange(path) => self.exchange(path.bucket(), path.key()),
             Command::Keeping(command) => {
                 self.replaced = Removal::Undoable;
                 self.dispatch(*command)
@@ -200,7 +200,7 @@ impl Change<'_> {
             Command::WriteAt { bucket, key, offset, extents, etag } => {
                 self.write_at((&bucket, &key), offset, extents, etag.as_deref())
             }
-            Command::Truncate { bucket, key, size } => self.truncate((&bucket, &key), size),
+            Command::Truncate { file, size } => self.truncate((file.bucket(), file.key()), size),
             Command::SetVersioning { bucket, versioning } => {
                 self.set_versioning(&bucket, versioning)
             }
@@ -216,7 +216,10 @@ impl Change<'_> {
 }
 
 /// Applies one command to the state below `table`, all of it or nothing.
-pub(super) fn apply(
+///
+/// # Errors
+/// When the table fails or the command cannot be read. A refusal is an answer.
+pub fn apply(
     (term, time): (Term, Timestamp),
     table: &mut Overlay<'_>,
     command: &[u8],

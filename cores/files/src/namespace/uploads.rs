@@ -54,6 +54,13 @@ fn invalid_part(number: u16, reason: &str) -> FilesError {
     FilesError::InvalidPart { number, reason: reason.to_owned() }
 }
 
+pub(super) fn check_part_number(number: u16) -> Result<(), FilesError> {
+    match number {
+        1..=limits::PART_NUMBER_MAX => Ok(()),
+        _ => Err(invalid_part(number, "part numbers go from 1 to 10,000")),
+    }
+}
+
 impl Change<'_> {
     pub(super) fn has_uploads(&self, bucket: BucketId) -> Applied<bool> {
         let range = KeyRange::prefix(&keys::uploads_under(bucket, ""));
@@ -94,9 +101,7 @@ impl Change<'_> {
         options: FinishOptions,
     ) -> Applied<Reply> {
         let (_, id, _) = self.find_upload(path)?;
-        if !(1..=limits::PART_NUMBER_MAX).contains(&number) {
-            return Err(invalid_part(number, "part numbers go from 1 to 10,000").into());
-        }
+        check_part_number(number)?;
         let size = content.size();
         if size > limits::PART_BYTES_MAX {
             let maximum = limits::PART_BYTES_MAX;

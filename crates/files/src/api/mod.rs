@@ -7,5 +7,6 @@ mod versions;
 
 pub use native::NativeFiles;
 pub use onefold_files_core::api::*;
+pub use onefold_files_core::request::{Request, Response, WriteTarget};
 pub use system::{ByteStream, FileReader, FileSystem, FileWriter, RangeSource};
 pub use versions::VersionedFiles;

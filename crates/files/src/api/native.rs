@@ -6,9 +6,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::system::FileSystem;
-use super::{FileInfo, FilePath, FilesError, Quota, RecordPage, RemovedInfo, Totals};
+use super::{FileInfo, FilePath, FilesError, Quota, RecordPage, RemovedInfo, Request, Totals};
 
-/// A file system whose files change and grow, and whose folders have snapshots.
+/// A file system whose files change and grow, and whose folders have snapshots. Its one further
+/// primitive is [`write_at`](Self::write_at).
 #[async_trait]
 pub trait NativeFiles: FileSystem {
     /// Where the records of a file are that was written by [`FileSystem::append`], from one on, at
@@ -22,7 +23,9 @@ pub trait NativeFiles: FileSystem {
         file: &FilePath,
         from: u64,
         limit: usize,
-    ) -> Result<RecordPage, FilesError>;
+    ) -> Result<RecordPage, FilesError> {
+        self.call(Request::Records { file: file.clone(), from, limit }).await?.try_into()
+    }
 
     /// Waits until a file is another one than that with this ETag, at most this long and 20 seconds,
     /// and answers how it is then.
@@ -34,7 +37,10 @@ pub trait NativeFiles: FileSystem {
         file: &FilePath,
         etag: &str,
         timeout: Duration,
-    ) -> Result<FileInfo, FilesError>;
+    ) -> Result<FileInfo, FilesError> {
+        let (file, etag) = (file.clone(), etag.to_owned());
+        self.call(Request::WaitForChange { file, etag, timeout }).await?.try_into()
+    }
 
     /// Writes bytes, at most [`APPEND_BYTES_MAX`](super::limits::APPEND_BYTES_MAX), into a file, in one
     /// atomic step: readers see all of them or none. What lies between its end and `offset` reads as
@@ -53,7 +59,9 @@ pub trait NativeFiles: FileSystem {
     ///
     /// # Errors
     /// Those of [`write_at`](Self::write_at).
-    async fn truncate(&self, file: &FilePath, size: u64) -> Result<FileInfo, FilesError>;
+    async fn truncate(&self, file: &FilePath, size: u64) -> Result<FileInfo, FilesError> {
+        self.call(Request::Truncate { file: file.clone(), size }).await?.try_into()
+    }
 
     /// Makes a second folder with everything that the first has at this moment, in constant time
     /// whatever its size: they share what neither changes. Either may be the whole content of a
@@ -62,19 +70,25 @@ pub trait NativeFiles: FileSystem {
     /// # Errors
     /// `NoSuchBucket`, `NoSuchKey`, `PreconditionFailed`, `QuotaExceeded`; `Invalid` for files and in
     /// buckets with versions.
-    async fn snapshot(&self, from: &FilePath, to: &FilePath) -> Result<Totals, FilesError>;
+    async fn snapshot(&self, from: &FilePath, to: &FilePath) -> Result<Totals, FilesError> {
+        self.call(Request::Snapshot { from: from.clone(), to: to.clone() }).await?.try_into()
+    }
 
     /// How much is below a folder, or in a bucket without its older versions, in constant time.
     ///
     /// # Errors
     /// `NoSuchBucket`, `NoSuchKey`.
-    async fn totals(&self, path: &FilePath) -> Result<Totals, FilesError>;
+    async fn totals(&self, path: &FilePath) -> Result<Totals, FilesError> {
+        self.call(Request::Totals(path.clone())).await?.try_into()
+    }
 
     /// Bounds what a bucket may hold. What it holds beyond that already stays.
     ///
     /// # Errors
     /// `NoSuchBucket`.
-    async fn set_quota(&self, bucket: &str, quota: Quota) -> Result<(), FilesError>;
+    async fn set_quota(&self, bucket: &str, quota: Quota) -> Result<(), FilesError> {
+        self.call(Request::SetQuota { bucket: bucket.to_owned(), quota }).await?.try_into()
+    }
 
     /// What was removed and can be brought back, by key, then number, after one of them; at most
     /// [`PAGE_ENTRIES_MAX`](super::limits::PAGE_ENTRIES_MAX).
@@ -86,22 +100,28 @@ pub trait NativeFiles: FileSystem {
         bucket: &str,
         prefix: &str,
         after: Option<(String, u64)>,
-    ) -> Result<Vec<RemovedInfo>, FilesError>;
+    ) -> Result<Vec<RemovedInfo>, FilesError> {
+        let (bucket, prefix) = (bucket.to_owned(), prefix.to_owned());
+        self.call(Request::ListRemoved { bucket, prefix, after }).await?.try_into()
+    }
 
     /// Brings back what was removed last under a path, there or under another key of its bucket.
     ///
     /// # Errors
     /// `NoSuchBucket`, `Invalid` when there is nothing, `PreconditionFailed` when something took its
     /// place, `QuotaExceeded`.
-    async fn restore(&self, path: &FilePath, to: Option<&str>) -> Result<Totals, FilesError>;
+    async fn restore(&self, path: &FilePath, to: Option<&str>) -> Result<Totals, FilesError> {
+        self.call(Request::Restore { path: path.clone(), to: to.map(str::to_owned) })
+            .await?
+            .try_into()
+    }
 
     /// Brings back what was removed last under a path, in the place of what is there now. That can be
     /// brought back in the same way.
     ///
     /// # Errors
-    /// `NoSuchBucket`, `Invalid` when there is nothing, `QuotaExceeded`; `PreconditionFailed` from a file
-    /// system that cannot do this, when something took its place.
+    /// `NoSuchBucket`, `Invalid` when there is nothing, `QuotaExceeded`.
     async fn exchange(&self, path: &FilePath) -> Result<Totals, FilesError> {
-        self.restore(path, None).await
+        self.call(Request::Exchange(path.clone())).await?.try_into()
     }
 }

@@ -11,9 +11,10 @@ use futures::stream::BoxStream;
 
 use super::{
     AppendRequest, Appended, BucketInfo, Condition, CopyOptions, CreateOptions, FileInfo, FilePath,
-    FilesError, FinishOptions, ListPage, ListRequest, PartPage, Removal, SplitPage, SplitRequest,
-    UploadPage, Usage,
+    FilesError, FinishOptions, ListPage, ListRequest, PartPage, Removal, Request, Response,
+    SplitPage, SplitRequest, UploadPage, Usage, WriteTarget,
 };
+use crate::content::Content;
 
 /// Pieces of a file in order, each at most [`PIECE_BYTES_MAX`](super::limits::PIECE_BYTES_MAX) and
 /// verified. After an error the stream ends.
@@ -23,40 +24,91 @@ pub type ByteStream = BoxStream<'static, Result<Bytes, FilesError>>;
 /// was called, on whichever node.
 ///
 /// A dropped future leaves no half-done change: a command is carried out whole or not at all.
+///
+/// Four methods are primitives: [`call`](Self::call), [`writer`](Self::writer),
+/// [`source`](Self::source) and [`append`](Self::append). All others are written here, in their terms.
+/// A file system with no namespace behind it may write those instead, and leave the first three out.
 #[async_trait]
 pub trait FileSystem: Send + Sync {
+    /// Answers a question, or carries a change out once.
+    ///
+    /// # Errors
+    /// Those of the method that makes the request.
+    async fn call(&self, request: Request) -> Result<Response, FilesError> {
+        Err(unsupported(&request))
+    }
+
+    /// Starts a file, a part or a record.
+    ///
+    /// # Errors
+    /// Those of the method that names the target.
+    async fn writer(&self, target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
+        Err(unsupported(&target))
+    }
+
+    /// What reads the content that [`Request::Open`] answered.
+    ///
+    /// # Errors
+    /// `Invalid` from a file system without chunks.
+    fn source(&self, content: Content) -> Result<Arc<dyn RangeSource>, FilesError> {
+        Err(unsupported(&content))
+    }
+
+    /// Appends records to a file, in one atomic step and once: they lie behind each other, and behind
+    /// all that was acknowledged before. The file is created if it does not exist. Any number of
+    /// writers may append to one file; all readers see the same order.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`, `InvalidKey`, `TooLarge`, `PreconditionFailed`, `WrongOffset`, `QuotaExceeded`;
+    /// `Invalid` in a bucket with versions.
+    async fn append(&self, request: AppendRequest, bytes: Bytes) -> Result<Appended, FilesError>;
+
     /// Creates a bucket.
     ///
     /// # Errors
     /// `InvalidBucketName`, `BucketExists`.
-    async fn create_bucket(&self, bucket: &str) -> Result<(), FilesError>;
+    async fn create_bucket(&self, bucket: &str) -> Result<(), FilesError> {
+        self.call(Request::CreateBucket { bucket: bucket.to_owned() }).await?.try_into()
+    }
 
     /// Deletes a bucket without files and uploads.
     ///
     /// # Errors
     /// `NoSuchBucket`, `BucketNotEmpty`.
-    async fn delete_bucket(&self, bucket: &str) -> Result<(), FilesError>;
+    async fn delete_bucket(&self, bucket: &str) -> Result<(), FilesError> {
+        self.call(Request::DeleteBucket { bucket: bucket.to_owned() }).await?.try_into()
+    }
 
     /// All buckets by name; at most 10,000 exist.
-    async fn list_buckets(&self) -> Result<Vec<BucketInfo>, FilesError>;
+    async fn list_buckets(&self) -> Result<Vec<BucketInfo>, FilesError> {
+        self.call(Request::ListBuckets).await?.try_into()
+    }
 
     /// One bucket.
     ///
     /// # Errors
     /// `NoSuchBucket`.
-    async fn head_bucket(&self, bucket: &str) -> Result<BucketInfo, FilesError>;
+    async fn head_bucket(&self, bucket: &str) -> Result<BucketInfo, FilesError> {
+        self.call(Request::HeadBucket { bucket: bucket.to_owned() }).await?.try_into()
+    }
 
     /// One file.
     ///
     /// # Errors
     /// `NoSuchBucket`, `NoSuchKey`.
-    async fn stat(&self, bucket: &str, key: &str) -> Result<FileInfo, FilesError>;
+    async fn stat(&self, bucket: &str, key: &str) -> Result<FileInfo, FilesError> {
+        self.call(Request::Stat { bucket: bucket.to_owned(), key: key.to_owned() })
+            .await?
+            .try_into()
+    }
 
     /// A page of keys.
     ///
     /// # Errors
     /// `NoSuchBucket`.
-    async fn list(&self, request: ListRequest) -> Result<ListPage, FilesError>;
+    async fn list(&self, request: ListRequest) -> Result<ListPage, FilesError> {
+        self.call(Request::List(request)).await?.try_into()
+    }
 
     /// Starts a file. Nothing is visible until [`FileWriter::finish`], which decides on everything
     /// checked here once more: a node that lags may let in a writer whose condition fails already.
@@ -68,20 +120,30 @@ pub trait FileSystem: Send + Sync {
         bucket: &str,
         key: &str,
         options: CreateOptions,
-    ) -> Result<Box<dyn FileWriter>, FilesError>;
+    ) -> Result<Box<dyn FileWriter>, FilesError> {
+        let (bucket, key) = (bucket.to_owned(), key.to_owned());
+        self.writer(WriteTarget::File { bucket, key, options }).await
+    }
 
     /// Opens the file as it is now: what is read later is this content, even if the key is written
     /// or removed meanwhile (for as long as removed bytes are kept: at least some minutes).
     ///
     /// # Errors
     /// `NoSuchBucket`, `NoSuchKey`.
-    async fn open(&self, bucket: &str, key: &str) -> Result<FileReader, FilesError>;
+    async fn open(&self, bucket: &str, key: &str) -> Result<FileReader, FilesError> {
+        let request = Request::Open { bucket: bucket.to_owned(), key: key.to_owned() };
+        let (info, content) = self.call(request).await?.try_into()?;
+        Ok(FileReader::new(info, self.source(content)?))
+    }
 
     /// Removes a file; says whether there was one.
     ///
     /// # Errors
     /// `NoSuchBucket`.
-    async fn remove(&self, bucket: &str, key: &str) -> Result<bool, FilesError>;
+    async fn remove(&self, bucket: &str, key: &str) -> Result<bool, FilesError> {
+        let removed = self.remove_many(bucket, &[key.to_owned()], Removal::Undoable).await?;
+        Ok(removed.first().copied().unwrap_or_default())
+    }
 
     /// Removes up to [`REMOVE_KEYS_MAX`](super::limits::REMOVE_KEYS_MAX) files in one atomic step;
     /// says for each whether it was there.
@@ -93,7 +155,11 @@ pub trait FileSystem: Send + Sync {
         bucket: &str,
         keys: &[String],
         removal: Removal,
-    ) -> Result<Vec<bool>, FilesError>;
+    ) -> Result<Vec<bool>, FilesError> {
+        let (bucket, keys) = (bucket.to_owned(), keys.to_vec());
+        let request = Request::Remove { bucket, keys, removal };
+        self.call(request).await?.try_into()
+    }
 
     /// Removes every file whose key starts with `prefix`, and says how many: a folder (or all of the
     /// bucket, for an empty prefix) at once, others and versioned ones in many steps.
@@ -105,16 +171,18 @@ pub trait FileSystem: Send + Sync {
         bucket: &str,
         prefix: &str,
         removal: Removal,
-    ) -> Result<u64, FilesError>;
-
-    /// Appends records to a file, in one atomic step and once: they lie behind each other, and behind
-    /// all that was acknowledged before. The file is created if it does not exist. Any number of
-    /// writers may append to one file; all readers see the same order.
-    ///
-    /// # Errors
-    /// `NoSuchBucket`, `InvalidKey`, `TooLarge`, `PreconditionFailed`, `WrongOffset`, `QuotaExceeded`;
-    /// `Invalid` in a bucket with versions.
-    async fn append(&self, request: AppendRequest, bytes: Bytes) -> Result<Appended, FilesError>;
+    ) -> Result<u64, FilesError> {
+        let mut removed = 0;
+        loop {
+            let (bucket, prefix) = (bucket.to_owned(), prefix.to_owned());
+            let step = self.call(Request::RemoveSome { bucket, prefix, removal }).await?;
+            let (count, more): (u64, bool) = step.try_into()?;
+            removed += count;
+            if !more {
+                return Ok(removed);
+            }
+        }
+    }
 
     /// Starts one record of any size, which its writer puts at the end of a file when it finishes, if
     /// the file ends at `offset` then. At 0 a file is created that does not exist.
@@ -127,7 +195,10 @@ pub trait FileSystem: Send + Sync {
         key: &str,
         options: CreateOptions,
         offset: u64,
-    ) -> Result<Box<dyn FileWriter>, FilesError>;
+    ) -> Result<Box<dyn FileWriter>, FilesError> {
+        let (bucket, key) = (bucket.to_owned(), key.to_owned());
+        self.writer(WriteTarget::Record { bucket, key, options, offset }).await
+    }
 
     /// Gives a file another key, or (both keys end in `/`) a folder with everything in it another
     /// name, atomically and in constant time, within a bucket or across buckets. The condition is on
@@ -141,7 +212,11 @@ pub trait FileSystem: Send + Sync {
         from: &FilePath,
         to: &FilePath,
         condition: Condition,
-    ) -> Result<(), FilesError>;
+    ) -> Result<(), FilesError> {
+        self.call(Request::Rename { from: from.clone(), to: to.clone(), condition })
+            .await?
+            .try_into()
+    }
 
     /// Puts a folder in the place of another one, atomically and whatever their sizes. What stood there is
     /// removed in the same step and can be brought back: the folder, and a file whose key is the folder's
@@ -155,8 +230,7 @@ pub trait FileSystem: Send + Sync {
     /// `NoSuchBucket`, `NoSuchKey`, `QuotaExceeded`; `Invalid` for files and whole buckets, for a folder
     /// that would go into itself, and from a file system that cannot do this.
     async fn replace(&self, from: &FilePath, to: &FilePath) -> Result<(), FilesError> {
-        let reason = format!("this file system cannot put {from} in the place of {to} in one step");
-        Err(FilesError::Invalid { reason })
+        self.call(Request::Replace { from: from.clone(), to: to.clone() }).await?.try_into()
     }
 
     /// Makes a second file of the same bytes, sharing them: constant time in bytes.
@@ -168,14 +242,19 @@ pub trait FileSystem: Send + Sync {
         from: &FilePath,
         to: &FilePath,
         options: CopyOptions,
-    ) -> Result<FileInfo, FilesError>;
+    ) -> Result<FileInfo, FilesError> {
+        self.call(Request::Copy { from: from.clone(), to: to.clone(), options }).await?.try_into()
+    }
 
     /// Creates the marker of a folder: an empty file whose key ends in `/` (the slash is added if it
     /// is missing). It is no error if it exists.
     ///
     /// # Errors
     /// `NoSuchBucket`, `InvalidKey`.
-    async fn make_directory(&self, bucket: &str, key: &str) -> Result<(), FilesError>;
+    async fn make_directory(&self, bucket: &str, key: &str) -> Result<(), FilesError> {
+        let (bucket, key) = (bucket.to_owned(), key.to_owned());
+        self.call(Request::MakeDirectory { bucket, key }).await?.try_into()
+    }
 
     /// Starts a multipart upload and answers its id.
     ///
@@ -186,7 +265,10 @@ pub trait FileSystem: Send + Sync {
         bucket: &str,
         key: &str,
         options: CreateOptions,
-    ) -> Result<String, FilesError>;
+    ) -> Result<String, FilesError> {
+        let (bucket, key) = (bucket.to_owned(), key.to_owned());
+        self.call(Request::CreateUpload { bucket, key, options }).await?.try_into()
+    }
 
     /// Starts a part; it replaces an earlier part of that number when its writer finishes.
     ///
@@ -198,7 +280,10 @@ pub trait FileSystem: Send + Sync {
         key: &str,
         upload: &str,
         number: u16,
-    ) -> Result<Box<dyn FileWriter>, FilesError>;
+    ) -> Result<Box<dyn FileWriter>, FilesError> {
+        let (bucket, key, upload) = (bucket.to_owned(), key.to_owned(), upload.to_owned());
+        self.writer(WriteTarget::Part { bucket, key, upload, number }).await
+    }
 
     /// Makes the named parts (number, ETag without quotes) the content of the file, in one atomic
     /// step, and drops the others. `options.etag` and `options.headers` apply to the file. The
@@ -214,13 +299,22 @@ pub trait FileSystem: Send + Sync {
         parts: &[(u16, String)],
         condition: Condition,
         options: FinishOptions,
-    ) -> Result<FileInfo, FilesError>;
+    ) -> Result<FileInfo, FilesError> {
+        let (bucket, key, upload) = (bucket.to_owned(), key.to_owned(), upload.to_owned());
+        let parts = parts.to_vec();
+        self.call(Request::CompleteUpload { bucket, key, upload, parts, condition, options })
+            .await?
+            .try_into()
+    }
 
     /// Drops an upload and its parts.
     ///
     /// # Errors
     /// `NoSuchUpload`.
-    async fn abort_upload(&self, bucket: &str, key: &str, upload: &str) -> Result<(), FilesError>;
+    async fn abort_upload(&self, bucket: &str, key: &str, upload: &str) -> Result<(), FilesError> {
+        let (bucket, key, upload) = (bucket.to_owned(), key.to_owned(), upload.to_owned());
+        self.call(Request::AbortUpload { bucket, key, upload }).await?.try_into()
+    }
 
     /// Parts uploaded so far, with numbers greater than `after`; `limit` up to
     /// [`PAGE_ENTRIES_MAX`](super::limits::PAGE_ENTRIES_MAX).
@@ -234,7 +328,10 @@ pub trait FileSystem: Send + Sync {
         upload: &str,
         after: u16,
         limit: usize,
-    ) -> Result<PartPage, FilesError>;
+    ) -> Result<PartPage, FilesError> {
+        let (bucket, key, upload) = (bucket.to_owned(), key.to_owned(), upload.to_owned());
+        self.call(Request::ListParts { bucket, key, upload, after, limit }).await?.try_into()
+    }
 
     /// Uploads in progress whose key starts with `prefix`, after the given key and id. `None` for
     /// the id skips all uploads of that key.
@@ -247,16 +344,27 @@ pub trait FileSystem: Send + Sync {
         prefix: &str,
         after: Option<(String, Option<String>)>,
         limit: usize,
-    ) -> Result<UploadPage, FilesError>;
+    ) -> Result<UploadPage, FilesError> {
+        let (bucket, prefix) = (bucket.to_owned(), prefix.to_owned());
+        self.call(Request::ListUploads { bucket, prefix, after, limit }).await?.try_into()
+    }
 
     /// Ranges of files for parallel reading, with the nodes that hold them.
     ///
     /// # Errors
     /// `NoSuchBucket`.
-    async fn splits(&self, request: SplitRequest) -> Result<SplitPage, FilesError>;
+    async fn splits(&self, request: SplitRequest) -> Result<SplitPage, FilesError> {
+        self.call(Request::Splits(request)).await?.try_into()
+    }
 
     /// What is stored, and how well.
-    async fn usage(&self) -> Result<Usage, FilesError>;
+    async fn usage(&self) -> Result<Usage, FilesError> {
+        self.call(Request::Usage).await?.try_into()
+    }
+}
+
+fn unsupported(what: &dyn fmt::Debug) -> FilesError {
+    FilesError::Invalid { reason: format!("this file system does not take {what:?}") }
 }
 
 /// A file (or part of a multipart upload) being written. Dropping it is aborting it.

@@ -139,7 +139,7 @@ impl LocalFiles {
                 }
                 moves.push((*extent, elsewhere));
             }
-            self.done(Command::Relocate { row: row.clone(), moves }).await?;
+            self.commands.run(&Command::Relocate { row: row.clone(), moves }).await?;
         }
         Ok(bytes)
     }

@@ -2,10 +2,8 @@
 
 mod compact;
 mod files;
-mod native;
+mod in_place;
 mod node;
-mod splits;
-mod versions;
 
 pub use files::LocalFiles;
 pub use node::{FilesConfig, FilesNode};

@@ -225,7 +225,7 @@ impl Master {
         let decision = Command::Decision { term: Term(term), command: Box::new(command) };
         let mut is_in_doubt = false;
         loop {
-            let answer = commands.run_once(&decision, turn.once).await;
+            let answer = commands.run_once(&decision, (&turn).into()).await;
             is_in_doubt |= matches!(answer, Err(FilesError::Unknown { .. }));
             let is_open = match &answer {
                 Ok(_) => false,

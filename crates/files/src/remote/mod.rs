@@ -3,9 +3,9 @@
 
 mod client;
 pub(crate) mod methods;
-mod native;
 #[cfg(feature = "node")]
 mod service;
+mod writer;
 
 pub use client::RemoteFiles;
 #[cfg(feature = "node")]

@@ -10,13 +10,15 @@ use onefold_transport::Router;
 use tokio_util::sync::CancellationToken;
 
 use super::methods::{
-    AbortWriter, Answer, Append, Call, FinishWriter, OpenWriter, Piece, ReadExtents, Request,
-    Response, Settle, TRANSFER_BYTES_MAX, WriteAt, WriteAtCall, WritePiece, WriteTarget,
+    AbortWriter, Answer, Append, Call, FinishWriter, OpenWriter, Piece, ReadExtents, Settle,
+    TRANSFER_BYTES_MAX, WriteAt, WriteAtCall, WritePiece,
 };
-use crate::api::{FileInfo, FileSystem, FileWriter, FilesError, FinishOptions, NativeFiles};
+use crate::api::{
+    FileInfo, FileSystem, FileWriter, FilesError, FinishOptions, NativeFiles, WriteTarget,
+};
 use crate::content::PIECES_AHEAD;
 use crate::local::LocalFiles;
-use crate::namespace::{Extent, FileRecord};
+use crate::namespace::Extent;
 use crate::sessions::Once;
 
 /// Most files that clients write through one node at once.
@@ -74,90 +76,6 @@ impl RemoteService {
         }
     }
 
-    async fn call(&self, request: Request, once: Once) -> Result<Response, FilesError> {
-        let files = self.0.files.named(once);
-        Ok(match request {
-            Request::CreateBucket { bucket } => {
-                files.create_bucket(&bucket).await?;
-                Response::Done
-            }
-            Request::DeleteBucket { bucket } => {
-                files.delete_bucket(&bucket).await?;
-                Response::Done
-            }
-            Request::ListBuckets => Response::Buckets(files.list_buckets().await?),
-            Request::HeadBucket { bucket } => Response::Bucket(files.head_bucket(&bucket).await?),
-            Request::Open { bucket, key } => {
-                let FileRecord { info, content, .. } = files.find(&bucket, &key).await?;
-                Response::Opened(info, content)
-            }
-            Request::Stat { bucket, key } => Response::File(files.stat(&bucket, &key).await?),
-            Request::List(request) => Response::List(files.list(request).await?),
-            Request::Remove { bucket, keys, removal } => {
-                Response::Removed(files.remove_many(&bucket, &keys, removal).await?)
-            }
-            Request::RemoveSome { bucket, prefix, removal } => {
-                let (count, more) = files.remove_some(&bucket, &prefix, removal).await?;
-                Response::RemovedSome(count, more)
-            }
-            Request::Rename { from, to, condition } => {
-                files.rename(&from, &to, condition).await?;
-                Response::Done
-            }
-            Request::Copy { from, to, options } => {
-                Response::File(files.copy(&from, &to, options).await?)
-            }
-            Request::MakeDirectory { bucket, key } => {
-                files.make_directory(&bucket, &key).await?;
-                Response::Done
-            }
-            Request::CreateUpload { bucket, key, options } => {
-                Response::Upload(files.create_upload(&bucket, &key, options).await?)
-            }
-            Request::CompleteUpload { bucket, key, upload, parts, condition, options } => {
-                let done =
-                    files.complete_upload(&bucket, &key, &upload, &parts, condition, options);
-                Response::File(done.await?)
-            }
-            Request::AbortUpload { bucket, key, upload } => {
-                files.abort_upload(&bucket, &key, &upload).await?;
-                Response::Done
-            }
-            Request::ListParts { bucket, key, upload, after, limit } => {
-                Response::Parts(files.list_parts(&bucket, &key, &upload, after, limit).await?)
-            }
-            Request::ListUploads { bucket, prefix, after, limit } => {
-                Response::Uploads(files.list_uploads(&bucket, &prefix, after, limit).await?)
-            }
-            Request::Splits(request) => Response::Splits(files.splits(request).await?),
-            Request::Usage => Response::Usage(files.usage().await?),
-            Request::Records { file, from, limit } => {
-                Response::Records(files.records(&file, from, limit).await?)
-            }
-            Request::WaitForChange { file, etag, timeout } => {
-                Response::File(files.wait_for_change(&file, &etag, timeout).await?)
-            }
-            Request::Truncate { file, size } => Response::File(files.truncate(&file, size).await?),
-            Request::Snapshot { from, to } => Response::Totals(files.snapshot(&from, &to).await?),
-            Request::Totals(path) => Response::Totals(files.totals(&path).await?),
-            Request::SetQuota { bucket, quota } => {
-                files.set_quota(&bucket, quota).await?;
-                Response::Done
-            }
-            Request::ListRemoved { bucket, prefix, after } => {
-                Response::RemovedList(files.list_removed(&bucket, &prefix, after).await?)
-            }
-            Request::Restore { path, to } => {
-                Response::Totals(files.restore(&path, to.as_deref()).await?)
-            }
-            Request::Exchange(path) => Response::Totals(files.exchange(&path).await?),
-            Request::Replace { from, to } => {
-                files.replace(&from, &to).await?;
-                Response::Done
-            }
-        })
-    }
-
     async fn open_writer(&self, target: WriteTarget, once: Once) -> Result<u64, FilesError> {
         let full = || FilesError::Overloaded {
             reason: format!("{WRITERS_MAX} files are being written through this node"),
@@ -165,18 +83,7 @@ impl RemoteService {
         if self.writers().len() >= WRITERS_MAX {
             return Err(full());
         }
-        let files = self.0.files.named(once);
-        let writer = match target {
-            WriteTarget::File { bucket, key, options } => {
-                files.create(&bucket, &key, options).await?
-            }
-            WriteTarget::Part { bucket, key, upload, number } => {
-                files.upload_part(&bucket, &key, &upload, number).await?
-            }
-            WriteTarget::Record { bucket, key, options, offset } => {
-                files.append_large(&bucket, &key, options, offset).await?
-            }
-        };
+        let writer = self.0.files.named(once).writer(target).await?;
         let mut writers = self.writers();
         if writers.len() >= WRITERS_MAX {
             return Err(full());
@@ -253,42 +160,27 @@ impl RemoteService {
 
     /// Enters the methods into the node's router.
     pub(crate) fn register(&self, router: &mut Router) {
-        let service = self.clone();
-        router.call::<Call, _, _>(move |_, (request, once), _| {
-            let service = service.clone();
-            async move {
-                let answer = service.call(request, once).await;
-                let is_leader = service.0.files.leads();
-                Ok((Answer { answer, is_leader }, Bytes::new()))
-            }
+        router.answer(Call, self, |service, (request, once)| async move {
+            let files = service.0.files.named(once);
+            Ok(Answer { answer: files.call(request).await, is_leader: files.leads() })
         });
-        let service = self.clone();
-        router.call::<Settle, _, _>(move |_, once, _| {
-            let files = service.0.files.clone();
-            async move { Ok((files.settle(once).await, Bytes::new())) }
+        router.answer(Settle, self, |service, once| async move {
+            Ok(service.0.files.settle(once).await)
         });
-        let service = self.clone();
-        router.call::<OpenWriter, _, _>(move |_, (target, once), _| {
-            let service = service.clone();
-            async move { Ok((service.open_writer(target, once).await, Bytes::new())) }
+        router.answer(OpenWriter, self, |service, (target, once)| async move {
+            Ok(service.open_writer(target, once).await)
+        });
+        router.answer(FinishWriter, self, |service, (id, options)| async move {
+            Ok(service.finish(id, options).await)
+        });
+        router.answer(AbortWriter, self, |service, id| async move {
+            service.abort(id).await;
+            Ok(())
         });
         let service = self.clone();
         router.call::<WritePiece, _, _>(move |_, piece, body| {
             let service = service.clone();
             async move { Ok((service.write(piece, body).await, Bytes::new())) }
-        });
-        let service = self.clone();
-        router.call::<FinishWriter, _, _>(move |_, (id, options), _| {
-            let service = service.clone();
-            async move { Ok((service.finish(id, options).await, Bytes::new())) }
-        });
-        let service = self.clone();
-        router.call::<AbortWriter, _, _>(move |_, id, _| {
-            let service = service.clone();
-            async move {
-                service.abort(id).await;
-                Ok(((), Bytes::new()))
-            }
         });
         let service = self.clone();
         router.call::<Append, _, _>(move |_, call, body| {

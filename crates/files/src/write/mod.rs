@@ -25,4 +25,4 @@ pub(crate) use driver::NodeDriver;
 pub(crate) use held::HeldChunks;
 pub(crate) use pieces::PieceWriter;
 pub(crate) use pool::ChunkPool;
-pub(crate) use writer::{LocalWriter, Target};
+pub(crate) use writer::LocalWriter;

@@ -8,25 +8,14 @@ use super::held::HeldChunks;
 use super::pieces::PieceWriter;
 use super::pool::ChunkPool;
 use crate::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PART_BYTES_MAX, PIECE_BYTES_MAX};
-use crate::api::{CreateOptions, FileInfo, FileWriter, FilesError, FinishOptions};
+use crate::api::{FileInfo, FileWriter, FilesError, FinishOptions, WriteTarget};
 use crate::commands::Commands;
-use crate::etag;
-use crate::namespace::{Command, Content, Reply};
-
-/// What is being written.
-pub(crate) enum Target {
-    /// A file.
-    File { bucket: String, key: String, options: CreateOptions },
-    /// A record at the end of a file that ends at `offset`.
-    Record { bucket: String, key: String, options: CreateOptions, offset: u64 },
-    /// A part of a multipart upload.
-    Part { bucket: String, key: String, upload: String, number: u16 },
-}
+use crate::namespace::Content;
 
 /// Writes one file.
 pub(crate) struct LocalWriter {
     commands: Commands,
-    target: Target,
+    target: WriteTarget,
     hasher: Hasher,
     size: u64,
     /// Bytes that do not fill a piece yet.
@@ -39,7 +28,7 @@ impl LocalWriter {
         commands: Commands,
         pool: ChunkPool,
         held: &HeldChunks,
-        target: Target,
+        target: WriteTarget,
     ) -> Self {
         let (hasher, buffer) = (Hasher::new(), BytesMut::new());
         let pieces = PieceWriter::new(pool, held);
@@ -48,8 +37,8 @@ impl LocalWriter {
 
     fn check_size(&self, more: usize) -> Result<(), FilesError> {
         let (what, maximum) = match self.target {
-            Target::File { .. } | Target::Record { .. } => ("the file", FILE_BYTES_MAX),
-            Target::Part { .. } => ("the part", PART_BYTES_MAX),
+            WriteTarget::File { .. } | WriteTarget::Record { .. } => ("the file", FILE_BYTES_MAX),
+            WriteTarget::Part { .. } => ("the part", PART_BYTES_MAX),
         };
         let bytes = self.size + more as u64;
         if bytes <= maximum {
@@ -61,7 +50,7 @@ impl LocalWriter {
     /// Has everything on disk, and says where.
     async fn content(&mut self) -> Result<Content, FilesError> {
         let rest = self.buffer.split().freeze();
-        let is_file = matches!(self.target, Target::File { .. });
+        let is_file = matches!(self.target, WriteTarget::File { .. });
         let is_whole = rest.len() as u64 == self.size;
         if is_whole && (rest.is_empty() || is_file && rest.len() <= INLINE_BYTES_MAX) {
             return Ok(Content::inline(rest));
@@ -104,32 +93,8 @@ impl FileWriter for LocalWriter {
     async fn finish(mut self: Box<Self>, finish: FinishOptions) -> Result<FileInfo, FilesError> {
         let content = self.content().await?;
         let digest = self.hasher.finish().await?;
-        etag::check(finish.expected_md5, digest)?;
-        let etag = finish.etag.clone().unwrap_or_else(|| etag::plain(digest));
-        let command = match &mut self.target {
-            Target::File { bucket, key, options } => {
-                options.attributes.headers.extend(finish.headers);
-                let (bucket, key) = (std::mem::take(bucket), std::mem::take(key));
-                let options = std::mem::take(options);
-                Command::PutFile { bucket, key, content, etag, options }.keeping()
-            }
-            Target::Record { bucket, key, options, offset } => {
-                let (bucket, key) = (std::mem::take(bucket), std::mem::take(key));
-                let (options, offset) = (std::mem::take(options), Some(*offset));
-                let (extents, lengths) = (content.extents, vec![self.size]);
-                Command::Append { bucket, key, extents, lengths, options, offset }
-            }
-            Target::Part { bucket, key, upload, number } => {
-                let (bucket, key) = (std::mem::take(bucket), std::mem::take(key));
-                let (upload, number) = (std::mem::take(upload), *number);
-                Command::PutPart { bucket, key, upload, number, content, etag, options: finish }
-            }
-        };
-        match self.commands.run(&command).await? {
-            Reply::File(info) => Ok(info),
-            Reply::Appended(appended) => Ok(appended.into()),
-            other => Err(FilesError::Internal { reason: format!("a file became {other:?}") }),
-        }
+        let command = self.target.into_command(content, digest, finish)?;
+        self.commands.run(&command).await?.into_response()?.try_into()
     }
 
     async fn abort(self: Box<Self>) {}

@@ -2,6 +2,9 @@
 #![allow(clippy::unwrap_used)]
 
 mod books;
+mod flat;
+mod model;
+mod steps;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -19,12 +22,15 @@ use super::records::{
 };
 use super::tree::find_file;
 use super::versions::{VersionRecord, sequence_of};
-use super::{keys, state};
+use super::{Work, keys, state};
 use crate::api::{
-    AppendRequest, Condition, CopyOptions, CreateOptions, FilePath, FilesError, FinishOptions,
-    ListRequest, Quota, Removal, RemoveCondition, RemoveTarget, Removed, Totals, Version,
-    VersionEntry, VersionPage, Versioning, VersionsRequest,
+    Condition, CopyOptions, CreateOptions, FilePath, FilesError, FinishOptions, ListRequest, Quota,
+    Removal, RemoveCondition, RemoveTarget, Totals, Version, VersionEntry, Versioning,
+    VersionsRequest,
 };
+use crate::request::Request;
+
+const BUCKET: &str = "bucket";
 
 /// The term of all entries.
 const TERM: Term = Term(3);
@@ -82,6 +88,12 @@ impl Store {
         self.run(Command::PutFile { bucket, key, content, etag, options })
     }
 
+    fn upload(&mut self, key: &str) -> String {
+        let (bucket, key, options) = (BUCKET.to_owned(), key.to_owned(), CreateOptions::default());
+        let reply = self.run(Command::CreateUpload { bucket, key, options }).unwrap();
+        reply.into_response().unwrap().try_into().unwrap()
+    }
+
     fn with_tag<T: for<'de> serde::Deserialize<'de>>(&self, tag: u8) -> Vec<(Bytes, T)> {
         let pairs = self.table.scan(KeyRange::prefix(&[tag]), Order::Ascending);
         pairs
@@ -100,6 +112,15 @@ impl Store {
 
 fn extent(chunk: ChunkId, offset: u32, length: u32) -> Extent {
     Extent { chunk, offset, length }
+}
+
+fn path(key: &str) -> FilePath {
+    FilePath::new(BUCKET, key).unwrap()
+}
+
+fn command(request: Request) -> Command {
+    let Work::Change(command) = request.into() else { panic!("it changes nothing") };
+    command
 }
 
 fn with_bucket() -> Store {
@@ -228,12 +249,7 @@ fn parts_become_one_file_and_unused_parts_are_dropped() {
     let mut store = with_bucket();
     let chunk = store.allocate(&[1]);
     let (bucket, key) = ("bucket".to_owned(), "big".to_owned());
-    let create = Command::CreateUpload {
-        bucket: bucket.clone(),
-        key: key.clone(),
-        options: CreateOptions::default(),
-    };
-    let Reply::Upload(upload) = store.run(create).unwrap() else { panic!("no upload") };
+    let upload = store.upload(&key);
     for number in [3, 1, 2, 1] {
         let content = Content::in_chunks(vec![extent(chunk, u32::from(number) * PART, PART)]);
         let (bucket, key, upload) = (bucket.clone(), key.clone(), upload.clone());
@@ -301,7 +317,6 @@ fn a_quota_refuses_growth_and_nothing_else() {
     put(&mut store, "a", 50).unwrap();
     put(&mut store, "a", 49).unwrap();
     assert!(matches!(put(&mut store, "c", 1), Err(FilesError::QuotaExceeded { .. })));
-    let path = |key| FilePath::new("bucket", key).unwrap();
     let copy = Command::Copy { from: path("a"), to: path("c"), options: CopyOptions::default() };
     assert!(matches!(store.run(copy), Err(FilesError::QuotaExceeded { .. })));
     store.check();
@@ -315,15 +330,6 @@ fn parts_count_towards_the_quota_once() {
     let (bucket, key) = ("bucket".to_owned(), "big".to_owned());
     let quota = Quota { files: None, bytes: Some(150) };
     store.run(Command::SetQuota { bucket: bucket.clone(), quota }).unwrap();
-    let upload = |store: &mut Store| {
-        let (bucket, key, options) = (bucket.clone(), key.clone(), CreateOptions::default());
-        let Reply::Upload(upload) =
-            store.run(Command::CreateUpload { bucket, key, options }).unwrap()
-        else {
-            panic!("no upload")
-        };
-        upload
-    };
     let put = |store: &mut Store, upload: &str, number, length| {
         let content = Content::in_chunks(vec![extent(chunk, 0, length)]);
         let (bucket, key, upload) = (bucket.clone(), key.clone(), upload.to_owned());
@@ -331,7 +337,7 @@ fn parts_count_towards_the_quota_once() {
         store.run(Command::PutPart { bucket, key, upload, number, content, etag, options })
     };
     let used = |store: &Store| store.query().bucket("bucket").unwrap().used;
-    let (first, second) = (upload(&mut store), upload(&mut store));
+    let (first, second) = (store.upload(&key), store.upload(&key));
     put(&mut store, &first, 1, 100).unwrap();
     assert!(matches!(put(&mut store, &second, 1, 51), Err(FilesError::QuotaExceeded { .. })));
     put(&mut store, &first, 1, 140).unwrap();
@@ -355,4 +361,17 @@ fn parts_count_towards_the_quota_once() {
     store.run(Command::AbortUpload { bucket, key, upload: second }).unwrap();
     assert_eq!(used(&store), Totals { files: 1, bytes: 140 });
     store.check();
+}
+
+#[test]
+fn requests_and_their_commands_keep_their_bytes() {
+    let cases: [(Request, u8, u8, &[u8]); 3] = [
+        (Request::Truncate { file: path("a"), size: 7 }, 21, 32, b"\x06bucket\x01a\x07"),
+        (Request::Restore { path: path("a"), to: None }, 26, 26, b"\x06bucket\x01a\x00"),
+        (Request::Exchange(path("a")), 28, 38, b"\x06bucket\x01a"),
+    ];
+    for (request, on_the_wire, in_the_log, fields) in cases {
+        assert_eq!(postcard::to_allocvec(&request).unwrap(), [&[on_the_wire], fields].concat());
+        assert_eq!(command(request).encode(), [&[2, in_the_log], fields].concat());
+    }
 }

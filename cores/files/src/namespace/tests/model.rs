@@ -1,47 +1,49 @@
 //! The namespace beside the flat model.
 
+use super::flat::{File, Flat, Kept, Outcome, Page, page};
 use super::steps::{Step, native_step, step, versions_step};
 use super::*;
+use crate::api::{ErrorKind, FileInfo};
+use crate::etag::has_appended;
 
-/// Key, whether it is the latest and the null version; of a file its ETag, size and a header.
-type Shape = (String, bool, bool, Option<(String, u64, Option<String>)>);
+const HEADER: &str = "x-header";
 
-/// A version without its number, which both sides give out on their own.
-fn shape(entry: &VersionEntry) -> Shape {
-    let file = entry.file.as_ref().map(|file| {
-        let header = file.attributes.headers.get("x-header").cloned();
-        (file.etag.clone(), file.size, header)
-    });
-    (entry.key.clone(), entry.is_latest, entry.version == Version::Null, file)
+/// What the model knows of a file.
+fn file(info: &FileInfo) -> File {
+    let etag = Some(info.etag.clone()).filter(|etag| !has_appended(etag));
+    File { etag, size: info.size, header: info.attributes.headers.get(HEADER).cloned() }
+}
+
+fn if_absent(absent: bool) -> Condition {
+    if absent { Condition::IfAbsent } else { Condition::Always }
+}
+
+fn everything() -> ListRequest {
+    ListRequest { bucket: BUCKET.to_owned(), limit: 1000, ..ListRequest::default() }
 }
 
 /// Both sides of one run: the namespace and the model.
 struct Pair {
     store: Store,
-    model: MemoryFiles,
-    /// Key, the upload's id in the namespace, and in the model.
-    uploads: Vec<(String, String, String)>,
+    model: Flat,
+    /// Keys and ids, in the order of their creation.
+    uploads: Vec<(String, String)>,
     chunk: ChunkId,
     used: u32,
 }
 
-fn now<T>(future: impl Future<Output = T>) -> T {
-    future.now_or_never().expect("the model never waits")
-}
-
-fn kind<T>(result: &Result<T, FilesError>) -> Option<crate::api::ErrorKind> {
-    result.as_ref().err().map(FilesError::kind)
-}
-
-const BUCKET: &str = "bucket";
-
 impl Pair {
     fn new() -> Self {
         let mut store = with_bucket();
-        let model = MemoryFiles::new();
-        now(model.create_bucket(BUCKET)).unwrap();
         let chunk = store.allocate(&[1, 2, 3]);
-        Self { store, model, uploads: Vec::new(), chunk, used: 0 }
+        Self { store, model: Flat::default(), uploads: Vec::new(), chunk, used: 0 }
+    }
+
+    /// Runs a command, which has to end as it did in the model.
+    fn expect<T>(&mut self, expected: Outcome<T>, command: Command) -> Option<Reply> {
+        let actual = self.store.run(command);
+        assert_eq!(actual.as_ref().err().map(FilesError::kind), expected.err(), "{actual:?}");
+        actual.ok()
     }
 
     fn content(&mut self, length: u32) -> Content {
@@ -54,176 +56,109 @@ impl Pair {
 
     fn put(&mut self, key: String, condition: Condition, number: u8) {
         let etag = format!("etag{}", number % 4);
+        let expected = self.model.put(&key, File::new(Some(&etag), number.into()), &condition);
         let options = CreateOptions { condition, ..CreateOptions::default() };
-        let expected = now(async {
-            let mut writer = self.model.create(BUCKET, &key, options.clone()).await?;
-            writer.write(vec![0; number.into()].into()).await?;
-            let finish = FinishOptions { etag: Some(etag.clone()), ..FinishOptions::default() };
-            writer.finish(finish).await
-        });
         let content = self.content(number.into());
-        let bucket = BUCKET.to_owned();
-        let put = Command::PutFile { bucket, key, content, etag, options };
-        let put = if number.is_multiple_of(3) { put } else { put.keeping() };
-        assert_eq!(kind(&self.store.run(put)), kind(&expected));
-    }
-
-    fn rename(&mut self, from: &str, to: &str, absent: bool) {
-        let condition = if absent { Condition::IfAbsent } else { Condition::Always };
-        let from = FilePath::new(BUCKET, from).unwrap();
-        let to = FilePath::new(BUCKET, to).unwrap();
-        let expected = now(self.model.rename(&from, &to, condition.clone()));
-        let actual = self.store.run(Command::Rename { from, to, condition }.keeping());
-        assert_eq!(kind(&actual), kind(&expected));
+        let put = Command::PutFile { bucket: BUCKET.to_owned(), key, content, etag, options };
+        self.expect(expected, if number.is_multiple_of(3) { put } else { put.keeping() });
     }
 
     fn copy(&mut self, from: &str, to: &str, absent: bool) {
-        let condition = if absent { Condition::IfAbsent } else { Condition::Always };
-        let options = CopyOptions { condition, ..CopyOptions::default() };
-        let from = FilePath::new(BUCKET, from).unwrap();
-        let to = FilePath::new(BUCKET, to).unwrap();
-        let expected = now(self.model.copy(&from, &to, options.clone()));
-        let actual = self.store.run(Command::Copy { from, to, options });
-        assert_eq!(kind(&actual), kind(&expected));
+        let options = CopyOptions { condition: if_absent(absent), ..CopyOptions::default() };
+        let expected = self.model.copy(from, 0, to, &options.condition);
+        self.expect(expected, Command::Copy { from: path(from), to: path(to), options });
     }
 
-    fn part(&mut self, upload: usize, number: u16, bytes: u8) {
-        let Some((key, ours, theirs)) = self.uploads.get(upload).cloned() else { return };
+    fn part(&mut self, at: usize, number: u16, bytes: u8) {
+        let Some((key, upload)) = self.uploads.get(at).cloned() else { return };
         let etag = format!("part{}", bytes % 2);
-        let finish = FinishOptions { etag: Some(etag.clone()), ..FinishOptions::default() };
-        let expected = now(async {
-            let mut writer = self.model.upload_part(BUCKET, &key, &theirs, number).await?;
-            writer.write(vec![0; bytes.into()].into()).await?;
-            writer.finish(finish.clone()).await
-        });
+        let parts = self.model.uploads.get_mut(&(key.clone(), at)).ok_or(ErrorKind::NoSuchUpload);
+        let expected = parts.map(|all| all.insert(number, File::new(Some(&etag), bytes.into())));
+        let options = FinishOptions { etag: Some(etag.clone()), ..FinishOptions::default() };
         let (content, bucket) = (self.content(bytes.into()), BUCKET.to_owned());
-        let put =
-            Command::PutPart { bucket, key, upload: ours, number, content, etag, options: finish };
-        assert_eq!(kind(&self.store.run(put)), kind(&expected));
+        let put = Command::PutPart { bucket, key, upload, number, content, etag, options };
+        self.expect(expected, put);
     }
 
-    fn complete(&mut self, upload: usize, numbers: &[u16], absent: bool) {
-        let Some((key, ours, theirs)) = self.uploads.get(upload).cloned() else { return };
+    fn complete(&mut self, at: usize, numbers: &[u16], absent: bool) {
+        let Some((key, upload)) = self.uploads.get(at).cloned() else { return };
         let parts: Vec<_> = numbers.iter().map(|number| (*number, "part0".to_owned())).collect();
-        let condition = if absent { Condition::IfAbsent } else { Condition::Always };
-        let finish = FinishOptions { etag: Some("whole".to_owned()), ..FinishOptions::default() };
-        let expected = now(self.model.complete_upload(
-            BUCKET,
-            &key,
-            &theirs,
-            &parts,
-            condition.clone(),
-            finish.clone(),
-        ));
-        let bucket = BUCKET.to_owned();
-        let complete = Command::CompleteUpload {
-            bucket,
-            key,
-            upload: ours,
-            parts,
-            condition,
-            options: finish,
-        };
-        assert_eq!(kind(&self.store.run(complete)), kind(&expected));
+        let (bucket, condition) = (BUCKET.to_owned(), if_absent(absent));
+        let expected = self.model.complete(&(key.clone(), at), &parts, "whole", &condition);
+        let options = FinishOptions { etag: Some("whole".to_owned()), ..FinishOptions::default() };
+        let complete = Command::CompleteUpload { bucket, key, upload, parts, condition, options };
+        self.expect(expected, complete);
     }
 
     fn list(&self, request: &ListRequest) {
-        let expected = now(self.model.list(request.clone())).unwrap();
+        let all = self.model.below("").into_iter();
+        let rest = all.filter(|(key, _)| Some(key) > request.start_after.as_ref());
+        let expected = page(rest, request);
         let actual = self.store.query().list(request).unwrap();
-        let keys = |page: &crate::api::ListPage| -> Vec<_> {
-            let entries = page.entries.iter();
-            // Those of files that grew and changed are made up by each side.
-            let given = |etag: &str| etag.starts_with("etag").then(|| etag.to_owned());
-            entries.map(|e| (e.key.clone(), given(&e.info.etag), e.info.size)).collect()
-        };
-        assert_eq!(keys(&actual), keys(&expected), "{request:?}");
+        let entries = actual.entries.into_iter().map(|entry| (entry.key, file(&entry.info)));
+        assert_eq!(Vec::from_iter(entries), expected.entries, "{request:?}");
         assert_eq!(actual.common_prefixes, expected.common_prefixes, "{request:?}");
-        assert_eq!(actual.next, expected.next, "{request:?}");
+        assert_eq!(actual.next, expected.next.map(|(key, _)| key), "{request:?}");
     }
 
     fn list_uploads(&self, prefix: &str, after: Option<(String, Option<usize>)>, limit: usize) {
-        let upload = |at: Option<usize>| at.and_then(|at| self.uploads.get(at));
-        let ours = after.clone().map(|(key, at)| (key, upload(at).map(|u| u.1.clone())));
-        let theirs = after.map(|(key, at)| (key, upload(at).map(|u| u.2.clone())));
-        let expected = now(self.model.list_uploads(BUCKET, prefix, theirs, limit)).unwrap();
-        let actual = self.store.query().uploads(BUCKET, prefix, ours.as_ref(), limit).unwrap();
-        let expected: Vec<_> = expected.uploads.into_iter().map(|u| (u.key, u.upload)).collect();
-        let known = |id: &str| self.uploads.iter().find(|u| u.1 == id).unwrap().2.clone();
-        let actual: Vec<_> =
-            actual.uploads.into_iter().map(|u| (u.key, known(&u.upload))).collect();
-        assert_eq!(actual, expected);
+        // A place beyond all uploads has no id, and skips all of its key.
+        let after = after.map(|(key, at)| (key, at.unwrap_or(usize::MAX)));
+        let open = self.model.uploads.keys().filter(|(key, _)| key.starts_with(prefix));
+        let rest = open.filter(|upload| Some(*upload) > after.as_ref()).take(limit);
+        let expected: Vec<_> = rest.map(|(_, at)| self.uploads[*at].clone()).collect();
+        let after = after.map(|(key, at)| (key, self.uploads.get(at).map(|(_, id)| id.clone())));
+        let actual = self.store.query().uploads(BUCKET, prefix, after.as_ref(), limit).unwrap();
+        let actual = actual.uploads.into_iter().map(|info| (info.key, info.upload));
+        assert_eq!(Vec::from_iter(actual), expected);
     }
 
-    /// All versions, ours and the model's, which are alike.
-    fn all_versions(&self) -> (Vec<VersionEntry>, Vec<VersionEntry>) {
-        let bucket = BUCKET.to_owned();
-        let request = VersionsRequest { bucket, limit: 1000, ..VersionsRequest::default() };
-        let theirs = now(self.model.list_versions(request.clone())).unwrap().entries;
-        let ours = self.store.query().list_versions(&request).unwrap().entries;
-        let shapes = |entries: &[VersionEntry]| entries.iter().map(shape).collect::<Vec<_>>();
-        assert_eq!(shapes(&ours), shapes(&theirs));
-        (ours, theirs)
+    /// One of all versions: its key, its place in the model's list, and its name in the namespace.
+    fn version(&self, at: usize) -> Option<(String, usize, Version)> {
+        let (key, place) = self.model.versions().into_iter().nth(at)?;
+        Some((key, place, self.list_versions(everything(), None)[at].version))
     }
 
-    fn list_versions(
-        &self,
-        prefix: String,
-        delimiter: Option<String>,
-        at: Option<usize>,
-        limit: usize,
-    ) {
-        let (ours, theirs) = self.all_versions();
-        let after = |all: &[VersionEntry]| {
-            let entry = all.get(at?)?;
-            Some((entry.key.clone(), (at? % 3 > 0).then_some(entry.version)))
-        };
-        let (after_ours, after_theirs) = (after(&ours), after(&theirs));
-        let mut request =
-            VersionsRequest { bucket: BUCKET.to_owned(), prefix, delimiter, after: None, limit };
-        request.after = after_theirs;
-        let expected = now(self.model.list_versions(request.clone())).unwrap();
-        request.after = after_ours;
-        let actual = self.store.query().list_versions(&request).unwrap();
-        let shapes = |page: &VersionPage| page.entries.iter().map(shape).collect::<Vec<_>>();
-        assert_eq!(shapes(&actual), shapes(&expected), "{request:?}");
-        assert_eq!(actual.common_prefixes, expected.common_prefixes, "{request:?}");
-        let key = |page: VersionPage| page.next.map(|(key, version)| (key, version.is_some()));
-        assert_eq!(key(actual), key(expected), "{request:?}");
-    }
-
-    fn remove_version(&mut self, at: usize) {
-        let (ours, theirs) = self.all_versions();
-        let target = |all: &[VersionEntry]| RemoveTarget {
-            key: all[at].key.clone(),
-            version: Some(all[at].version),
-            ..RemoveTarget::default()
-        };
-        if at >= ours.len() {
-            return;
+    /// Compares the page after one of all versions, or now and then after all of its key.
+    fn list_versions(&self, mut request: ListRequest, at: Option<usize>) -> Vec<VersionEntry> {
+        let (mut rest, mut after) = (self.model.versions(), None);
+        if let Some(at) = at
+            && let Some((key, _, version)) = self.version(at)
+        {
+            let version = (at % 3 > 0).then_some(version);
+            rest.drain(..=at);
+            rest.retain(|(later, _)| version.is_some() || *later != key);
+            request.start_after = Some(key.clone());
+            after = Some((key, version));
         }
-        let expected = now(self.model.remove_versions(BUCKET, &[target(&theirs)])).unwrap();
-        let (bucket, targets) = (BUCKET.to_owned(), vec![target(&ours)]);
-        let actual = self.store.run(Command::RemoveVersions { bucket, targets }).unwrap();
-        let Reply::RemovedVersions(actual) = actual else { panic!("another reply") };
-        let told = |removed: &Result<Removed, FilesError>| {
-            removed.as_ref().map(|removed| (removed.existed, removed.is_marker)).unwrap()
+        let rest = rest.into_iter().map(|(key, place)| {
+            let kept = self.model.keys[&key][place].clone();
+            (key, (place == 0, kept))
+        });
+        let expected = page(rest, &request);
+        let ListRequest { bucket, prefix, delimiter, limit, .. } = request;
+        let request = VersionsRequest { bucket, prefix, delimiter, after, limit };
+        let actual = self.store.query().list_versions(&request).unwrap();
+        let shape = |entry: &VersionEntry| {
+            let (is_null, file) = (entry.version == Version::Null, entry.file.as_ref().map(file));
+            (entry.key.clone(), (entry.is_latest, Kept { is_null, file }))
         };
-        assert_eq!(told(&actual[0]), told(&expected[0]));
+        let shaped = Page {
+            entries: actual.entries.iter().map(shape).collect(),
+            common_prefixes: actual.common_prefixes,
+            next: actual.next.map(|(key, version)| (key, version.is_some())),
+        };
+        assert_eq!(shaped, expected, "{request:?}");
+        actual.entries
     }
 
-    fn remove_latest(&mut self, key: String, number: u8) {
-        let etag = number.is_multiple_of(2).then(|| format!("etag{}", number % 4));
-        let condition = RemoveCondition { etag, ..RemoveCondition::default() };
-        let targets = vec![RemoveTarget { key, condition, ..RemoveTarget::default() }];
-        let expected = now(self.model.remove_versions(BUCKET, &targets)).unwrap();
-        let bucket = BUCKET.to_owned();
-        let actual = self.store.run(Command::RemoveVersions { bucket, targets }).unwrap();
-        let Reply::RemovedVersions(actual) = actual else { panic!("another reply") };
-        let told = |removed: &Result<Removed, FilesError>| {
-            let of = |removed: &Removed| (removed.existed, removed.is_marker);
-            removed.as_ref().map(of).map_err(FilesError::kind)
-        };
-        assert_eq!(told(&actual[0]), told(&expected[0]));
+    /// Says whether there was anything to remove, and whether a marker came or went.
+    fn remove_target(&mut self, target: RemoveTarget) -> Outcome<(bool, bool)> {
+        let (bucket, targets) = (BUCKET.to_owned(), vec![target]);
+        let reply = self.store.run(Command::RemoveVersions { bucket, targets }).unwrap();
+        let Reply::RemovedVersions(all) = reply else { panic!("another reply") };
+        let removed = all[0].as_ref().map_err(FilesError::kind)?;
+        Ok((removed.existed, removed.is_marker))
     }
 
     /// When everything is removed and given up, nothing is left.
@@ -231,13 +166,7 @@ impl Pair {
         let (bucket, prefix, limit) = (BUCKET.to_owned(), String::new(), 1000);
         let removal = Removal::Undoable;
         self.store.run(Command::RemovePrefix { bucket, prefix, limit, removal }).unwrap();
-        for (_, ours, _) in core::mem::take(&mut self.uploads) {
-            let (bucket, uploads) = (BUCKET.to_owned(), self.store.query());
-            let open = uploads.uploads(BUCKET, "", None, 1000).unwrap().uploads;
-            let Some(open) = open.into_iter().find(|open| open.upload == ours) else { continue };
-            let abort = Command::AbortUpload { bucket, key: open.key, upload: ours };
-            self.store.run(abort).unwrap();
-        }
+        (0..self.uploads.len()).for_each(|at| self.run(Step::Abort(at)));
         let more = Ok(Reply::Progress { more: true });
         while self.store.run(Command::Merge { limit: 3 }) == more {}
         while self.store.run(Command::Purge { grace_ms: 0, limit: 3 }) == more {}
@@ -250,51 +179,34 @@ impl Pair {
 
     /// Keys below a folder in the model.
     fn below(&self, folder: &str) -> Vec<String> {
-        let (bucket, prefix) = (BUCKET.to_owned(), folder.to_owned());
-        let request = ListRequest { bucket, prefix, limit: 1000, ..ListRequest::default() };
-        let page = now(self.model.list(request)).unwrap();
-        page.entries.into_iter().map(|entry| entry.key).collect()
+        self.model.below(folder).into_keys().collect()
     }
 
     fn snapshot(&mut self, from: &str, to: &str) {
-        let sources = self.below(from);
-        let path = |key: &str| FilePath::new(BUCKET, key).unwrap();
-        let command = Command::Snapshot { from: path(from), to: path(to) };
-        let is_possible = !sources.is_empty() && self.below(to).is_empty();
-        // Beyond the longest key the model refuses what the tree can hold.
-        let copied = self.store.run(command);
+        let copies = self.model.moved(from, to);
+        let is_possible = !copies.is_empty() && self.below(to).is_empty();
+        let copied = self.store.run(Command::Snapshot { from: path(from), to: path(to) });
         assert_eq!(copied.is_ok(), is_possible, "{copied:?}");
         if is_possible {
-            assert!(matches!(copied, Ok(Reply::Totals(sum)) if sum.files == sources.len() as u64));
-            for key in sources {
-                let target = format!("{to}{}", &key[from.len()..]);
-                let options = CopyOptions::default();
-                now(self.model.copy(&path(&key), &path(&target), options)).unwrap();
-            }
+            assert!(matches!(copied, Ok(Reply::Totals(sum)) if sum.files == copies.len() as u64));
+            copies.into_iter().for_each(|(key, file)| self.model.set(&key, Some(file)));
         }
     }
 
     fn replace(&mut self, from: &str, to: &str) {
-        let path = |key: &str| FilePath::new(BUCKET, key).unwrap();
-        let expected = now(self.model.replace(&path(from), &path(to)));
-        let actual = self.store.run(Command::Replace { from: path(from), to: path(to) });
-        assert_eq!(kind(&actual), kind(&expected), "{actual:?}");
+        let expected = self.model.move_folder(from, to, true);
+        self.expect(expected, Command::Replace { from: path(from), to: path(to) });
     }
 
     fn append(&mut self, key: String, lengths: &[u8]) {
         let lengths: Vec<u64> = lengths.iter().map(|length| (*length).into()).collect();
         let total = lengths.iter().sum::<u64>();
+        let expected = self.model.append(&key, total);
         let (bucket, options) = (BUCKET.to_owned(), CreateOptions::default());
-        let request = AppendRequest { bucket, key, lengths, options, ..AppendRequest::default() };
-        let bytes = Bytes::from(vec![0; total as usize]);
-        let expected = now(self.model.append(request.clone(), bytes));
-        let AppendRequest { bucket, key, lengths, options, offset } = request;
         let extents = self.content(total as u32).extents;
-        let append = Command::Append { bucket, key, extents, lengths, options, offset };
-        let actual = self.store.run(append);
-        assert_eq!(kind(&actual), kind(&expected));
-        if let (Ok(Reply::Appended(actual)), Ok(expected)) = (actual, expected) {
-            assert_eq!((actual.offset, actual.size), (expected.offset, expected.size));
+        let append = Command::Append { bucket, key, extents, lengths, options, offset: None };
+        if let Some(Reply::Appended(actual)) = self.expect(expected, append) {
+            assert_eq!(Ok((actual.offset, actual.size)), expected);
         }
     }
 
@@ -304,7 +216,7 @@ impl Pair {
         let size = file.info.size;
         let bucket = BUCKET.to_owned();
         let (command, next) = match bytes {
-            None => (Command::Truncate { bucket, key: key.clone(), size: at }, at),
+            None => (Command::Truncate { file: path(&key), size: at }, at),
             Some(bytes) => {
                 let extents = self.content(bytes.into()).extents;
                 let (offset, key, etag) = (at, key.clone(), None);
@@ -314,18 +226,13 @@ impl Pair {
         };
         let Reply::File(info) = self.store.run(command).unwrap() else { panic!("another reply") };
         assert_eq!(info.size, next);
-        now(async {
-            let mut writer = self.model.create(BUCKET, &key, CreateOptions::default()).await?;
-            writer.write(vec![0; next as usize].into()).await?;
-            writer.finish(FinishOptions::default()).await
-        })
-        .unwrap();
+        self.model.set(&key, Some(File::new(None, next)));
     }
 
     /// Brings a file back, which is then as it was; also after the one before it was there again.
     fn restore(&mut self, key: &str) {
         let Some(file) = self.store.query().find_file(BUCKET, key).unwrap() else { return };
-        let exchange = Command::Exchange { bucket: BUCKET.to_owned(), key: key.to_owned() };
+        let exchange = Command::Exchange(path(key));
         if self.store.run(exchange.clone()).is_ok() {
             self.store.check();
             self.store.run(exchange).unwrap();
@@ -334,62 +241,10 @@ impl Pair {
         let (bucket, keys) = (BUCKET.to_owned(), vec![key.to_owned()]);
         let removal = Removal::Undoable;
         self.store.run(Command::Remove { bucket, keys, removal }).unwrap();
-        let (bucket, key) = (BUCKET.to_owned(), key.to_owned());
-        let restore = Command::Restore { bucket, key: key.clone(), to: None };
+        let restore = Command::Restore { path: path(key), to: None };
         self.store.run(restore.clone()).unwrap();
-        assert_eq!(self.store.query().find_file(BUCKET, &key).unwrap(), Some(file));
+        assert_eq!(self.store.query().find_file(BUCKET, key).unwrap(), Some(file));
         assert!(self.store.run(restore).is_err(), "it is there");
-    }
-
-    fn run_on_versions(&mut self, step: Step) {
-        let bucket = BUCKET.to_owned();
-        match step {
-            Step::Enable(enabled) => {
-                let versioning = if enabled { Versioning::Enabled } else { Versioning::Suspended };
-                now(self.model.set_versioning(BUCKET, versioning)).unwrap();
-                self.store.run(Command::SetVersioning { bucket, versioning }).unwrap();
-            }
-            Step::RemoveLatest(key, number) => self.remove_latest(key, number),
-            Step::RemoveVersion(at) => self.remove_version(at),
-            Step::CopyVersion(at, to) => {
-                let (ours, theirs) = self.all_versions();
-                let (Some(ours), Some(theirs)) = (ours.get(at), theirs.get(at)) else { return };
-                let from = FilePath::new(BUCKET, &ours.key).unwrap();
-                let to = FilePath::new(BUCKET, &to).unwrap();
-                let options = CopyOptions::default();
-                let version = Some(theirs.version);
-                let expected = now(self.model.copy_version(&from, version, &to, options.clone()));
-                let version = Some(ours.version);
-                let actual = self.store.run(Command::CopyVersion { from, version, to, options });
-                assert_eq!(kind(&actual), kind(&expected));
-            }
-            Step::ChangeHeaders(at, value) => {
-                let (ours, theirs) = self.all_versions();
-                let (Some(ours), Some(theirs)) = (ours.get(at), theirs.get(at)) else { return };
-                let changes = vec![("x-header".to_owned(), (at % 2 == 0).then_some(value))];
-                let (key, version) = (ours.key.clone(), Some(theirs.version));
-                let expected = now(self.model.change_headers(
-                    BUCKET,
-                    &key,
-                    version,
-                    Vec::new(),
-                    changes.clone(),
-                ));
-                let version = Some(ours.version);
-                let actual = self.store.run(Command::ChangeHeaders {
-                    bucket,
-                    key,
-                    version,
-                    expected: Vec::new(),
-                    changes,
-                });
-                assert_eq!(kind(&actual), kind(&expected));
-            }
-            Step::ListVersions(prefix, delimiter, at, limit) => {
-                self.list_versions(prefix, delimiter, at, limit);
-            }
-            other => self.run(other),
-        }
     }
 
     fn run(&mut self, step: Step) {
@@ -397,14 +252,12 @@ impl Pair {
         match step {
             Step::Put(key, condition, number) => self.put(key, condition, number),
             Step::Remove(keys) => {
-                let expected =
-                    now(self.model.remove_many(BUCKET, &keys, Removal::Undoable)).unwrap();
-                let removal = Removal::Undoable;
-                let actual = self.store.run(Command::Remove { bucket, keys, removal }).unwrap();
-                assert_eq!(actual, Reply::Removed(expected));
+                let expected = keys.iter().map(|key| self.model.remove(key)).collect();
+                let remove = Command::Remove { bucket, keys, removal: Removal::Undoable };
+                assert_eq!(self.store.run(remove), Ok(Reply::Removed(expected)));
             }
             Step::RemoveTree(prefix, removal) => {
-                let expected = now(self.model.remove_tree(BUCKET, &prefix, removal)).unwrap();
+                let expected = self.model.remove_tree(&prefix);
                 let mut removed = 0;
                 loop {
                     let (bucket, prefix) = (bucket.clone(), prefix.clone());
@@ -420,29 +273,31 @@ impl Pair {
                 }
                 assert_eq!(removed, expected);
             }
-            Step::Rename(from, to, absent) => self.rename(&from, &to, absent),
+            Step::Rename(from, to, absent) => {
+                let (from, to, condition) = (path(&from), path(&to), if_absent(absent));
+                let expected = self.model.rename(from.key(), to.key(), &condition);
+                self.expect(expected, Command::Rename { from, to, condition }.keeping());
+            }
             Step::Copy(from, to, absent) => self.copy(&from, &to, absent),
             Step::MakeDirectory(key) => {
-                let key = format!("{}/", key.strip_suffix('/').unwrap_or(&key));
-                now(self.model.make_directory(BUCKET, &key)).unwrap();
-                let etag = "d41d8cd98f00b204e9800998ecf8427e".to_owned();
-                self.store.run(Command::MakeDirectory { bucket, key, etag }).unwrap();
+                let marker = format!("{}/", key.strip_suffix('/').unwrap_or(&key));
+                let empty = File::new(Some("d41d8cd98f00b204e9800998ecf8427e"), 0);
+                self.model.put(&marker, empty, &Condition::IfAbsent).ok();
+                self.store.run(command(Request::MakeDirectory { bucket, key })).unwrap();
             }
             Step::Upload(key) if self.uploads.len() < 4 => {
-                let options = CreateOptions::default();
-                let theirs = now(self.model.create_upload(BUCKET, &key, options.clone())).unwrap();
-                let create = Command::CreateUpload { bucket, key: key.clone(), options };
-                let Reply::Upload(ours) = self.store.run(create).unwrap() else { panic!("reply") };
-                self.uploads.push((key, ours, theirs));
+                self.model.uploads.insert((key.clone(), self.uploads.len()), BTreeMap::new());
+                let upload = self.store.upload(&key);
+                self.uploads.push((key, upload));
             }
             Step::Upload(_) => {}
             Step::Part(upload, number, bytes) => self.part(upload, number, bytes),
             Step::Complete(upload, parts, absent) => self.complete(upload, &parts, absent),
             Step::Abort(at) => {
-                let Some((key, ours, theirs)) = self.uploads.get(at).cloned() else { return };
-                let expected = now(self.model.abort_upload(BUCKET, &key, &theirs));
-                let actual = self.store.run(Command::AbortUpload { bucket, key, upload: ours });
-                assert_eq!(kind(&actual), kind(&expected));
+                let Some((key, upload)) = self.uploads.get(at).cloned() else { return };
+                let parts = self.model.uploads.remove(&(key.clone(), at));
+                let abort = Command::AbortUpload { bucket, key, upload };
+                self.expect(parts.ok_or(ErrorKind::NoSuchUpload), abort);
             }
             Step::List(prefix, delimiter, start_after, limit) => {
                 self.list(&ListRequest { bucket, prefix, delimiter, start_after, limit });
@@ -458,8 +313,59 @@ impl Pair {
                     self.store.run(command).unwrap();
                 }
             }
-            other => self.run_on_versions(other),
+            Step::Enable(enabled) => {
+                let versioning = if enabled { Versioning::Enabled } else { Versioning::Suspended };
+                self.model.versioning = versioning;
+                self.store.run(Command::SetVersioning { bucket, versioning }).unwrap();
+            }
+            Step::RemoveLatest(key, number) => {
+                let etag = number.is_multiple_of(2).then(|| format!("etag{}", number % 4));
+                let expected = self.model.remove_latest(&key, etag.clone());
+                let condition = RemoveCondition { etag, ..RemoveCondition::default() };
+                let target = RemoveTarget { key, condition, ..RemoveTarget::default() };
+                assert_eq!(self.remove_target(target), expected);
+            }
+            Step::RemoveVersion(at) => {
+                let Some((key, place, version)) = self.version(at) else { return };
+                let is_marker = self.model.list_of(&key).remove(place).file.is_none();
+                let target = RemoveTarget { key, version: Some(version), ..Default::default() };
+                assert_eq!(self.remove_target(target), Ok((true, is_marker)));
+            }
+            Step::CopyVersion(at, to) => {
+                let Some((key, place, version)) = self.version(at) else { return };
+                let expected = self.model.copy(&key, place, &to, &Condition::Always);
+                let (from, version, to) = (path(&key), Some(version), path(&to));
+                let options = CopyOptions::default();
+                self.expect(expected, Command::CopyVersion { from, version, to, options });
+            }
+            Step::ChangeHeaders(at, value) => {
+                let Some((key, place, version)) = self.version(at) else { return };
+                let value = (at % 2 == 0).then_some(value);
+                let changes = vec![(HEADER.to_owned(), value.clone())];
+                let file = self.model.list_of(&key)[place].file.as_mut();
+                let outcome = file.map(|file| file.header = value).ok_or(ErrorKind::DeleteMarker);
+                let (version, expected) = (Some(version), Vec::new());
+                let change = Command::ChangeHeaders { bucket, key, version, expected, changes };
+                self.expect(outcome, change);
+            }
+            Step::ListVersions(prefix, delimiter, at, limit) => {
+                self.list_versions(ListRequest { prefix, delimiter, limit, ..everything() }, at);
+            }
         }
+    }
+
+    /// Takes the steps on both sides, which have to agree all the way.
+    fn after(steps: impl IntoIterator<Item = Step>) -> Self {
+        let mut pair = Self::new();
+        for step in steps {
+            pair.run(step);
+            pair.store.check();
+            if pair.model.versioning != Versioning::Never {
+                pair.list_versions(everything(), None);
+            }
+        }
+        pair.list(&everything());
+        pair
     }
 }
 
@@ -468,46 +374,21 @@ proptest! {
 
     #[test]
     fn the_namespace_behaves_as_a_flat_map(steps in prop::collection::vec(step(), 1..60)) {
-        let mut pair = Pair::new();
-        for step in steps {
-            pair.run(step);
-            pair.store.check();
-        }
-        let all = ListRequest { bucket: BUCKET.to_owned(), limit: 1000, ..ListRequest::default() };
-        pair.list(&all);
+        Pair::after(steps);
     }
 
     #[test]
     fn folders_with_snapshots_behave_as_copies(
         steps in prop::collection::vec(prop_oneof![step(), native_step()], 1..60)
     ) {
-        let mut pair = Pair::new();
-        for step in steps {
-            pair.run(step);
-            pair.store.check();
-        }
-        let all = ListRequest { bucket: BUCKET.to_owned(), limit: 1000, ..ListRequest::default() };
-        let shapes = |page: crate::api::ListPage| -> Vec<_> {
-            page.entries.into_iter().map(|entry| (entry.key, entry.info.size)).collect()
-        };
-        let expected = now(pair.model.list(all.clone())).unwrap();
-        assert_eq!(shapes(pair.store.query().list(&all).unwrap()), shapes(expected));
-        pair.tidy_up();
+        Pair::after(steps).tidy_up();
     }
 
     #[test]
     fn versions_are_kept_as_in_plain_lists(
         steps in prop::collection::vec(prop_oneof![step(), versions_step()], 1..60)
     ) {
-        let mut pair = Pair::new();
-        pair.run_on_versions(Step::Enable(true));
-        for step in steps {
-            pair.run_on_versions(step);
-            pair.store.check();
-            pair.all_versions();
-        }
-        let all = ListRequest { bucket: BUCKET.to_owned(), limit: 1000, ..ListRequest::default() };
-        pair.list(&all);
+        Pair::after([Step::Enable(true)].into_iter().chain(steps));
     }
 }
 
@@ -521,8 +402,7 @@ fn what_a_folder_replaces_can_be_brought_back() {
     pair.store.check();
     assert_eq!(pair.below("out"), ["out/new"]);
     for (key, back) in [("out", "out"), ("out/", "before/")] {
-        let (key, to) = (key.to_owned(), Some(back.to_owned()));
-        pair.store.run(Command::Restore { bucket: BUCKET.to_owned(), key, to }).unwrap();
+        pair.store.run(Command::Restore { path: path(key), to: Some(back.to_owned()) }).unwrap();
         pair.store.check();
     }
     let size = |key| pair.store.query().find_file(BUCKET, key).unwrap().map(|file| file.info.size);
@@ -547,7 +427,7 @@ fn a_file_written_over_comes_back_and_few_are_kept_of_one_name() {
     let sizes: Vec<u64> = removed.iter().map(|removed| removed.totals.bytes).collect();
     assert_eq!(sizes, (10..20).collect::<Vec<u64>>());
     assert_eq!(pair.store.query().bucket(BUCKET).unwrap().used, Totals { files: 1, bytes: 20 });
-    let exchange = Command::Exchange { bucket: BUCKET.to_owned(), key: "a".to_owned() };
+    let exchange = Command::Exchange(path("a"));
     for expected in [19, 20] {
         pair.store.run(exchange.clone()).unwrap();
         pair.store.check();
@@ -643,7 +523,6 @@ fn records_keep_their_numbers_when_their_file_is_written_into_or_cut() {
 fn snapshots_of_snapshots_are_refused_before_their_sum_is_no_number() {
     let mut pair = Pair::new();
     pair.append("a".to_owned(), &[255]);
-    let path = |key: &str| FilePath::new(BUCKET, key).unwrap();
     let mut refused = None;
     for number in 0..70 {
         let to = path(&format!("s/{number}/"));

@@ -1,18 +1,49 @@
 //! Cutting files into ranges that are read where their bytes are.
 
-use std::collections::BTreeMap;
+use alloc::borrow::ToOwned;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
 use onefold_types::{ChunkId, NodeId};
 
-use crate::api::{FilePath, Split};
-use crate::namespace::{Content, Extent};
+use super::{Content, Extent, Query};
+use crate::api::{FilePath, FilesError, Split, SplitPage, SplitRequest, limits};
 
 /// About the most splits of one file.
 const SPLITS_MAX: u64 = 100_000;
 
+impl Query<'_> {
+    /// The ranges of a page of files.
+    pub fn splits(&self, request: SplitRequest) -> Result<SplitPage, FilesError> {
+        let SplitRequest { bucket, prefix, exact, target_bytes, start_after, limit } = request;
+        let after = start_after.as_deref();
+        let limit = limit.min(limits::PAGE_ENTRIES_MAX);
+        let files = if exact {
+            let file = self.find_file(&bucket, &prefix)?;
+            let is_wanted = after.is_none_or(|after| after < prefix.as_str());
+            file.filter(|_| is_wanted).map(|file| (prefix, file)).into_iter().collect()
+        } else {
+            self.files_under(&bucket, &prefix, after, limit + 1)?
+        };
+        let is_more = files.len() > limit;
+        let mut page = SplitPage::default();
+        for (key, file) in files.into_iter().take(limit) {
+            let mut replicas: BTreeMap<ChunkId, Vec<NodeId>> = BTreeMap::new();
+            for (chunk, record) in self.chunks_of(&file.content)? {
+                replicas.insert(chunk, record.replicas);
+            }
+            let path = FilePath::existing(&bucket, &key);
+            let (etag, content) = (&file.info.etag, &file.content);
+            page.splits.extend(split(&path, etag, content, target_bytes, &replicas));
+            page.next = is_more.then_some(key);
+        }
+        Ok(page)
+    }
+}
+
 /// The ranges of one file. A range ends with a chunk when that makes it between a half and one and a
 /// half of the target.
-pub(super) fn split(
+fn split(
     file: &FilePath,
     etag: &str,
     content: &Content,
@@ -64,7 +95,7 @@ fn hosts(extents: &[Extent], replicas: &BTreeMap<ChunkId, Vec<NodeId>>) -> Vec<N
         }
     }
     let mut hosts: Vec<_> = bytes.into_iter().collect();
-    hosts.sort_by_key(|(node, bytes)| (std::cmp::Reverse(*bytes), *node));
+    hosts.sort_by_key(|(node, bytes)| (core::cmp::Reverse(*bytes), *node));
     hosts.into_iter().map(|(node, _)| node).collect()
 }
 

@@ -1,29 +1,47 @@
-//! [`VersionedFiles`] on a node that hosts the namespace's group.
+//! [`VersionedFiles`] for whatever has the namespace at hand. None of this is a
+//! [`Request`](crate::Request): locks, policies and grants change only through the gateway that guards them.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use onefold_table::SpaceView;
 
-use super::files::{LocalFiles, unexpected};
 use crate::api::{
-    BucketInfo, CopyOptions, FileInfo, FilePath, FileReader, FileSystem as _, FilesError,
-    HeaderChanges, RemoveTarget, Removed, Setting, Version, VersionPage, VersionedFiles,
-    Versioning, VersionsRequest,
+    BucketInfo, CopyOptions, FileInfo, FilePath, FileReader, FileSystem, FilesError, HeaderChanges,
+    RemoveTarget, Removed, Response, Setting, Version, VersionPage, VersionedFiles, Versioning,
+    VersionsRequest,
 };
 use crate::namespace::{Command, FileRecord, Query, Reply};
-use crate::read::LocalSource;
+
+/// A file system in the same process as its namespace.
+pub(crate) trait Hosted: FileSystem {
+    /// Carries out a command, once.
+    fn run(&self, command: Command) -> impl Future<Output = Result<Reply, FilesError>> + Send;
+
+    /// A state that shows everything acknowledged before the call, or before `lag_max` ago.
+    fn view(
+        &self,
+        lag_max: Option<Duration>,
+    ) -> impl Future<Output = Result<SpaceView, FilesError>> + Send;
+
+    /// Carries out a command that answers a `T`.
+    fn change<T: TryFrom<Response, Error = FilesError>>(
+        &self,
+        command: Command,
+    ) -> impl Future<Output = Result<T, FilesError>> + Send {
+        async { self.run(command).await?.into_response()?.try_into() }
+    }
+}
 
 #[async_trait]
-impl VersionedFiles for LocalFiles {
+impl<F: Hosted> VersionedFiles for F {
     async fn versioning(&self, bucket: &str) -> Result<Versioning, FilesError> {
-        let view = self.commands.view().await?;
-        Query(&view).versioning(bucket)
+        Query(&self.view(None).await?).versioning(bucket)
     }
 
     async fn set_versioning(&self, bucket: &str, versioning: Versioning) -> Result<(), FilesError> {
-        self.done(Command::SetVersioning { bucket: bucket.to_owned(), versioning }).await
+        self.change(Command::SetVersioning { bucket: bucket.to_owned(), versioning }).await
     }
 
     async fn open_version(
@@ -32,15 +50,13 @@ impl VersionedFiles for LocalFiles {
         key: &str,
         version: Option<Version>,
     ) -> Result<FileReader, FilesError> {
-        let view = self.commands.view().await?;
+        let view = self.view(None).await?;
         let FileRecord { info, content, .. } = Query(&view).version(bucket, key, version)?;
-        let (reader, content) = (self.reader.clone(), Arc::new(content));
-        Ok(FileReader::new(info, Arc::new(LocalSource { reader, content })))
+        Ok(FileReader::new(info, self.source(content)?))
     }
 
     async fn list_versions(&self, request: VersionsRequest) -> Result<VersionPage, FilesError> {
-        let view = self.commands.view().await?;
-        Query(&view).list_versions(&request)
+        Query(&self.view(None).await?).list_versions(&request)
     }
 
     async fn remove_versions(
@@ -49,9 +65,9 @@ impl VersionedFiles for LocalFiles {
         targets: &[RemoveTarget],
     ) -> Result<Vec<Result<Removed, FilesError>>, FilesError> {
         let (bucket, targets) = (bucket.to_owned(), targets.to_vec());
-        match self.commands.run(&Command::RemoveVersions { bucket, targets }).await? {
+        match self.run(Command::RemoveVersions { bucket, targets }).await? {
             Reply::RemovedVersions(removed) => Ok(removed),
-            other => unexpected(&other),
+            other => Err(other.unexpected()),
         }
     }
 
@@ -63,7 +79,7 @@ impl VersionedFiles for LocalFiles {
         options: CopyOptions,
     ) -> Result<FileInfo, FilesError> {
         let (from, to) = (from.clone(), to.clone());
-        self.file(Command::CopyVersion { from, version, to, options }.keeping()).await
+        self.change(Command::CopyVersion { from, version, to, options }.keeping()).await
     }
 
     async fn change_headers(
@@ -75,12 +91,11 @@ impl VersionedFiles for LocalFiles {
         changes: HeaderChanges,
     ) -> Result<FileInfo, FilesError> {
         let (bucket, key) = (bucket.to_owned(), key.to_owned());
-        self.file(Command::ChangeHeaders { bucket, key, version, expected, changes }).await
+        self.change(Command::ChangeHeaders { bucket, key, version, expected, changes }).await
     }
 
     async fn setting(&self, bucket: &str, setting: Setting) -> Result<Option<Bytes>, FilesError> {
-        let view = self.commands.view().await?;
-        Query(&view).setting(bucket, setting)
+        Query(&self.view(None).await?).setting(bucket, setting)
     }
 
     async fn settings(
@@ -89,18 +104,14 @@ impl VersionedFiles for LocalFiles {
         settings: &[Setting],
         lag_max: Option<Duration>,
     ) -> Result<Vec<Option<Bytes>>, FilesError> {
-        let view = match lag_max {
-            Some(lag_max) => self.commands.recent_view(lag_max).await?,
-            None => self.commands.view().await?,
-        };
-        Query(&view).settings(bucket, settings)
+        Query(&self.view(lag_max).await?).settings(bucket, settings)
     }
 
     async fn buckets_with(
         &self,
         setting: Setting,
     ) -> Result<Vec<(BucketInfo, Option<Bytes>)>, FilesError> {
-        let view = self.commands.view().await?;
+        let view = self.view(None).await?;
         let query = Query(&view);
         let with = |bucket: BucketInfo| {
             let setting = query.setting(&bucket.name, setting)?;
@@ -117,7 +128,7 @@ impl VersionedFiles for LocalFiles {
         if settings.is_empty() {
             return self.create_bucket(bucket).await;
         }
-        self.done(Command::CreateBucketWith { bucket: bucket.to_owned(), settings }).await
+        self.change(Command::CreateBucketWith { bucket: bucket.to_owned(), settings }).await
     }
 
     async fn set_setting(
@@ -126,6 +137,6 @@ impl VersionedFiles for LocalFiles {
         setting: Setting,
         value: Option<Bytes>,
     ) -> Result<(), FilesError> {
-        self.done(Command::SetSetting { bucket: bucket.to_owned(), setting, value }).await
+        self.change(Command::SetSetting { bucket: bucket.to_owned(), setting, value }).await
     }
 }

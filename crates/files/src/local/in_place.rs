@@ -1,0 +1,83 @@
+//! Writing into a file that is there.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+
+use super::LocalFiles;
+use crate::api::limits::APPEND_BYTES_MAX;
+use crate::api::{ErrorKind, FileInfo, FilePath, FilesError, NativeFiles};
+use crate::hosted::Hosted;
+use crate::namespace::{Command, Extent, FileRecord};
+use crate::write::PieceWriter;
+
+/// How often a small file is written over that others change meanwhile.
+const ATTEMPTS_MAX: usize = 20;
+
+impl LocalFiles {
+    /// Writes over bytes that a file has in its record: they have no chunk that could be referred to, so
+    /// all of them behind the offset are written along.
+    async fn write_over_inline(
+        &self,
+        path: &FilePath,
+        offset: u64,
+        bytes: &Bytes,
+    ) -> Result<FileInfo, FilesError> {
+        let mut refused = None;
+        for _ in 0..ATTEMPTS_MAX {
+            let FileRecord { info, content, .. } = self.find(path.bucket(), path.key()).await?;
+            let end = offset as usize + bytes.len();
+            let behind = content.inline.get(end..).unwrap_or_default();
+            let extents = self.store([bytes, behind].concat().into()).await?;
+            let (bucket, key) = (path.bucket().to_owned(), path.key().to_owned());
+            let etag = Some(info.etag);
+            // Each attempt is a command of its own: a client's name for it would bring back the first
+            // refusal.
+            match self
+                .unnamed()
+                .change(Command::WriteAt { bucket, key, offset, extents, etag })
+                .await
+            {
+                Err(error) if error.kind() == ErrorKind::PreconditionFailed => {
+                    refused = Some(error);
+                }
+                written => return written,
+            }
+        }
+        Err(refused.expect("at least one attempt is made"))
+    }
+
+    /// Has bytes on disk. Until a file refers to them, they stay for as long as garbage does.
+    async fn store(&self, bytes: Bytes) -> Result<Vec<Extent>, FilesError> {
+        let mut pieces = PieceWriter::new(self.pool.clone(), &self.held);
+        pieces.submit_all(bytes).await?;
+        Ok(pieces.settle().await?.extents)
+    }
+}
+
+#[async_trait]
+impl NativeFiles for LocalFiles {
+    async fn write_at(
+        &self,
+        file: &FilePath,
+        offset: u64,
+        bytes: Bytes,
+    ) -> Result<FileInfo, FilesError> {
+        if bytes.len() > APPEND_BYTES_MAX {
+            let (what, maximum) = ("the write".to_owned(), APPEND_BYTES_MAX as u64);
+            return Err(FilesError::TooLarge { what, bytes: bytes.len() as u64, maximum });
+        }
+        let inline = self.find(file.bucket(), file.key()).await?.content.inline.len() as u64;
+        if offset < inline {
+            return self.write_over_inline(file, offset, &bytes).await;
+        }
+        let extents = self.store(bytes.clone()).await?;
+        let (bucket, key) = (file.bucket().to_owned(), file.key().to_owned());
+        match self.change(Command::WriteAt { bucket, key, offset, extents, etag: None }).await {
+            // It was replaced meanwhile by a file that is in its record.
+            Err(error) if error.kind() == ErrorKind::PreconditionFailed => {
+                self.write_over_inline(file, offset, &bytes).await
+            }
+            written => written,
+        }
+    }
+}
