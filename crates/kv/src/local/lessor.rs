@@ -8,15 +8,14 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_kv_core::leader::{Duty, Inherited, TICK};
+use onefold_kv_core::store::Answer;
 use onefold_replica::Group;
 use onefold_types::Term;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::book::TICK;
 use super::{Shared, propose};
 use crate::LeaseId;
-use crate::store::command::{Answer, Command};
-use crate::store::lease;
 
 /// Leases ended in one tick at most, so that a mass expiry leaves room for others' writes.
 const EXPIRIES_PER_TICK_MAX: usize = 200;
@@ -33,7 +32,7 @@ pub(super) async fn run(group: Group, shared: Arc<Shared>, note_interval: Durati
     loop {
         let now = *leadership.borrow_and_update();
         if now.is_self {
-            shared.book.open(now.term, note_interval, shared.now());
+            shared.book().open(now.term, note_interval, shared.now());
             tokio::select! {
                 () = lead(&group, &shared, now.term) => {}
                 changed = leadership.changed() => if changed.is_err() { return },
@@ -41,18 +40,18 @@ pub(super) async fn run(group: Group, shared: Arc<Shared>, note_interval: Durati
         } else if leadership.changed().await.is_err() {
             return;
         }
-        shared.book.close();
+        shared.book().close();
     }
 }
 
 /// Keeps the book of a term. Dropped when leadership changes.
 async fn lead(group: &Group, shared: &Shared, term: Term) {
-    while let Err(error) = propose(group, Command::Lead(term)).await {
+    while let Err(error) = propose(group, Duty::lead(term)).await {
         tracing::debug!(group = %group.id(), %term, %error, "announcing the lessor failed");
         sleep(RETRY).await;
     }
-    match lease::all(&group.view()) {
-        Ok(leases) => shared.book.complete(leases, shared.now()),
+    match Inherited::read(&group.view()) {
+        Ok(leases) => shared.book().complete(leases, shared.now()),
         Err(error) => {
             // Damage of the table stops the node; until then nothing expires.
             tracing::error!(group = %group.id(), %error, "reading the leases failed");
@@ -62,7 +61,8 @@ async fn lead(group: &Group, shared: &Shared, term: Term) {
     let mut clock = Clock { last: Instant::now() };
     loop {
         clock.tick(group, shared).await;
-        for id in shared.book.due(shared.now(), EXPIRIES_PER_TICK_MAX) {
+        let due = shared.book().due(shared.now(), EXPIRIES_PER_TICK_MAX);
+        for id in due {
             clock.tick_during(group, shared, expire(group, shared, id, term)).await;
         }
         clock.tick_during(group, shared, note(group, shared, term)).await;
@@ -79,7 +79,7 @@ impl Clock {
     async fn tick(&mut self, group: &Group, shared: &Shared) {
         sleep_until(self.last + TICK).await;
         self.last = Instant::now();
-        let lost = shared.book.tick(shared.now());
+        let lost = shared.book().tick(shared.now());
         if !lost.is_zero() {
             tracing::warn!(group = %group.id(), ?lost, "leases get the time that was lost");
         }
@@ -103,11 +103,11 @@ impl Clock {
 }
 
 async fn expire(group: &Group, shared: &Shared, id: LeaseId, term: Term) {
-    match propose(group, Command::LeaseExpire { id, term }).await {
+    match propose(group, Duty::expire(id, term)).await {
         // It is due again at the next tick.
         Ok(Answer::LeaseGoesOn) => {}
         // The store has told the book; but one that it did not know stays only in the book.
-        Ok(_) => shared.book.ended(id),
+        Ok(_) => shared.book().ended(id),
         Err(error) => {
             tracing::debug!(group = %group.id(), lease = %id, %error, "expiring a lease failed");
             sleep(RETRY).await;
@@ -119,11 +119,11 @@ async fn expire(group: &Group, shared: &Shared, id: LeaseId, term: Term) {
 async fn note(group: &Group, shared: &Shared, term: Term) {
     // Who clears a note waits, so that the log has both in this order.
     let _alone = shared.notes.write().await;
-    let left = shared.book.to_note(shared.now(), NOTES_PER_TICK_MAX);
+    let left = shared.book().take_notes(shared.now(), NOTES_PER_TICK_MAX);
     if left.is_empty() {
         return;
     }
-    if let Err(error) = propose(group, Command::LeaseCheckpoint { term, left }).await {
+    if let Err(error) = propose(group, Duty::checkpoint(term, left)).await {
         // What was noted before still holds, only for longer.
         tracing::debug!(group = %group.id(), %error, "noting the time of leases failed");
     }

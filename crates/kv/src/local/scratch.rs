@@ -4,15 +4,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use onefold_kv_core::store::{Answer, Change, Revoke};
 use onefold_replica::{Apply, StateMachine};
 use onefold_table::{FjallTable, Overlay, Space, TableOptions};
 use onefold_types::{GroupId, LogIndex, Revision, Term, Timestamp};
 
-use super::auth::{command_of, hashed};
-use crate::store::command::{Answer, Command, decode_outcome};
+use super::auth::hashed;
 use crate::{
-    AuthChange, Caller, DeleteRangeRequest, Export, ImportResponse, ImportStep, KvError, KvStore,
-    LeaseGrantRequest, LeaseId, Proof, PutRequest, TxnRequest,
+    AuthChange, Caller, CompactRequest, DeleteRangeRequest, Export, ImportResponse, ImportStep,
+    KvError, KvStore, LeaseGrantRequest, LeaseId, Proof, PutRequest, TxnRequest,
 };
 
 /// A change as another store's log has it.
@@ -49,7 +49,7 @@ impl ScratchStore {
     pub fn create(folder: &Path) -> Result<Self, KvError> {
         let table = FjallTable::open(folder, TableOptions::default())?;
         let space = Space::new(Arc::new(table), GroupId::KV);
-        let mut machine = crate::core::store();
+        let mut machine = KvStore::new(());
         machine.restored(&space.snapshot())?;
         Ok(Self { machine, space, index: LogIndex::ZERO })
     }
@@ -59,10 +59,7 @@ impl ScratchStore {
     /// # Errors
     /// As [`Kv::import`](crate::Kv::import).
     pub fn import(&mut self, step: ImportStep) -> Result<ImportResponse, KvError> {
-        match self.run(Command::Import(step).encode())? {
-            Answer::Import(response) => Ok(response),
-            other => Err(super::kv::misfit(&other)),
-        }
+        ImportStep::response(self.run(step.encode())?)
     }
 
     /// Makes a change on behalf of a user, or of a client that did not say who it is.
@@ -70,27 +67,25 @@ impl ScratchStore {
     /// # Errors
     /// The store's refusal, which the one who asked was answered then, or the table's failure.
     pub fn change(&mut self, user: Option<String>, change: LoggedChange) -> Result<(), KvError> {
-        // Neither compactions nor new leases are judged when they are applied.
-        let is_judged = !matches!(change, LoggedChange::Compact(_) | LoggedChange::LeaseGrant(_));
-        let command = match change {
-            LoggedChange::Put(request) => Command::Put(request),
-            LoggedChange::DeleteRange(request) => Command::DeleteRange(request),
-            LoggedChange::Txn(request) => Command::Txn(request),
-            LoggedChange::Compact(revision) => Command::Compact(revision),
-            LoggedChange::LeaseGrant(request) => Command::LeaseGrant(request),
-            LoggedChange::LeaseRevoke(id) => Command::LeaseRevoke(id),
-            LoggedChange::Auth(change) => {
-                let hash =
-                    change.password().map(|password| hashed(password.clone())).transpose()?;
-                Command::Auth(command_of(change, hash.flatten()))
-            }
-        };
         let caller = match user {
-            _ if !is_judged => Caller::Trusted,
             Some(name) => Caller::User(Proof { name, revision: 0 }).let_in(),
             None => Caller::Anonymous,
         };
-        let command = command.encode_for(&caller);
+        let command = match change {
+            LoggedChange::Put(request) => request.encode_for(&caller),
+            LoggedChange::DeleteRange(request) => request.encode_for(&caller),
+            LoggedChange::Txn(request) => request.encode_for(&caller),
+            // Neither compactions nor new leases are judged when they are applied.
+            LoggedChange::Compact(revision) => {
+                CompactRequest { revision, physical: false }.encode()
+            }
+            LoggedChange::LeaseGrant(request) => request.encode(),
+            LoggedChange::LeaseRevoke(id) => Revoke(id).encode_for(&caller),
+            LoggedChange::Auth(change) => {
+                let hash = change.password().cloned().map(hashed).transpose()?;
+                change.prepared(hash.flatten(), rand::random()).encode_for(&caller)
+            }
+        };
         // A lease with very many keys ends in several steps.
         while self.run(command.clone())? == Answer::LeaseGoesOn {}
         Ok(())
@@ -114,6 +109,6 @@ impl ScratchStore {
         let batch = table.into_batch(&[]);
         self.space.write(batch)?;
         self.machine.committed(self.index);
-        decode_outcome(&answer)
+        Answer::decode(&answer)
     }
 }

@@ -1,15 +1,14 @@
 //! The leader has compacted history removed from the table, in bounded steps.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use onefold_kv_core::leader::Duty;
 use onefold_replica::Group;
 use tokio::time::sleep;
 
 use super::Shared;
 use crate::limits::REQUEST_TIMEOUT;
-use crate::store::command::Command;
 
 /// Events that one step looks at: a few milliseconds of applying.
 const EVENTS_PER_STEP: u32 = 512;
@@ -24,9 +23,9 @@ const RETRY: Duration = Duration::from_millis(500);
 pub(super) async fn run(group: Group, shared: Arc<Shared>) {
     let mut leadership = group.leadership();
     loop {
-        let is_due = shared.sweep_is_due.load(Ordering::Acquire);
+        let is_due = shared.position().sweep_is_due;
         if is_due && leadership.borrow_and_update().is_self {
-            let step = Command::Sweep { events_max: EVENTS_PER_STEP };
+            let step = Duty::sweep(EVENTS_PER_STEP);
             let rest = match group.propose(step.encode(), None, REQUEST_TIMEOUT).await {
                 Ok(_) => REST,
                 Err(error) => {

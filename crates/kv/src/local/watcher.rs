@@ -1,37 +1,63 @@
 //! A watcher on a node that hosts the group.
 
 use std::sync::Arc;
+use std::task::Wake;
 
 use async_trait::async_trait;
-use onefold_replica::{Consistency, Group};
+use onefold_kv_core::store::question::{History, Question};
+use onefold_kv_core::watch::{News, Watching};
+use onefold_replica::{Consistency, Group, ReadError};
 use onefold_types::Revision;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
 use super::auth::WatchPermit;
 use super::errors::from_read;
-use super::watching::{News, Watching, look_back};
-use super::{blocking, header};
+use super::{Feed, LocalKv, blocking};
 use crate::limits::REQUEST_TIMEOUT;
-use crate::store::history::Query;
-use crate::{Event, Header, KvError, WatchBatch, Watcher};
+use crate::{Event, Header, KvError, WatchBatch, WatchRequest, Watcher};
 
 /// [`Watching`], and the waiting for news and for history.
 pub(super) struct LocalWatcher {
     group: Group,
-    watching: Watching,
+    watching: Watching<Feed>,
+    bell: Arc<Bell>,
     /// Bounds the looks into history at once, over all watchers.
     history_looks: Arc<Semaphore>,
     permit: WatchPermit,
 }
 
+/// How the hub wakes a watcher.
+#[derive(Default)]
+struct Bell(Notify);
+
+impl Wake for Bell {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        self.0.notify_one();
+    }
+}
+
 impl LocalWatcher {
-    pub(super) fn new(
-        group: Group,
-        watching: Watching,
-        history_looks: Arc<Semaphore>,
-        permit: WatchPermit,
-    ) -> Self {
-        Self { group, watching, history_looks, permit }
+    pub(super) async fn start(
+        kv: &LocalKv,
+        request: WatchRequest,
+        bytes_max: usize,
+    ) -> Result<Self, KvError> {
+        kv.catch_up().await;
+        request.check()?;
+        let group = kv.inner.group.clone();
+        if group.status().is_state_lost {
+            return Err(from_read(ReadError::StateLost { group: group.id() }));
+        }
+        let mut permit = kv.watch_permit(request.span());
+        permit.check()?;
+        let feed = Feed { shared: kv.inner.shared.clone() };
+        let bell = Arc::new(Bell::default());
+        let watching = Watching::new(feed, request, bytes_max, bell.clone().into());
+        Ok(Self { group, watching, bell, history_looks: kv.inner.history_looks.clone(), permit })
     }
 
     /// What there is to say now, with or without events.
@@ -41,11 +67,11 @@ impl LocalWatcher {
         WatchBatch { header: self.header(), events, next_revision, compacted }
     }
 
-    async fn look_back(&mut self, query: Query) -> Result<Vec<Event>, KvError> {
+    async fn look_back(&mut self, query: History) -> Result<Vec<Event>, KvError> {
         let _permit = self.history_looks.acquire().await.expect("the semaphore is never closed");
         let view = self.group.read(Consistency::Local, REQUEST_TIMEOUT).await;
         let view = view.map_err(from_read)?;
-        let found = blocking(move || look_back(&view, &query)).await;
+        let found = blocking(move || query.ask(&view)).await;
         self.watching.looked_back(found)
     }
 }
@@ -56,7 +82,7 @@ impl Watcher for LocalWatcher {
         loop {
             let events = match self.watching.look() {
                 News::None => {
-                    self.watching.seat().wait().await;
+                    self.bell.0.notified().await;
                     continue;
                 }
                 News::Events(events) => events,
@@ -74,6 +100,7 @@ impl Watcher for LocalWatcher {
     }
 
     fn header(&self) -> Header {
-        header(&self.group, self.watching.current())
+        let revision = self.watching.current();
+        Header { revision, raft_term: self.group.leadership().borrow().term }
     }
 }

@@ -14,7 +14,7 @@ use super::error_of_call;
 use super::methods::{
     AskAuth, At, Authenticate, ChangeAuth, Compact, DeleteRange, Hash, Identify, Import,
     LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, Once, Part, Poll, Put, Range,
-    RangePage, Status, Txn,
+    Status, Txn,
 };
 use super::session::Session;
 use super::watcher::PollWatcher;
@@ -24,7 +24,7 @@ use crate::{
     DeleteRangeRequest, DeleteRangeResponse, HashResponse, HashScope, Header, ImportResponse,
     ImportStep, Kv, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
     LeaseKeepAliveResponse, LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-    LeasesResponse, PutRequest, PutResponse, RangePart, RangePartRequest, RangeRequest,
+    LeasesResponse, PutRequest, PutResponse, RangePage, RangePart, RangePartRequest, RangeRequest,
     RangeResponse, SortOrder, SortTarget, StatusResponse, TxnRequest, TxnResponse, WatchBatch,
     WatchPoll, WatchRequest, Watcher,
 };

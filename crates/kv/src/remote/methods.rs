@@ -11,8 +11,8 @@ use crate::{
     DeleteRangeRequest, DeleteRangeResponse, HashResponse, HashScope, Header, ImportResponse,
     ImportStep, LeaseGrantRequest, LeaseGrantResponse, LeaseId, LeaseKeepAliveResponse,
     LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, LeasesResponse,
-    PutRequest, PutResponse, RangePart, RangePartRequest, RangeRequest, RangeResponse,
-    StatusResponse, TxnRequest, TxnResponse, WatchBatch, WatchPoll,
+    PutRequest, PutResponse, RangePage, RangePart, RangePartRequest, RangeRequest, StatusResponse,
+    TxnRequest, TxnResponse, WatchBatch, WatchPoll,
 };
 
 /// A request to one keyspace.
@@ -30,14 +30,6 @@ pub(crate) struct Once<T> {
     pub(crate) caller: Caller,
     pub(crate) session: Option<SessionTag>,
     pub(crate) request: T,
-}
-
-/// As much of a range's answer as fits a frame.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RangePage {
-    pub(crate) response: RangeResponse,
-    /// Whether more records follow the last one.
-    pub(crate) cut: bool,
 }
 
 methods! {

@@ -2,7 +2,7 @@
 //! sequence number until it has an answer or gives up.
 
 use onefold_checker::linearizability::{RegisterInput, RegisterOutput};
-use onefold_kv::{LeaseId, RangeRequest, core as kv};
+use onefold_kv_core::{LeaseId, RangeRequest, store::Question};
 use onefold_raft::{Input, Role, Stepped};
 use onefold_replica::{SessionTag, state::seal_command};
 use onefold_types::{LogIndex, NodeId, SessionId};
@@ -545,7 +545,7 @@ impl World {
         let view = hosted.state.view();
         let outcome = match reading.query {
             Query::Key(key) => {
-                let read = kv::read(&view, &RangeRequest::key(key));
+                let read = RangeRequest::key(key).ask(&view);
                 let read = read.map_err(|error| Violation {
                     invariant: "states can be read",
                     detail: format!("g{group} n{id}: {error}"),
@@ -556,11 +556,11 @@ impl World {
                 }
             }
             Query::Range(request) => {
-                let read = kv::read(&view, &request);
+                let read = request.ask(&view);
                 Outcome::Answered(read.as_ref().map(words::ranged).map_err(words::refused))
             }
             Query::Txn(request) => {
-                let read = kv::read_txn(&view, &request);
+                let read = request.ask(&view);
                 Outcome::Answered(read.as_ref().map(words::transacted).map_err(words::refused))
             }
             Query::KeepAlive(lease, term) => {

@@ -6,7 +6,7 @@ use std::sync::{
 };
 
 use bytes::Bytes;
-use onefold_kv::KvStore;
+use onefold_kv_core::store::KvStore;
 use onefold_raft::{Input, Role};
 use onefold_replica::{
     Apply, StateMachine,

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use onefold_kv::{LeaseId, RangeRequest, TxnRequest};
+use onefold_kv_core::{LeaseId, RangeRequest, TxnRequest};
 use onefold_raft::{Body, Message, SnapshotMark};
 use onefold_replica::{
     SessionTag,

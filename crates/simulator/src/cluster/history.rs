@@ -10,10 +10,10 @@ use bytes::Bytes;
 use onefold_checker::linearizability::{
     Model, Operation, Register, RegisterInput, RegisterOutput, Unproven, check, simplify,
 };
-use onefold_kv::{
+use onefold_kv_core::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Operation as KvOperation,
     OperationResponse, PutRequest, RangeRequest, TxnRequest,
-    core::{self, Response},
+    store::{Answer as Response, Change},
 };
 use onefold_replica::{ProposeError, SessionTag};
 use onefold_types::LogIndex;
@@ -75,8 +75,8 @@ pub(super) fn command(key: u64, input: RegisterInput, bytes_max: u64) -> Bytes {
     let put = |value| PutRequest::new(key.clone(), value_bytes(value, bytes_max));
     match input {
         RegisterInput::Get => unreachable!("reads are no commands"),
-        RegisterInput::Put(value) => core::put(put(value)),
-        RegisterInput::Delete => core::delete_range(DeleteRangeRequest::key(key)),
+        RegisterInput::Put(value) => put(value).encode(),
+        RegisterInput::Delete => DeleteRangeRequest::key(key).encode(),
         RegisterInput::CompareAndSwap { expected, new } => {
             let condition = match expected {
                 Some(value) => {
@@ -85,20 +85,22 @@ pub(super) fn command(key: u64, input: RegisterInput, bytes_max: u64) -> Bytes {
                 }
                 None => Compare::absent(key.clone()),
             };
-            core::txn(TxnRequest {
+            TxnRequest {
                 compare: vec![condition],
                 success: vec![KvOperation::Put(put(new))],
                 failure: Vec::new(),
-            })
+            }
+            .encode()
         }
-        RegisterInput::Swap(value) => core::txn(TxnRequest {
+        RegisterInput::Swap(value) => TxnRequest {
             compare: Vec::new(),
             success: vec![
                 KvOperation::Range(RangeRequest::key(key.clone())),
                 KvOperation::Put(put(value)),
             ],
             failure: Vec::new(),
-        }),
+        }
+        .encode(),
     }
 }
 
@@ -112,7 +114,7 @@ pub(super) struct Seen {
 /// The state machine's answer, in the terms of a register.
 pub(super) fn decode(answer: &Bytes) -> Result<Seen, Violation> {
     let wrong = |what: String| Violation { invariant: "answers are well-formed", detail: what };
-    let response = core::response(answer).map_err(|error| wrong(error.to_string()))?;
+    let response = Response::decode(answer).map_err(|error| wrong(error.to_string()))?;
     let (revision, output) = match response {
         Response::Put(put) => (put.header.revision, RegisterOutput::Done),
         Response::DeleteRange(delete) => {
@@ -129,10 +131,7 @@ pub(super) fn decode(answer: &Bytes) -> Result<Seen, Violation> {
             };
             (revision, output)
         }
-        Response::Compact(_)
-        | Response::LeaseGrant(_)
-        | Response::LeaseRevoke(_)
-        | Response::Other => return Err(wrong("no client asked for that".to_owned())),
+        _ => return Err(wrong("no client asked for that".to_owned())),
     };
     Ok(Seen { revision: revision.get(), output })
 }

@@ -5,7 +5,6 @@ use std::{
     sync::{Arc, atomic::AtomicBool},
 };
 
-use onefold_kv::core::Watching;
 use onefold_raft::{Entry, Membership, Raft, ReadId, SnapshotMark};
 use onefold_replica::{
     divergence::Judge,
@@ -149,7 +148,7 @@ pub(super) struct Hosted {
     /// What is kept beside the state, where the state is a whole store.
     pub(super) desk: Option<Desk>,
     /// The streams of watchers, by the watcher and the stream's number.
-    pub(super) watches: BTreeMap<(usize, u64), Watching>,
+    pub(super) watches: BTreeMap<(usize, u64), super::store::attendant::Watching>,
     /// The watchers will be told the news soon.
     pub(super) is_telling: bool,
     /// A bug put in on purpose: the next committed entry is dropped.

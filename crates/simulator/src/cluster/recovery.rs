@@ -1,6 +1,9 @@
 //! The end of a run: everything is healed, and the cluster must become whole in a bounded time.
 
-use onefold_kv::{RangeRequest, core as kv};
+use onefold_kv_core::{
+    RangeRequest,
+    store::question::{Leases, Question},
+};
 use onefold_raft::{Raft, Role};
 use onefold_types::{LogIndex, NodeId};
 
@@ -54,8 +57,8 @@ impl World {
         (0..self.plan.groups).filter(|group| self.plan.is_store(*group)).all(|group| {
             let leader = self.leader(group).and_then(|id| self.node(id).process.as_ref());
             leader.is_some_and(|process| {
-                let leases = kv::leases(&process.groups[group].state.view());
-                leases.is_ok_and(|leases| leases.is_empty())
+                let leases = Leases.ask(&process.groups[group].state.view());
+                leases.is_ok_and(|all| all.leases.is_empty())
             })
         })
     }
@@ -221,20 +224,20 @@ impl World {
             for id in members {
                 let hosted = self.hosted(id, group).expect("the cluster is whole");
                 let view = hosted.state.view();
-                let failed = |error: onefold_kv::KvError| Violation {
+                let failed = |error: onefold_kv_core::KvError| Violation {
                     invariant: "states can be read",
                     detail: format!("g{group} n{id}: {error}"),
                 };
                 let expected: Vec<_> = self.history.final_values(group).collect();
                 for (key, value) in expected {
-                    let read = kv::read(&view, &RangeRequest::key(key_bytes(key)));
+                    let read = RangeRequest::key(key_bytes(key)).ask(&view);
                     let read = read.map_err(failed)?;
                     let found = read.kvs.first().and_then(|kv| value_of(&kv.value));
                     ensure(found == value, "nothing acknowledged is lost", || {
                         format!("g{group} n{id} key {key}: {found:?}, not {value:?}")
                     })?;
                 }
-                let revision = kv::read(&view, &RangeRequest::key(key_bytes(0))).map_err(failed)?;
+                let revision = RangeRequest::key(key_bytes(0)).ask(&view).map_err(failed)?;
                 let (found, expected) =
                     (revision.header.revision.get(), self.history.final_revision(group));
                 ensure(found == expected, "commands are executed exactly once", || {

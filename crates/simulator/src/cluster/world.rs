@@ -472,7 +472,10 @@ impl World {
         group: usize,
         desk: Option<&Desk>,
     ) -> Box<dyn onefold_replica::StateMachine> {
-        let store = desk.map_or_else(onefold_kv::core::store, |desk| desk.attendant.store());
+        let store = desk.map_or_else(
+            || onefold_kv_core::store::KvStore::new(()),
+            |desk| desk.attendant.store(),
+        );
         Box::new(Flipping::new(store, self.node(id).flips[group].clone()))
     }
 

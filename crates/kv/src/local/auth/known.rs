@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use crate::store::auth::AuthState;
+use onefold_kv_core::store::AuthState;
 
 /// The users and roles as the store told them last: at least as new as what readers see of a commit
 /// before it, and perhaps not as new as a view that was just taken.
@@ -17,7 +17,7 @@ pub(crate) struct Known {
 impl Known {
     /// Takes what the store tells.
     pub(crate) fn set(&self, state: AuthState) {
-        let is_enabled = state.switch.is_enabled;
+        let is_enabled = state.is_enabled();
         // Nothing under the lock panics.
         *self.state.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(state);
         self.is_enabled.store(is_enabled, Ordering::Release);

@@ -1,18 +1,15 @@
 //! What the leader of a store does by itself, as the tasks of a real node do.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 
 use onefold_checker::history::Answer;
-use onefold_kv::{
-    AutoCompaction, DeleteRangeRequest, LeaseId,
-    core::{self, Attendant, Found},
+use onefold_kv_core::{
+    DeleteRangeRequest, LeaseId,
+    leader::{AutoCompaction, Book, Duty, Found, Inherited},
+    store::{
+        Change, Question, Revoke,
+        question::{Leases, Status},
+    },
 };
 use onefold_raft::Role;
 use onefold_types::{NodeId, Term};
@@ -26,6 +23,7 @@ use super::{
         sabotage::Sabotage,
         world::World,
     },
+    attendant::Attendant,
     words::Answered,
 };
 use crate::violation::{Checked, Violation, ensure};
@@ -46,8 +44,6 @@ pub(in super::super) const PAUSE_UNNOTICED_MAX: Micros = 1_300 * MILLISECOND;
 /// What one node knows of one store beside its state.
 pub(in super::super) struct Desk {
     pub(in super::super) attendant: Attendant,
-    /// What its clock shows.
-    shown: Arc<AtomicU64>,
     /// The term in which this node leads, if it does.
     leads: Option<Term>,
     is_announced: bool,
@@ -81,12 +77,10 @@ pub(in super::super) enum Own {
 
 impl Desk {
     pub(in super::super) fn new(ring_revisions_max: usize) -> Self {
-        let shown = Arc::new(AtomicU64::new(0));
-        let clock = shown.clone();
-        let clock = move || Duration::from_micros(clock.load(Ordering::Relaxed));
+        let attendant = Attendant::default();
+        attendant.heard().hub.keep_at_most(ring_revisions_max);
         Self {
-            attendant: Attendant::new(clock, ring_revisions_max),
-            shown,
+            attendant,
             leads: None,
             is_announced: false,
             announcing: false,
@@ -101,7 +95,7 @@ impl Desk {
 
     /// The time is this.
     pub(in super::super) fn show(&self, time: Micros) {
-        self.shown.store(time, Ordering::Relaxed);
+        self.attendant.shown.store(time, Ordering::Relaxed);
     }
 }
 
@@ -124,8 +118,8 @@ impl World {
         let (now, options) = (self.now, self.plan.store.options);
         let Some(hosted) = self.hosted(id, group) else { return Ok(()) };
         let Some(desk) = hosted.desk.as_ref() else { return Ok(()) };
-        let changes = desk.attendant.take_committed();
-        let compacted = desk.attendant.compacted();
+        let changes = std::mem::take(&mut desk.attendant.heard().committed);
+        let compacted = desk.attendant.heard().position.compacted;
         let account = &mut self.accounts[group];
         account.committed(group, id, changes)?;
         if options.auto_compaction != AutoCompaction::Off {
@@ -165,10 +159,10 @@ impl World {
         let desk = hosted.desk();
         match leads {
             Some(term) => {
-                desk.attendant.lead(term, note_interval);
+                desk.attendant.book(|book, now| book.open(term, note_interval, now));
                 self.schedule(1, Event::Attend { node: id, life, group, term });
             }
-            None => desk.attendant.follow(),
+            None => desk.attendant.heard().book.close(),
         }
     }
 
@@ -183,13 +177,13 @@ impl World {
         let hosted = self.hosted(id, group).expect("it leads");
         let desk = hosted.desk();
         desk.ticks += 1;
-        desk.attendant.tick();
+        desk.attendant.book(Book::tick);
         if desk.is_announced {
             self.count_leases(id, group, term)?;
             self.end_leases(id, group, term)?;
             self.note_leases(id, group, term);
         } else if !std::mem::replace(&mut desk.announcing, true) {
-            self.propose_own(id, group, core::lead(term), Own::Lead(term));
+            self.propose_own(id, group, Duty::lead(term).encode(), Own::Lead(term));
         }
         self.tend(id, group);
         let life = self.node(id).life;
@@ -205,11 +199,11 @@ impl World {
         }
         let now = self.node(id).clock.monotonic(self.now);
         let desk = self.hosted(id, group).expect("it leads").desk();
-        let mut time = desk.shown.load(Ordering::Relaxed);
+        let mut time = desk.attendant.shown.load(Ordering::Relaxed);
         while time + SECOND < now {
             time += SECOND;
             desk.show(time);
-            desk.attendant.tick();
+            desk.attendant.book(Book::tick);
         }
     }
 
@@ -218,10 +212,12 @@ impl World {
         let ran = self.ran(id);
         let hosted = self.hosted(id, group).expect("it leads");
         let view = hosted.state.view();
-        let leases = core::leases(&view).map_err(|error| unreadable(id, group, error))?;
+        let leases = Leases.ask(&view).map_err(|error| unreadable(id, group, error))?;
         let desk = hosted.desk();
-        for lease in leases {
-            if let Found::Alive { left, .. } = desk.attendant.left(term, lease) {
+        for lease in leases.leases {
+            if let Found::Alive { left, .. } =
+                desk.attendant.book(|book, now| book.left(term, lease, now))
+            {
                 desk.counted.entry(lease).or_insert((ran, left.as_micros() as Micros));
             }
         }
@@ -231,7 +227,7 @@ impl World {
     fn end_leases(&mut self, id: NodeId, group: usize, term: Term) -> Checked {
         let ran = self.ran(id);
         let desk = self.hosted(id, group).expect("it leads").desk();
-        let due = desk.attendant.due(EXPIRIES_MAX);
+        let due = desk.attendant.book(|book, now| book.due(now, EXPIRIES_MAX));
         for lease in due {
             let desk = self.hosted(id, group).expect("it leads").desk();
             if let Some(&(since, left)) = desk.counted.get(&lease) {
@@ -246,8 +242,8 @@ impl World {
             }
             self.coverage.hit(Branch::LeaseExpired);
             let command = match self.sabotage {
-                Some(Sabotage::DeposedEndsLeases) => core::lease_revoke(lease),
-                _ => core::lease_expire(lease, term),
+                Some(Sabotage::DeposedEndsLeases) => Revoke(lease).encode(),
+                _ => Duty::expire(lease, term).encode(),
             };
             if self.sabotage == Some(Sabotage::LeaseEndsInPieces) {
                 self.delete_one_of(id, group, lease);
@@ -263,7 +259,7 @@ impl World {
         let record = known.into_iter().find(|record| record.lease == lease.0.cast_unsigned());
         if let Some(record) = record {
             let request = DeleteRangeRequest::key(record.key.clone().into_bytes());
-            self.propose_own(id, group, core::delete_range(request), Own::Tend);
+            self.propose_own(id, group, request.encode(), Own::Tend);
         }
     }
 
@@ -273,31 +269,31 @@ impl World {
         if desk.noting || desk.clearing > 0 {
             return;
         }
-        let left = desk.attendant.to_note(NOTES_MAX);
+        let left = desk.attendant.book(|book, now| book.take_notes(now, NOTES_MAX));
         if left.is_empty() {
             return;
         }
         desk.noting = true;
         self.coverage.hit(Branch::LeaseNoted);
-        self.propose_own(id, group, core::lease_checkpoint(term, left), Own::Note);
+        self.propose_own(id, group, Duty::checkpoint(term, left).encode(), Own::Note);
     }
 
     fn tend(&mut self, id: NodeId, group: usize) {
         let (options, events) = (self.plan.store.options, self.plan.store.sweep_events);
         let Some(hosted) = self.hosted(id, group) else { return };
         let desk = hosted.desk();
-        let is_sweeping =
-            desk.attendant.is_sweep_due() && !std::mem::replace(&mut desk.sweeping, true);
+        let position = desk.attendant.heard().position;
+        let is_sweeping = position.sweep_is_due && !std::mem::replace(&mut desk.sweeping, true);
         let tick = desk.ticks / UPKEEP_TICKS;
         let upkeep = if desk.ticks.is_multiple_of(UPKEEP_TICKS) && !desk.tending {
-            desk.attendant.upkeep(&options, tick)
+            Duty::upkeep(&options, &position, tick).map(|duty| duty.encode())
         } else {
             None
         };
         desk.tending |= upkeep.is_some();
         if is_sweeping {
             self.coverage.hit(Branch::HistorySwept);
-            self.propose_own(id, group, core::sweep(events), Own::Sweep);
+            self.propose_own(id, group, Duty::sweep(events).encode(), Own::Sweep);
         }
         if let Some(command) = upkeep {
             self.propose_own(id, group, command, Own::Tend);
@@ -329,16 +325,15 @@ impl World {
                 desk.announcing = false;
                 if is_done && desk.leads == Some(term) && !desk.is_announced {
                     desk.is_announced = true;
-                    let empty = onefold_table::MemoryTable::new();
-                    let completed = match forgets {
-                        true => desk.attendant.complete(&empty),
-                        false => desk.attendant.complete(&view),
-                    };
+                    let leases =
+                        if forgets { Ok(Inherited::default()) } else { Inherited::read(&view) };
+                    let completed =
+                        leases.map(|it| desk.attendant.book(|book, now| book.complete(it, now)));
                     // A view that cannot be read is found by whoever reads it next.
                     desk.is_announced = completed.is_ok();
                 }
             }
-            Own::Expire(lease) if is_done => desk.attendant.ended(lease),
+            Own::Expire(lease) if is_done => desk.attendant.heard().book.ended(lease),
             Own::Expire(_) => {}
             Own::Note => desk.noting = false,
             Own::Sweep => desk.sweeping = false,
@@ -347,7 +342,7 @@ impl World {
                 desk.clearing = desk.clearing.saturating_sub(1);
                 let still_leads = desk.leads == Some(term) || is_trusting;
                 if is_done && still_leads {
-                    desk.attendant.cleared(term, lease);
+                    desk.attendant.heard().book.cleared(term, lease);
                     self.coverage.hit(Branch::NoteCleared);
                     self.answer_kept_alive(id, group, op, left);
                 } else {
@@ -375,7 +370,7 @@ impl World {
             self.answer_client(op, Outcome::Refused);
             return;
         }
-        match desk.attendant.renew(term, lease) {
+        match desk.attendant.book(|book, now| book.renew(term, lease, now)) {
             Found::Closed => self.answer_client(op, Outcome::Refused),
             Found::Over => self.answer_kept_alive(id, group, op, Duration::ZERO),
             Found::Alive { left, is_noted } => {
@@ -390,7 +385,7 @@ impl World {
                     return;
                 }
                 desk.clearing += 1;
-                let command = core::lease_checkpoint(term, vec![(lease, 0)]);
+                let command = Duty::checkpoint(term, vec![(lease, 0)]).encode();
                 let own = Own::Clear { op, lease, term, left };
                 self.propose_own(id, group, command, own);
             }
@@ -399,12 +394,13 @@ impl World {
 
     fn answer_kept_alive(&mut self, id: NodeId, group: usize, op: OpId, left: Duration) {
         let Some(hosted) = self.hosted(id, group) else { return };
-        let Ok((revision, _)) = core::revisions(&hosted.state.view()) else { return };
+        let Ok(status) = Status.ask(&hosted.state.view()) else { return };
+        let revision = status.header.revision;
         let answered: Answered = Ok((revision, Answer::KeptAlive { ttl_seconds: left.as_secs() }));
         self.answer_client(op, Outcome::Answered(answered));
     }
 }
 
-fn unreadable(id: NodeId, group: usize, error: onefold_kv::KvError) -> Violation {
+fn unreadable(id: NodeId, group: usize, error: onefold_kv_core::KvError) -> Violation {
     Violation { invariant: "states can be read", detail: format!("g{group} n{id}: {error}") }
 }

@@ -8,9 +8,10 @@
 //! | [`words`] | requests and answers in the words of the checkers |
 //! | [`record`] | what clients and watchers saw, and what the log made of it, for `onefold-checker` |
 //!
-//! The store and the parts of its driver that do not wait are the real ones (`onefold_kv::core`); who
+//! The store, the hub of its watchers and the book of its leases are the real ones; who
 //! waits for what is modelled.
 
+pub(super) mod attendant;
 pub(super) mod client;
 pub(super) mod desk;
 pub(super) mod plan;

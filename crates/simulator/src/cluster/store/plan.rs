@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use onefold_kv::{AutoCompaction, KvOptions};
+use onefold_kv_core::leader::{AutoCompaction, KvOptions};
 
 use super::super::clock::{MILLISECOND, Micros};
 use crate::random::Random;

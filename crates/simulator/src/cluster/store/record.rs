@@ -9,12 +9,16 @@ use onefold_checker::{
     },
     judge,
 };
-use onefold_kv::core::{self, Change};
+use onefold_kv_core::{
+    HashScope,
+    store::question::{self, Question, Status},
+};
 use onefold_table::View;
 use onefold_types::{NodeId, Revision};
 
 use super::{
     super::{clock::Micros, history::OpId},
+    attendant::Change,
     words::{self, Answered},
 };
 use crate::violation::{Checked, Violation, ensure};
@@ -156,7 +160,7 @@ impl Account {
         clock_drift_ppm: u64,
     ) -> Result<Looked, Violation> {
         let failed = |id: NodeId| {
-            move |error: onefold_kv::KvError| Violation {
+            move |error: onefold_kv_core::KvError| Violation {
                 invariant: "states can be read",
                 detail: format!("g{group} n{id}: {error}"),
             }
@@ -167,13 +171,15 @@ impl Account {
         let mut readings = vec![Reading { node: NodeId(0), from, until: end, events }];
         let mut copies = Vec::new();
         for (id, view) in replicas {
-            let (revision, compacted) = core::revisions(view).map_err(failed(*id))?;
+            let status = Status.ask(view).map_err(failed(*id))?;
+            let (revision, compacted) = (status.header.revision, status.compacted);
             let from = compacted.max(REVISION_FIRST).next();
-            let events = core::events(view, from).map_err(failed(*id))?;
+            let history = question::History::all(everything().span(), from);
+            let events = history.ask(view).map_err(failed(*id))?.events;
             let events = events.iter().map(words::event).collect();
             readings.push(Reading { node: *id, from, until: end, events });
-            let all = core::read(view, &everything()).map_err(failed(*id))?;
-            let hashed = core::hash_history(view).map_err(failed(*id))?;
+            let all = everything().ask(view).map_err(failed(*id))?;
+            let hashed = HashScope::History(Revision::ZERO).ask(view).map_err(failed(*id))?;
             copies.push(Copy {
                 node: *id,
                 revision,
@@ -209,6 +215,6 @@ impl Account {
     }
 }
 
-fn everything() -> onefold_kv::RangeRequest {
-    onefold_kv::RangeRequest::prefix("")
+fn everything() -> onefold_kv_core::RangeRequest {
+    onefold_kv_core::RangeRequest::prefix("")
 }

@@ -4,7 +4,7 @@
 //! with the process at its other end.
 
 use onefold_checker::history::{Message, News, Span, Stream, Watch};
-use onefold_kv::WatchRequest;
+use onefold_kv_core::{WatchRequest, watch::Watching};
 use onefold_types::{NodeId, Revision};
 
 use super::{
@@ -228,11 +228,12 @@ impl World {
             self.tell_watcher(watcher, stream, None);
             return Ok(());
         }
-        let watching = hosted.desk().attendant.watch(request, bytes_max);
-        let watching = watching.map_err(|error| Violation {
+        request.check().map_err(|error| Violation {
             invariant: "requests are well-formed",
             detail: format!("g{group} n{id}: {error}"),
         })?;
+        let hub = hosted.desk().attendant.clone();
+        let watching = Watching::new(hub, request, bytes_max, std::task::Waker::noop().clone());
         let current = watching.current();
         hosted.watches.insert((watcher, stream), watching);
         self.tell_watcher(watcher, stream, Some((current, News::Created)));

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use onefold_checker::history::{Action, Answer, Compare, Event, NO_END, Record, Refusal, Span};
-use onefold_kv::{
+use onefold_kv_core::{
     self as kv, CompareResult, CompareTarget, DeleteRangeRequest, EventKind, KeyValue, KvError,
     LeaseGrantRequest, LeaseId, OperationResponse, PutRequest, RangeRequest, TxnRequest,
-    core::{self, Response},
+    store::{Answer as Response, Change, Revoke},
 };
 use onefold_types::Revision;
 
@@ -54,22 +54,24 @@ pub(in super::super) fn asking(action: &Action) -> Asking {
             if request.is_read_only() {
                 Asking::Txn(request)
             } else {
-                Asking::Command(core::txn(request))
+                Asking::Command(request.encode())
             }
         }
         Action::Put { key, value, lease, previous } => {
-            Asking::Command(core::put(put_request(key, value, *lease, *previous)))
+            Asking::Command(put_request(key, value, *lease, *previous).encode())
         }
         Action::Delete { span, previous } => {
-            Asking::Command(core::delete_range(delete_request(span, *previous)))
+            Asking::Command(delete_request(span, *previous).encode())
         }
-        Action::Compact { at } => Asking::Command(core::compact(*at)),
+        Action::Compact { at } => {
+            Asking::Command(kv::CompactRequest { revision: *at, physical: false }.encode())
+        }
         Action::Grant { ttl_seconds } => {
             let ttl_seconds = ttl_seconds.cast_signed();
             let request = LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds };
-            Asking::Command(core::lease_grant(request))
+            Asking::Command(request.encode())
         }
-        Action::Revoke { lease } => Asking::Command(core::lease_revoke(lease_id(*lease))),
+        Action::Revoke { lease } => Asking::Command(Revoke(lease_id(*lease)).encode()),
         Action::KeepAlive { lease } => Asking::KeepAlive(lease_id(*lease)),
     }
 }
@@ -151,7 +153,7 @@ pub(in super::super) fn event(event: &kv::Event) -> Event {
 
 /// The state machine's answer to a client's command.
 pub(in super::super) fn answered(answer: &Bytes) -> Answered {
-    let response = core::response(answer).map_err(|error| refused(&error))?;
+    let response = Response::decode(answer).map_err(|error| refused(&error))?;
     Ok(match response {
         Response::Put(it) => (it.header.revision, put_answer(&it)),
         Response::DeleteRange(it) => (it.header.revision, delete_answer(&it)),
@@ -162,7 +164,7 @@ pub(in super::super) fn answered(answer: &Bytes) -> Answered {
             (it.header.revision, Answer::Granted { lease, ttl_seconds })
         }
         Response::LeaseRevoke(it) => (it.header.revision, Answer::Done),
-        Response::Other => return Err(Refusal::Other("no client asked for that".to_owned())),
+        _ => return Err(Refusal::Other("no client asked for that".to_owned())),
     })
 }
 

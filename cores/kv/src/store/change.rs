@@ -1,0 +1,195 @@
+//! What clients may put into the log.
+
+use alloc::format;
+
+use bytes::Bytes;
+
+use super::auth::change::AuthCommand;
+use super::check;
+use super::command::{Answer, Command};
+use crate::{
+    Caller, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse, Header,
+    ImportResponse, ImportStep, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
+    LeaseRevokeResponse, PutRequest, PutResponse, TxnRequest, TxnResponse,
+};
+
+/// A client's request that goes through the log. Only this crate can implement it.
+pub trait Change: Sized {
+    /// What the client is answered.
+    type Response;
+
+    /// Spares the log a request that every replica would refuse.
+    ///
+    /// # Errors
+    /// What is wrong with it whatever the state of the store is.
+    fn check(&self) -> Result<(), KvError> {
+        Ok(())
+    }
+
+    /// Whether the answer may be more than an acknowledgement.
+    fn may_answer_much(&self) -> bool {
+        false
+    }
+
+    /// Its place in the format of the log.
+    fn command(self) -> Command;
+
+    /// Takes the response out of the store's answer.
+    ///
+    /// # Errors
+    /// [`KvError::Internal`] if that answers another command.
+    fn response(answer: Answer) -> Result<Self::Response, KvError>;
+
+    /// The bytes for the log, for a caller who may do everything.
+    fn encode(self) -> Bytes {
+        self.command().encode()
+    }
+
+    /// The bytes for the log. They count only if the caller may have the change when it is applied.
+    fn encode_for(self, caller: &Caller) -> Bytes {
+        self.command().encode_for(caller)
+    }
+}
+
+impl Change for PutRequest {
+    type Response = PutResponse;
+
+    fn check(&self) -> Result<(), KvError> {
+        check::put(self)
+    }
+
+    fn may_answer_much(&self) -> bool {
+        self.prev_kv
+    }
+
+    fn command(self) -> Command {
+        Command::Put(self)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        let Answer::Put(response) = answer else { return Err(misfit(&answer)) };
+        Ok(response)
+    }
+}
+
+impl Change for DeleteRangeRequest {
+    type Response = DeleteRangeResponse;
+
+    fn check(&self) -> Result<(), KvError> {
+        check::delete_range(self)
+    }
+
+    fn may_answer_much(&self) -> bool {
+        self.prev_kv
+    }
+
+    fn command(self) -> Command {
+        Command::DeleteRange(self)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        let Answer::DeleteRange(response) = answer else { return Err(misfit(&answer)) };
+        Ok(response)
+    }
+}
+
+impl Change for TxnRequest {
+    type Response = TxnResponse;
+
+    fn check(&self) -> Result<(), KvError> {
+        check::txn(self)
+    }
+
+    fn may_answer_much(&self) -> bool {
+        true
+    }
+
+    fn command(self) -> Command {
+        Command::Txn(self)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        let Answer::Txn(response) = answer else { return Err(misfit(&answer)) };
+        Ok(response)
+    }
+}
+
+impl Change for CompactRequest {
+    type Response = CompactResponse;
+
+    fn command(self) -> Command {
+        Command::Compact(self.revision)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        let Answer::Compact(response) = answer else { return Err(misfit(&answer)) };
+        Ok(response)
+    }
+}
+
+impl Change for LeaseGrantRequest {
+    type Response = LeaseGrantResponse;
+
+    fn command(self) -> Command {
+        Command::LeaseGrant(self)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        let Answer::LeaseGrant(response) = answer else { return Err(misfit(&answer)) };
+        Ok(response)
+    }
+}
+
+/// Ends a lease. One with more keys than a revision deletes answers nothing, and is revoked again.
+#[derive(Clone, Copy, Debug)]
+pub struct Revoke(pub LeaseId);
+
+impl Change for Revoke {
+    type Response = Option<LeaseRevokeResponse>;
+
+    fn command(self) -> Command {
+        Command::LeaseRevoke(self.0)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        match answer {
+            Answer::LeaseRevoke(response) => Ok(Some(response)),
+            Answer::LeaseGoesOn => Ok(None),
+            other => Err(misfit(&other)),
+        }
+    }
+}
+
+impl Change for ImportStep {
+    type Response = ImportResponse;
+
+    fn may_answer_much(&self) -> bool {
+        true
+    }
+
+    fn command(self) -> Command {
+        Command::Import(self)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        let Answer::Import(response) = answer else { return Err(misfit(&answer)) };
+        Ok(response)
+    }
+}
+
+impl Change for AuthCommand {
+    type Response = Header;
+
+    fn command(self) -> Command {
+        Command::Auth(self)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        let Answer::Auth(response) = answer else { return Err(misfit(&answer)) };
+        Ok(response)
+    }
+}
+
+fn misfit(answer: &Answer) -> KvError {
+    KvError::Internal { reason: format!("the store's answer does not fit the request: {answer:?}") }
+}

@@ -1,0 +1,43 @@
+//! The bytes of the log, which nodes of other versions read too.
+
+use super::*;
+use crate::leader::Duty;
+use crate::store::Revoke;
+use crate::store::command::Retention;
+use crate::{AuthChange, CompactRequest, ImportStep, LeaseGrantRequest, LeaseId};
+
+#[test]
+fn every_command_keeps_its_bytes() {
+    let (id, term) = (LeaseId(1), Term(9));
+    let pinned: [(Bytes, &[u8]); _] = [
+        (PutRequest::new("k", "v").encode(), &[1, 0, 1, b'k', 1, b'v', 0, 0, 0, 0]),
+        (DeleteRangeRequest::key("k").encode(), &[1, 1, 1, b'k', 0, 0]),
+        (TxnRequest::default().encode(), &[1, 2, 0, 0, 0]),
+        (CompactRequest { revision: Revision(7), physical: true }.encode(), &[1, 3, 7]),
+        (Duty::sweep(7).encode(), &[1, 4, 7]),
+        (LeaseGrantRequest { id, ttl_seconds: 3 }.encode(), &[1, 5, 2, 6]),
+        (Revoke(id).encode(), &[1, 6, 2]),
+        (Duty::expire(id, term).encode(), &[1, 7, 2, 9]),
+        (Duty::lead(term).encode(), &[1, 8, 9]),
+        (ImportStep::Abort { entries_max: 7 }.encode(), &[1, 9, 4, 7]),
+        (Command::SetQuota { quota_bytes: 7 }.encode(), &[1, 10, 7]),
+        (Command::Retain(Retention::Revisions(7)).encode(), &[1, 11, 1, 7]),
+        (Duty::checkpoint(term, vec![(id, 3)]).encode(), &[1, 12, 9, 1, 2, 6]),
+        (AuthChange::Disable.prepared(None, [0; 32]).encode(), &[1, 13, 1]),
+        (Revoke(id).encode_for(&Caller::Anonymous), &[2, 1, 6, 2]),
+    ];
+    for (encoded, expected) in pinned {
+        assert_eq!(&encoded[..], expected, "{:?}", Command::decode(&encoded));
+    }
+}
+
+#[test]
+fn a_bare_store_answers_commands_and_reads() {
+    let table = MemoryTable::new();
+    let mut table = Overlay::new(&table);
+    let mut context =
+        Apply { index: LogIndex(1), term: Term(1), time: Timestamp::ZERO, table: &mut table };
+    let answer = KvStore::new(()).apply(&mut context, &PutRequest::new("key", "value").encode());
+    assert!(matches!(Answer::decode(&answer.unwrap()), Ok(Answer::Put(_))));
+    assert_eq!(RangeRequest::key("key").ask(&table).unwrap().kvs[0].value, "value");
+}

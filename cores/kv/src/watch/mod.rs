@@ -1,0 +1,178 @@
+//! What a watcher does without waiting: takes news from its seat, and asks history for what is not
+//! there any more.
+
+mod hub;
+
+use alloc::borrow::ToOwned;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::task::Waker;
+
+use onefold_table_core::View;
+use onefold_types::Revision;
+
+use crate::store::question::{Events, History};
+use crate::store::{Question, RevisionEvents};
+use crate::{Event, KvError, WatchRequest};
+use hub::{Seat, Taken};
+
+pub use hub::Hub;
+
+/// Events that one look into the history passes at most before it answers.
+const HISTORY_LOOKS_MAX: usize = 10_000;
+
+/// How a driver shares a hub between the store's observer and the watchers.
+pub trait SharedHub {
+    /// Lends the hub for a short piece of work.
+    fn with<T>(&self, work: impl FnOnce(&mut Hub) -> T) -> T;
+}
+
+/// Follows a span: from the hub's ring, and from history when it is behind.
+pub struct Watching<H: SharedHub> {
+    hub: H,
+    seat: Seat,
+    request: WatchRequest,
+    bytes_max: usize,
+    compacted: Option<Revision>,
+}
+
+/// What there is to hear now.
+#[derive(Debug)]
+pub enum News {
+    /// Nothing.
+    None,
+    /// These events, perhaps none.
+    Events(Vec<Event>),
+    /// What history has: to be [asked](Question::ask), and [told](Watching::looked_back).
+    History(History),
+}
+
+impl<H: SharedHub> Watching<H> {
+    /// Takes a seat for a [checked](WatchRequest::check) request, until this is dropped. A batch
+    /// begins no revision after `bytes_max`; `wake` is woken when there may be news.
+    pub fn new(hub: H, request: WatchRequest, bytes_max: usize, wake: Waker) -> Self {
+        let seat = hub.with(|hub| hub.sit(request.span(), request.from_revision, wake));
+        Self { hub, seat, request, bytes_max, compacted: None }
+    }
+
+    /// The oldest readable revision, once that was found to be beyond what is wanted: nothing is told
+    /// any more.
+    pub fn compacted(&self) -> Option<Revision> {
+        self.compacted
+    }
+
+    /// The newest revision that watchers of this replica may have heard of.
+    pub fn current(&self) -> Revision {
+        self.hub.with(|hub| hub.current())
+    }
+
+    /// Every event before this revision was told.
+    pub fn next_revision(&self) -> Revision {
+        self.hub.with(|hub| hub.next(&self.seat))
+    }
+
+    /// The next events, of whole revisions, from the seat and from a view of the store: none when
+    /// there is no news, or when what is wanted is [compacted](Self::compacted).
+    ///
+    /// # Errors
+    /// When the view does not hold a store, or one that is behind what watchers have heard.
+    pub fn next(&mut self, view: &dyn View) -> Result<Vec<Event>, KvError> {
+        loop {
+            let events = match self.look() {
+                News::None => return Ok(Vec::new()),
+                News::Events(events) => events,
+                News::History(query) => self.looked_back(query.ask(view))?,
+            };
+            if !events.is_empty() || self.compacted.is_some() {
+                return Ok(events);
+            }
+        }
+    }
+
+    /// Takes what the seat has.
+    pub fn look(&self) -> News {
+        match self.hub.with(|hub| hub.take(&self.seat, self.bytes_max)) {
+            Taken::Nothing => News::None,
+            Taken::Revisions(revisions) => News::Events(self.wanted(&revisions)),
+            Taken::History(from) => News::History(History {
+                span: self.seat.span.clone(),
+                filters: self.request.filters,
+                prev_kv: self.request.prev_kv,
+                from,
+                bytes_max: self.bytes_max,
+                looks_max: HISTORY_LOOKS_MAX,
+            }),
+        }
+    }
+
+    /// Notes how a look into history ended.
+    ///
+    /// # Errors
+    /// That look's, unless what is wanted is compacted; and when history ends before what was asked for.
+    pub fn looked_back(&mut self, found: Result<Events, KvError>) -> Result<Vec<Event>, KvError> {
+        match found {
+            // A replica that has lost its state has told more than it has now.
+            Ok(found) if found.next <= self.next_revision() => {
+                Err(KvError::Unavailable { reason: "this replica is being rebuilt".to_owned() })
+            }
+            Ok(found) => {
+                self.hub.with(|hub| hub.saw(&self.seat, found.next));
+                Ok(found.events)
+            }
+            Err(KvError::Compacted { compacted, .. }) => {
+                self.compacted = Some(compacted);
+                Ok(Vec::new())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn wanted(&self, revisions: &[Arc<RevisionEvents>]) -> Vec<Event> {
+        let events = revisions.iter().flat_map(|revision| &revision.events);
+        let wanted = events.filter(|event| {
+            self.request.filters.pass(event.kind) && self.seat.span.contains(&event.kv.key)
+        });
+        wanted
+            .map(|event| Event {
+                kind: event.kind,
+                kv: event.kv.clone(),
+                prev_kv: event.prev_kv.clone().filter(|_| self.request.prev_kv),
+            })
+            .collect()
+    }
+}
+
+impl<H: SharedHub> Drop for Watching<H> {
+    fn drop(&mut self) {
+        self.hub.with(|hub| hub.leave(&self.seat));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use core::cell::RefCell;
+
+    use onefold_table_core::{MemoryTable, Space};
+    use onefold_types::GroupId;
+
+    use super::*;
+
+    impl SharedHub for RefCell<Hub> {
+        fn with<T>(&self, work: impl FnOnce(&mut Hub) -> T) -> T {
+            work(&mut self.borrow_mut())
+        }
+    }
+
+    #[test]
+    fn a_store_that_is_behind_what_was_told_ends_the_watch() {
+        let mut hub = Hub::default();
+        hub.restore(Revision(9), Revision::ZERO);
+        let request = WatchRequest { from_revision: Revision(4), ..WatchRequest::prefix("") };
+        let mut watching =
+            Watching::new(RefCell::new(hub), request, 1 << 20, Waker::noop().clone());
+        let empty = Space::new(Arc::new(MemoryTable::new()), GroupId::KV).snapshot();
+        let refused = watching.next(&empty).err();
+        assert!(matches!(refused, Some(KvError::Unavailable { .. })), "{refused:?}");
+        assert_eq!(watching.next_revision(), Revision(4), "nothing counts as told");
+    }
+}

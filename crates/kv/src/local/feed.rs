@@ -1,0 +1,148 @@
+//! What a replica's store tells its node, kept where the node's tasks find it.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use onefold_kv_core::leader::Book;
+use onefold_kv_core::store::{AuthState, Observer, Position, RevisionEvents, Round};
+use onefold_kv_core::watch::{Hub, SharedHub};
+use onefold_types::Revision;
+use tokio::sync::{Notify, RwLock};
+use tokio::time::Instant;
+
+use super::auth::Known;
+use crate::EventKind;
+
+/// What a replica's store tells the node about: events for watchers, leases for the lessor. Cheap to
+/// clone.
+#[derive(Clone, Default)]
+pub struct Feed {
+    pub(super) shared: Arc<Shared>,
+}
+
+#[derive(Default)]
+pub(super) struct Shared {
+    start: OnceLock<Instant>,
+    hub: Mutex<Hub>,
+    book: Mutex<Book>,
+    /// Written by who notes the time of leases in the log, read by who clears such notes.
+    pub(super) notes: RwLock<()>,
+    pub(super) auth: Known,
+    pub(super) sweep_wake: Notify,
+    position: Mutex<Position>,
+    /// The store has become full.
+    pub(super) full: Notify,
+    /// The newest revision that a client of this node was told, and the one that its replica has
+    /// applied. The first is ahead when a follower hears of a commit after the leader's answer.
+    told: AtomicU64,
+    applied: AtomicU64,
+    /// The oldest revision from which watches can begin.
+    compacted: AtomicU64,
+    /// Puts that this replica has applied, and keys whose deletion it has.
+    pub(super) puts: AtomicU64,
+    pub(super) deletions: AtomicU64,
+}
+
+impl Shared {
+    /// The clock by which leases live. It goes on while the process does not run.
+    pub(super) fn now(&self) -> Duration {
+        self.start.get_or_init(Instant::now).elapsed()
+    }
+
+    pub(super) fn hub(&self) -> MutexGuard<'_, Hub> {
+        lock(&self.hub)
+    }
+
+    pub(super) fn book(&self) -> MutexGuard<'_, Book> {
+        lock(&self.book)
+    }
+
+    pub(super) fn position(&self) -> Position {
+        *lock(&self.position)
+    }
+
+    /// Notes that a client of this node knows of a revision.
+    pub(super) fn tell(&self, revision: Revision) {
+        self.told.fetch_max(revision.get(), Ordering::AcqRel);
+    }
+
+    /// The newest revision that clients of this node know of.
+    pub(super) fn told(&self) -> Revision {
+        Revision(self.told.load(Ordering::Acquire))
+    }
+
+    /// The revision that readers and new watches find.
+    pub(super) fn applied(&self) -> Revision {
+        Revision(self.applied.load(Ordering::Acquire))
+    }
+
+    /// Forgets what clients know of beyond the replica, which does not hear of it.
+    pub(super) fn stop_waiting(&self) {
+        self.told.store(self.applied.load(Ordering::Acquire), Ordering::Release);
+    }
+
+    /// Notes what readers and new watches find now.
+    fn set_applied(&self, position: Position) {
+        self.compacted.store(position.compacted.get(), Ordering::Release);
+        self.applied.store(position.revision.get(), Ordering::Release);
+    }
+
+    /// Counts what was written.
+    fn count(&self, revisions: &[RevisionEvents]) {
+        let events = || revisions.iter().flat_map(|revision| &revision.events);
+        let puts = events().filter(|event| event.kind == EventKind::Put).count();
+        self.puts.fetch_add(puts as u64, Ordering::Relaxed);
+        self.deletions.fetch_add((events().count() - puts) as u64, Ordering::Relaxed);
+    }
+
+    /// The oldest revision from which watches can begin.
+    pub(super) fn compacted(&self) -> Revision {
+        Revision(self.compacted.load(Ordering::Acquire))
+    }
+
+    fn set_position(&self, position: Position) {
+        let mut current = lock(&self.position);
+        if position.sweep_is_due && !current.sweep_is_due {
+            self.sweep_wake.notify_one();
+        }
+        if position.is_full && !current.is_full {
+            self.full.notify_one();
+        }
+        *current = position;
+    }
+}
+
+impl Observer for Feed {
+    fn committed(&mut self, round: Round) {
+        for change in round.leases {
+            self.shared.book().changed(change, self.shared.now());
+        }
+        if let Some(auth) = round.auth {
+            // Before the revisions that watchers may no longer hear of.
+            self.shared.auth.set(auth);
+        }
+        self.shared.set_position(round.position);
+        self.shared.count(&round.revisions);
+        self.shared.hub().publish(round.revisions, round.position.compacted);
+        self.shared.set_applied(round.position);
+    }
+
+    fn restored(&mut self, position: Position, auth: &AuthState) {
+        self.shared.auth.set(auth.clone());
+        self.shared.set_position(position);
+        self.shared.hub().restore(position.revision, position.compacted);
+        self.shared.set_applied(position);
+    }
+}
+
+impl SharedHub for Feed {
+    fn with<T>(&self, work: impl FnOnce(&mut Hub) -> T) -> T {
+        work(&mut self.shared.hub())
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Nothing under these locks panics half-way through a change.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,138 @@
+//! What only the leader knows of leases, asked from any node.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use onefold_kv_core::leader::{Duty, Found};
+use onefold_kv_core::store::question::{Question, Status};
+use onefold_replica::Leadership;
+use onefold_table::SpaceView;
+use onefold_transport::{Class, Method};
+use onefold_types::{NodeId, Term};
+use tokio::time::{Instant, sleep};
+
+use super::{LocalKv, propose};
+use crate::limits::REQUEST_TIMEOUT;
+use crate::remote::error_of_call;
+use crate::remote::methods::At;
+use crate::{Caller, KvError, LeaseId, LeaseKeepAliveResponse};
+
+/// Rest between two attempts to find the leader.
+const LEADER_RETRY: Duration = Duration::from_millis(20);
+
+impl LocalKv {
+    /// Renews a lease in this node's book; it must lead.
+    pub(crate) async fn keep_alive_here(
+        &self,
+        id: LeaseId,
+    ) -> Result<LeaseKeepAliveResponse, KvError> {
+        let (term, view) = self.lead_here().await?;
+        let header = Status.ask_as(&view, &self.asker())?.header;
+        let found = self.inner.shared.book().renew(term, id, self.inner.shared.now());
+        let ttl = match found {
+            Found::Closed => return Err(not_leader()),
+            Found::Over => Duration::ZERO,
+            Found::Alive { left, is_noted: false } => left,
+            Found::Alive { left, is_noted: true } => {
+                self.clear_note(term, id).await?;
+                left
+            }
+        };
+        let ttl_seconds = i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX);
+        Ok(LeaseKeepAliveResponse { header, id, ttl_seconds })
+    }
+
+    /// The time that a lease has left by this node's book; it must lead.
+    pub(crate) async fn left_here(&self, id: LeaseId) -> Result<Option<Duration>, KvError> {
+        let (term, _) = self.lead_here().await?;
+        match self.inner.shared.book().left(term, id, self.inner.shared.now()) {
+            Found::Closed => Err(not_leader()),
+            Found::Over => Ok(None),
+            Found::Alive { left, .. } => Ok(Some(left)),
+        }
+    }
+
+    /// Has the log forget that a lease had less time, before its client hears that it has all of it:
+    /// the next leader would go on from the note. Fails when that leader may have gone on already.
+    async fn clear_note(&self, term: Term, id: LeaseId) -> Result<(), KvError> {
+        let _not_while_noting = self.inner.shared.notes.read().await;
+        propose(&self.inner.group, Duty::checkpoint(term, vec![(id, 0)])).await?;
+        // A later leader to whom the command was sent on has found it out of date, and the note as it
+        // was. That this one has led all the while says that it was not sent on.
+        let now = *self.inner.leadership.borrow();
+        if !now.is_self || now.term != term {
+            return Err(not_leader());
+        }
+        self.inner.shared.book().cleared(term, id);
+        Ok(())
+    }
+
+    /// The term in which this node leads, confirmed by a majority after the call began, and a view
+    /// of then.
+    ///
+    /// A deposed leader that does not know it yet must not renew leases: its successor counts them.
+    async fn lead_here(&self) -> Result<(Term, SpaceView), KvError> {
+        let before = *self.inner.leadership.borrow();
+        if !before.is_self {
+            return Err(not_leader());
+        }
+        let view = self.view(false).await?;
+        let after = *self.inner.leadership.borrow();
+        if before == after { Ok((after.term, view)) } else { Err(not_leader()) }
+    }
+
+    /// Asks the leader, wherever it is, and waits for one up to the request's time.
+    pub(super) async fn at_leader<M, F>(
+        &self,
+        id: LeaseId,
+        here: impl Fn() -> F,
+    ) -> Result<M::Response, KvError>
+    where
+        M: Method<Request = At<LeaseId>>,
+        F: Future<Output = Result<M::Response, KvError>>,
+    {
+        let until = Instant::now() + REQUEST_TIMEOUT;
+        let mut last = KvError::Unavailable { reason: "no leader is known".to_owned() };
+        while Instant::now() < until {
+            let leadership = *self.inner.leadership.borrow();
+            if leadership.is_self {
+                match here().await {
+                    Ok(answer) => return Ok(answer),
+                    // It may have lost the leadership meanwhile, and another one has it.
+                    Err(error) if error.is_worth_another_try() => last = error,
+                    Err(error) => return Err(error),
+                }
+            } else if let Some(leader) = leadership.leader {
+                let caller = Caller::Trusted;
+                let request = At { group: self.group(), caller, request: id };
+                let left = until.saturating_duration_since(Instant::now());
+                let peers = &self.inner.peers;
+                let asked = peers.call::<M>(leader, Class::Call, &request, Bytes::new(), left);
+                tokio::select! {
+                    answer = asked => match answer {
+                        Ok((answer, _)) => return Ok(answer),
+                        Err(error) => last = error_of_call(error),
+                    },
+                    // One that stands still would hold what is asked for until it is too late.
+                    () = self.succeeded(leader) => continue,
+                }
+            }
+            sleep(LEADER_RETRY).await;
+        }
+        Err(last)
+    }
+
+    /// Returns when another node than this one leads.
+    async fn succeeded(&self, leader: NodeId) {
+        let mut leadership = self.inner.leadership.clone();
+        let is_other = |now: &Leadership| now.leader.is_some_and(|other| other != leader);
+        if leadership.wait_for(is_other).await.is_err() {
+            // The group is gone; so is whoever would have told us.
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+fn not_leader() -> KvError {
+    KvError::Unavailable { reason: "the node that was asked does not lead".to_owned() }
+}

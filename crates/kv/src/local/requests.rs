@@ -1,0 +1,130 @@
+//! The two ways of a request: a change goes through the log, a question is asked of a view.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use onefold_kv_core::store::{Answer, Asker, Change, Question};
+use onefold_replica::{AnswerSize, Consistency};
+use onefold_table::SpaceView;
+use onefold_types::Term;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::errors::{from_propose, from_read};
+use super::{LocalKv, blocking};
+use crate::limits::{REQUEST_BYTES_LIMIT, REQUEST_TIMEOUT};
+use crate::{AuthQuery, KvError};
+
+/// How long local reads and new watches wait for what clients of this node were told already. Beyond
+/// it the node is cut off, and what it has is better than nothing.
+pub(super) const CATCH_UP_MAX: Duration = Duration::from_secs(1);
+
+impl LocalKv {
+    /// Has the group make a change, once if the request has a session.
+    pub(super) async fn write<C: Change>(&self, change: C) -> Result<C::Response, KvError> {
+        change.check()?;
+        let size = if change.may_answer_much() { AnswerSize::Any } else { AnswerSize::Small };
+        let command = change.encode_for(&self.caller);
+        if command.len() > REQUEST_BYTES_LIMIT {
+            return Err(KvError::RequestTooLarge { bytes: command.len() });
+        }
+        let answer = self.inner.group.propose_sized(command, self.session, size, REQUEST_TIMEOUT);
+        let mut answer = Answer::decode(&answer.await.map_err(from_propose)?)?;
+        if let Some(header) = answer.header_mut() {
+            header.raft_term = self.term();
+            self.inner.shared.tell(header.revision);
+        }
+        C::response(answer)
+    }
+
+    /// Answers a question: here when it is small, else where it stops nobody, and not too many at once.
+    pub(crate) async fn read<Q: Question>(&self, question: Q) -> Result<Q::Response, KvError> {
+        question.check()?;
+        let view = self.view(question.is_serializable()).await?;
+        let asker = self.asker();
+        if question.is_small() {
+            return question.ask_as(&view, &asker);
+        }
+        let turn = self.turn(&self.inner.ranges).await?;
+        blocking(move || {
+            let _turn = turn;
+            question.ask_as(&view, &asker)
+        })
+        .await
+    }
+
+    pub(super) fn asker(&self) -> Asker {
+        let auth = &self.inner.shared.auth;
+        let known = auth.is_enabled().then(|| auth.state());
+        Asker { caller: self.caller.clone(), term: self.term(), known }
+    }
+
+    pub(super) async fn view(&self, local: bool) -> Result<SpaceView, KvError> {
+        if local {
+            self.catch_up().await;
+        }
+        let consistency = if local { Consistency::Local } else { Consistency::Linearizable };
+        let view = self.inner.group.read(consistency, REQUEST_TIMEOUT).await;
+        view.map_err(from_read)
+    }
+
+    /// The latest view, if the caller may do everything in it.
+    pub(super) async fn view_for_root(&self) -> Result<SpaceView, KvError> {
+        let view = self.view(false).await?;
+        AuthQuery::IsRoot.ask_as(&view, &self.asker())?;
+        Ok(view)
+    }
+
+    /// Waits until this replica has what clients of this node were told: a follower hears of a
+    /// commit after the leader's answer went out. So everybody finds their own writes at the node
+    /// that took them, in local reads and as the beginning of watches, as at an etcd.
+    pub(super) async fn catch_up(&self) {
+        let shared = &self.inner.shared;
+        // What others are told meanwhile is none of this one's business.
+        let told = shared.told();
+        if shared.applied() >= told {
+            return;
+        }
+        if self.reaches(CATCH_UP_MAX, || Ok(shared.applied() >= told)).await != Ok(true) {
+            // One has waited for all.
+            shared.stop_waiting();
+        }
+    }
+
+    /// Waits until this replica is so far. False when time is up.
+    pub(super) async fn reaches(
+        &self,
+        time: Duration,
+        is_reached: impl Fn() -> Result<bool, KvError>,
+    ) -> Result<bool, KvError> {
+        let until = Instant::now() + time;
+        let mut applied = self.inner.group.applied_updates();
+        loop {
+            applied.borrow_and_update();
+            if is_reached()? {
+                return Ok(true);
+            }
+            if !matches!(timeout_at(until, applied.changed()).await, Ok(Ok(()))) {
+                return Ok(false);
+            }
+        }
+    }
+
+    /// Waits until not too many others do the same.
+    pub(super) async fn turn(
+        &self,
+        turns: &Arc<Semaphore>,
+    ) -> Result<OwnedSemaphorePermit, KvError> {
+        match timeout(REQUEST_TIMEOUT, turns.clone().acquire_owned()).await {
+            Ok(permit) => Ok(permit.expect("the semaphore is never closed")),
+            Err(_) => {
+                let reason = "other ranges took all the time of this one".to_owned();
+                Err(KvError::Overloaded { reason })
+            }
+        }
+    }
+
+    pub(super) fn term(&self) -> Term {
+        self.inner.leadership.borrow().term
+    }
+}
