@@ -4,34 +4,24 @@
 //! Only the types and the numbers of the calls are here; `onefold-node` answers them and
 //! `onefold-client` makes them.
 
-mod files;
+mod cluster;
 mod keys;
-mod keyspaces;
-mod nodes;
 mod services;
 mod status;
 
-pub use files::ScrubFiles;
+pub use cluster::{
+    AddNode, CreateKeyspace, DeleteKeyspace, DrainNode, FindKeyspace, GetClusterStatus,
+    GetKeyspaceUsage, GetMembers, GetNodeStatus, ListKeyspaces, ListNodes, RemoveNode, ScrubFiles,
+    SetKeyspace,
+};
 pub use keys::{
     CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewAccountKey, NewS3Key,
     RemoveS3Key, S3Account, S3Key, S3KeyName, SetObjectOwnership,
 };
+pub use onefold_node_core::api::*;
 pub use onefold_pair::{Epoch, Mode, ModuleId, Position};
-
-pub use keyspaces::{
-    CreateKeyspace, DeleteKeyspace, FindKeyspace, GetKeyspaceUsage, History, KeyspaceEndpoint,
-    KeyspaceInfo, KeyspaceLimits, KeyspaceState, KeyspaceUsage, LimitsChange, ListKeyspaces,
-    NewKeyspace, SetKeyspace,
-};
-pub use nodes::{
-    AddNode, DrainNode, GetMembers, GroupSeat, Invitation, ListNodes, Members, NewNode, NodeDrain,
-    NodeInfo, NodeRemoval, NodeState, RemoveNode, Seat,
-};
 pub use services::{
     DeployService, GetServiceLog, ListServices, MoveService, NewService, Protocol, RemoveService,
     ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport, ServiceState, UpgradeService,
 };
-pub use status::{
-    ClientPort, ClusterStatus, GetClusterStatus, GetNodeStatus, GroupMembers, GroupReport,
-    NodeReport, NodeStatus, Role, group_name,
-};
+pub use status::{ClusterStatus, NodeReport};

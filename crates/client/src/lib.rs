@@ -25,7 +25,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use onefold_admin::{
@@ -40,7 +39,9 @@ use onefold_admin::{
 use onefold_files::{NativeFiles, RemoteFiles};
 use onefold_kv::{Kv, RemoteKv};
 use onefold_mapreduce::{MapReduce, RemoteMapReduce};
-use onefold_transport::{Class, Identity, IdentityCell, Limits, Method, Peers};
+use onefold_transport::{
+    AnyNode, Attempts, Class, Identity, IdentityCell, Limits, Method, Peers, Persistence,
+};
 use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
 
 pub use bytes::Bytes;
@@ -81,10 +82,7 @@ pub enum ClientError {
 /// A cluster, seen from outside. Cheap to clone; clones share their connections.
 #[derive(Clone)]
 pub struct Client {
-    peers: Peers,
-    addresses: Arc<[String]>,
-    /// The address that answered last, tried first.
-    preferred: Arc<AtomicUsize>,
+    nodes: AnyNode,
 }
 
 impl Client {
@@ -123,9 +121,9 @@ impl Client {
     /// # Errors
     /// When the address of a member is none.
     pub fn among(&self, members: &Members) -> Result<Self, ClientError> {
-        let mut addresses = self.addresses.to_vec();
+        let mut addresses = self.addresses().to_vec();
         // The one that answered comes first.
-        addresses.rotate_left(self.preferred.load(Ordering::Relaxed));
+        addresses.rotate_left(self.nodes.preferred());
         addresses.extend_from_slice(&members.addresses);
         let mut seen = BTreeSet::new();
         addresses.retain(|address| seen.insert(address.clone()));
@@ -134,7 +132,7 @@ impl Client {
 
     /// The addresses of the nodes that are asked.
     pub fn addresses(&self) -> &[String] {
-        &self.addresses
+        self.nodes.addresses()
     }
 
     fn with_identity(addresses: Vec<String>, identity: Identity) -> Result<Self, ClientError> {
@@ -153,16 +151,12 @@ impl Client {
             // Another node answers sooner than one that stands still.
             limits.handshake_timeout = HANDSHAKE_TIMEOUT;
         }
-        Ok(Self {
-            peers: Peers::new(identity, limits),
-            addresses: addresses.into(),
-            preferred: Arc::default(),
-        })
+        Ok(Self { nodes: AnyNode::new(Peers::new(identity, limits), addresses) })
     }
 
     /// The default keyspace of the key-value store.
     pub fn kv(&self) -> Arc<dyn Kv> {
-        Arc::new(RemoteKv::new(self.peers.clone(), GroupId::KV, self.addresses.to_vec()))
+        Arc::new(RemoteKv::new(self.nodes.peers().clone(), GroupId::KV, self.addresses().to_vec()))
     }
 
     /// The keyspace of this name; `default` is the one that every cluster has.
@@ -171,17 +165,17 @@ impl Client {
     /// When there is none that serves, or no node answers.
     pub async fn keyspace(&self, name: &str) -> Result<Arc<dyn Kv>, ClientError> {
         let group = self.ask::<FindKeyspace>(&name.to_owned()).await?;
-        Ok(Arc::new(RemoteKv::new(self.peers.clone(), group, self.addresses.to_vec())))
+        Ok(Arc::new(RemoteKv::new(self.nodes.peers().clone(), group, self.addresses().to_vec())))
     }
 
     /// The file system.
     pub fn files(&self) -> Arc<dyn NativeFiles> {
-        Arc::new(RemoteFiles::new(self.peers.clone(), self.addresses.to_vec()))
+        Arc::new(RemoteFiles::new(self.nodes.peers().clone(), self.addresses().to_vec()))
     }
 
     /// MapReduce.
     pub fn mapreduce(&self) -> Arc<dyn MapReduce> {
-        Arc::new(RemoteMapReduce::new(self.peers.clone(), self.addresses.to_vec()))
+        Arc::new(RemoteMapReduce::new(self.nodes.peers().clone(), self.addresses().to_vec()))
     }
 
     /// How the cluster is, as the first node sees it that answers.
@@ -390,28 +384,10 @@ impl Client {
         body: Bytes,
         timeout: Duration,
     ) -> Result<M::Response, ClientError> {
-        let first = self.preferred.load(Ordering::Relaxed);
-        let mut last_error = None;
-        for offset in 0..ROUNDS * self.addresses.len() {
-            let place = (first + offset) % self.addresses.len();
-            let call = self.peers.call_address::<M>(
-                &self.addresses[place],
-                Class::Call,
-                request,
-                body.clone(),
-                timeout,
-            );
-            match call.await {
-                Ok((response, _)) => {
-                    self.preferred.store(place, Ordering::Relaxed);
-                    return Ok(response);
-                }
-                // Another node would answer the same.
-                Err(CallError::Remote(error)) => return Err(CallError::Remote(error).into()),
-                Err(error) => last_error = Some(error),
-            }
-        }
-        Err(last_error.map_or(ClientError::NoAddress, ClientError::Call))
+        let persistence = Persistence::AtLeast { rounds: ROUNDS, time: Duration::ZERO };
+        // What one node refuses, another one would refuse, too.
+        let attempts = Attempts { class: Class::Call, timeout, persistence, is_final: |_| true };
+        Ok(self.nodes.call::<M>(request, body, attempts).await?.response)
     }
 }
 

@@ -7,40 +7,31 @@
 //! transport                                 the peer port
 //! ```
 //!
-//! This room puts parts together and takes them apart again in the right order. What it has of its
-//! own is the cluster's membership: how fresh nodes become a cluster or join one ([`formation`]),
-//! which nodes and keyspaces there are (`registry`, `keyspaces`), and how every group is led to the members and leaders that it
-//! should have (`placement`, `controller`). It must never decide who votes: the groups do.
+//! `node` has the parts, and each folder is one job that is done with them:
+//!
+//! | folder | job |
+//! | --- | --- |
+//! | `process` | putting the parts together, and taking them apart in the right order |
+//! | `joining` | becoming a node of a cluster |
+//! | `registry` | who is in the cluster |
+//! | `placement` | who is where: the members and the leader of each group |
+//! | `following` | learning both, and doing this node's part of it |
+//! | [`folder`] | whose the data folder is, and mending it |
+//! | `admin`, `etcd` | what operators and etcd clients see of all that |
+//!
+//! The decisions of registry and placement are pure, in `onefold-node-core`. This room must never decide
+//! who votes: the groups do.
 
 mod admin;
 mod config;
-mod controller;
-mod departure;
-mod duplicate;
+mod etcd;
 pub mod folder;
-pub mod formation;
-mod greeting;
-mod http;
-mod keys;
-mod keyspaces;
-mod life;
-mod listening;
-mod members;
-mod membership;
-mod mending;
-mod metrics;
-mod moves;
+mod following;
+mod joining;
 mod node;
-mod nodes;
-mod open_files;
-mod operations;
 mod placement;
-mod reception;
-mod records;
+mod process;
 mod registry;
-mod roster;
-mod services;
-mod votes;
 
 /// Directives for the process's log filter: a library below the S3 gateway logs every request that a
 /// client gets wrong as an error of its own, and the one below the table each of its larger merges.
@@ -50,5 +41,6 @@ pub const QUIET_DIRECTIVES: [&str; 2] =
 pub use onefold_etcd::Options as EtcdOptions;
 
 pub use config::{NodeConfig, NodeError, NodeEvent};
-pub use mending::{Repair, RepairOptions, repair};
-pub use node::run;
+pub use folder::mending::{Repair, RepairOptions, repair};
+pub use joining::formation;
+pub use process::run;

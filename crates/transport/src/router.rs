@@ -147,6 +147,24 @@ impl Router {
         });
     }
 
+    /// As [`answer`](Self::answer), for the calls that [only nodes](Self::node_call) may make.
+    ///
+    /// # Panics
+    /// When the method already has a handler.
+    pub fn answer_node<M, S, F, Fut>(&mut self, _method: M, service: &S, handler: F)
+    where
+        M: Method,
+        S: Clone + Send + Sync + 'static,
+        F: Fn(S, NodeId, M::Request) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<M::Response, RemoteError>> + Send + 'static,
+    {
+        let service = service.clone();
+        self.node_call::<M, _, _>(move |from, request, _| {
+            let response = handler(service.clone(), from, request);
+            async move { Ok((response.await?, Bytes::new())) }
+        });
+    }
+
     /// Has `handler` take the one-way messages numbered `method`, with the node that sent each.
     ///
     /// It runs on the connection's reading task, in the order of arrival, and must not block: it

@@ -1,181 +1,115 @@
-//! The registry: which nodes belong to the cluster, kept in the system keyspace.
+//! Who is in the cluster: operators invite, drain, move, remove and list nodes.
 //!
-//! ```text
-//! nodes/member/<id>   one record for each node that ever came or was invited, as JSON
-//! nodes/next          the number of the next one; numbers are never given twice
-//! ```
-//!
-//! It is a set of [`crate::records`]; what may be changed is decided in [`change`]. Every node follows
-//! the registry and acts on it: whom it knows, whom it refuses, and whether it may run at all. The
-//! registry says what the cluster shall be; the groups' own memberships, which decide who votes, are
-//! led there step by step by the controller.
+//! Each change only says in the registry what shall be; [`crate::placement`] makes it so.
 
-pub(crate) mod change;
+mod denial;
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use onefold_admin::NodeState;
-use onefold_types::{Location, Locations, NodeId};
-use serde::{Deserialize, Serialize};
+use onefold_admin::{
+    AddNode, DrainNode, GroupSeat, Invitation, ListNodes, NewNode, NodeDrain, NodeInfo,
+    NodeRemoval, NodeState, RemoveNode, Seat,
+};
+use onefold_node_core::placement::{self, GroupView, World};
+use onefold_node_core::registry::{NodeRecord, change};
+use onefold_transport::Router;
+use onefold_types::NodeId;
 
-use crate::folder::{Formed, Member};
-use crate::records::{self, Records, RecordsError, RecordsStore};
-use change::ChangeRefused;
+use crate::joining::admission::check_address;
+use crate::node::Node;
+use crate::placement::look;
 
-/// The registry at one revision: every node, removed ones included.
-pub(crate) type Directory = Records<Record>;
+pub(crate) use denial::Denial;
 
-/// The registry, changed from any node.
-pub(crate) type Registry = RecordsStore<Record>;
-
-/// The registry as far as this node knows it.
-pub(crate) type Followed = records::Followed<Record>;
-
-/// Why the registry was not read or changed.
-pub(crate) type RegistryError = RecordsError<ChangeRefused>;
-
-/// What the cluster knows of one node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Record {
-    /// The node.
-    pub(crate) id: NodeId,
-    /// Where it is reached.
-    pub(crate) address: String,
-    /// Its data folder; none before it came.
-    pub(crate) incarnation: Option<u64>,
-    /// What it is to the cluster.
-    pub(crate) state: NodeState,
-    /// The node whose place it takes.
-    #[serde(default)]
-    pub(crate) replaces: Option<NodeId>,
-    /// While it is removed: do not wait for its chunks.
-    #[serde(default)]
-    pub(crate) force: bool,
-    /// It does not get a vote until somebody promotes it.
-    #[serde(default)]
-    pub(crate) is_learner: bool,
-    /// Where it stands.
-    #[serde(default)]
-    pub(crate) location: Location,
+/// Enters the methods into the node's router.
+pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
+    router.answer(AddNode, node, async |node, new| Ok(invite(&node, new, false).await?));
+    router.answer(RemoveNode, node, async |node, removal| Ok(remove(&node, removal).await?));
+    router.answer(DrainNode, node, async |node, order| Ok(drain(&node, order).await?));
+    router.answer(ListNodes, node, async |node, ()| Ok(list(&node).await?));
 }
 
-impl records::Record for Record {
-    type Key = NodeId;
-    type Refused = ChangeRefused;
-
-    const SUBJECT: &'static str = "nodes";
-    const PREFIX: &'static str = "nodes/member/";
-    const NEXT_KEY: &'static str = "nodes/next";
-    const NUMBER_MIN: u64 = 1;
-
-    fn key(&self) -> NodeId {
-        self.id
-    }
-
-    fn begin() -> Result<(), ChangeRefused> {
-        // A founder writes the first records.
-        Err(ChangeRefused::NotReady)
-    }
+/// Invites a node that gets a vote by itself, or stays a learner until it is promoted.
+pub(crate) async fn invite(
+    node: &Node,
+    new: NewNode,
+    is_learner: bool,
+) -> Result<Invitation, Denial> {
+    let id = node
+        .registry
+        .change(|registry| change::invite(registry, &new.address, new.replaces, is_learner))
+        .await?;
+    let registry = node.registry.read().await?;
+    let join = registry.members().filter(|record| record.state != NodeState::Removing);
+    let join = join.map(|record| record.address.clone()).filter(|a| *a != new.address);
+    Ok(Invitation { cluster: node.cluster, node: id, join: join.collect() })
 }
 
-impl Directory {
-    /// What a node knows of its cluster when it starts.
-    pub(crate) fn of_folder(formed: &Formed) -> Self {
-        let record = |member: &Member| Record {
-            id: member.id,
-            address: member.address.clone(),
-            incarnation: Some(member.incarnation),
-            state: NodeState::Active,
-            replaces: None,
-            force: false,
-            is_learner: false,
-            location: Location::default(),
-        };
-        let all = formed.members.iter().map(|member| (member.id, record(member))).collect();
-        Self { all, ..Self::default() }
-    }
-
-    /// The nodes in one of the states that `is_meant` picks.
-    pub(crate) fn having(
-        &self,
-        is_meant: impl Fn(NodeState) -> bool,
-    ) -> impl Iterator<Item = &Record> {
-        self.all.values().filter(move |record| is_meant(record.state))
-    }
-
-    /// The nodes that are in the cluster now, coming and going ones included.
-    pub(crate) fn members(&self) -> impl Iterator<Item = &Record> {
-        self.having(NodeState::is_member)
-    }
-
-    /// The nodes that left for good.
-    pub(crate) fn removed(&self) -> BTreeSet<NodeId> {
-        self.having(|state| state == NodeState::Removed).map(|record| record.id).collect()
-    }
-
-    /// The nodes that shall hold no files' data, and those that left.
-    pub(crate) fn leaving(&self) -> BTreeSet<NodeId> {
-        let leaves =
-            |state| matches!(state, NodeState::Draining | NodeState::Removing | NodeState::Removed);
-        self.having(leaves).map(|record| record.id).collect()
-    }
-
-    /// Where the members stand.
-    pub(crate) fn locations(&self) -> Locations {
-        let members = self.members().map(|record| (record.id, record.location.clone()));
-        Locations::new(&members.collect())
-    }
-
-    /// What the node is to the cluster.
-    pub(crate) fn state(&self, node: NodeId) -> Option<NodeState> {
-        self.all.get(&node).map(|record| record.state)
-    }
-
-    /// The node that has come to take another one's place.
-    pub(crate) fn replacement(&self, of: NodeId) -> Option<&Record> {
-        self.members().find(|record| record.replaces == Some(of))
-    }
-
-    /// The members as data folders list them.
-    pub(crate) fn as_members(&self) -> Vec<Member> {
-        let member = |record: &Record| {
-            let (id, address) = (record.id, record.address.clone());
-            record.incarnation.map(|incarnation| Member { id, address, incarnation })
-        };
-        self.members().filter_map(member).collect()
-    }
+pub(crate) async fn remove(node: &Node, removal: NodeRemoval) -> Result<(), Denial> {
+    let NodeRemoval { node: id, force } = removal;
+    let world = world(node).await?;
+    // What the registry refuses has the clearer reason.
+    change::retire(&world.registry, id, force)?;
+    placement::may_remove(&world, id)?;
+    Ok(node.registry.change(|registry| change::retire(registry, id, force)).await?)
 }
 
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
+/// Notes another address of a node, once it is certain that it is reached there. One that has not
+/// come yet is expected there.
+pub(crate) async fn relocate(node: &Node, id: NodeId, address: &str) -> Result<(), Denial> {
+    let registry = node.registry.read().await?;
+    change::relocate(&registry, id, address)?;
+    let record = registry.all.get(&id).filter(|record| record.address != address);
+    if let Some(incarnation) = record.and_then(|record| record.incarnation) {
+        check_address(node, incarnation, address).await?;
+    }
+    Ok(node.registry.change(|registry| change::relocate(registry, id, address)).await?)
+}
 
-    use std::collections::BTreeMap;
+async fn drain(node: &Node, drain: NodeDrain) -> Result<(), Denial> {
+    let NodeDrain { node: id, undo } = drain;
+    Ok(node.registry.change(|registry| change::drain(registry, id, undo)).await?)
+}
 
-    use onefold_types::Revision;
+/// What the nodes tell now, with the latest registry.
+pub(crate) async fn world(node: &Node) -> Result<World, Denial> {
+    node.registry.read().await?;
+    Ok(look(node).await.0)
+}
 
-    use super::*;
+async fn list(node: &Node) -> Result<Vec<NodeInfo>, Denial> {
+    let world = match world(node).await {
+        Ok(world) => world,
+        // Without a majority, what this node knows is better than nothing.
+        Err(_) => look(node).await.0,
+    };
+    Ok(world.registry.all.values().map(|record| info(&world, record)).collect())
+}
 
-    #[test]
-    fn a_record_is_the_same_after_it_was_stored_or_sent() {
-        let record = Record {
-            id: NodeId(4),
-            address: "h:4".to_owned(),
-            incarnation: None,
-            state: NodeState::Invited,
-            replaces: None,
-            force: false,
-            is_learner: true,
-            location: Location { zone: "a".to_owned(), rack: String::new() },
+fn info(world: &World, record: &NodeRecord) -> NodeInfo {
+    let NodeRecord { id, ref address, state, replaces, ref location, .. } = *record;
+    let seat = |view: &GroupView| {
+        let members = &view.members;
+        let seat = if members.voters.contains(&id) || members.outgoing.contains(&id) {
+            Seat::Voter
+        } else if members.joining.contains(&id) {
+            Seat::Joining
+        } else if members.learners.contains(&id) {
+            Seat::Learner
+        } else {
+            return None;
         };
-        let text = serde_json::to_vec(&record).unwrap();
-        assert_eq!(serde_json::from_slice::<Record>(&text).unwrap(), record);
-        let directory = Directory {
-            revision: Revision(9),
-            next: 5,
-            all: BTreeMap::from([(record.id, record)]),
-        };
-        let bytes = postcard::to_stdvec(&directory).unwrap();
-        assert_eq!(postcard::from_bytes::<Directory>(&bytes).unwrap(), directory);
+        let (group, leads) = (view.group, view.leader == id);
+        Some(GroupSeat { group, seat, leads, lag: view.lag.get(&id).copied() })
+    };
+    NodeInfo {
+        node: id,
+        address: address.clone(),
+        state,
+        replaces,
+        location: location.clone(),
+        up: world.up.contains(&id),
+        groups: world.groups.iter().filter_map(seat).collect(),
+        chunks_left: world.chunks_left.get(&id).copied(),
     }
 }

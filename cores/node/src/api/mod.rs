@@ -1,0 +1,14 @@
+//! What operators ask and are told. `onefold-admin` has the calls that carry it.
+
+mod keyspaces;
+mod nodes;
+mod status;
+
+pub use keyspaces::{
+    History, KeyspaceEndpoint, KeyspaceInfo, KeyspaceLimits, KeyspaceState, KeyspaceUsage,
+    LimitsChange, NewKeyspace,
+};
+pub use nodes::{
+    GroupSeat, Invitation, Members, NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat,
+};
+pub use status::{ClientPort, GroupMembers, GroupReport, NodeStatus, Role, group_name};

@@ -1,0 +1,93 @@
+//! The catalog: which keyspaces there are and which nodes shall hold them, kept in the system keyspace.
+//!
+//! ```text
+//! keyspaces/entry/<name>   one record for each keyspace, as JSON
+//! keyspaces/next           the number of the next one's group; numbers are never given twice
+//!
+//! create ─▶ record: creating ─▶ every founder forms the group ─▶ it has a leader ─▶ active
+//! delete ─▶ record: deleting ─▶ every node destroys its replica ─▶ none is left ──▶ no record
+//! ```
+//!
+//! They are a set of [`crate::records`]. As with the nodes ([`crate::registry`]), a record says what shall be, and whoever can do a part
+//! of it derives the next step from what it sees: each node for its replicas, [`crate::placement`] on the leader of
+//! the system group. A step that was lost is taken again; a keyspace is never half made for long.
+
+pub mod change;
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+
+use onefold_types::{GroupId, NodeId};
+use serde::{Deserialize, Serialize};
+
+use crate::api::{KeyspaceLimits, KeyspaceState};
+use crate::records::{self, Records};
+
+pub use change::Refused;
+
+/// The keyspaces at one revision.
+pub type Catalog = Records<KeyspaceRecord>;
+
+/// Most keyspaces at once, those that come or go included.
+pub const KEYSPACES_MAX: usize = 1_000;
+
+/// Replicas of a keyspace where there are as many nodes.
+pub const REPLICAS: usize = 3;
+
+/// What the cluster's own first keyspace is called.
+pub const DEFAULT_NAME: &str = "default";
+
+/// Names of the cluster's own groups, which would be confused with a keyspace's.
+const RESERVED_NAMES: [&str; 4] = [DEFAULT_NAME, "system", "kv", "files"];
+
+/// What the cluster knows of one keyspace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyspaceRecord {
+    /// Its name.
+    pub name: String,
+    /// Its group.
+    pub group: GroupId,
+    /// How far it is.
+    pub state: KeyspaceState,
+    /// The port that nodes add their offset to.
+    #[serde(default)]
+    pub port: Option<u16>,
+    /// The nodes with which the group begins. Never changed: all of them must be told the same.
+    pub founders: BTreeSet<NodeId>,
+    /// The nodes that shall hold a replica.
+    pub members: BTreeSet<NodeId>,
+    /// What bounds it.
+    #[serde(default)]
+    pub limits: KeyspaceLimits,
+}
+
+impl records::Record for KeyspaceRecord {
+    type Key = String;
+    type Refused = Refused;
+
+    const SUBJECT: &'static str = "keyspaces";
+    const PREFIX: &'static str = "keyspaces/entry/";
+    const NEXT_KEY: &'static str = "keyspaces/next";
+    const NUMBER_MIN: u64 = GroupId::FIRST_KEYSPACE.get();
+
+    fn key(&self) -> String {
+        self.name.clone()
+    }
+}
+
+impl Catalog {
+    /// The keyspace that a group holds.
+    pub fn of_group(&self, group: GroupId) -> Option<&KeyspaceRecord> {
+        self.all.values().find(|record| record.group == group)
+    }
+
+    /// The number of the next keyspace's group.
+    pub fn next_group(&self) -> GroupId {
+        GroupId(self.next).max(GroupId::FIRST_KEYSPACE)
+    }
+
+    /// Whether a group was given to a keyspace that is deleted, with all of it.
+    pub fn is_gone(&self, group: GroupId) -> bool {
+        group.is_keyspace() && group < self.next_group() && self.of_group(group).is_none()
+    }
+}

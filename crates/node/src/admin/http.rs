@@ -1,0 +1,238 @@
+//! The node's HTTP port: whether it lives, whether it is ready, and its metrics.
+//!
+//! It answers from the first moment of the process to the last, on a thread of its own: who watches
+//! over a node must not take one that waits, recovers or has a slow disk for a dead one.
+
+use std::io;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::{Request, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use axum::{BoxError, Json, Router};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::Service;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use onefold_admin::{GroupReport, NodeStatus, group_name};
+use onefold_types::Seldom;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::{metrics, node_status, reading};
+use crate::node::Node;
+use crate::process::life::Life;
+
+/// Longest time from a connection's start, or from its last answer, to a request's last header line.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Pause after the system could not accept a connection.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How long the node may take to say how it is.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Questions to the node at once. If it is stuck, each may keep a thread.
+const QUESTIONS_MAX: usize = 8;
+/// Seconds that the disk may take for one write before the node counts as not ready.
+const DISK_PATIENCE_S: u64 = 5;
+
+/// The open port. Closes when it is dropped.
+pub(crate) struct HttpPort {
+    thread: JoinHandle<()>,
+    stop: DropGuard,
+}
+
+impl HttpPort {
+    /// Serves on a thread of its own, with at most `connections_max` connections at once; further ones
+    /// wait.
+    ///
+    /// # Errors
+    /// When the system gives no thread.
+    pub(crate) fn open(
+        listener: TcpListener,
+        life: Life,
+        connections_max: usize,
+    ) -> io::Result<Self> {
+        let listener = listener.into_std()?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .max_blocking_threads(QUESTIONS_MAX)
+            .build()?;
+        let stop = CancellationToken::new();
+        let until = stop.clone();
+        let run = move || {
+            let serving = async {
+                match TcpListener::from_std(listener) {
+                    Ok(listener) => {
+                        let service = TowerToHyperService::new(router(life));
+                        serve(&listener, service, connections_max, &until).await;
+                    }
+                    Err(error) => tracing::error!(%error, "the HTTP port cannot be served"),
+                }
+            };
+            runtime.block_on(serving);
+            // What is stuck must not keep the process.
+            runtime.shutdown_background();
+        };
+        let thread = std::thread::Builder::new().name("onefold-http".to_owned()).spawn(run)?;
+        Ok(Self { thread, stop: stop.drop_guard() })
+    }
+
+    /// Answers what was asked, and returns when the port is free.
+    pub(crate) async fn close(self) {
+        drop(self.stop);
+        let thread = self.thread;
+        // A panic there was reported by the thread.
+        let _ = tokio::task::spawn_blocking(move || thread.join()).await;
+    }
+}
+
+fn router(life: Life) -> Router {
+    let questions = Arc::new(Semaphore::new(QUESTIONS_MAX));
+    Router::new()
+        .route("/livez", get(|| async { "ok\n" }))
+        .route("/readyz", get(ready))
+        .route("/status", get(status))
+        .route("/metrics", get(metrics_page))
+        .with_state(Port { life, questions })
+}
+
+/// Serves HTTP/1 until `shutdown` is cancelled and what was asked is answered.
+pub(crate) async fn serve<S>(
+    listener: &TcpListener,
+    service: S,
+    connections_max: usize,
+    shutdown: &CancellationToken,
+) where
+    S: Service<Request<Incoming>, Response = Response, Future: Send, Error: Into<BoxError>>,
+    S: Clone + Send + 'static,
+{
+    let (not_accepted, mut connections) = (Seldom::new(), JoinSet::new());
+    loop {
+        let accepted = tokio::select! {
+            () = shutdown.cancelled() => break,
+            Some(_) = connections.join_next() => continue,
+            accepted = listener.accept(), if connections.len() < connections_max => accepted,
+        };
+        match accepted {
+            Ok((stream, _)) => {
+                connections.spawn(connection(stream, service.clone(), shutdown.clone()));
+            }
+            Err(error) => {
+                if not_accepted.is_due() {
+                    tracing::warn!(%error, "cannot accept a connection on the HTTP port");
+                }
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+    while connections.join_next().await.is_some() {}
+}
+
+async fn connection<S>(stream: TcpStream, service: S, shutdown: CancellationToken)
+where
+    S: Service<Request<Incoming>, Response = Response, Error: Into<BoxError>>,
+{
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEADER_TIMEOUT)
+        .serve_connection(TokioIo::new(stream), service);
+    let mut connection = std::pin::pin!(connection);
+    let outcome = tokio::select! {
+        outcome = connection.as_mut() => outcome,
+        () = shutdown.cancelled() => {
+            connection.as_mut().graceful_shutdown();
+            connection.await
+        }
+    };
+    if let Err(error) = outcome {
+        tracing::debug!(%error, "a connection to the HTTP port ended");
+    }
+}
+
+/// What the port answers from.
+#[derive(Clone)]
+struct Port {
+    life: Life,
+    questions: Arc<Semaphore>,
+}
+
+impl Port {
+    /// Asks the node, or says why it cannot be asked.
+    async fn ask<T: Send + 'static>(
+        &self,
+        question: impl FnOnce(&Node) -> T + Send + 'static,
+    ) -> Result<T, Response> {
+        let phase = self.life.phase();
+        let obstacle = phase.obstacle().unwrap_or_default();
+        let node = phase.node().ok_or_else(|| unavailable(obstacle))?;
+        let questions = Arc::clone(&self.questions);
+        let asked = async {
+            let permit = questions.acquire_owned().await.ok()?;
+            let answer = tokio::task::spawn_blocking(move || {
+                let _permit = permit;
+                question(&node)
+            });
+            answer.await.ok()
+        };
+        let answer = tokio::time::timeout(ANSWER_TIMEOUT, asked).await;
+        answer.ok().flatten().ok_or_else(|| {
+            unavailable(format!(
+                "stuck: no part said how it is within {} s",
+                ANSWER_TIMEOUT.as_secs()
+            ))
+        })
+    }
+}
+
+fn unavailable(reason: impl std::fmt::Display) -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response()
+}
+
+async fn ready(State(port): State<Port>) -> Response {
+    if let Some(obstacle) = port.life.phase().obstacle() {
+        return unavailable(obstacle);
+    }
+    match port.ask(node_status).await {
+        Ok(status) => match obstacles(&status) {
+            text if text.is_empty() => "ok\n".into_response(),
+            text => unavailable(text.join("\n")),
+        },
+        Err(refusal) => refusal,
+    }
+}
+
+/// Ready means: each of the cluster's own groups has a leader, and the disk works. One keyspace without
+/// a leader keeps nobody from the others.
+fn obstacles(status: &NodeStatus) -> Vec<String> {
+    let named = |what: &str, is_meant: fn(&GroupReport) -> bool| {
+        let groups = status.groups.iter().filter(|group| !group.group.is_keyspace());
+        let names = groups.filter(|group| is_meant(group)).map(|group| group_name(group.group));
+        let names = names.collect::<Vec<_>>().join(", ");
+        (!names.is_empty()).then(|| format!("{what}: {names}"))
+    };
+    let writing_s = status.log_writing_s;
+    let slow_disk = || format!("the disk has been at one write to the log for {writing_s} s");
+    let obstacles = [
+        named("no leader", |group| group.leader.is_none()),
+        named("state lost", |group| group.is_state_lost),
+        (writing_s >= DISK_PATIENCE_S).then(slow_disk),
+    ];
+    obstacles.into_iter().flatten().collect()
+}
+
+async fn status(State(port): State<Port>) -> Response {
+    port.ask(node_status).await.map_or_else(|refusal| refusal, |s| Json(s).into_response())
+}
+
+async fn metrics_page(State(port): State<Port>) -> Response {
+    let page = port.ask(|node| metrics::render(&reading(node))).await;
+    page.map_or_else(
+        |refusal| refusal,
+        |page| ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], page).into_response(),
+    )
+}

@@ -1,0 +1,463 @@
+//! The data folder of a node: who it belongs to, and that no other process uses it.
+//!
+//! `onefold.json` is the one small file that says which cluster and node the folder belongs to. It
+//! is written when the folder is first used (then it only holds the incarnation: a random number
+//! that tells this folder from every other, so that a wiped member can never pass for the one
+//! that it replaced), again when the cluster is formed or joined, whenever the cluster's members change
+//! (so that a node that was away finds the others), and when the node was removed.
+//!
+//! `onefold.copy.json` is the same once more: whichever of the two is lost or damaged comes back from the
+//! other. If both are, the log still says which incarnation it belongs to, and other nodes know the rest.
+
+pub(crate) mod mending;
+
+use std::collections::BTreeSet;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use crc_fast::crc32_iscsi as crc32c;
+use onefold_types::{ClusterId, NodeId};
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+
+pub use onefold_node_core::registry::{Formed, Member};
+
+/// The newest layout of data folders that this program reads and the one that it writes.
+pub const FOLDER_FORMAT: u32 = 3;
+
+/// The first layout whose identity file ends with a checksum.
+const FORMAT_WITH_CHECKSUM: u32 = 3;
+
+/// How long to wait for another process that is just stopping to let go of the folder.
+const LOCK_PATIENCE: Duration = Duration::from_secs(5);
+
+const IDENTITY_FILE: &str = "onefold.json";
+const IDENTITY_COPY: &str = "onefold.copy.json";
+/// Where what is damaged is kept.
+const ASIDE: &str = "set-aside";
+/// What stands between the identity and its checksum, a CRC32C of all text before this.
+const CHECKSUM_FIELD: &str = ",\n  \"checksum\": ";
+const LOCK_FILE: &str = "lock";
+
+/// Why a data folder can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum FolderError {
+    /// The folder or a file in it could not be read or written.
+    #[error(
+        "cannot use {path}: {source}; check that the path is right, that the user who runs this may write \
+             there, and that the disk has room"
+    )]
+    Io {
+        /// What was accessed.
+        path: PathBuf,
+        /// What the system said.
+        source: io::Error,
+    },
+    /// Another process holds the folder.
+    #[error(
+        "data folder {0} is in use by another process; stop that one or choose another --data-dir"
+    )]
+    InUse(PathBuf),
+    /// Both identity files are gone or damaged, and nothing else says whose the folder is.
+    #[error(
+        "{path} is damaged ({reason}), its copy {IDENTITY_COPY} too; restore one of them from a \
+             backup, or run `onefold node remove` for the node and start on an empty --data-dir"
+    )]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// The folder holds files, but none that say that it is a data folder.
+    #[error(
+        "{0} is not empty and not a data folder of Onefold (it has no onefold.json); \
+         choose an empty or new --data-dir"
+    )]
+    Foreign(PathBuf),
+    /// The node was removed from its cluster.
+    #[error(
+        "node {node}, whose data is in {path}, was removed from cluster {cluster}: it may not come \
+         back under that number. Let the machine join as a new node on an empty --data-dir; this \
+         one can be deleted"
+    )]
+    Removed {
+        /// The folder.
+        path: PathBuf,
+        /// The node.
+        node: NodeId,
+        /// Its former cluster.
+        cluster: ClusterId,
+    },
+    /// A newer program wrote the folder.
+    #[error(
+        "data folder {path} has format {found}, this program reads formats up to {FOLDER_FORMAT}; \
+         start it with the newer program that wrote it"
+    )]
+    Newer {
+        /// The folder.
+        path: PathBuf,
+        /// Its format.
+        found: u32,
+    },
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+struct IdentityFile {
+    format: u32,
+    incarnation: u64,
+    formed: Option<Formed>,
+    /// Whether the node was removed from its cluster.
+    #[serde(default)]
+    removed: bool,
+    /// Whether there is a log: one that is gone took the node's promises along.
+    #[serde(default)]
+    log_begun: bool,
+    /// Whether damage of the table was met since it was made.
+    #[serde(default)]
+    table_damaged: bool,
+    /// Members of the cluster that this folder is to join, besides those that it is started with.
+    #[serde(default)]
+    rejoins: BTreeSet<String>,
+}
+
+impl IdentityFile {
+    fn new(incarnation: u64, log_begun: bool) -> Self {
+        Self {
+            format: FOLDER_FORMAT,
+            incarnation,
+            formed: None,
+            removed: false,
+            log_begun,
+            table_damaged: false,
+            rejoins: BTreeSet::new(),
+        }
+    }
+}
+
+/// An opened and locked data folder.
+pub struct Folder {
+    path: PathBuf,
+    identity: IdentityFile,
+    // Held for its lock, which the system drops with the process.
+    _lock: File,
+}
+
+impl Folder {
+    /// Opens the folder, creating it when it does not exist, and locks it.
+    ///
+    /// # Errors
+    /// When it is in use, foreign, damaged, of a newer format or not accessible.
+    pub fn open(path: &Path) -> Result<Self, FolderError> {
+        fs::create_dir_all(path).map_err(io_error(path))?;
+        let is_known = [IDENTITY_FILE, IDENTITY_COPY].iter().any(|name| path.join(name).exists());
+        if !is_known && holds_files(path)? && log_owner(path).is_none() {
+            return Err(FolderError::Foreign(path.to_owned()));
+        }
+        let lock = take_lock(path)?;
+        let identity = settle_identity(path)?;
+        let member = identity.formed.as_ref().filter(|_| identity.removed);
+        if let Some(formed) = member
+            && let Some(member) = formed.member(identity.incarnation)
+        {
+            let (node, cluster) = (member.id, formed.cluster);
+            return Err(FolderError::Removed { path: path.to_owned(), node, cluster });
+        }
+        Ok(Self { path: path.to_owned(), identity, _lock: lock })
+    }
+
+    /// Whether the node whose data is in a folder was removed from its cluster. Takes no lock, and
+    /// says no to whatever is not a data folder.
+    pub fn is_removed(path: &Path) -> bool {
+        let identity = read_identity(path, &path.join(IDENTITY_FILE));
+        identity.is_ok_and(|identity| identity.is_some_and(|identity| identity.removed))
+    }
+
+    /// The random number that tells this folder from every other.
+    pub fn incarnation(&self) -> u64 {
+        self.identity.incarnation
+    }
+
+    /// The cluster that this folder belongs to, if it was formed.
+    pub fn formed(&self) -> Option<&Formed> {
+        self.identity.formed.as_ref()
+    }
+
+    /// Which node of that cluster the folder is.
+    pub(crate) fn node(&self) -> Option<NodeId> {
+        Some(self.formed()?.member(self.incarnation())?.id)
+    }
+
+    /// Makes the folder a member of a cluster, or changes what it knows of its cluster, durably.
+    ///
+    /// # Errors
+    /// When the identity file could not be written; the folder is then as before.
+    ///
+    /// # Panics
+    /// When the folder already belongs to another cluster: the caller must have looked.
+    pub fn adopt(&mut self, formed: Formed) -> Result<(), FolderError> {
+        if let Some(current) = &self.identity.formed {
+            assert_eq!(current.cluster, formed.cluster, "a folder never changes its cluster");
+        }
+        assert!(formed.member(self.incarnation()).is_some(), "the folder must be a member");
+        self.change(|identity| {
+            identity.formed = Some(formed);
+            identity.rejoins.clear();
+        })
+    }
+
+    /// Notes that the node was removed from its cluster: no process starts on this folder again.
+    ///
+    /// # Errors
+    /// When the identity file could not be written.
+    pub fn mark_removed(&mut self) -> Result<(), FolderError> {
+        self.change(|identity| identity.removed = true)
+    }
+
+    /// Whether the folder once had a log. If it is gone now, the node has forgotten what it promised,
+    /// and must not begin another one.
+    pub fn is_log_begun(&self) -> bool {
+        self.identity.log_begun
+    }
+
+    /// Notes that there is a log, before the first promise is written into it.
+    ///
+    /// # Errors
+    /// When the identity file could not be written.
+    pub fn begin_log(&mut self) -> Result<(), FolderError> {
+        if self.identity.log_begun {
+            return Ok(());
+        }
+        self.change(|identity| identity.log_begun = true)
+    }
+
+    /// Whether damage of the table was met that opening it may not show.
+    pub(crate) fn is_table_damaged(&self) -> bool {
+        self.identity.table_damaged
+    }
+
+    /// Notes that the table is damaged, for the next start.
+    pub(crate) fn note_table_damage(&mut self) -> Result<(), FolderError> {
+        self.change(|identity| identity.table_damaged = true)
+    }
+
+    /// Members of the cluster that the folder is to join.
+    pub(crate) fn rejoins(&self) -> &BTreeSet<String> {
+        &self.identity.rejoins
+    }
+
+    /// Moves the table to where nobody uses it, and says where that is.
+    pub(crate) fn set_table_aside(&mut self) -> Result<PathBuf, FolderError> {
+        let aside = self.set_aside(&["table"])?;
+        self.change(|identity| identity.table_damaged = false)?;
+        Ok(aside)
+    }
+
+    /// Makes the folder that of a node that nobody knows and that made no promise, which joins the
+    /// cluster of these members. All that was in it is kept where nobody uses it.
+    pub(crate) fn renew(&mut self, members: BTreeSet<String>) -> Result<PathBuf, FolderError> {
+        let aside = self.set_aside(&["log", "table", "chunks", "mapreduce"])?;
+        let former =
+            serde_json::to_vec_pretty(&self.identity).expect("plain data always serializes");
+        let kept = aside.join(IDENTITY_FILE);
+        fs::write(&kept, former).map_err(io_error(&kept))?;
+        self.change(|identity| {
+            *identity = IdentityFile::new(rand::random(), false);
+            identity.rejoins = members;
+        })?;
+        Ok(aside)
+    }
+
+    fn set_aside(&self, parts: &[&str]) -> Result<PathBuf, FolderError> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let aside = self.path.join(ASIDE).join(now.as_secs().to_string());
+        fs::create_dir_all(&aside).map_err(io_error(&aside))?;
+        for part in parts {
+            let from = self.part(part);
+            match fs::rename(&from, aside.join(part)) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    return Err(io_error(&from)(error));
+                }
+                _ => {}
+            }
+        }
+        let synced = File::open(&self.path).and_then(|folder| folder.sync_all());
+        synced.map_err(io_error(&self.path))?;
+        Ok(aside)
+    }
+
+    fn change(&mut self, change: impl FnOnce(&mut IdentityFile)) -> Result<(), FolderError> {
+        let mut identity = self.identity.clone();
+        change(&mut identity);
+        write_identity(&self.path, &identity)?;
+        self.identity = identity;
+        Ok(())
+    }
+
+    /// The path of a part of the folder.
+    pub fn part(&self, name: &str) -> PathBuf {
+        self.path.join(name)
+    }
+}
+
+/// Whose the folder's log is, if there is one that says so.
+fn log_owner(folder: &Path) -> Option<u64> {
+    onefold_log::owner(&folder.join("log"))
+}
+
+/// Finds out whose the folder is, from what is left of the files that say so, and makes them whole.
+fn settle_identity(folder: &Path) -> Result<IdentityFile, FolderError> {
+    let names = [IDENTITY_FILE, IDENTITY_COPY];
+    let read = names.map(|name| read_identity(folder, &folder.join(name)));
+    let (mut found, mut damage, mut is_whole) = (Vec::new(), None, true);
+    for identity in read {
+        match identity {
+            Ok(Some(identity)) => found.push(identity),
+            Ok(None) => is_whole = false,
+            Err(error @ FolderError::Damaged { .. }) => {
+                is_whole = false;
+                damage.get_or_insert(error);
+            }
+            // A newer program's, or one that somebody has to make readable.
+            Err(error) => return Err(error),
+        }
+    }
+    let owner = log_owner(folder);
+    let has_others = found.windows(2).any(|pair| pair[0].incarnation != pair[1].incarnation);
+    // A file that was brought here from another folder does not fit the log.
+    let own = found.iter().position(|identity| owner.is_none_or(|it| it == identity.incarnation));
+    let identity = match (own, owner) {
+        (Some(own), _) => found.swap_remove(own),
+        (None, _) if !found.is_empty() => found.swap_remove(0),
+        (None, Some(owner)) => IdentityFile::new(owner, true),
+        (None, None) => match damage {
+            Some(damage) => return Err(damage),
+            None => IdentityFile::new(rand::random(), false),
+        },
+    };
+    if !is_whole || has_others {
+        let is_new = damage.is_none() && owner.is_none() && identity.formed.is_none();
+        if !is_new {
+            tracing::warn!("{}: wrote {} anew", folder.display(), names.join(" and "));
+        }
+        write_identity(folder, &identity)?;
+    }
+    Ok(identity)
+}
+
+fn io_error(path: &Path) -> impl FnOnce(io::Error) -> FolderError + '_ {
+    move |source| FolderError::Io { path: path.to_owned(), source }
+}
+
+/// Whether the folder holds anything but what a start that was cut short leaves behind.
+fn holds_files(path: &Path) -> Result<bool, FolderError> {
+    for entry in fs::read_dir(path).map_err(io_error(path))? {
+        let name = entry.map_err(io_error(path))?.file_name();
+        let left_behind = name == LOCK_FILE
+            || name == "lost+found"
+            || [IDENTITY_FILE, IDENTITY_COPY].iter().any(|file| name == *format!("{file}.new"));
+        if !left_behind {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn take_lock(folder: &Path) -> Result<File, FolderError> {
+    let path = folder.join(LOCK_FILE);
+    let file = OpenOptions::new()
+        .create(true)
+        .truncate(false)
+        .write(true)
+        .open(&path)
+        .map_err(io_error(&path))?;
+    let give_up = Instant::now() + LOCK_PATIENCE;
+    loop {
+        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+            Ok(()) => return Ok(file),
+            Err(rustix::io::Errno::WOULDBLOCK) if Instant::now() < give_up => {
+                std::thread::sleep(Duration::from_millis(50));
+            }
+            Err(rustix::io::Errno::WOULDBLOCK) => {
+                return Err(FolderError::InUse(folder.to_owned()));
+            }
+            Err(error) => return Err(FolderError::Io { path, source: error.into() }),
+        }
+    }
+}
+
+/// What an identity file says; nothing if there is none.
+fn read_identity(folder: &Path, path: &Path) -> Result<Option<IdentityFile>, FolderError> {
+    let text = match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        text => text.map_err(io_error(path))?,
+    };
+    let damaged = |error: serde_json::Error| FolderError::Damaged {
+        path: path.to_owned(),
+        reason: error.to_string(),
+    };
+    // These are read by themselves first: a newer format may have other fields.
+    #[derive(Deserialize)]
+    struct Frame {
+        format: u32,
+        checksum: Option<u32>,
+    }
+    let Frame { format, checksum } = serde_json::from_slice(&text).map_err(damaged)?;
+    if format > FOLDER_FORMAT {
+        return Err(FolderError::Newer { path: folder.to_owned(), found: format });
+    }
+    let is_covered = checksum.is_some() || format >= FORMAT_WITH_CHECKSUM;
+    if is_covered && (checksum.is_none() || checksum != expected_checksum(&text)) {
+        return Err(FolderError::Damaged {
+            path: path.to_owned(),
+            reason: "its checksum is wrong".to_owned(),
+        });
+    }
+    let identity: IdentityFile = serde_json::from_slice(&text).map_err(damaged)?;
+    if let Some(formed) = &identity.formed
+        && formed.member(identity.incarnation).is_none()
+    {
+        return Err(FolderError::Damaged {
+            path: path.to_owned(),
+            reason: "it is not a member of its own cluster".to_owned(),
+        });
+    }
+    Ok(Some(identity))
+}
+
+/// The identity as JSON that ends with its checksum: one wrong digit could make it another node's.
+fn identity_text(identity: &IdentityFile) -> String {
+    let text = serde_json::to_string_pretty(identity).expect("plain data always serializes");
+    let fields = text.strip_suffix("\n}").expect("it is an object");
+    format!("{fields}{CHECKSUM_FIELD}{}\n}}\n", crc32c(fields.as_bytes()))
+}
+
+/// The checksum that an identity file should end with; nothing if it has no place for one.
+fn expected_checksum(text: &[u8]) -> Option<u32> {
+    let (fields, _) = std::str::from_utf8(text).ok()?.rsplit_once(CHECKSUM_FIELD)?;
+    Some(crc32c(fields.as_bytes()))
+}
+
+/// Replaces both identity files so that a crash leaves the old or the new one of each, never half of
+/// one.
+fn write_identity(folder: &Path, identity: &IdentityFile) -> Result<(), FolderError> {
+    let text = identity_text(&IdentityFile { format: FOLDER_FORMAT, ..identity.clone() });
+    for name in [IDENTITY_COPY, IDENTITY_FILE] {
+        let path = folder.join(name);
+        let fresh = folder.join(format!("{name}.new"));
+        let write = || -> io::Result<()> {
+            let mut file = File::create(&fresh)?;
+            file.write_all(text.as_bytes())?;
+            file.sync_all()?;
+            fs::rename(&fresh, &path)?;
+            File::open(folder)?.sync_all()
+        };
+        write().map_err(io_error(&path))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

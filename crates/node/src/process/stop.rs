@@ -1,0 +1,80 @@
+//! Stopping in order, so that no client loses an answer and no group waits for an election.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+use futures::FutureExt;
+use onefold_transport::TransportStatus;
+use tokio::time::timeout_at;
+
+use crate::node::Node;
+use crate::process::READY_POLL_INTERVAL;
+use crate::process::tasks::Tasks;
+
+/// How long open requests may take to end when the node stops. Who runs it may kill it after ten
+/// seconds.
+const STOP_PATIENCE: Duration = Duration::from_secs(5);
+
+/// A stopping node that hears of no leader for so long waits for none any more: the whole cluster
+/// stops.
+const LEADER_PATIENCE: Duration = Duration::from_secs(1);
+
+/// How long each part may take to hand to other nodes what this one does.
+const HAND_OVER_PATIENCE: Duration = Duration::from_secs(1);
+
+/// Returns when no group has had a leader for a while.
+async fn abandoned(node: &Node) {
+    let mut since = Instant::now();
+    while since.elapsed() < LEADER_PATIENCE {
+        if node.host.status().iter().any(|group| group.leader.is_some()) {
+            since = Instant::now();
+        }
+        tokio::time::sleep(READY_POLL_INTERVAL).await;
+    }
+}
+
+/// Stops the parts, the uppermost first. The others lead before that, so what clients asked this
+/// node is still done.
+pub(super) async fn stop(node: &Node, tasks: &mut Tasks) {
+    let still_led = node.host.hand_over_leadership(HAND_OVER_PATIENCE).await;
+    if still_led > 0 {
+        tracing::info!(groups = still_led, "no other node could take over before this one stops");
+    }
+    let until = tokio::time::Instant::now() + STOP_PATIENCE;
+    let mut ended = pin!(tasks.stop());
+    let in_time = tokio::select! {
+        () = &mut ended => true,
+        () = abandoned(node) => {
+            // Those who wait for a leader are told.
+            node.host.shutdown().await;
+            timeout_at(until, ended).await.is_ok()
+        }
+        () = tokio::time::sleep_until(until) => false,
+    };
+    if !in_time {
+        tracing::warn!("some requests were cut off");
+    }
+    if let Some(services) = &node.services {
+        services.shutdown().await;
+    }
+    // Handing over what others should know needs a majority, which may be stopping as well.
+    for part in [node.mapreduce.shutdown().boxed(), node.files.shutdown().boxed()] {
+        if tokio::time::timeout(HAND_OVER_PATIENCE, part).await.is_err() {
+            tracing::debug!("the others will notice by themselves that this node is gone");
+        }
+    }
+    node.host.settle(HAND_OVER_PATIENCE).await;
+    node.host.shutdown().await;
+    // Served keyspaces refer to the node, which would keep its folder locked.
+    node.served.set(BTreeMap::new());
+}
+
+/// Waits until what other processes asked is answered, and the answers are on their way.
+pub(super) async fn answered(inbound: &TransportStatus) {
+    let until = Instant::now() + HAND_OVER_PATIENCE;
+    let is_busy = || inbound.calls_in_flight.get() > 0 || inbound.response_bytes.get() > 0;
+    while is_busy() && Instant::now() < until {
+        tokio::time::sleep(READY_POLL_INTERVAL).await;
+    }
+}
