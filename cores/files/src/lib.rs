@@ -10,8 +10,18 @@
 extern crate alloc;
 
 pub mod api;
+#[cfg(feature = "node")]
+pub mod chunk;
 pub mod content;
 pub mod etag;
 #[cfg(feature = "node")]
+pub mod host;
+#[cfg(feature = "node")]
+pub mod master;
+#[cfg(feature = "node")]
 pub mod namespace;
+#[cfg(feature = "node")]
+pub mod read;
 pub mod request;
+#[cfg(feature = "node")]
+pub mod write;

@@ -29,7 +29,7 @@ mod chunk;
 mod commands;
 mod content;
 #[cfg(feature = "node")]
-pub mod core;
+mod host;
 #[cfg(feature = "node")]
 mod hosted;
 #[cfg(feature = "node")]

@@ -7,12 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use onefold_files_core::chunk::{ChunkError, Identity, Operation, Summary};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 
-use super::error::ChunkError;
-use super::file::{ChunkFile, Identity};
+use super::file::{ChunkFile, io_error};
 use super::folder::{StoreError, check_marker, is_bookkeeping};
-use super::replica::{Operation, Summary};
 
 /// Most files that are kept open.
 const FILES_OPEN_MAX: usize = 256;
@@ -156,12 +155,9 @@ impl Files {
                 let file = ChunkFile::create(self.identity(chunk), &path, version)?;
                 Ok(self.open_files().keep(chunk, file).summary())
             }
-            Operation::Append { pieces } => self.file(chunk)?.append(&pieces),
-            Operation::Fence { version } => self.file(chunk)?.fence(version),
-            Operation::Seal { version, length } => self.file(chunk)?.seal(version, length),
-            Operation::MarkDamaged => self.file(chunk)?.mark_damaged(),
             Operation::Install => self.install(chunk),
             Operation::Delete => self.delete(chunk),
+            within => self.file(chunk)?.change(&within),
         }
     }
 
@@ -182,7 +178,7 @@ impl Files {
             let path = self.path(chunk, extension);
             match fs::remove_file(&path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(ChunkError::io(chunk, self.node, &path, &error));
+                    return Err(io_error(chunk, self.node, &path, &error));
                 }
                 _ => {}
             }
@@ -199,10 +195,7 @@ impl Files {
         length: usize,
     ) -> Result<Bytes, ChunkError> {
         let file = self.file(chunk)?;
-        let found = file.summary().version;
-        if found < version {
-            return Err(ChunkError::Stale { chunk, node: self.node, found, asked: version });
-        }
+        file.image().check_version(self.identity(chunk), version)?;
         file.read(offset, length)
     }
 
@@ -216,7 +209,7 @@ impl Files {
     ) -> Result<(), ChunkError> {
         let path = self.path(chunk, "chunk");
         // A file that is open can be read although it was removed from its folder.
-        if !path.try_exists().map_err(|error| ChunkError::io(chunk, self.node, &path, &error))? {
+        if !path.try_exists().map_err(|error| io_error(chunk, self.node, &path, &error))? {
             return Err(ChunkError::NotFound { chunk, node: self.node });
         }
         let verify = || {

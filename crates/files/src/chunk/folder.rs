@@ -4,10 +4,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use onefold_files_core::chunk::ChunkError;
 use onefold_types::ClusterId;
 use thiserror::Error;
-
-use super::error::ChunkError;
 
 /// The file that says whose folder it is.
 const MARKER: &str = "chunks.format";

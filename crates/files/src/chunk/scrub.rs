@@ -11,19 +11,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use onefold_files_core::chunk::{ChunkError, ReplicaReport};
 use onefold_transport::Router;
 use onefold_types::{ChunkId, Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use super::PIECE_BYTES_MAX;
-use super::error::ChunkError;
 use super::folder::SCRUB;
 use super::methods::ScrubNow;
-use super::replica::ReplicaReport;
 use super::store::ChunkStore;
 use crate::api::Scrub;
+use crate::api::limits::PIECE_BYTES_MAX;
 
 /// A round takes no longer, however much the node holds. Until it ends, a second replica may be lost
 /// beside one that is damaged and not known to be.
@@ -170,7 +169,7 @@ impl Scrubber {
     /// Verifies the next replica of the round, or ends it.
     async fn verify_next(&self) {
         let Round { after, progress: Scrub { began, .. }, .. } = *self.round();
-        let (page, _) = self.0.store.page(after, 1);
+        let (page, _) = self.0.store.replicas().page(after, 1);
         let Some(replica) = page.first() else {
             let mut round = self.round();
             // Somebody may just have asked for another one.

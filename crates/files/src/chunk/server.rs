@@ -1,33 +1,25 @@
 //! A node's chunkserver: what it does for writers, readers, other chunkservers and the leader.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryStreamExt};
-use onefold_transport::{CallError, Peers, RemoteCode, RemoteError, Router};
+use onefold_files_core::chunk::{
+    Answer, At, ChunkError, CopyRequest, Demand, Input, Operation, Output, Pace, ReadRequest,
+    Request, Served, WriteRequest, fetch,
+};
+use onefold_transport::{CallError, Method, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, NodeId};
+use parking_lot::Mutex;
 
-use super::PIECE_BYTES_MAX;
-use super::demand::{Demand, Served};
-use super::error::ChunkError;
-use super::fetch::Fetcher;
-use super::methods::{
-    self, Append, At, CopyRequest, CreateRequest, DeleteRequest, FenceRequest, ReadRequest,
-    SealRequest, Write, WriteRequest,
-};
-use super::replica::{Answer, ReplicaReport};
-use super::replicas::{Input, Output};
+use super::methods::{Append, Copy, Create, Delete, Fence, Read, Seal, Stat, Write};
 use super::store::{ChunkStore, Waiter};
+use crate::api::limits::PIECE_BYTES_MAX;
 use crate::content::class;
-
-/// How long a primary waits for a secondary to have a piece on disk.
-const SECONDARY_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// How long one read of a replica may take.
-pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pieces of a copy that are fetched ahead.
 const COPY_AHEAD: usize = 4;
@@ -39,12 +31,15 @@ pub(crate) struct ChunkServer(Arc<Inner>);
 struct Inner {
     store: ChunkStore,
     peers: Peers,
-    fetcher: Fetcher,
+    /// Of copies, on a clock that counts from `began`.
+    pace: Mutex<Pace>,
+    began: Instant,
+    copied_bytes: AtomicU64,
     demand: Mutex<Demand>,
 }
 
 /// The typed error within a failed call of a chunkserver's method.
-pub(crate) fn chunk_error(chunk: ChunkId, node: NodeId, error: &CallError) -> ChunkError {
+fn chunk_error(chunk: ChunkId, node: NodeId, error: &CallError) -> ChunkError {
     if let CallError::Remote(remote) = error
         && let Some(error) = remote.detail()
     {
@@ -71,8 +66,9 @@ impl ChunkServer {
     /// A chunkserver over a node's replicas, which copies so many bytes a second from others; zero
     /// stands for no bound.
     pub(crate) fn new(store: ChunkStore, peers: Peers, copy_bytes_per_second: u64) -> Self {
-        let fetcher = Fetcher::new(store.clone(), peers.clone(), copy_bytes_per_second);
-        Self(Arc::new(Inner { store, peers, fetcher, demand: Mutex::default() }))
+        let (pace, began) = (Mutex::new(Pace::new(copy_bytes_per_second)), Instant::now());
+        let (copied_bytes, demand) = Default::default();
+        Self(Arc::new(Inner { store, peers, pace, began, copied_bytes, demand }))
     }
 
     /// The replicas.
@@ -89,15 +85,14 @@ impl ChunkServer {
 
     /// What other nodes read here since this was asked last.
     pub(crate) fn served(&self) -> Served {
-        self.0.demand.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.0.demand.lock().take()
     }
 
     /// Reads for another node.
     async fn serve(&self, request: ReadRequest) -> Result<Bytes, ChunkError> {
         let chunk = request.at.chunk;
         let bytes = self.read(request).await?;
-        let mut demand = self.0.demand.lock().unwrap_or_else(PoisonError::into_inner);
-        demand.add(chunk, bytes.len() as u64);
+        self.0.demand.lock().add(chunk, bytes.len() as u64);
         Ok(bytes)
     }
 
@@ -130,36 +125,49 @@ impl ChunkServer {
         }
     }
 
-    async fn ask(&self, input: impl FnOnce(Waiter) -> Input<Waiter>) -> Result<Answer, ChunkError> {
+    /// Asks this node's replicas, at the first poll.
+    async fn answer(&self, request: Request) -> Result<Answer, ChunkError> {
         let (to, answer) = tokio::sync::oneshot::channel();
-        self.step(input(to));
+        self.step(Input::Request(request, to));
         answer.await.expect("the replicas answer everybody")
     }
 
-    pub(crate) async fn create(&self, request: CreateRequest) -> Result<(), ChunkError> {
-        self.ask(|to| Input::Create(request, to)).await.map(drop)
+    /// Asks the replicas of a node, this one or another.
+    pub(crate) async fn ask(&self, node: NodeId, request: Request) -> Result<Answer, ChunkError> {
+        if node == self.0.store.node() {
+            return self.answer(request).await;
+        }
+        let (chunk, to) = (request.chunk(), (node, request.timeout()));
+        let (empty, done) = (Bytes::new(), |()| Answer::Done);
+        let answer = match request {
+            Request::Create(head) => self.call::<Create>(to, &head, empty).await.map(done),
+            Request::Append(at, body) => {
+                self.call::<Append>(to, &at, body).await.map(Answer::Appended)
+            }
+            Request::Write(head, body) => self.call::<Write>(to, &head, body).await.map(done),
+            Request::Fence(head) => self.call::<Fence>(to, &head, empty).await.map(Answer::Fenced),
+            Request::Seal(head) => self.call::<Seal>(to, &head, empty).await.map(done),
+            Request::Copy(head) => self.call::<Copy>(to, &head, empty).await.map(done),
+            Request::Delete(head) => self.call::<Delete>(to, &head, empty).await.map(done),
+            Request::Stat(head) => self.call::<Stat>(to, &head, empty).await.map(Answer::Found),
+        };
+        answer.map_err(|error| chunk_error(chunk, node, &error))
     }
 
-    /// As the primary: appends a piece on every replica, and answers its offset when it is durable
-    /// on all of them. After an error the chunk takes no more appends: the writer goes on in another
-    /// one, and the leader finds out how much of this one counts.
-    ///
-    /// The first poll places the piece.
-    pub(crate) async fn append(&self, at: At, bytes: Bytes) -> Result<u64, ChunkError> {
-        match self.ask(|to| Input::Append(at, bytes, to)).await? {
-            Answer::Appended(offset) => Ok(offset),
-            other => unreachable!("an append was answered {other:?}"),
-        }
+    async fn call<M: Method>(
+        &self,
+        (node, timeout): (NodeId, Duration),
+        head: &M::Request,
+        body: Bytes,
+    ) -> Result<M::Response, CallError> {
+        Ok(self.0.peers.call::<M>(node, class(body.len()), head, body, timeout).await?.0)
     }
 
     /// Has the secondaries write a piece, until all have it or one fails.
     async fn forward(&self, to: &[NodeId], request: &WriteRequest, bytes: &Bytes) {
-        let (chunk, offset, class) = (request.at.chunk, request.offset, class(bytes.len()));
+        let (chunk, offset) = (request.at.chunk, request.offset);
         let calls = to.iter().map(|&node| async move {
-            let peers = &self.0.peers;
-            let call = peers.call::<Write>(node, class, request, bytes.clone(), SECONDARY_TIMEOUT);
-            let result = call.await.map(drop).map_err(|error| chunk_error(chunk, node, &error));
-            (node, result)
+            (node, self.ask(node, Request::Write(*request, bytes.clone())).await.map(drop))
         });
         let mut calls: FuturesUnordered<_> = calls.collect();
         while let Some((node, result)) = calls.next().await {
@@ -174,7 +182,27 @@ impl ChunkServer {
         }
     }
 
-    pub(crate) async fn read(&self, request: ReadRequest) -> Result<Bytes, ChunkError> {
+    /// Reads from a node's replica, this one's or another's.
+    pub(crate) async fn read_from(
+        &self,
+        node: NodeId,
+        request: ReadRequest,
+    ) -> Result<Bytes, ChunkError> {
+        if node == self.0.store.node() {
+            return self.read(request).await;
+        }
+        let (peers, chunk, asked) = (&self.0.peers, request.at.chunk, request.length as usize);
+        let call =
+            peers.call::<Read>(node, class(asked), &request, Bytes::new(), ReadRequest::TIMEOUT);
+        let ((), body) = call.await.map_err(|error| chunk_error(chunk, node, &error))?;
+        if body.len() != asked {
+            let reason = format!("{} bytes came instead of {asked}", body.len());
+            return Err(ChunkError::Corrupt { chunk, node, reason });
+        }
+        Ok(body)
+    }
+
+    async fn read(&self, request: ReadRequest) -> Result<Bytes, ChunkError> {
         let ReadRequest { at: At { chunk, version }, offset, length } = request;
         let (end, node) = (offset.saturating_add(length.into()), self.0.store.node());
         if length as usize > 2 * PIECE_BYTES_MAX || end > CHUNK_BYTES_MAX {
@@ -188,118 +216,68 @@ impl ChunkServer {
         self.0.store.read(chunk, version, offset, length as usize).await
     }
 
-    pub(crate) async fn fence(&self, request: FenceRequest) -> Result<ReplicaReport, ChunkError> {
-        match self.ask(|to| Input::Fence(request, to)).await? {
-            Answer::Fenced(report) => Ok(report),
-            other => unreachable!("a fence was answered {other:?}"),
-        }
-    }
-
-    pub(crate) async fn seal(&self, request: SealRequest) -> Result<(), ChunkError> {
-        self.ask(|to| Input::Seal(request, to)).await.map(drop)
-    }
-
-    pub(crate) async fn delete(&self, request: DeleteRequest) -> Result<(), ChunkError> {
-        self.ask(|to| Input::Delete(request, to)).await.map(drop)
-    }
-
-    /// Makes a replica of a sealed chunk from those of other nodes, and puts it in its place.
-    pub(crate) async fn copy(&self, request: CopyRequest) -> Result<(), ChunkError> {
-        self.ask(|to| Input::Copy(request, to)).await.map(drop)
-    }
-
     /// Fetches the pieces of a chunk from the sources, every block of it verified where it is read,
     /// into a file that is ready to take its place.
     async fn make_copy(&self, request: &CopyRequest) -> Result<(), ChunkError> {
         let At { chunk, version } = request.at;
         let copy = self.0.store.start_copy(chunk, version).await?;
-        let starts = (0..request.length).step_by(PIECE_BYTES_MAX);
-        let pieces = starts.map(|offset| {
-            let length = (request.length - offset).min(PIECE_BYTES_MAX as u64) as u32;
-            let piece = ReadRequest { at: request.at, offset, length };
-            self.0.fetcher.fetch(&request.sources, piece, request.is_urgent)
-        });
+        let pieces = request.pieces(PIECE_BYTES_MAX).map(|piece| self.fetch(request, piece));
         let batches = futures::stream::iter(pieces).buffered(COPY_AHEAD);
         let mut batches = batches.try_chunks(COPY_AHEAD);
         while let Some(batch) = batches.next().await {
-            copy.extend(batch.map_err(|error| error.1)?).await?;
+            let pieces = batch.map_err(|error| error.1)?;
+            self.0.store.change_copy(copy.clone(), Operation::Append { pieces }).await?;
         }
-        drop(batches);
-        copy.finish(request.length).await
+        self.0.store.change_copy(copy, Operation::Seal { version, length: request.length }).await
+    }
+
+    /// A piece of a copy, no sooner than the node's pace allows unless it is urgent.
+    async fn fetch(&self, copy: &CopyRequest, piece: ReadRequest) -> Result<Bytes, ChunkError> {
+        if !copy.is_urgent {
+            let wait = self.0.pace.lock().take(self.0.began.elapsed(), piece.length.into());
+            tokio::time::sleep(wait).await;
+        }
+        let read = |source, request| self.read_from(source, request);
+        let bytes = fetch(self.0.store.node(), &copy.sources, piece, read).await?;
+        self.0.copied_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        Ok(bytes)
     }
 
     /// Bytes that this node has copied from others since the process started.
     pub(crate) fn copied_bytes(&self) -> u64 {
-        self.0.fetcher.fetched_bytes()
+        self.0.copied_bytes.load(Ordering::Relaxed)
     }
 
     /// Enters the chunkserver's methods into the node's router.
     pub(crate) fn register(&self, router: &mut Router) {
+        self.route::<Create>(router, |head, _| Request::Create(head), drop);
+        self.route::<Append>(router, Request::Append, Answer::appended);
+        self.route::<Write>(router, Request::Write, drop);
+        self.route::<Fence>(router, |head, _| Request::Fence(head), Answer::fenced);
+        self.route::<Seal>(router, |head, _| Request::Seal(head), drop);
+        self.route::<Copy>(router, |head, _| Request::Copy(head), drop);
+        self.route::<Delete>(router, |head, _| Request::Delete(head), drop);
+        self.route::<Stat>(router, |head, _| Request::Stat(head), Answer::found);
         let server = self.clone();
-        router.node_call::<methods::Create, _, _>(move |_, request, _| {
-            let server = server.clone();
-            async move { reply(server.create(request).await) }
-        });
-        let server = self.clone();
-        router.node_call::<Append, _, _>(move |_, request, body| {
-            let server = server.clone();
-            async move { reply(server.append(request, body).await) }
-        });
-        let server = self.clone();
-        router.node_call::<Write, _, _>(move |_, request, body| {
-            let server = server.clone();
-            async move { reply(server.ask(|to| Input::Write(request, body, to)).await.map(drop)) }
-        });
-        let server = self.clone();
-        router.node_call::<methods::Read, _, _>(move |_, request, _| {
+        router.node_call::<Read, _, _>(move |_, request, _| {
             let server = server.clone();
             async move { Ok(((), server.serve(request).await.map_err(remote)?)) }
         });
+    }
+
+    fn route<M: Method + 'static>(
+        &self,
+        router: &mut Router,
+        request: fn(M::Request, Bytes) -> Request,
+        response: fn(Answer) -> M::Response,
+    ) {
         let server = self.clone();
-        router.node_call::<methods::Fence, _, _>(move |_, request, _| {
+        router.node_call::<M, _, _>(move |_, head, body| {
             let server = server.clone();
-            async move { reply(server.fence(request).await) }
-        });
-        let server = self.clone();
-        router.node_call::<methods::Seal, _, _>(move |_, request, _| {
-            let server = server.clone();
-            async move { reply(server.seal(request).await) }
-        });
-        let server = self.clone();
-        router.node_call::<methods::Copy, _, _>(move |_, request, _| {
-            let server = server.clone();
-            async move { reply(server.copy(request).await) }
-        });
-        let server = self.clone();
-        router.node_call::<methods::Delete, _, _>(move |_, request, _| {
-            let server = server.clone();
-            async move { reply(server.delete(request).await) }
-        });
-        let server = self.clone();
-        router.node_call::<methods::Stat, _, _>(move |_, request, _| {
-            let found = server.0.store.stat(request);
-            async move { Ok((found, Bytes::new())) }
+            async move {
+                let answer = server.answer(request(head, body)).await.map_err(remote)?;
+                Ok((response(answer), Bytes::new()))
+            }
         });
     }
-}
-
-fn reply<T>(result: Result<T, ChunkError>) -> Result<(T, Bytes), RemoteError> {
-    result.map(|value| (value, Bytes::new())).map_err(remote)
-}
-
-/// Reads from a replica of another node.
-pub(crate) async fn read_from(
-    peers: &Peers,
-    node: NodeId,
-    request: &ReadRequest,
-) -> Result<Bytes, ChunkError> {
-    let (chunk, asked) = (request.at.chunk, request.length as usize);
-    let class = class(asked);
-    let call = peers.call::<methods::Read>(node, class, request, Bytes::new(), READ_TIMEOUT);
-    let ((), body) = call.await.map_err(|error| chunk_error(chunk, node, &error))?;
-    if body.len() != asked {
-        let reason = format!("{} bytes came instead of {asked}", body.len());
-        return Err(ChunkError::Corrupt { chunk, node, reason });
-    }
-    Ok(body)
 }

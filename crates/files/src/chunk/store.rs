@@ -6,15 +6,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use onefold_files_core::chunk::{
+    Answer, ChunkError, Input, Operation, Output, ReplicaReport, Replicas,
+};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use super::error::ChunkError;
 use super::file::ChunkFile;
 use super::files::Files;
 use super::folder::StoreError;
-use super::replica::{Answer, Operation, ReplicaReport};
-use super::replicas::{Input, Output, Replicas};
 
 /// Most disk operations of the store at once; each occupies a thread.
 const DISK_OPERATIONS_MAX: usize = 64;
@@ -59,7 +59,8 @@ impl ChunkStore {
         self.0.files.node()
     }
 
-    fn replicas(&self) -> MutexGuard<'_, Replicas<Waiter>> {
+    /// The replicas, to be looked at briefly.
+    pub(crate) fn replicas(&self) -> MutexGuard<'_, Replicas<Waiter>> {
         self.0.replicas.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -219,24 +220,22 @@ impl ChunkStore {
         &self,
         chunk: ChunkId,
         version: ChunkVersion,
-    ) -> Result<Copy, ChunkError> {
-        let file = self.run(move |files| files.start_copy(chunk, version)).await?;
-        Ok(Copy { store: self.clone(), version, file: Arc::new(file) })
+    ) -> Result<Arc<ChunkFile>, ChunkError> {
+        self.run(move |files| files.start_copy(chunk, version)).await.map(Arc::new)
     }
 
-    /// The term of the newest leader that was heard of: no older one changes anything here any more.
-    pub(crate) fn term(&self) -> u64 {
-        self.replicas().term()
+    /// Extends or ends a copy, durably.
+    pub(super) async fn change_copy(
+        &self,
+        copy: Arc<ChunkFile>,
+        operation: Operation,
+    ) -> Result<(), ChunkError> {
+        self.run(move |_| copy.change(&operation).map(drop)).await
     }
 
     /// What the node has of a chunk.
     pub(crate) fn stat(&self, chunk: ChunkId) -> Option<ReplicaReport> {
         self.replicas().stat(chunk)
-    }
-
-    /// The replicas after a chunk, at most `limit`, and whether that is all.
-    pub(crate) fn page(&self, after: Option<ChunkId>, limit: usize) -> (Vec<ReplicaReport>, bool) {
-        self.replicas().page(after, limit)
     }
 
     /// Damaged replicas, at most `limit`.
@@ -260,26 +259,5 @@ impl ChunkStore {
             }
         })
         .await
-    }
-}
-
-/// A replica in the making.
-pub(super) struct Copy {
-    store: ChunkStore,
-    version: ChunkVersion,
-    file: Arc<ChunkFile>,
-}
-
-impl Copy {
-    /// Appends pieces, durably.
-    pub(super) async fn extend(&self, pieces: Vec<Bytes>) -> Result<(), ChunkError> {
-        let file = self.file.clone();
-        self.store.run(move |_| file.append(&pieces).map(drop)).await
-    }
-
-    /// Ends the copy, which is then ready to take its place.
-    pub(super) async fn finish(self, length: u64) -> Result<(), ChunkError> {
-        let Self { store, version, file } = self;
-        store.run(move |_| file.seal(version, length).map(drop)).await
     }
 }

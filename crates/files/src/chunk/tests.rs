@@ -6,23 +6,26 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use onefold_files_core::chunk::{
+    Answer, At, Change, ChunkError, CreateRequest, DATA_AT, DeleteRequest, FenceRequest, Identity,
+    Image, Input, Operation, Order, ReplicaReport, Request, SLOT_AT, SealRequest,
+};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 use proptest::prelude::*;
 
-use super::error::ChunkError;
-use super::file::{ChunkFile, Identity};
+use super::file::{ChunkFile, crc32c};
 use super::folder::StoreError;
-use super::format::{DATA_AT, SLOT_AT};
-use super::image::{Change, Image, Unreadable};
-use super::methods::{At, CreateRequest, DeleteRequest, FenceRequest, Order, SealRequest};
-use super::replica::{Answer, ReplicaReport};
-use super::replicas::Input;
-use super::store::{ChunkStore, Waiter};
+use super::store::ChunkStore;
 
 const CHUNK: ChunkId = ChunkId(7);
 const V1: ChunkVersion = ChunkVersion(1);
 const ORDER: Order = Order { term: 1, number: 1 };
 const IDENTITY: Identity = Identity { chunk: CHUNK, cluster: ClusterId(42), node: NodeId(1) };
+const FENCE: Operation = Operation::Fence { version: ChunkVersion(2) };
+
+fn seal_at(length: u64) -> Operation {
+    Operation::Seal { version: ChunkVersion(2), length }
+}
 
 fn bytes(length: usize, seed: u8) -> Bytes {
     let mut state = u64::from(seed) + 1;
@@ -40,7 +43,8 @@ fn written(path: &Path, lengths: &[usize]) -> (Vec<u8>, Vec<(usize, Vec<u8>)>) {
     for (place, length) in lengths.iter().enumerate() {
         let piece = bytes(*length, place as u8);
         let half = piece.len() / 2;
-        file.append(&[piece.slice(..half), piece.slice(half..)]).unwrap();
+        file.change(&Operation::Append { pieces: vec![piece.slice(..half), piece.slice(half..)] })
+            .unwrap();
         content.extend_from_slice(&piece);
         states.push((content.len(), std::fs::read(path).unwrap()));
     }
@@ -82,7 +86,7 @@ proptest! {
         let read = file.read(start as u64, length).unwrap();
         prop_assert_eq!(&read[..], &content[start..start + length]);
         let more = bytes(100_000, 99);
-        file.append(std::slice::from_ref(&more)).unwrap();
+        file.change(&Operation::Append { pieces: vec![more.clone()] }).unwrap();
         drop(file);
         let file = ChunkFile::open(IDENTITY, &path).unwrap();
         prop_assert_eq!(read_all(&file).unwrap(), [&content[..], &more].concat());
@@ -124,7 +128,7 @@ proptest! {
         kept in any::<(u64, u64)>(),
         is_fenced in any::<bool>(),
     ) {
-        let mut image = Image::new(V1);
+        let mut image = Image::new(V1, crc32c);
         let mut disk = image.header(CHUNK, IDENTITY.cluster);
         let mut content = Vec::new();
         for (place, length) in lengths.iter().enumerate() {
@@ -140,15 +144,9 @@ proptest! {
         let change = image.fence(ChunkVersion(2)).unwrap();
         prop_assert_eq!(change.next.summary().length, content.len() as u64);
         write_some(&mut disk, &change, if is_fenced { u64::MAX } else { kept.1 });
-        let read = |at: u64, length: usize| {
-            let at = (DATA_AT + at) as usize;
-            let short = || Unreadable::Corrupt("short".to_owned());
-            disk.get(at..at + length).map(<[u8]>::to_vec).ok_or_else(short)
-        };
-        let Ok(found) = Image::recover::<()>(&disk[..DATA_AT as usize], read) else {
-            panic!("a slot counts")
-        };
-        let summary = found.summary();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, &disk).unwrap();
+        let summary = ChunkFile::open(IDENTITY, file.path()).expect("a slot counts").summary();
         let end = DATA_AT as usize + content.len();
         prop_assert_eq!(&disk[DATA_AT as usize..end], &content[..]);
         if is_fenced {
@@ -167,7 +165,7 @@ proptest! {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("c");
         let (content, _) = written(&path, &[length]);
-        ChunkFile::open(IDENTITY, &path).unwrap().seal(ChunkVersion(2), length as u64).unwrap();
+        ChunkFile::open(IDENTITY, &path).unwrap().change(&seal_at(length as u64)).unwrap();
         let mut damaged = std::fs::read(&path).unwrap();
         let place = place.index(damaged.len());
         damaged[place] ^= 1_u8 << bit;
@@ -184,6 +182,13 @@ proptest! {
                 prop_assert!(place < DATA_AT as usize);
             }
         }
+    }
+}
+
+#[test]
+fn the_checksum_is_crc32c_wherever_it_is_continued() {
+    for (first, rest) in (0..=9).map(|at| b"123456789".split_at(at)) {
+        assert_eq!(crc32c(crc32c(0, first), rest), 0xe306_9283);
     }
 }
 
@@ -208,12 +213,12 @@ fn after_a_failed_write_a_replica_is_fenced_and_sealed_at_what_is_durable() {
     let (content, _) = written(&path, &[70_000, 10]);
     let mut file = ChunkFile::open(IDENTITY, &path).unwrap();
     file.set_failing(true);
-    file.append(&[bytes(100, 9)]).unwrap_err();
-    file.fence(ChunkVersion(2)).unwrap_err();
+    file.change(&Operation::Append { pieces: vec![bytes(100, 9)] }).unwrap_err();
+    file.change(&FENCE).unwrap_err();
     assert!(!file.is_settled());
     file.set_failing(false);
-    assert_eq!(file.fence(ChunkVersion(2)).unwrap().length, 70_010);
-    file.seal(ChunkVersion(2), 70_010).unwrap();
+    assert_eq!(file.change(&FENCE).unwrap().length, 70_010);
+    file.change(&seal_at(70_010)).unwrap();
     assert!(file.is_settled());
     drop(file);
     let file = ChunkFile::open(IDENTITY, &path).unwrap();
@@ -226,9 +231,9 @@ fn a_seal_cuts_and_ends_the_replica() {
     let path = folder.path().join("c");
     let (content, _) = written(&path, &[70_000, 70_000]);
     let file = ChunkFile::open(IDENTITY, &path).unwrap();
-    let too_long = file.seal(ChunkVersion(2), 140_001);
+    let too_long = file.change(&seal_at(140_001));
     assert!(matches!(too_long, Err(ChunkError::OutOfRange { .. })));
-    file.seal(ChunkVersion(2), 100_000).unwrap();
+    file.change(&seal_at(100_000)).unwrap();
     drop(file);
     let file = ChunkFile::open(IDENTITY, &path).unwrap();
     let summary = file.summary();
@@ -262,12 +267,9 @@ fn file_of(folder: &Path, chunk: ChunkId) -> PathBuf {
     folder.join(format!("{:016x}.chunk", chunk.0))
 }
 
-async fn ask(
-    store: &ChunkStore,
-    input: impl FnOnce(Waiter) -> Input<Waiter>,
-) -> Result<Answer, ChunkError> {
+async fn ask(store: &ChunkStore, request: Request) -> Result<Answer, ChunkError> {
     let (to, answer) = tokio::sync::oneshot::channel();
-    assert!(store.step(input(to)).is_empty(), "no other node is needed");
+    assert!(store.step(Input::Request(request, to)).is_empty(), "no other node is needed");
     answer.await.unwrap()
 }
 
@@ -276,14 +278,11 @@ async fn create(store: &ChunkStore, chunk: ChunkId) {
     store.step(Input::LeaseRenewed { sent_ms: u64::MAX / 2, term: 0 });
     let request =
         CreateRequest { order: ORDER, at: At { chunk, version: V1 }, secondaries: vec![] };
-    ask(store, |to| Input::Create(request, to)).await.unwrap();
+    ask(store, Request::Create(request)).await.unwrap();
 }
 
 async fn append_to(store: &ChunkStore, chunk: ChunkId, data: Bytes) -> Result<u64, ChunkError> {
-    match ask(store, |to| Input::Append(At { chunk, version: V1 }, data, to)).await? {
-        Answer::Appended(offset) => Ok(offset),
-        other => panic!("{other:?}"),
-    }
+    ask(store, Request::Append(At { chunk, version: V1 }, data)).await.map(Answer::appended)
 }
 
 async fn append(store: &ChunkStore, data: Bytes) -> Result<u64, ChunkError> {
@@ -296,16 +295,13 @@ async fn fence(
     version: u64,
 ) -> Result<ReplicaReport, ChunkError> {
     let request = FenceRequest { order: ORDER, at: At { chunk, version: ChunkVersion(version) } };
-    match ask(store, |to| Input::Fence(request, to)).await? {
-        Answer::Fenced(report) => Ok(report),
-        other => panic!("{other:?}"),
-    }
+    ask(store, Request::Fence(request)).await.map(Answer::fenced)
 }
 
 async fn seal(store: &ChunkStore, version: u64, length: u64) -> Result<(), ChunkError> {
     let at = At { chunk: CHUNK, version: ChunkVersion(version) };
     let request = SealRequest { order: ORDER, at, length };
-    ask(store, |to| Input::Seal(request, to)).await.map(drop)
+    ask(store, Request::Seal(request)).await.map(drop)
 }
 
 #[tokio::test]
@@ -398,9 +394,7 @@ async fn damage_is_reported_and_remembered() {
     drop(store);
     let store = open(folder.path()).unwrap();
     assert!(store.stat(CHUNK).unwrap().damaged);
-    ask(&store, |to| Input::Delete(DeleteRequest { order: ORDER, chunk: CHUNK }, to))
-        .await
-        .unwrap();
+    ask(&store, Request::Delete(DeleteRequest { order: ORDER, chunk: CHUNK })).await.unwrap();
     assert!(!path.exists() && store.stat(CHUNK).is_none());
 }
 

@@ -72,7 +72,7 @@ impl LocalFiles {
     /// Numbers of this node.
     pub fn metrics(&self) -> FilesMetrics {
         let Counts { reads, hedged, hedges_won } = self.reader.counts();
-        FilesMetrics { reads, reads_hedged: hedged, hedges_won, ..self.leader.master.metrics() }
+        FilesMetrics { reads, reads_hedged: hedged, hedges_won, ..self.leader.metrics() }
     }
 
     /// Has every node that answers read and verify all file data that it holds; says when each began.

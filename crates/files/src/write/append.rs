@@ -13,9 +13,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-use super::held::HeldChunks;
-use super::pieces::PieceWriter;
-use super::pool::{ChunkPool, OwnedChunk};
+use super::{ChunkPool, HeldChunks, OwnedChunk, PieceWriter};
 use crate::api::limits::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use crate::api::{AppendRequest, Appended, FilesError, validate_key};
 use crate::commands::Commands;

@@ -7,22 +7,18 @@
 //! ```
 //!
 //! Records that are appended to a file go the same way, each file's behind each other in one chunk.
-//!
-//! A piece whose append fails is written again in another chunk; the failed chunk gets no more
-//! appends and is sealed. So a file may have bytes in several chunks and never a byte twice.
 
 mod append;
-pub(crate) mod core;
-mod driver;
 mod hasher;
-mod held;
-mod pieces;
-mod pool;
 mod writer;
 
-pub(crate) use append::{Appender, check as check_append};
-pub(crate) use driver::NodeDriver;
-pub(crate) use held::HeldChunks;
-pub(crate) use pieces::PieceWriter;
-pub(crate) use pool::ChunkPool;
-pub(crate) use writer::LocalWriter;
+use onefold_files_core::write;
+
+pub(crate) use self::append::{Appender, check as check_append};
+pub(crate) use self::writer::LocalWriter;
+use crate::master::Leader;
+
+pub(crate) type ChunkPool = write::ChunkPool<Leader>;
+pub(crate) type HeldChunks = write::HeldChunks<parking_lot::RawMutex>;
+pub(crate) type PieceWriter = write::PieceWriter<Leader>;
+type OwnedChunk = write::OwnedChunk<Leader>;

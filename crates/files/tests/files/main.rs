@@ -5,6 +5,5 @@
 mod chaos;
 mod cluster;
 mod keeping_whole;
-mod purity;
 mod records;
 mod whole_path;

@@ -4,19 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use onefold_files::{
-    ChunkRecord, ChunkState, FilePath, FilesError,
-    core::{
-        chunk::{At, DATA_AT, LEASE_MS, Summary},
-        namespace::{Answer, View},
-    },
+use onefold_files_core::{
+    api::{FilePath, FilesError},
+    chunk::{At, DATA_AT, LEASE_MS, Summary},
+    namespace::{ChunkRecord, ChunkState, Command, Extent, Query, Reply},
 };
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
 
 use super::{
     chunkserver::Append,
     coverage::Branch,
-    namespace::Command,
     world::{MILLISECOND, Micros, World},
 };
 
@@ -162,7 +159,7 @@ impl World {
     /// A node starts: what the namespace counts on and the world has not harmed is there.
     pub(super) fn check_missing(&mut self, id: NodeId) {
         let view = self.log.view();
-        let counted = View(&view).chunks_on(id, None, usize::MAX).expect("memory does not fail");
+        let counted = Query(&view).chunks_on(id, None, usize::MAX).expect("memory does not fail");
         for chunk in counted {
             let has_file = self.node(id).disk.files.contains_key(&chunk);
             if !has_file {
@@ -190,55 +187,65 @@ impl World {
     }
 
     /// The namespace has executed a command.
-    pub(super) fn applied(&mut self, command: &Command, answer: &Result<Answer, FilesError>) {
+    pub(super) fn applied(
+        &mut self,
+        command: &Command,
+        bytes: &Bytes,
+        answer: &Result<Reply, FilesError>,
+    ) {
+        if let Command::Decision { command, .. } = command {
+            return self.applied(command, bytes, answer);
+        }
         self.checker.changes += 1;
         let answer = match answer {
             Ok(answer) => answer,
             Err(_) => {
-                if matches!(command, Command::Put(..) | Command::Append(..)) {
+                if matches!(command, Command::PutFile { .. } | Command::Append { .. }) {
                     self.coverage.hit(Branch::FileRefused);
                 }
                 return;
             }
         };
         match (command, answer) {
-            (Command::Put(path, content, bytes), _) => {
+            (Command::PutFile { key, content, .. }, _) => {
                 self.refers(&content.extents, bytes);
-                self.checker.files.insert(path.key().to_owned(), bytes.clone());
+                self.checker.files.insert(key.clone(), bytes.clone());
             }
-            (Command::Append(path, extents, bytes), _) => {
+            (Command::Append { key, extents, .. }, _) => {
                 self.refers(extents, bytes);
-                let file = self.checker.files.entry(path.key().to_owned()).or_default();
+                let file = self.checker.files.entry(key.clone()).or_default();
                 *file = [&file[..], bytes].concat().into();
             }
-            (Command::Remove(path), _) => drop(self.checker.files.remove(path.key())),
-            (Command::Rename(from, to), _) => {
+            (Command::Remove { keys, .. }, _) => {
+                self.checker.files.retain(|key, _| !keys.contains(key))
+            }
+            (Command::Rename { from, to, .. }, _) => {
                 let file = self.checker.files.remove(from.key()).expect("it was there");
                 self.checker.files.insert(to.key().to_owned(), file);
             }
-            (Command::Copy(from, to), _) => {
+            (Command::Copy { from, to, .. }, _) => {
                 let file = self.checker.files[from.key()].clone();
                 self.checker.files.insert(to.key().to_owned(), file);
             }
-            (Command::FinishSeal(chunk, ..), Answer::Chunk { record: Some(record), .. }) => {
+            (Command::FinishSeal { chunk, .. }, Reply::Chunk { record: Some(record), .. }) => {
                 self.sealed(*chunk, record);
             }
-            (Command::AddReplica(_, chunk, ..), Answer::Chunk { record: Some(record), .. }) => {
+            (Command::AddReplica { chunk, .. }, Reply::Chunk { record: Some(record), .. }) => {
                 self.check_replicas(*chunk, record);
             }
-            (Command::DropReplica(_, chunk, ..), Answer::Chunk { record: Some(record), .. }) => {
+            (Command::DropReplica { chunk, .. }, Reply::Chunk { record: Some(record), .. }) => {
                 let is_safe = record.references == 0 || !self.sound(*chunk, record).is_empty();
                 self.ensure(is_safe, "the last good replica counts", || {
                     format!("{chunk} is left with {:?}", record.replicas)
                 });
             }
-            (Command::Collect(_), Answer::Collected(chunks)) => self.collected(chunks),
+            (_, Reply::Collected(chunks)) => self.collected(chunks),
             _ => {}
         }
     }
 
     /// A file refers to these extents from now on: they hold its bytes on every replica.
-    fn refers(&mut self, extents: &[onefold_files::Extent], bytes: &Bytes) {
+    fn refers(&mut self, extents: &[Extent], bytes: &Bytes) {
         let chunks: BTreeSet<ChunkId> = extents.iter().map(|extent| extent.chunk).collect();
         if chunks.len() > 1 {
             self.coverage.hit(Branch::SeveralChunks);
@@ -314,6 +321,7 @@ impl World {
     fn collected(&mut self, chunks: &[(ChunkId, Vec<NodeId>)]) {
         let (now, grace) = (self.now, self.plan.grace);
         for (chunk, _) in chunks {
+            self.coverage.hit(Branch::Collected);
             let holders = self.nodes.iter().filter(|node| {
                 let held = node.running.as_ref().map(|running| running.held.chunks());
                 let is_calm = now.saturating_sub(node.disturbed_at) > grace;

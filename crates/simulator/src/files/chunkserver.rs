@@ -1,41 +1,30 @@
-//! What `chunk/store.rs`, `file.rs` and `server.rs` do on a real node: they carry out what the replicas
-//! decide, on disk and at other nodes.
+//! Carries out what a node's replicas decide, on a disk that fails and with bugs put in on purpose.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicBool, Ordering},
+};
 
 use bytes::Bytes;
 use futures::channel::oneshot;
-use onefold_files::{
-    ChunkError,
-    core::chunk::{
-        Answer, At, Change, CopyRequest, DATA_AT, Image, Input, Operation, Output, ReadRequest,
-        ReplicaReport, Summary, Unreadable, WriteRequest,
+use onefold_files_core::{
+    chunk::{
+        Answer, At, ChunkError, CopyRequest, DATA_AT, Image, Input, Medium, Operation, Output,
+        ReadRequest, Reporter, Request, Summary, WriteRequest, fetch,
     },
+    host::Host,
 };
-use onefold_types::{ChunkId, ClusterId, NodeId, limits::CHUNK_BLOCK_BYTES};
+use onefold_types::{ChunkId, NodeId};
 
 use super::{
     coverage::Branch,
-    disk::File,
-    master::Beat,
-    namespace::Command,
+    disk::{CLUSTER, File, Opened},
     sabotage::Sabotage,
-    world::{Micros, Process, SECOND, World},
+    world::{Micros, Process, World, micros},
 };
 
-const CLUSTER: ClusterId = ClusterId(1);
-
-/// How long a primary waits for a secondary.
-const SECONDARY_TIMEOUT: Micros = 5 * SECOND;
-
-/// How long one read may take.
-const READ_TIMEOUT: Micros = 5 * SECOND;
-
 /// Bytes that a copy fetches at once; small, so that copies have several pieces.
-const COPY_PIECE_BYTES: u64 = 20_000;
-
-/// Heartbeats between two reports of everything.
-const QUIET_HEARTBEATS: u32 = 10;
+const COPY_PIECE_BYTES: usize = 20_000;
 
 /// Who waits for the replicas.
 pub(super) struct Waiter {
@@ -51,13 +40,9 @@ pub(super) struct Append {
     pub(super) asked: Micros,
 }
 
-fn image_of(file: &File) -> Option<Image> {
-    let header = file.read(0, DATA_AT as usize)?;
-    let read = |offset: u64, length: usize| {
-        let bytes = file.read(DATA_AT + offset, length).map(<[u8]>::to_vec);
-        bytes.ok_or_else(|| Unreadable::<()>::Corrupt("the file is too short".to_owned()))
-    };
-    Image::recover(header, read).ok()
+fn image_of(id: NodeId, chunk: ChunkId, file: &mut File) -> Option<Image> {
+    let bytes = file.bytes();
+    Image::open(&mut Opened(id, chunk, file), bytes).ok()
 }
 
 /// What a start finds on a node's disk.
@@ -66,15 +51,7 @@ pub(super) fn recover(
     id: NodeId,
 ) -> (BTreeMap<ChunkId, Image>, Vec<(ChunkId, Summary)>) {
     let files = &mut world.node_mut(id).disk.files;
-    let images = files.iter_mut().map(|(chunk, file)| {
-        let header = file.read(0, DATA_AT as usize);
-        if !header.is_some_and(|header| Image::is_settled(header, file.bytes())) {
-            // The cache may pretend to have what an earlier process failed to sync.
-            file.sync();
-            file.evict();
-        }
-        (*chunk, image_of(file))
-    });
+    let images = files.iter_mut().map(|(chunk, file)| (*chunk, image_of(id, *chunk, file)));
     let images: Vec<_> = images.collect();
     let mut found = Vec::new();
     for (chunk, image) in &images {
@@ -103,31 +80,8 @@ impl World {
     }
 }
 
-fn corrupt(chunk: ChunkId, node: NodeId, reason: String) -> ChunkError {
-    ChunkError::Corrupt { chunk, node, reason }
-}
-
 fn failed(chunk: ChunkId, node: NodeId, reason: &str) -> ChunkError {
     ChunkError::Io { chunk, node, reason: reason.to_owned() }
-}
-
-/// Reads whole blocks and compares them; `None` beyond the end.
-fn read_verified(
-    file: &File,
-    image: &Image,
-    offset: u64,
-    length: u64,
-) -> Option<Result<Bytes, String>> {
-    let blocks = image.blocks(offset, length)?;
-    if length == 0 {
-        return Some(Ok(Bytes::new()));
-    }
-    let bytes = file.read(DATA_AT + blocks.from, (blocks.to - blocks.from) as usize);
-    Some(bytes.ok_or_else(|| "the file is too short".to_owned()).and_then(|bytes| {
-        blocks.verify(bytes)?;
-        let start = (offset - blocks.from) as usize;
-        Ok(Bytes::copy_from_slice(&bytes[start..start + length as usize]))
-    }))
 }
 
 impl Process {
@@ -150,8 +104,7 @@ impl Process {
                             if world.sabotage == Some(Sabotage::AckBeforeSecondaries) {
                                 early.push((request.at.chunk, request.offset, node));
                             }
-                            let work =
-                                process.clone().forward(node, request.clone(), bytes.clone());
+                            let work = process.clone().forward(node, request, bytes.clone());
                             world.begin(self.owner(), Box::pin(work));
                         }
                     }
@@ -164,21 +117,8 @@ impl Process {
                         {
                             world.acknowledged(self.id, append, *offset);
                         }
-                        match &answer {
-                            Err(ChunkError::Deposed { .. }) => {
-                                world.coverage.hit(Branch::DeposedRefused);
-                            }
-                            Err(ChunkError::NotWritable { reason, .. })
-                                if waiter.append.is_some() && reason.contains("fenced") =>
-                            {
-                                world.coverage.hit(Branch::FencedInTheMiddle);
-                            }
-                            Err(ChunkError::NotWritable { reason, .. })
-                                if reason.contains("has not heard") =>
-                            {
-                                world.coverage.hit(Branch::LeaseOver);
-                            }
-                            _ => {}
+                        if let Err(ChunkError::Deposed { .. }) = answer {
+                            world.coverage.hit(Branch::DeposedRefused);
                         }
                         drop(waiter.to.send(answer));
                     }
@@ -190,41 +130,34 @@ impl Process {
         }
     }
 
-    async fn wait(
-        &self,
-        append: Option<Append>,
-        input: impl FnOnce(Waiter) -> Input<Waiter> + Send,
-    ) -> Result<Answer, ChunkError> {
-        let (to, answer) = oneshot::channel();
-        self.step(input(Waiter { to, append }));
-        let ended = failed(ChunkId(0), self.id, "the process has ended");
-        answer.await.unwrap_or(Err(ended))
-    }
-
-    /// Has the replicas process what somebody waits for.
-    pub(super) async fn ask(
-        &self,
-        input: impl FnOnce(Waiter) -> Input<Waiter> + Send,
-    ) -> Result<Answer, ChunkError> {
-        self.wait(None, input).await
-    }
-
-    /// As the primary: appends a piece on all replicas.
-    pub(super) async fn append(&self, at: At, bytes: Bytes) -> Result<u64, ChunkError> {
-        let append = Append { at, bytes: bytes.clone(), asked: self.world().now };
-        match self.wait(Some(append), |to| Input::Append(at, bytes, to)).await? {
-            Answer::Appended(offset) => Ok(offset),
-            other => unreachable!("an append was answered {other:?}"),
+    /// Has the replicas answer a request.
+    pub(super) async fn serve(self, request: Request) -> Result<Answer, ChunkError> {
+        let (chunk, asked) = (request.chunk(), self.world().now);
+        let (append, fence) = match &request {
+            Request::Append(at, bytes) => {
+                (Some(Append { at: *at, bytes: bytes.clone(), asked }), None)
+            }
+            Request::Fence(fence) => (None, Some(fence.at)),
+            _ => (None, None),
+        };
+        let is_ignored =
+            fence.is_some() && self.world().sabotage == Some(Sabotage::UnfencedPrimary);
+        let answer = if is_ignored && let Some(report) = self.with(|it| it.replicas.stat(chunk)) {
+            Answer::Fenced(report)
+        } else {
+            let (to, answer) = oneshot::channel();
+            self.step(Input::Request(request, Waiter { to, append }));
+            answer.await.expect("the replicas answer everybody")?
+        };
+        if let Some(at) = fence {
+            self.world().checker.fenced(self.id, at);
         }
+        Ok(answer)
     }
 
     async fn forward(self, to: NodeId, request: WriteRequest, bytes: Bytes) {
         let (chunk, offset) = (request.at.chunk, request.offset);
-        let write = move |server: Process| async move {
-            server.ask(|to| Input::Write(request, bytes, to)).await.map(drop)
-        };
-        let answer = self.call(to, SECONDARY_TIMEOUT, "writes", write).await;
-        let result = answer.unwrap_or_else(|| Err(silent(chunk, to)));
+        let result = self.ask(to, Request::Write(request, bytes)).await.map(drop);
         self.step(Input::Forwarded { chunk, offset, node: to, result });
     }
 
@@ -241,48 +174,21 @@ impl Process {
     async fn carry_out(&self, chunk: ChunkId, operation: Operation) -> Result<Summary, ChunkError> {
         let id = self.id;
         match operation {
-            Operation::Append { pieces } => {
-                let full = ChunkError::Full { chunk };
-                self.change(chunk, true, |_, image| image.append(&pieces).ok_or(full).map(Some))
-                    .await
+            Operation::Append { .. } | Operation::Fence { .. } => {
+                self.change(chunk, &operation).await
             }
-            Operation::Fence { version } => {
-                self.change(chunk, false, |file, image| {
-                    check_after_failure(chunk, id, file, image)?;
-                    Ok(image.fence(version))
-                })
-                .await
-            }
-            Operation::Seal { version, length } => {
-                let sealed = self.change(chunk, false, |file, image| {
-                    if image.is_sealed_at(version, length) {
-                        return Ok(None);
-                    }
-                    check_after_failure(chunk, id, file, image)?;
-                    let partial = length % CHUNK_BLOCK_BYTES;
-                    let found = image.summary().length;
-                    let beyond =
-                        || ChunkError::OutOfRange { chunk, node: id, length: found, asked: length };
-                    let tail = if length > found {
-                        None
-                    } else {
-                        read_verified(file, image, length - partial, partial)
-                    };
-                    let tail = tail.ok_or_else(beyond)?;
-                    let tail = tail.map_err(|reason| corrupt(chunk, id, reason))?;
-                    Ok(Some(image.seal(version, length, &tail)))
-                });
-                let summary = sealed.await?;
+            Operation::Seal { length, .. } => {
+                let summary = self.change(chunk, &operation).await?;
                 self.world().open(id, chunk)?.0.cut(DATA_AT + length);
                 Ok(summary)
             }
             Operation::MarkDamaged => {
                 self.world().coverage.hit(Branch::DamageFound);
-                self.change(chunk, false, |_, image| Ok(image.damage())).await
+                self.change(chunk, &operation).await
             }
             Operation::Create { .. } | Operation::Install | Operation::Delete => {
                 let delay = self.world().disk_delay(id);
-                self.sleep(delay).await;
+                self.wait(delay).await;
                 self.change_folder(chunk, &operation)
             }
         }
@@ -291,11 +197,13 @@ impl Process {
     fn change_folder(&self, chunk: ChunkId, operation: &Operation) -> Result<Summary, ChunkError> {
         let mut world = self.world();
         let disk = &mut world.node_mut(self.id).disk;
-        let file = match operation {
+        let mut file = match operation {
             Operation::Create { .. } if disk.is_full => {
                 return Err(ChunkError::NoSpace { chunk, node: self.id });
             }
-            Operation::Create { version } => File::new(Image::new(*version).header(chunk, CLUSTER)),
+            Operation::Create { version } => {
+                File::new(Image::new(*version, Opened::CRC32C).header(chunk, CLUSTER))
+            }
             Operation::Install => {
                 let copy = disk.copies.remove(&chunk);
                 copy.ok_or_else(|| failed(chunk, self.id, "the copy is gone"))?
@@ -308,7 +216,7 @@ impl Process {
                 return Ok(Summary::GONE);
             }
         };
-        let image = image_of(&file).expect("it was made just now");
+        let image = image_of(self.id, chunk, &mut file).expect("it was made just now");
         let summary = image.summary();
         disk.place(chunk, file);
         world.placed(self.id, chunk);
@@ -318,20 +226,18 @@ impl Process {
 
     /// Makes a change durable, if there is anything to change. When that fails the replica is what
     /// it was before.
-    async fn change(
-        &self,
-        chunk: ChunkId,
-        is_append: bool,
-        plan: impl FnOnce(&mut File, &Image) -> Result<Option<Change>, ChunkError> + Send,
-    ) -> Result<Summary, ChunkError> {
+    async fn change(&self, chunk: ChunkId, operation: &Operation) -> Result<Summary, ChunkError> {
         let id = self.id;
         let (change, delay) = {
             let mut world = self.world();
             let (delay, is_full) = (world.disk_delay(id), world.node(id).disk.is_full);
-            let is_early = is_append && world.sabotage == Some(Sabotage::AckBeforeSync);
+            let is_early = matches!(operation, Operation::Append { .. })
+                && world.sabotage == Some(Sabotage::AckBeforeSync);
             let (file, image) = world.open(id, chunk)?;
             let had_failed = image.has_failed();
-            let Some(change) = plan(file, image)? else { return Ok(image.summary()) };
+            let Some(change) = image.plan(&mut Opened(id, chunk, file), operation)? else {
+                return Ok(image.summary());
+            };
             if !file.write_all(&change.writes, is_full) {
                 image.failed(&change);
                 return Err(ChunkError::NoSpace { chunk, node: id });
@@ -341,7 +247,7 @@ impl Process {
                 let summary = image.summary();
                 let process = self.clone();
                 let sync = async move {
-                    process.sleep(delay).await;
+                    process.wait(delay).await;
                     if let Ok((file, _)) = process.world().open(id, chunk) {
                         file.sync();
                     }
@@ -354,7 +260,7 @@ impl Process {
             }
             (change, delay)
         };
-        self.sleep(delay).await;
+        self.wait(delay).await;
         let mut world = self.world();
         let is_failing = std::mem::take(&mut world.node_mut(id).disk.is_failing);
         if is_failing {
@@ -378,44 +284,25 @@ impl Process {
     }
 
     /// Gives verified bytes to whoever asks for them.
-    pub(super) async fn read(&self, request: ReadRequest) -> Result<Bytes, ChunkError> {
+    pub(super) async fn serve_read(self, request: ReadRequest) -> Result<Bytes, ChunkError> {
         let ReadRequest { at: At { chunk, version }, offset, length } = request;
         let delay = self.world().disk_delay(self.id) / 4;
-        self.sleep(delay).await;
+        self.wait(delay).await;
         let result = {
             let mut world = self.world();
             let is_blind = world.sabotage == Some(Sabotage::ReadUnverified);
             let (file, image) = world.open(self.id, chunk)?;
-            let Summary { version: found, length: end, .. } = image.summary();
-            if found < version {
-                return Err(ChunkError::Stale { chunk, node: self.id, found, asked: version });
+            let file = Opened(self.id, chunk, file);
+            image.check_version(file.identity(), version)?;
+            if is_blind && let Ok(bytes) = file.read(DATA_AT + offset, length as usize) {
+                return Ok(bytes.into());
             }
-            let found = match file.read(DATA_AT + offset, length as usize) {
-                Some(bytes) if is_blind => Some(Ok(Bytes::copy_from_slice(bytes))),
-                _ => read_verified(file, image, offset, length.into()),
-            };
-            let asked = offset + u64::from(length);
-            found.ok_or(ChunkError::OutOfRange { chunk, node: self.id, length: end, asked })?
+            image.read(&file, offset, length as usize)
         };
-        result.map_err(|reason| {
+        if let Err(ChunkError::Corrupt { .. }) = result {
             self.step(Input::Damaged(chunk));
-            corrupt(chunk, self.id, reason)
-        })
-    }
-
-    /// Reads from a node, this one or another.
-    pub(super) async fn read_from(
-        &self,
-        node: NodeId,
-        request: ReadRequest,
-    ) -> Result<Bytes, ChunkError> {
-        if node == self.id {
-            return self.read(request).await;
         }
-        let chunk = request.at.chunk;
-        let read = move |server: Process| async move { server.read(request).await };
-        let answer = self.call(node, READ_TIMEOUT, "reads", read).await;
-        answer.unwrap_or_else(|| Err(silent(chunk, node)))
+        result
     }
 
     async fn make_copy(self, request: CopyRequest) {
@@ -424,51 +311,46 @@ impl Process {
     }
 
     async fn copy_pieces(&self, request: &CopyRequest) -> Result<(), ChunkError> {
-        let (chunk, id) = (request.at.chunk, self.id);
-        let mut image = Image::new(request.at.version);
+        let (At { chunk, version }, id) = (request.at, self.id);
+        let mut image = Image::new(version, Opened::CRC32C);
         let mut file = File::new(image.header(chunk, CLUSTER));
-        let mut offset = 0;
-        while offset < request.length {
-            let length = (request.length - offset).min(COPY_PIECE_BYTES) as u32;
-            let piece = ReadRequest { at: request.at, offset, length };
-            let piece = self.fetch(&request.sources, piece).await?;
-            let delay = self.world().disk_delay(id);
-            self.sleep(delay).await;
-            let change = image.append(&[piece]).ok_or(ChunkError::Full { chunk })?;
+        let mut change = |operation| {
+            let change = image.plan(&mut Opened(id, chunk, &mut file), &operation)?;
+            let change = change.expect("each step changes the copy");
             if !file.write_all(&change.writes, self.world().node(id).disk.is_full) {
                 return Err(ChunkError::NoSpace { chunk, node: id });
             }
             file.sync();
-            (image, offset) = (change.next, offset + u64::from(length));
+            image = change.next;
+            Ok(())
+        };
+        for piece in request.pieces(COPY_PIECE_BYTES) {
+            let pieces = vec![self.fetch(&request.sources, piece).await?];
+            let delay = self.world().disk_delay(id);
+            self.wait(delay).await;
+            change(Operation::Append { pieces })?;
         }
-        let partial = request.length % CHUNK_BLOCK_BYTES;
-        let tail = read_verified(&file, &image, request.length - partial, partial);
-        let tail = tail.expect("all of it was written").expect("just now");
-        let change = image.seal(request.at.version, request.length, &tail);
-        file.write_all(&change.writes, false);
-        file.sync();
+        change(Operation::Seal { version, length: request.length })?;
         self.world().node_mut(id).disk.copies.insert(chunk, file);
         Ok(())
     }
 
-    async fn fetch(&self, sources: &[NodeId], request: ReadRequest) -> Result<Bytes, ChunkError> {
-        let mut problem = ChunkError::NotFound { chunk: request.at.chunk, node: self.id };
-        for &source in sources {
+    async fn fetch(&self, sources: &[NodeId], piece: ReadRequest) -> Result<Bytes, ChunkError> {
+        let met_damage = &AtomicBool::new(false);
+        let read = |source, request| async move {
             let is_blind = self.world().sabotage == Some(Sabotage::CopyUnverified);
             if is_blind && let Some(bytes) = self.world().peek(source, &request) {
                 return Ok(bytes);
             }
-            match self.read_from(source, request.clone()).await {
-                Ok(bytes) => {
-                    if matches!(problem, ChunkError::Corrupt { .. }) {
-                        self.world().coverage.hit(Branch::CopiedFromNext);
-                    }
-                    return Ok(bytes);
-                }
-                Err(error) => problem = error,
-            }
+            let read = self.read_from(source, request).await;
+            met_damage.fetch_or(matches!(read, Err(ChunkError::Corrupt { .. })), Ordering::Relaxed);
+            read
+        };
+        let bytes = fetch(self.id, sources, piece, read).await?;
+        if met_damage.load(Ordering::Relaxed) {
+            self.world().coverage.hit(Branch::CopiedFromNext);
         }
-        Err(problem)
+        Ok(bytes)
     }
 }
 
@@ -480,69 +362,34 @@ impl World {
     }
 }
 
-fn silent(chunk: ChunkId, node: NodeId) -> ChunkError {
-    ChunkError::Unreachable { chunk, node, reason: "no answer in time".to_owned() }
-}
-
-/// After a failed write the last block is looked at anew, on the disk itself.
-fn check_after_failure(
-    chunk: ChunkId,
-    node: NodeId,
-    file: &mut File,
-    image: &Image,
-) -> Result<(), ChunkError> {
-    let Summary { length, damaged, .. } = image.summary();
-    if !image.has_failed() || damaged {
-        return Ok(());
-    }
-    file.evict();
-    let partial = length % CHUNK_BLOCK_BYTES;
-    let read = read_verified(file, image, length - partial, partial).expect("it is durable");
-    read.map(drop).map_err(|reason| corrupt(chunk, node, reason))
-}
-
 /// Tells the leader every second that the node lives, and from time to time what it has.
 pub(super) async fn heartbeats(process: Process) {
-    let (mut quiet, mut greeted) = (0, None);
+    let (mut reporter, mut greeted) = (Reporter::default(), None);
     loop {
         let free_bytes = process.world().node(process.id).disk.free_bytes();
         process.step(Input::Free { bytes: free_bytes });
-        let (beat, sent, sent_ms, obeyed) = {
-            let mut world = process.world();
-            let (sent, sent_ms) = (world.now, world.clock_ms(process.id));
-            let Some(running) = world.running(&process) else { return };
-            if greeted != Some(running.leader) {
-                (greeted, quiet) = (Some(running.leader), 0);
+        let mut beat = process.with(|running| {
+            if greeted.replace(running.leader) != Some(running.leader) {
+                reporter = Reporter::default();
             }
-            let all = || -> Vec<ReplicaReport> { running.replicas.page(None, usize::MAX).0 };
-            let obeyed = running.replicas.term();
-            let beat = Beat {
-                node: process.id,
-                term: obeyed,
-                free_bytes,
-                writing: running.pool.writing(),
-                damaged: running.replicas.damaged_page(100),
-                page: (quiet == 0).then(all),
-            };
-            (beat, sent, sent_ms, obeyed)
-        };
-        let hear = move |leader: Process| async move { leader.hear(beat).await };
-        let heard = process.call_leader(3 * SECOND, "beats", hear).await.flatten();
-        let heard = heard.filter(|term| *term >= obeyed);
-        process.world().disturbed(process.id, heard.is_none());
-        if heard.is_some() {
+            reporter.report(&running.replicas, free_bytes, running.pool.writing())
+        });
+        process.world().spoil_report(&mut beat);
+        let (sent, obeyed) = (process.world().now, beat.term);
+        let sent_ms = process.world().clock_ms(process.id);
+        let hear = move |leader: Process| async move { leader.master()?.heartbeat(beat).ok() };
+        let heard = process.call_leader(micros(Reporter::TIMEOUT), "beats", hear).await.flatten();
+        let is_renewed = heard.is_some_and(|term| term >= obeyed);
+        process.world().disturbed(process.id, !is_renewed);
+        if is_renewed {
             process.world().node_mut(process.id).renewed_at = sent;
-            quiet = if quiet == 0 { QUIET_HEARTBEATS } else { quiet - 1 };
         }
         if heard.is_some() || process.world().sabotage == Some(Sabotage::LeaseIgnored) {
             process.step(Input::LeaseRenewed { sent_ms, term: heard.unwrap_or(obeyed) });
         }
-        if heard.is_some_and(|term| term > obeyed) {
-            // A new leader takes no report before the node obeys it.
-            quiet = 0;
-            continue;
+        if !heard.is_some_and(|term| reporter.heard(term)) {
+            process.sleep(Reporter::INTERVAL).await;
         }
-        process.sleep(SECOND).await;
     }
 }
 
@@ -550,17 +397,9 @@ pub(super) async fn heartbeats(process: Process) {
 pub(super) async fn touches(process: Process) {
     loop {
         let interval = process.world().plan.grace / 10;
-        process.sleep(interval).await;
-        let chunks = {
-            let mut world = process.world();
-            let is_silent = world.sabotage == Some(Sabotage::CollectedWhileHeld);
-            let Some(running) = world.running(&process) else { return };
-            if is_silent { Vec::new() } else { running.held.chunks() }
-        };
-        if !chunks.is_empty() {
-            process.world().coverage.hit(Branch::Touched);
-            let is_touched = process.run(Command::Touch(chunks)).await.is_ok();
-            process.world().disturbed(process.id, !is_touched);
+        process.wait(interval).await;
+        if process.world().sabotage != Some(Sabotage::CollectedWhileHeld) {
+            process.with(|running| running.held.clone()).touch(&process).await;
         }
     }
 }

@@ -4,27 +4,20 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use onefold_files::{
-    ChunkRecord, ChunkState, Content, Extent, FilePath, FilesError,
-    core::{
-        chunk::{At, ReadRequest},
-        write::PieceWriter,
-    },
+use onefold_files_core::{
+    api::{Condition, CopyOptions, CreateOptions, FilePath, FilesError, Removal},
+    host::Host,
+    namespace::{Command, Content, Extent, Query},
+    write::PieceWriter,
 };
-use onefold_types::{ChunkId, ChunkVersion, NodeId};
+use onefold_types::ChunkId;
 
 use super::{
     coverage::Branch,
-    namespace::{BUCKET, Command},
+    namespace::BUCKET,
     world::{MILLISECOND, Micros, Process, World},
 };
 use crate::random::Random;
-
-/// Rounds over all replicas before a read fails.
-const ROUNDS_MAX: u32 = 6;
-
-/// The pause after the first failed round, doubled by each further one.
-const ROUND_PAUSE: Micros = 100 * MILLISECOND;
 
 /// Bytes that no other write has.
 fn content(seed: u64, length: u64) -> Bytes {
@@ -57,33 +50,37 @@ pub(super) async fn work(process: Process) {
             let kind = world.random.within(0..=99);
             (pause, is_read, kind, world.pick_file(), world.pick_file())
         };
-        process.sleep(pause).await;
+        process.wait(pause).await;
         if process.world().is_over {
             return;
         }
+        let (options, condition) = (CopyOptions::default(), Condition::Always);
         // What fails is tried again by the next turn.
         let _ = match kind {
             _ if is_read => process.read_file(one).await,
             0..40 => process.write_small(one).await,
             40..65 => process.write_big(one).await,
             65..75 => process.append_record(one).await,
-            75..84 => process.run(Command::Remove(one)).await.map(drop),
-            84..92 => process.run(Command::Copy(one, other)).await.map(drop),
+            75..84 => process.remove(one).await,
+            84..92 => process.run(&Command::Copy { from: one, to: other, options }).await.map(drop),
             _ if one == other => Ok(()),
-            _ => process.run(Command::Rename(one, other)).await.map(drop),
+            _ => process.run(&Command::Rename { from: one, to: other, condition }).await.map(drop),
         };
     }
 }
 
 impl Process {
-    fn writer(&self) -> Option<PieceWriter> {
-        let mut world = self.world();
-        let running = world.running(self)?;
-        Some(PieceWriter::new(running.pool.clone(), &running.held))
+    fn writer(&self) -> PieceWriter<Self> {
+        self.with(|running| PieceWriter::new(running.pool.clone(), &running.held))
+    }
+
+    pub(super) async fn remove(&self, path: FilePath) -> Result<(), FilesError> {
+        let (bucket, keys) = (BUCKET.to_owned(), vec![path.key().to_owned()]);
+        self.run(&Command::Remove { bucket, keys, removal: Removal::Final }).await.map(drop)
     }
 
     async fn write_small(&self, path: FilePath) -> Result<(), FilesError> {
-        let Some(mut writer) = self.writer() else { return Ok(()) };
+        let mut writer = self.writer();
         let bytes = self.world().draw_piece();
         writer.submit_small(bytes.clone()).await?;
         self.put(path, writer, bytes).await
@@ -91,7 +88,7 @@ impl Process {
 
     /// Pieces behind each other, with pauses that may be longer than garbage is kept.
     async fn write_big(&self, path: FilePath) -> Result<(), FilesError> {
-        let Some(mut writer) = self.writer() else { return Ok(()) };
+        let mut writer = self.writer();
         let (pieces, pause_max) = {
             let world = &mut *self.world();
             let is_slow = world.random.chance(60);
@@ -109,7 +106,7 @@ impl Process {
             };
             all.extend_from_slice(&piece);
             writer.submit(piece).await?;
-            self.sleep(pause).await;
+            self.wait(pause).await;
         }
         self.put(path, writer, all.into()).await
     }
@@ -117,27 +114,35 @@ impl Process {
     async fn put(
         &self,
         path: FilePath,
-        mut writer: PieceWriter,
+        mut writer: PieceWriter<Self>,
         bytes: Bytes,
     ) -> Result<(), FilesError> {
         let content = writer.settle().await?;
         assert_eq!(content.size(), bytes.len() as u64, "every byte lies in an extent");
-        self.run(Command::Put(path, content, bytes)).await.map(drop)
+        let (bucket, key, options) =
+            (BUCKET.to_owned(), path.key().to_owned(), CreateOptions::default());
+        let put = Command::PutFile { bucket, key, content, etag: "etag".to_owned(), options };
+        self.send(&put, bytes, &self.turn()).await.map(drop)
     }
 
     async fn append_record(&self, path: FilePath) -> Result<(), FilesError> {
-        let Some(mut writer) = self.writer() else { return Ok(()) };
+        let mut writer = self.writer();
         let bytes = self.world().draw_piece();
         writer.submit_small(bytes.clone()).await?;
         let extents = writer.settle().await?.extents;
-        self.run(Command::Append(path, extents, bytes)).await.map(drop)
+        let (bucket, key, options) =
+            (BUCKET.to_owned(), path.key().to_owned(), CreateOptions::default());
+        let lengths = vec![bytes.len() as u64];
+        let append = Command::Append { bucket, key, extents, lengths, options, offset: None };
+        self.send(&append, bytes, &self.turn()).await.map(drop)
     }
 
     /// Opens a file, waits perhaps, and reads it from whichever replicas answer.
     pub(super) async fn read_file(&self, path: FilePath) -> Result<(), FilesError> {
         let asked = path.clone();
-        let opened = self.look(move |world, view| {
-            let content = view.file(&asked).expect("memory does not fail")?;
+        let opened = self.look(move |world| {
+            let found = Query(&world.log.view()).find_file(BUCKET, asked.key());
+            let content = found.expect("memory does not fail")?.content;
             Some((content, world.checker.file(&asked), world.now))
         });
         let Some((content, expected, opened_at)) = opened.await? else { return Ok(()) };
@@ -148,7 +153,7 @@ impl Process {
             let is_slow = world.random.chance(100);
             if is_slow { world.random.within(0..=world.plan.grace / 2) } else { 0 }
         };
-        self.sleep(pause).await;
+        self.wait(pause).await;
         let mut bytes = inline.to_vec();
         for extent in extents {
             bytes.extend_from_slice(&self.read_extent(extent, opened_at).await?);
@@ -166,64 +171,16 @@ impl Process {
     }
 
     async fn read_extent(&self, extent: Extent, opened_at: Micros) -> Result<Bytes, FilesError> {
-        let (chunk, mut pause) = (extent.chunk, ROUND_PAUSE);
-        let mut problem = None;
-        for _ in 0..ROUNDS_MAX {
-            let record = self.look(move |world, view| {
-                (view.chunk(chunk).expect("memory does not fail"), world.now)
+        let check = || {
+            let mut world = self.world();
+            let (chunk, now) = (extent.chunk, world.now);
+            let holds = now - opened_at >= world.plan.grace || world.record(chunk).is_some();
+            world.ensure(holds, "an opened file stays for the time of grace", || {
+                format!("{chunk} was opened at {opened_at} and is gone at {now}")
             });
-            let (record, now) = record.await?;
-            let Some(record) = record else {
-                let mut world = self.world();
-                let is_late = now - opened_at >= world.plan.grace;
-                world.ensure(is_late, "an opened file stays for the time of grace", || {
-                    format!("{chunk} was opened at {opened_at} and is gone at {now}")
-                });
-                return Err(FilesError::Unavailable { reason: format!("chunk {chunk} is gone") });
-            };
-            match self.read_any(extent, &record).await {
-                Ok(bytes) => return Ok(bytes),
-                Err(error) => problem = Some(error),
-            }
-            self.sleep(pause).await;
-            pause *= 2;
-        }
-        Err(problem.expect("at least one round was made"))
-    }
-
-    /// Reads from this node first, then from the others.
-    async fn read_any(&self, extent: Extent, record: &ChunkRecord) -> Result<Bytes, FilesError> {
-        let mut nodes = record.replicas.clone();
-        let turn = self.world().random.within(0..=nodes.len() as u64 - 1);
-        nodes.rotate_left(turn as usize);
-        nodes.sort_by_key(|node| *node != self.id);
-        let mut problem = FilesError::Unavailable { reason: "there are no replicas".to_owned() };
-        for (place, node) in nodes.into_iter().enumerate() {
-            match self.read_replica(extent, record, node).await {
-                Ok(bytes) => {
-                    if place > 0 {
-                        self.world().coverage.hit(Branch::ReadElsewhere);
-                    }
-                    return Ok(bytes);
-                }
-                Err(error) => problem = error,
-            }
-        }
-        Err(problem)
-    }
-
-    /// Reads from one node.
-    pub(super) async fn read_replica(
-        &self,
-        extent: Extent,
-        record: &ChunkRecord,
-        node: NodeId,
-    ) -> Result<Bytes, FilesError> {
-        let is_sealed = record.state == ChunkState::Sealed;
-        let version = if is_sealed { record.version } else { ChunkVersion::ZERO };
-        let at = At { chunk: extent.chunk, version };
-        let request = ReadRequest { at, offset: extent.offset.into(), length: extent.length };
-        Ok(self.read_from(node, request).await?)
+        };
+        check();
+        self.with(|running| running.reader.clone()).read(extent).await.inspect_err(|_| check())
     }
 }
 

@@ -12,9 +12,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use onefold_types::ChunkId;
+use crc_fast::{CrcAlgorithm, Digest};
+use onefold_files_core::chunk::{ChunkError, Crc32c, Identity, Medium};
+use onefold_types::{ChunkId, ClusterId, NodeId};
 
 use crate::random::Random;
+
+pub(super) const CLUSTER: ClusterId = ClusterId(1);
 
 /// What is written whole or not at all.
 const SECTOR: usize = 512;
@@ -138,6 +142,37 @@ impl File {
         self.durable[place] ^= bit;
         self.cached[place] ^= bit;
         Some(place)
+    }
+}
+
+/// A file as a node's replica of a chunk.
+pub(super) struct Opened<'a>(pub(super) NodeId, pub(super) ChunkId, pub(super) &'a mut File);
+
+impl Medium for Opened<'_> {
+    const CRC32C: Crc32c = |before, bytes| {
+        let mut digest = Digest::new_with_init_state(CrcAlgorithm::Crc32Iscsi, (!before).into());
+        digest.update(bytes);
+        digest.finalize() as u32
+    };
+
+    fn identity(&self) -> Identity {
+        Identity { node: self.0, chunk: self.1, cluster: CLUSTER }
+    }
+
+    fn name(&self) -> String {
+        "its file".to_owned()
+    }
+
+    fn read(&self, at: u64, length: usize) -> Result<Vec<u8>, ChunkError> {
+        self.2.read(at, length).map(<[u8]>::to_vec).ok_or_else(|| self.corrupt("it is too short"))
+    }
+
+    fn flush(&mut self) {
+        self.2.sync();
+    }
+
+    fn forget(&mut self, _: u64, _: u64) {
+        self.2.evict();
     }
 }
 

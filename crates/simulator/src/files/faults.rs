@@ -1,6 +1,6 @@
 //! What breaks.
 
-use onefold_files::core::chunk::DATA_AT;
+use onefold_files_core::chunk::DATA_AT;
 use onefold_types::{ChunkId, NodeId};
 
 use super::{

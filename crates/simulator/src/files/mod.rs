@@ -1,16 +1,15 @@
 //! The write path of files: one to five nodes with their chunkservers, writers and the leader's work.
 //!
 //! ```text
-//!   clients ──▶ write::{PieceWriter, ChunkPool} ──▶ chunk::Replicas ── chunk::Image ── Disk   × nodes
-//!                      │                               ▲
-//!                      ▼                               │ fence, seal, copy, delete
-//!               Namespace behind one log ◀──── master::{seal, examine, repair}, on who leads
+//!   clients ──▶ write::PieceWriter, read::ChunkReader ──▶ chunk::Replicas ── chunk::Image ── Disk
+//!                      │                                    │         ▲                    × nodes
+//!                      ▼                    chunk::Reporter ▼         │ fence, seal, copy, delete
+//!     namespace::Namespace behind one log ◀──────────── master::Master, on who leads
 //! ```
 //!
-//! What is named with a module is the code that serves users. What is modelled are the network, the
-//! disks with the kernel's cache, clocks, Raft (which [`crate::cluster`] runs), and the tasks of
-//! `chunk/server.rs`, `chunk/store.rs` and `master/`, as futures that do the same things in the same
-//! order.
+//! What is named with a module is the code of [`onefold_files_core`] that serves users; [`host`] gives
+//! it its exits. Modelled are the network, the disks with their folder and the kernel's cache, clocks,
+//! Raft (which [`crate::cluster`] runs), and the loops that hand outputs to disk and network.
 //!
 //! | part | what it may do |
 //! | --- | --- |
@@ -29,17 +28,16 @@ mod client;
 mod coverage;
 mod disk;
 mod faults;
-mod master;
+mod host;
 mod namespace;
 mod node;
 mod plan;
 mod recovery;
-mod repair;
 mod run;
 mod sabotage;
 mod tasks;
+mod watch;
 mod world;
-mod writer;
 
 use crate::cluster::{counted, network};
 

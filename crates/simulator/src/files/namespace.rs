@@ -13,9 +13,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use onefold_files::{
-    Content, Extent, FilePath, FilesError, Namespace,
-    core::namespace::{self as core, Answer, View},
+use onefold_files_core::{
+    api::FilesError,
+    namespace::{ChunkRecord, Command, Namespace, Query, Reply, decode_answer},
 };
 use onefold_raft::{Entry, Membership, Payload};
 use onefold_replica::{
@@ -23,7 +23,7 @@ use onefold_replica::{
     state::{Generations, GroupState, seal_command},
 };
 use onefold_table::{MemoryTable, Space, SpaceView, TableError};
-use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId, Term, Timestamp};
+use onefold_types::{ChunkId, GroupId, NodeId, SessionId, Term, Timestamp};
 
 use super::{
     coverage::{Branch, FaultKind},
@@ -49,47 +49,29 @@ const ELECTION_TICK: Micros = 200 * MILLISECOND;
 /// Silence after which a leader is replaced, or gives up.
 const PATIENCE: Micros = 1_200 * MILLISECOND;
 
-/// A command to the state machine, with what the world wants to know of it.
-#[derive(Clone, Debug)]
-pub(super) enum Command {
-    /// The file is to have these bytes.
-    Put(FilePath, Content, Bytes),
-    /// The file is to end with these.
-    Append(FilePath, Vec<Extent>, Bytes),
-    Remove(FilePath),
-    Rename(FilePath, FilePath),
-    Copy(FilePath, FilePath),
-    Allocate(Vec<NodeId>, NodeId),
-    BeginSeal(ChunkId),
-    FinishSeal(ChunkId, ChunkVersion, u64, Vec<NodeId>),
-    /// As the leader of this term decided; so with the next.
-    AddReplica(u64, ChunkId, ChunkVersion, NodeId, Option<NodeId>),
-    DropReplica(u64, ChunkId, ChunkVersion, NodeId),
-    Touch(Vec<ChunkId>),
-    Collect(u64),
+/// A session with one command; idle again when it is dropped.
+pub(super) struct Turn {
+    process: Process,
+    number: u64,
+    tag: SessionTag,
 }
 
-impl Command {
-    fn encode(self) -> Bytes {
-        match self {
-            Self::Put(path, content, _) => core::put_file(&path, content, "etag".to_owned()),
-            Self::Append(path, extents, _) => core::append(&path, extents),
-            Self::Remove(path) => core::remove(&path),
-            Self::Rename(from, to) => core::rename(&from, &to),
-            Self::Copy(from, to) => core::copy(&from, &to),
-            Self::Allocate(replicas, writer) => core::allocate(replicas, writer),
-            Self::BeginSeal(chunk) => core::begin_seal(chunk),
-            Self::FinishSeal(chunk, version, length, survivors) => {
-                core::finish_seal(chunk, version, length, survivors)
-            }
-            Self::AddReplica(term, chunk, version, node, instead_of) => {
-                core::add_replica(term, chunk, version, node, instead_of)
-            }
-            Self::DropReplica(term, chunk, version, node) => {
-                core::drop_replica(term, chunk, version, node)
-            }
-            Self::Touch(chunks) => core::touch(chunks),
-            Self::Collect(grace_ms) => core::collect(grace_ms),
+impl Turn {
+    pub(super) fn new(process: &Process) -> Self {
+        let idle = process.with(|running| running.idle.pop());
+        let mut world = process.world();
+        world.log.proposed += 1;
+        let fresh = (SessionId(world.random.any()), 1);
+        let (session, sequence) = idle.map_or(fresh, |last| (last.session, last.sequence + 1));
+        let tag = SessionTag { session, sequence, acknowledged_below: sequence };
+        Self { process: process.clone(), number: world.log.proposed, tag }
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        if let Some(running) = self.process.world().running(&self.process) {
+            running.idle.push(self.tag);
         }
     }
 }
@@ -99,7 +81,8 @@ struct Proposal {
     number: u64,
     tag: SessionTag,
     command: Command,
-    encoded: Bytes,
+    /// The bytes that its extents stand for.
+    written: Bytes,
 }
 
 /// The real state machine, and how often it was asked to execute something.
@@ -153,7 +136,8 @@ impl Log {
 
     /// Somebody has made the bucket before the run.
     pub(super) fn create_bucket(&mut self) {
-        let sealed = seal_command(Timestamp(1), None, &core::create_bucket(BUCKET));
+        let create = Command::CreateBucket { bucket: BUCKET.to_owned() };
+        let sealed = seal_command(Timestamp(1), None, &create.encode());
         self.apply(sealed.expect("it is small")).expect("it is executed");
     }
 
@@ -174,8 +158,16 @@ impl Log {
 
 impl World {
     /// What the namespace knows of a chunk.
-    pub(super) fn record(&self, chunk: ChunkId) -> Option<onefold_files::ChunkRecord> {
-        View(&self.log.view()).chunk(chunk).expect("memory does not fail")
+    pub(super) fn record(&self, chunk: ChunkId) -> Option<ChunkRecord> {
+        Query(&self.log.view()).chunk(chunk).expect("memory does not fail")
+    }
+
+    /// A node has applied all that is committed; unless it leads, it lags from now on.
+    pub(super) fn catch_up(&mut self, id: NodeId) {
+        let lagging = (self.log.leader != Some(id)).then(|| self.log.view());
+        if let Some(running) = &mut self.node_mut(id).running {
+            running.lagging = lagging;
+        }
     }
 
     /// Whether a node and a majority hear each other.
@@ -198,7 +190,8 @@ impl World {
     /// A command is committed, perhaps not for the first time.
     fn commit(&mut self, proposal: &Proposal) -> Result<Bytes, ProposeError> {
         let tag = (self.sabotage != Some(Sabotage::NoDedupe)).then_some(proposal.tag);
-        let sealed = seal_command(self.wall(), tag, &proposal.encoded).expect("commands are small");
+        let sealed =
+            seal_command(self.wall(), tag, &proposal.command.encode()).expect("commands are small");
         let before = self.log.executions.load(Ordering::Relaxed);
         let answer = self.log.apply(sealed);
         if self.log.executions.load(Ordering::Relaxed) == before {
@@ -212,9 +205,9 @@ impl World {
             format!("{:?}", proposal.command)
         });
         if let Ok(bytes) = &answer {
-            let answer = core::answer(bytes);
+            let answer = decode_answer(bytes);
             self.tell(|| format!("applied {:?}: {answer:?}", proposal.command));
-            self.applied(&proposal.command, &answer);
+            self.applied(&proposal.command, &proposal.written, &answer);
         }
         answer
     }
@@ -228,7 +221,9 @@ impl World {
         }
         let leader = self.random.pick(&able);
         self.log.term += 1;
-        (self.log.leader, self.log.lost_since) = (Some(leader), None);
+        self.log.lost_since = None;
+        let deposed = self.log.leader.replace(leader);
+        deposed.into_iter().chain([leader]).for_each(|id| self.catch_up(id));
         let known = (self.log.term, Some(leader));
         self.tell(|| format!("n{leader} leads term {}", known.0));
         let others = self.nodes.iter().filter(|node| node.id != leader);
@@ -268,6 +263,7 @@ pub(super) fn hold_elections(shared: &Shared) {
         let Some(running) = &mut node.running else { continue };
         if hears && learns {
             running.leader = known;
+            world.catch_up(id);
         } else if running.leader.1 == Some(id) && is_alone && learns {
             // It notices that it reaches no majority.
             running.leader.1 = None;
@@ -299,48 +295,48 @@ impl Process {
         self.call(leader, timeout, name, handler).await
     }
 
-    /// Carries out a command, exactly once.
-    pub(super) async fn run(&self, command: Command) -> Result<Answer, FilesError> {
-        self.send(command, None).await
-    }
-
-    /// Carries out what this leader decided about replicas, or learns that it never will be.
-    pub(super) async fn decide(&self, term: u64, command: Command) -> Result<Answer, FilesError> {
-        self.send(command, Some(term)).await
-    }
-
-    /// Sends a command until it is answered, or given up: not while the node leads in this term.
-    async fn send(&self, command: Command, term: Option<u64>) -> Result<Answer, FilesError> {
-        let (proposal, until) = {
-            let mut world = self.world();
-            world.log.proposed += 1;
-            let (number, tag) = (world.log.proposed, world.session(self));
-            let encoded = command.clone().encode();
-            (Arc::new(Proposal { number, tag, command, encoded }), world.now + DEADLINE)
-        };
-        let mut answer = None;
-        let is_leading = || term.is_some() && self.term() == term;
-        while answer.is_none() && (self.world().now < until || is_leading()) {
-            let sent = proposal.clone();
-            let commit = move |leader: Process| async move { leader.propose(&sent).await };
-            answer = self.call_leader(RESEND, "proposes", commit).await.flatten();
-            if answer.is_none() {
-                self.sleep(RETRY).await;
+    /// Asks the leader, whoever it is by then, until it answers something or the time is over.
+    pub(super) async fn at_leader<
+        T: Send + 'static,
+        F: Future<Output = Option<T>> + Send + 'static,
+    >(
+        &self,
+        time: Micros,
+        attempt: Micros,
+        name: &'static str,
+        handler: impl FnOnce(Process) -> F + Clone + Send + 'static,
+    ) -> Result<T, FilesError> {
+        let until = self.world().now + time;
+        while self.world().now < until {
+            if let Some(Some(answer)) = self.call_leader(attempt, name, handler.clone()).await {
+                return Ok(answer);
             }
+            self.wait(RETRY).await;
         }
-        let mut world = self.world();
-        world.end_session(self, proposal.tag);
-        let Some(answer) = answer else {
-            world.coverage.hit(Branch::OutcomeUnknown);
-            let reason = "the command was not answered in time".to_owned();
-            return Err(FilesError::Unknown { reason });
+        Err(FilesError::Unavailable { reason: "the namespace does not answer".to_owned() })
+    }
+
+    /// Sends a command until it is answered or given up; its extents stand for `written`.
+    pub(super) async fn send(
+        &self,
+        command: &Command,
+        written: Bytes,
+        turn: &Turn,
+    ) -> Result<Reply, FilesError> {
+        let Turn { number, tag, .. } = *turn;
+        let proposal = Arc::new(Proposal { number, tag, command: command.clone(), written });
+        let commit = move |leader: Process| async move { leader.replicate(&proposal).await };
+        let reason = match self.at_leader(DEADLINE, RESEND, "proposes", commit).await {
+            Ok(Ok(answer)) => return decode_answer(&answer),
+            Ok(Err(error)) => error.to_string(),
+            Err(error) => error.to_string(),
         };
-        drop(world);
-        core::answer(&answer.map_err(|error| FilesError::Unknown { reason: error.to_string() })?)
+        self.world().coverage.hit(Branch::OutcomeUnknown);
+        Err(FilesError::Unknown { reason })
     }
 
     /// As the leader: replicates a command. Without a majority nobody knows what becomes of it.
-    async fn propose(&self, proposal: &Arc<Proposal>) -> Option<Result<Bytes, ProposeError>> {
+    async fn replicate(&self, proposal: &Arc<Proposal>) -> Option<Result<Bytes, ProposeError>> {
         let delay = {
             let mut world = self.world();
             if world.log.leader != Some(self.id) {
@@ -349,7 +345,7 @@ impl Process {
             let delay_max = world.plan.delay_max + world.plan.disk_delay_max;
             world.random.within(100..=delay_max)
         };
-        self.sleep(delay).await;
+        self.wait(delay).await;
         let mut world = self.world();
         let is_committed = world.leads(self.id);
         let answer = is_committed.then(|| world.commit(proposal));
@@ -368,22 +364,14 @@ impl Process {
     /// Asks something of a state that shows everything acknowledged before the call.
     pub(super) async fn look<T: Send + 'static>(
         &self,
-        query: impl Fn(&World, &View<'_>) -> T + Clone + Send + 'static,
+        query: impl Fn(&World) -> T + Clone + Send + 'static,
     ) -> Result<T, FilesError> {
-        let until = self.world().now + DEADLINE;
-        while self.world().now < until {
-            let query = query.clone();
-            let look = move |leader: Process| async move {
-                let delay = leader.world().plan.delay_max;
-                leader.sleep(delay).await;
-                let world = leader.world();
-                world.leads(leader.id).then(|| query(&world, &View(&world.log.view())))
-            };
-            if let Some(Some(answer)) = self.call_leader(RESEND, "looks", look).await {
-                return Ok(answer);
-            }
-            self.sleep(RETRY).await;
-        }
-        Err(FilesError::Unavailable { reason: "the namespace does not answer".to_owned() })
+        let look = move |leader: Process| async move {
+            let delay = leader.world().plan.delay_max;
+            leader.wait(delay).await;
+            let world = leader.world();
+            world.leads(leader.id).then(|| query(&world))
+        };
+        self.at_leader(DEADLINE, RESEND, "looks", look).await
     }
 }

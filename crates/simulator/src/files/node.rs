@@ -1,23 +1,26 @@
 //! A machine: its disk outlives its process.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
-use onefold_files::core::{
+use onefold_files_core::{
     chunk::{Image, Replicas},
+    host::Host,
+    master::{Master, MasterConfig},
+    read::ChunkReader,
     write::{ChunkPool, HeldChunks},
 };
 use onefold_replica::SessionTag;
-use onefold_types::{ChunkId, NodeId, SessionId};
+use onefold_table::SpaceView;
+use onefold_types::{ChunkId, NodeId};
 
 use super::{
     chunkserver::{self, Waiter},
     client,
     coverage::{Branch, FaultKind},
     disk::Disk,
-    master::{self, Master},
     tasks::Life,
+    watch::Seen,
     world::{Micros, Process, SECOND, Shared, World},
-    writer::NodeDriver,
 };
 use crate::random::Random;
 
@@ -43,12 +46,17 @@ pub(super) struct Running {
     pub(super) replicas: Replicas<Waiter>,
     /// What the process knows to be durable of the files that it has opened.
     pub(super) images: BTreeMap<ChunkId, Image>,
-    pub(super) pool: ChunkPool,
-    pub(super) held: HeldChunks,
+    pub(super) pool: ChunkPool<Process>,
+    pub(super) reader: ChunkReader<Process>,
+    pub(super) held: HeldChunks<parking_lot::RawMutex>,
     /// Who leads the namespace in which term, as far as it knows.
     pub(super) leader: (u64, Option<NodeId>),
-    pub(super) master: Master,
-    idle: Vec<SessionTag>,
+    /// What it has applied of the namespace; the true leader has applied all.
+    pub(super) lagging: Option<SpaceView>,
+    pub(super) master: Master<Process>,
+    pub(super) seen: Seen,
+    /// Sessions without a command under way.
+    pub(super) idle: Vec<SessionTag>,
 }
 
 impl Node {
@@ -79,23 +87,6 @@ impl World {
     pub(super) fn disturbed(&mut self, id: NodeId, is_so: bool) {
         if is_so {
             self.node_mut(id).disturbed_at = self.now;
-        }
-    }
-
-    /// A session for one command.
-    pub(super) fn session(&mut self, process: &Process) -> SessionTag {
-        let session = SessionId(self.random.any());
-        let fresh = SessionTag { session, sequence: 0, acknowledged_below: 0 };
-        let idle = self.running(process).and_then(|running| running.idle.pop());
-        let SessionTag { session, sequence, .. } = idle.unwrap_or(fresh);
-        let sequence = sequence + 1;
-        SessionTag { session, sequence, acknowledged_below: sequence }
-    }
-
-    /// The session's command has an answer, or was given up.
-    pub(super) fn end_session(&mut self, process: &Process, tag: SessionTag) {
-        if let Some(running) = self.running(process) {
-            running.idle.push(tag);
         }
     }
 
@@ -135,13 +126,18 @@ pub(super) fn start(shared: &Shared, id: NodeId) {
         let (life, now) = (world.node(id).life, world.now);
         let process = Process { shared: shared.clone(), id, life };
         let (images, found) = chunkserver::recover(&mut world, id);
+        let grace = Duration::from_micros(world.plan.grace);
+        let config = MasterConfig { garbage_grace: grace, undelete_grace: grace };
         let running = Running {
             replicas: Replicas::new(id, found),
             images,
-            pool: ChunkPool::new(NodeDriver(process.clone())),
+            pool: ChunkPool::new(process.clone()),
+            reader: ChunkReader::new(process.clone()),
             held: HeldChunks::default(),
             leader: (0, None),
-            master: Master::default(),
+            lagging: Some(world.log.view()),
+            master: Master::new(process.clone(), config),
+            seen: Seen::default(),
             idle: Vec::new(),
         };
         let node = world.node_mut(id);
@@ -149,11 +145,11 @@ pub(super) fn start(shared: &Shared, id: NodeId) {
         world.tell(|| format!("n{id} starts"));
         process
     };
-    process.begin(chunkserver::heartbeats(process.clone()));
-    process.begin(chunkserver::touches(process.clone()));
-    process.begin(master::look_after(process.clone()));
+    process.spawn(chunkserver::heartbeats(process.clone()));
+    process.spawn(chunkserver::touches(process.clone()));
+    process.spawn(process.with(|running| running.master.clone()).run());
     let clients = process.world().plan.clients;
     for _ in 0..clients {
-        process.begin(client::work(process.clone()));
+        process.spawn(client::work(process.clone()));
     }
 }

@@ -3,12 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use onefold_files::{ChunkRecord, ChunkState, Content, Extent, FilePath, core::namespace::View};
+use onefold_files_core::{
+    api::FilePath,
+    host::Host,
+    namespace::{ChunkRecord, ChunkState, Content, Extent, Query},
+    read::request,
+};
 use onefold_types::{ChunkId, NodeId, limits::CHUNK_REPLICAS};
 
 use super::{
     client::chunks_of,
-    namespace::{BUCKET, Command},
+    namespace::BUCKET,
     node,
     world::{Micros, Run, SECOND, Shared, World},
 };
@@ -30,7 +35,7 @@ impl World {
     /// All chunks and what the namespace knows of them.
     fn records(&self) -> Vec<(ChunkId, ChunkRecord)> {
         let view = self.log.view();
-        let view = View(&view);
+        let view = Query(&view);
         let on = |id: NodeId| view.chunks_on(id, None, usize::MAX).expect("memory does not fail");
         let chunks: BTreeSet<ChunkId> = self.ids().into_iter().flat_map(on).collect();
         let record = |chunk| view.chunk(chunk).expect("memory does not fail");
@@ -39,14 +44,16 @@ impl World {
 
     fn contents(&self) -> Vec<(String, Content)> {
         let view = self.log.view();
-        View(&view).files(BUCKET).unwrap_or_default()
+        let files = Query(&view).files_under(BUCKET, "", None, usize::MAX).unwrap_or_default();
+        files.into_iter().map(|(key, file)| (key, file.content)).collect()
     }
 
     /// References and totals add up, and the files are those that there should be.
     fn audit(&mut self) {
         let (files, records) = (self.contents(), self.records());
         let view = self.log.view();
-        let totals = View(&view).chunk_totals().expect("memory does not fail");
+        let counters = Query(&view).counters().expect("memory does not fail");
+        let totals = (counters.chunks, counters.live_bytes, counters.garbage_bytes);
         let referred = chunks_of(files.iter().map(|(_, content)| content));
         for (chunk, (references, end)) in &referred {
             let record = records.iter().find(|(id, _)| id == chunk).map(|(_, record)| record);
@@ -167,7 +174,7 @@ impl Run {
                 let record = self.shared.lock().record(extent.chunk).expect("a file refers to it");
                 for &node in &record.replicas {
                     let (reader, record, part) = (reader.clone(), record.clone(), part.clone());
-                    reader.clone().begin(async move {
+                    reader.clone().spawn(async move {
                         read_again(&reader, extent, &record, node, &part).await;
                     });
                 }
@@ -180,9 +187,9 @@ impl Run {
             let whole = Extent { chunk, offset: 0, length: record.length as u32 };
             for &node in &record.replicas {
                 let (reader, record) = (reader.clone(), record.clone());
-                reader.clone().begin(async move {
+                reader.clone().spawn(async move {
                     // A replica that is damaged says so to the leader.
-                    let _ = reader.read_replica(whole, &record, node).await;
+                    let _ = reader.read_from(node, request(whole, &record)).await;
                 });
             }
         }
@@ -206,12 +213,12 @@ impl Run {
         let grace = self.shared.lock().plan.grace;
         // A slow client may still finish a file.
         self.pass(grace)?;
-        process.clone().begin(async move {
+        process.clone().spawn(async move {
             loop {
                 let key = process.world().checker.files().keys().next().cloned();
                 let Some(key) = key else { return };
                 let path = FilePath::new(BUCKET, &key).expect("it is a file's");
-                let _ = process.run(Command::Remove(path)).await;
+                let _ = process.remove(path).await;
             }
         });
         self.pass(grace + 60 * SECOND)?;
@@ -251,7 +258,7 @@ async fn read_again(
     node: NodeId,
     expected: &[u8],
 ) {
-    let read = reader.read_replica(extent, record, node).await;
+    let read = reader.read_from(node, request(extent, record)).await;
     let mut world = reader.world();
     let (is_harmed, chunk) = (world.checker.is_harmed(node, extent.chunk), extent.chunk);
     let holds = match &read {

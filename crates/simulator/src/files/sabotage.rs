@@ -3,6 +3,10 @@
 //! Each is a mistake that systems of this kind have made. They are made by the simulated drivers,
 //! which change what goes into the real cores and comes out of them; the cores stay as they are.
 
+use onefold_files_core::{chunk::HeartbeatRequest, namespace::Command};
+
+use super::world::{Process, World};
+
 /// One deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sabotage {
@@ -51,4 +55,35 @@ impl Sabotage {
         Self::ReadUnverified,
         Self::NoDedupe,
     ];
+}
+
+impl World {
+    /// Changes how the master has decided to seal a chunk, if that is the bug.
+    pub(super) fn spoil_seal(&mut self, process: &Process, command: &mut Command) {
+        let Command::FinishSeal { chunk, version, length, survivors } = command else { return };
+        let (sabotage, record) = (self.sabotage, self.record(*chunk));
+        let Some(fenced) = self.seen(process).fenced.get(&(*chunk, *version)) else { return };
+        let lengths = fenced.values().copied();
+        match (sabotage, record) {
+            (Some(Sabotage::SealAtLongest), _) => *length = lengths.fold(*length, u64::max),
+            (Some(Sabotage::SealBelowCommitted), _) => {
+                *length = lengths.fold(*length, u64::min);
+                *survivors = fenced.keys().copied().collect();
+            }
+            (Some(Sabotage::SilentReplicaKept), Some(record)) => *survivors = record.replicas,
+            _ => {}
+        }
+    }
+
+    /// Has every replica in a report look whole, if that is the bug.
+    pub(super) fn spoil_report(&self, beat: &mut HeartbeatRequest) {
+        if self.sabotage != Some(Sabotage::StaleReplicaTaken) {
+            return;
+        }
+        for report in beat.page.iter_mut().flat_map(|page| &mut page.replicas) {
+            if let Some(record) = self.record(report.chunk) {
+                (report.length, report.sealed) = (record.length, true);
+            }
+        }
+    }
 }

@@ -3,12 +3,14 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, TryLockError},
+    time::Duration,
 };
 
 use futures::{
     channel::oneshot,
     future::{Either, select},
 };
+use onefold_files_core::host::Host;
 use onefold_types::{NodeId, Timestamp};
 
 use super::{
@@ -16,7 +18,7 @@ use super::{
     coverage::{Coverage, FaultKind, Faults},
     namespace::Log,
     network::Network,
-    node::Node,
+    node::{Node, Running},
     plan::Plan,
     sabotage::Sabotage,
     tasks::{Life, Owner, Tasks, Work},
@@ -32,6 +34,10 @@ pub(super) type Micros = u64;
 
 pub(super) const MILLISECOND: Micros = 1000;
 pub(super) const SECOND: Micros = 1_000_000;
+
+pub(super) fn micros(time: Duration) -> Micros {
+    time.as_micros() as Micros
+}
 
 /// The wall clocks of the world begin somewhere in the past.
 const WALL_START_MS: u64 = 1_700_000_000_000;
@@ -264,13 +270,13 @@ impl Process {
         (self.id, self.life)
     }
 
-    /// Begins a task.
-    pub(super) fn begin(&self, work: impl Future<Output = ()> + Send + 'static) {
-        self.world().begin(self.owner(), Box::pin(work));
+    /// Does something with what the process has in memory.
+    pub(super) fn with<T>(&self, act: impl FnOnce(&mut Running) -> T) -> T {
+        act(self.world().running(self).expect("its task goes on"))
     }
 
     /// Waits for so long, or longer if the process is paused.
-    pub(super) async fn sleep(&self, time: Micros) {
+    pub(super) async fn wait(&self, time: Micros) {
         let (sender, receiver) = oneshot::channel();
         let wake = move |_: &Shared| {
             let _ = sender.send(());
@@ -285,7 +291,7 @@ impl Process {
         time: Micros,
         work: impl Future<Output = T> + Send,
     ) -> Option<T> {
-        let (work, sleep) = (Box::pin(work), Box::pin(self.sleep(time)));
+        let (work, sleep) = (Box::pin(work), Box::pin(self.wait(time)));
         match select(work, sleep).await {
             Either::Left((result, _)) => Some(result),
             Either::Right(_) => None,
@@ -310,7 +316,7 @@ impl Process {
         let arrive = move |shared: &Shared| {
             let Some(server) = shared.process(to) else { return };
             let handled = handler(server.clone());
-            server.clone().begin(async move {
+            server.clone().spawn(async move {
                 let answer = handled.await;
                 client.answer(&server, sender, answer);
             });

@@ -1,0 +1,118 @@
+//! What a chunkserver tells the leader, and when (GFS section 3.1: HeartBeat messages).
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use onefold_types::{ChunkId, NodeId};
+use serde::{Deserialize, Serialize};
+
+use super::{ReplicaReport, Replicas, Served};
+use crate::api::Scrub;
+
+/// Replicas in one page of a report.
+const REPORT_PAGE: usize = 1000;
+
+/// Heartbeats between two rounds of reports once a leader has heard everything.
+const QUIET_HEARTBEATS: u32 = 10;
+
+/// Damaged replicas in one heartbeat.
+const DAMAGED_MAX: usize = 100;
+
+/// A chunkserver tells that it lives, and a part of what it has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeartbeatRequest {
+    /// Who tells it.
+    pub node: NodeId,
+    /// When the node looked at its replicas, no leader before this term could change them any more.
+    pub term: u64,
+    /// What its disk has free.
+    pub free_bytes: u64,
+    /// Data in its replicas.
+    pub used_bytes: u64,
+    /// How many these are.
+    pub chunks: u64,
+    /// What other nodes read there since the last heartbeat.
+    pub served: Served,
+    /// How far they are verified.
+    pub scrub: Scrub,
+    /// Open chunks that writers on the node still use: their leases are renewed.
+    pub writing: Vec<ChunkId>,
+    /// Replicas that were found damaged and not replaced yet.
+    pub damaged: Vec<ReplicaReport>,
+    /// The next page of everything that the node has, from time to time.
+    pub page: Option<ReportPage>,
+}
+
+/// All replicas of a node in a range of chunks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportPage {
+    /// The range starts after this chunk, or with the first.
+    pub after: Option<ChunkId>,
+    /// The range ends with this chunk, or with the last.
+    pub through: Option<ChunkId>,
+    /// By ascending chunk.
+    pub replicas: Vec<ReplicaReport>,
+}
+
+/// Goes through a node's replicas, a page with each heartbeat. A new leader, who knows nothing yet,
+/// needs a new one.
+#[derive(Debug, Default)]
+pub struct Reporter {
+    /// Where the next page starts.
+    after: Option<ChunkId>,
+    /// Where the page ends that was sent last.
+    through: Option<ChunkId>,
+    /// The term that the node obeyed then.
+    obeyed: u64,
+    /// Heartbeats before the next round of pages.
+    quiet: u32,
+}
+
+impl Reporter {
+    /// How often a chunkserver tells that it lives.
+    pub const INTERVAL: Duration = Duration::from_secs(1);
+
+    /// How long a heartbeat may take.
+    pub const TIMEOUT: Duration = Duration::from_secs(3);
+
+    /// The next heartbeat; the driver adds what was served and verified.
+    pub fn report<W>(
+        &mut self,
+        replicas: &Replicas<W>,
+        free_bytes: u64,
+        writing: Vec<ChunkId>,
+    ) -> HeartbeatRequest {
+        let page = (self.quiet == 0).then(|| {
+            let (replicas, is_last) = replicas.page(self.after, REPORT_PAGE);
+            self.through = replicas.last().filter(|_| !is_last).map(|report| report.chunk);
+            ReportPage { after: self.after, through: self.through, replicas }
+        });
+        self.obeyed = replicas.term();
+        let (chunks, used_bytes) = replicas.used();
+        HeartbeatRequest {
+            node: replicas.node,
+            term: self.obeyed,
+            free_bytes,
+            used_bytes,
+            chunks,
+            served: Served::default(),
+            scrub: Scrub::default(),
+            writing,
+            damaged: replicas.damaged_page(DAMAGED_MAX),
+            page,
+        }
+    }
+
+    /// The leader of this term has answered it. Says whether the next one is due at once: a new leader
+    /// takes no report before the node obeys it.
+    pub fn heard(&mut self, term: u64) -> bool {
+        if term != self.obeyed {
+            (self.after, self.quiet) = (None, 0);
+            return term > self.obeyed;
+        }
+        let was_last = self.quiet == 0 && self.through.is_none();
+        self.after = self.through;
+        self.quiet = if was_last { QUIET_HEARTBEATS } else { self.quiet.saturating_sub(1) };
+        false
+    }
+}

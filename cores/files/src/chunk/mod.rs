@@ -1,0 +1,45 @@
+//! Chunkservers: what the replicas of chunks on a node take, and what their files hold.
+//!
+//! ```text
+//! writer ── append ──▶ primary: order ─┬─▶ own disk ────────┐
+//!                                      ├─▶ secondary: disk ─┼─▶ all durable ─▶ acknowledged
+//!                                      └─▶ secondary: disk ─┘
+//! reader ── read ────▶ any replica: verify each block that is touched
+//! leader ── create, fence, seal, copy, delete
+//! ```
+//!
+//! This room never acknowledges a byte before every in-sync replica holds it durably, never changes
+//! one afterwards, and never hands one out whose checksum does not match. Which replicas count, and
+//! where a chunk ends, is the namespace's decision; a replica only obeys the highest version.
+
+mod appends;
+mod demand;
+mod error;
+mod fetch;
+mod format;
+mod heartbeat;
+mod image;
+mod medium;
+mod pace;
+mod primary;
+mod replica;
+mod replicas;
+mod request;
+mod room;
+
+pub use demand::{Demand, Served};
+pub use error::ChunkError;
+pub(crate) use fetch::around_damage;
+pub use fetch::fetch;
+pub use format::{CHUNK_FORMAT, Crc32c, DATA_AT, SLOT_AT};
+pub use heartbeat::{HeartbeatRequest, ReportPage, Reporter};
+pub use image::{Change, Image};
+pub use medium::{Identity, Medium};
+pub use pace::Pace;
+pub use primary::LEASE_MS;
+pub use replica::{Answer, Operation, ReplicaReport, Summary};
+pub use replicas::{Input, Output, Replicas};
+pub use request::{
+    At, CopyRequest, CreateRequest, DeleteRequest, FenceRequest, Order, ReadRequest, Request,
+    SealRequest, WriteRequest,
+};

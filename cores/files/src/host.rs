@@ -1,0 +1,102 @@
+//! The exits of the master, of readers and of writers' leases: all that they have a node do for them.
+//!
+//! Their work is long conversations, which read best as `async` functions. These wait for nothing but
+//! the futures of a [`Host`], so a host that polls them in a fixed order gets the same run every time.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use core::fmt::Arguments;
+use core::time::Duration;
+
+use bytes::Bytes;
+use lock_api::{Mutex, RawMutex};
+use onefold_table_core::SpaceView;
+use onefold_types::{Locations, NodeId, Timestamp};
+
+use crate::api::FilesError;
+use crate::chunk::{Answer, ChunkError, ReadRequest, Request};
+use crate::namespace::{Command, Reply};
+
+/// What the tasks of a host share.
+pub(crate) type Shared<H, T> = Arc<Mutex<<H as Host>::Lock, T>>;
+
+/// A process on a node, real or simulated. Cheap to clone.
+pub trait Host: Clone + Send + Sync + 'static {
+    /// Guards what tasks share; never held while one waits.
+    type Lock: RawMutex + Send + Sync;
+
+    /// The name under which one command is carried out once, however often it is proposed.
+    type Turn: Send + Sync;
+
+    /// This node.
+    fn node(&self) -> NodeId;
+
+    /// A clock that never goes back.
+    fn now(&self) -> Duration;
+
+    /// What the system's clock shows.
+    fn wall_time(&self) -> Timestamp;
+
+    /// Waits.
+    fn sleep(&self, time: Duration) -> impl Future<Output = ()> + Send;
+
+    /// Has work go on by itself, until the process stops.
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static);
+
+    /// Logs what an operator should look at.
+    fn warn(&self, message: Arguments<'_>);
+
+    /// Logs what an operator may want to know.
+    fn info(&self, message: Arguments<'_>);
+
+    /// Logs what only a search for a fault needs.
+    fn debug(&self, message: Arguments<'_>);
+
+    /// The nodes that host the namespace: each has a chunkserver, heard of or not.
+    fn hosts(&self) -> BTreeSet<NodeId>;
+
+    /// Nodes that leave the cluster or have left it.
+    fn leaving(&self) -> BTreeSet<NodeId>;
+
+    /// Where the nodes stand.
+    fn locations(&self) -> Arc<Locations>;
+
+    /// The term in which this node leads the namespace, as far as it knows.
+    fn term(&self) -> Option<u64>;
+
+    /// The namespace as far as this node has applied it.
+    fn view(&self) -> SpaceView;
+
+    /// A state of the namespace that shows everything acknowledged before the call.
+    fn fresh_view(&self) -> impl Future<Output = Result<SpaceView, FilesError>> + Send;
+
+    /// A name for the next command.
+    fn turn(&self) -> Self::Turn;
+
+    /// Carries out a command unless one of this name was: then it answers what that did.
+    fn propose(
+        &self,
+        command: &Command,
+        turn: &Self::Turn,
+    ) -> impl Future<Output = Result<Reply, FilesError>> + Send;
+
+    /// Carries out a command, exactly once.
+    fn run(&self, command: &Command) -> impl Future<Output = Result<Reply, FilesError>> + Send {
+        async move { self.propose(command, &self.turn()).await }
+    }
+
+    /// Asks a node's chunkserver; another node's for no longer than [`Request::timeout`]. The first
+    /// poll reaches this node's own.
+    fn ask(
+        &self,
+        node: NodeId,
+        request: Request,
+    ) -> impl Future<Output = Result<Answer, ChunkError>> + Send;
+
+    /// Verified bytes of a node's replica; another node has [`ReadRequest::TIMEOUT`] for them.
+    fn read(
+        &self,
+        node: NodeId,
+        request: ReadRequest,
+    ) -> impl Future<Output = Result<Bytes, ChunkError>> + Send;
+}

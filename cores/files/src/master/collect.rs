@@ -1,0 +1,93 @@
+//! Giving space back: what was removed long ago, rows that nobody owns, chunks without references.
+
+use core::time::Duration;
+
+use onefold_types::Timestamp;
+
+use super::Master;
+use crate::api::FilesError;
+use crate::host::Host;
+use crate::namespace::{COMMAND_CHUNKS_MAX, Command, Query, Reply};
+
+/// Ticks between two looks for garbage.
+const COLLECT_EVERY: u64 = 5;
+
+/// How long each kind of work may take in one look.
+const WORK: Duration = Duration::from_secs(2);
+
+/// What is given up early at once when a disk is nearly full, the oldest first.
+const EARLY_STEP: u32 = 100;
+
+/// What one command does at most.
+const STEP: u32 = COMMAND_CHUNKS_MAX as u32;
+
+fn milliseconds(grace: Duration) -> u64 {
+    u64::try_from(grace.as_millis()).unwrap_or(u64::MAX)
+}
+
+impl<H: Host> Master<H> {
+    /// Does what is due of all this.
+    pub(super) async fn collect(&self, term: u64) -> Result<(), FilesError> {
+        let (tick, is_short) = {
+            let now = self.now();
+            let mut state = self.state(term);
+            state.ticks += 1;
+            (state.ticks, state.servers.are_short_of_space(now))
+        };
+        if !tick.is_multiple_of(COLLECT_EVERY) {
+            return Ok(());
+        }
+        let kept = self.config.undelete_grace;
+        if Query(&self.host.view()).has_removed(self.before(kept))? {
+            self.repeat(&Command::Purge { grace_ms: milliseconds(kept), limit: STEP }).await?;
+        }
+        // What was removed is only kept while there is room for it. What was given up before has to be
+        // off the disks first, or nothing would be kept at all.
+        let is_waiting = Query(&self.host.view()).has_garbage(Timestamp(u64::MAX))?;
+        if is_short && !is_waiting {
+            let purge = Command::Purge { grace_ms: 0, limit: EARLY_STEP };
+            self.host.run(&purge).await?;
+        }
+        if Query(&self.host.view()).has_ownerless()? {
+            self.repeat(&Command::Reclaim { limit: STEP }).await?;
+        }
+        if Query(&self.host.view()).has_merges()? {
+            self.repeat(&Command::Merge { limit: STEP }).await?;
+        }
+        self.collect_chunks(term).await
+    }
+
+    fn before(&self, grace: Duration) -> Timestamp {
+        Timestamp(self.host.wall_time().0.saturating_sub(milliseconds(grace)))
+    }
+
+    /// Runs a command until it has nothing more to do, or has done enough for now.
+    async fn repeat(&self, command: &Command) -> Result<(), FilesError> {
+        let until = self.host.now() + WORK;
+        while self.host.run(command).await? == (Reply::Progress { more: true })
+            && self.host.now() < until
+        {}
+        Ok(())
+    }
+
+    /// Forgets chunks that nothing has referred to for the time of grace, and removes their
+    /// replicas. What is not removed now is found by the reports.
+    async fn collect_chunks(&self, term: u64) -> Result<(), FilesError> {
+        let grace = self.config.garbage_grace;
+        if !Query(&self.host.view()).has_garbage(self.before(grace))? {
+            return Ok(());
+        }
+        let collect = Command::Collect { grace_ms: milliseconds(grace), limit: STEP };
+        let Reply::Collected(chunks) = self.host.run(&collect).await? else { return Ok(()) };
+        for (chunk, nodes) in chunks {
+            for node in nodes {
+                if let Err(error) = self.delete_replica(term, node, chunk).await {
+                    self.host.debug(format_args!(
+                        "a dead replica stays for now chunk={chunk} node={node} error={error}"
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+}

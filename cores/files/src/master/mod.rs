@@ -1,0 +1,259 @@
+//! What the namespace's leader does besides answering commands: it places chunks, seals them, and
+//! keeps every chunk replicated. GFS's master, elected anew when it dies.
+//!
+//! What it knows of chunkservers is soft state, learned from their heartbeats; whatever matters is a
+//! command to the namespace. So two leaders at once, or one that died half-way, can do no harm:
+//! versions decide which replicas count, and neither chunkservers nor the namespace obey a deposed
+//! leader.
+
+mod allocate;
+mod balance;
+mod collect;
+mod copies;
+mod load;
+mod meter;
+mod plan;
+mod queue;
+mod repair;
+mod retries;
+mod seal;
+mod servers;
+mod survey;
+mod usage;
+
+use alloc::borrow::ToOwned;
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use core::time::Duration;
+
+use lock_api::MutexGuard;
+use onefold_table_core::SpaceView;
+use onefold_types::{ChunkId, NodeId, Term};
+
+pub use self::allocate::Grant;
+use self::servers::Servers;
+use crate::api::{ErrorKind, FilesError, Usage};
+use crate::chunk::{HeartbeatRequest, Order};
+use crate::host::{Host, Shared};
+use crate::namespace::{Command, Reply};
+
+/// How often the leader looks after its chunks.
+const TICK: Duration = Duration::from_secs(1);
+
+/// Most damaged replicas that are remembered at once; further ones are found again.
+const DAMAGED_MAX: usize = 4_096;
+
+/// The pause before a decision whose fate is unknown is sent again.
+const DECISION_PAUSE: Duration = Duration::from_millis(200);
+
+/// Settings of the leader's work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MasterConfig {
+    /// How long bytes stay that nothing refers to any more.
+    pub garbage_grace: Duration,
+    /// How long what was removed can be brought back.
+    pub undelete_grace: Duration,
+}
+
+/// The leader's side of the file system; it runs on every node and acts on the one that leads.
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Master<H: Host> {
+    host: H,
+    config: MasterConfig,
+    state: Shared<H, State>,
+}
+
+/// Soft state; forgotten when another term begins.
+#[derive(Default)]
+struct State {
+    term: u64,
+    /// When this leadership began, in milliseconds on its clock.
+    since_ms: u64,
+    /// Whether this node has applied all that earlier leaders committed.
+    has_caught_up: bool,
+    servers: Servers,
+    /// When the writers of open chunks were last heard of.
+    leases: BTreeMap<ChunkId, u64>,
+    seals: seal::State,
+    /// Replicas that do not hold all that they should, as far as is known.
+    damaged: Arc<BTreeSet<(ChunkId, NodeId)>>,
+    repair: repair::State,
+    /// Orders given to chunkservers.
+    orders: u64,
+    ticks: u64,
+    copies: copies::State,
+    survey: survey::State,
+    /// What there was when stock was taken last.
+    stock: Option<Usage>,
+    stock_ticks: u64,
+}
+
+impl State {
+    /// Notes that a replica does not hold all that it should; whether that is news.
+    fn damaged(&mut self, chunk: ChunkId, node: NodeId) -> bool {
+        let has_room = self.damaged.len() < DAMAGED_MAX;
+        has_room && Arc::make_mut(&mut self.damaged).insert((chunk, node))
+    }
+
+    /// Notes that a replica is whole.
+    fn mended(&mut self, chunk: ChunkId, node: NodeId) {
+        if self.damaged.contains(&(chunk, node)) {
+            Arc::make_mut(&mut self.damaged).remove(&(chunk, node));
+        }
+    }
+}
+
+impl<H: Host> Master<H> {
+    /// A master that does nothing by itself before it is [`run`](Self::run).
+    pub fn new(host: H, config: MasterConfig) -> Self {
+        Self { host, config, state: Arc::default() }
+    }
+
+    fn now(&self) -> u64 {
+        // Never zero, which stands for "not yet".
+        u64::try_from(self.host.now().as_millis()).unwrap_or(u64::MAX).saturating_add(1)
+    }
+
+    /// The chunkservers that answered the leader of this term lately.
+    pub fn alive(&self, term: u64) -> BTreeSet<NodeId> {
+        self.state(term).servers.alive(self.now())
+    }
+
+    /// Where replicas can be.
+    fn nodes(&self, term: u64) -> plan::Nodes {
+        let (alive, damaged) = {
+            let state = self.state(term);
+            (state.servers.alive(self.now()), state.damaged.clone())
+        };
+        plan::Nodes {
+            alive,
+            leaving: self.host.leaving(),
+            locations: self.host.locations(),
+            damaged,
+        }
+    }
+
+    /// The soft state of the present leadership.
+    fn state(&self, term: u64) -> MutexGuard<'_, H::Lock, State> {
+        let mut state = self.state.lock();
+        if state.term < term {
+            *state = State { term, since_ms: self.now(), ..State::default() };
+        }
+        state
+    }
+
+    /// The namespace as its leader has it: all that earlier leaders did, and whatever this one has
+    /// answered. Asks no other node, so that a cluster in which nothing happens falls silent. If
+    /// there is a newer leader already, orders and commands that follow from it are refused.
+    async fn look(&self, term: u64) -> Result<SpaceView, FilesError> {
+        if self.state(term).has_caught_up {
+            return Ok(self.host.view());
+        }
+        let view = self.host.fresh_view().await?;
+        self.state(term).has_caught_up = true;
+        Ok(view)
+    }
+
+    /// Has the namespace carry out what this leader decided about replicas, or learns that it never
+    /// will be: whoever removes a replica next must not be overtaken by a command that still counts on
+    /// it.
+    async fn decide(&self, term: u64, command: Command) -> Result<Reply, FilesError> {
+        let turn = self.host.turn();
+        let decision = Command::Decision { term: Term(term), command: Box::new(command) };
+        let mut is_in_doubt = false;
+        loop {
+            let answer = self.host.propose(&decision, &turn).await;
+            is_in_doubt |= matches!(answer, Err(FilesError::Unknown { .. }));
+            let is_open = match &answer {
+                Ok(_) => false,
+                Err(error) => {
+                    is_in_doubt && (error.is_retryable() || error.kind() == ErrorKind::Unknown)
+                }
+            };
+            if !is_open || self.host.term() != Some(term) {
+                return answer;
+            }
+            self.host.sleep(DECISION_PAUSE).await;
+        }
+    }
+
+    /// What a new order to a chunkserver is known by.
+    fn order(&self, term: u64) -> Order {
+        let mut state = self.state(term);
+        state.orders += 1;
+        Order { term, number: state.orders }
+    }
+
+    /// The term that this node leads in.
+    ///
+    /// # Errors
+    /// When it does not lead.
+    pub fn term(&self) -> Result<u64, FilesError> {
+        let reason = "this node does not lead the namespace";
+        self.host.term().ok_or_else(|| FilesError::Unavailable { reason: reason.to_owned() })
+    }
+
+    /// Works whenever this node leads, until it is dropped.
+    pub async fn run(self) {
+        let mut next = self.host.now();
+        loop {
+            self.host.sleep(next.saturating_sub(self.host.now())).await;
+            next = self.host.now() + TICK;
+            let Some(term) = self.host.term() else { continue };
+            for result in [
+                self.seal_abandoned(term).await,
+                self.find_repairs(term).await,
+                self.survey(term).await,
+                self.find_moves(term).await,
+                self.find_relief(term),
+                self.collect(term).await,
+                self.take_stock(term).await,
+            ] {
+                if let Err(error) = result {
+                    self.host.warn(format_args!(
+                        "looking after the chunks was interrupted error={error}"
+                    ));
+                }
+            }
+        }
+    }
+
+    /// Takes up a chunkserver's heartbeat; answers the term.
+    ///
+    /// # Errors
+    /// When this node does not lead.
+    pub fn heartbeat(&self, request: HeartbeatRequest) -> Result<u64, FilesError> {
+        let (term, now) = (self.term()?, self.now());
+        let mut state = self.state(term);
+        let HeartbeatRequest { node, free_bytes, used_bytes, chunks, scrub, .. } = request;
+        let HeartbeatRequest { served, writing, damaged, page, .. } = request;
+        if !state.servers.is_alive(node, now) {
+            state.copies.hurry();
+            state.seals.hurry();
+        }
+        state.servers.served(node, now, served);
+        state.servers.heard(node, now, (free_bytes, used_bytes, chunks));
+        state.servers.verified(node, scrub);
+        for chunk in writing {
+            state.leases.insert(chunk, now);
+        }
+        // What a node reports counts once it obeys this leader: an older one that does not know of
+        // its end may still have replicas removed.
+        let is_free = request.term == term && state.repair.begin_examination(node);
+        drop(state);
+        if is_free {
+            let master = self.clone();
+            self.host.spawn(async move {
+                if let Err(error) = master.examine_report(term, node, damaged, page).await {
+                    master.host.warn(format_args!(
+                        "a chunk report was not worked through node={node} error={error}"
+                    ));
+                }
+                master.state(term).repair.end_examination(node);
+            });
+        }
+        Ok(term)
+    }
+}

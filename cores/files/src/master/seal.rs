@@ -1,0 +1,245 @@
+//! Sealing: fence the replicas, find out what all survivors have, make that the chunk for good.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::vec::Vec;
+
+use futures_util::future::join_all;
+use onefold_types::limits::CHUNK_REPLICAS;
+use onefold_types::{ChunkId, NodeId};
+
+use super::retries::Retries;
+use super::servers::DEAD_AFTER_MS;
+use super::{Master, plan};
+use crate::api::FilesError;
+use crate::chunk::{At, ChunkError, FenceRequest, LEASE_MS, Request, SealRequest};
+use crate::host::Host;
+use crate::namespace::{ChunkRecord, ChunkState, Command, Query, Reply};
+
+/// Most chunks that are sealed at once.
+const SEALING_MAX: usize = 64;
+
+/// Most of them that were tried in vain before: those of dead nodes do not hold up the others.
+const AGAIN_MAX: usize = 32;
+
+/// An open chunk is sealed when its writer has not been heard of for this long: its primary has
+/// stopped by itself before.
+const ABANDONED_AFTER_MS: u64 = LEASE_MS + 2_000;
+
+/// Open chunks that are looked at in one step.
+const OPEN_PAGE: usize = 500;
+
+/// Soft state of sealing.
+#[derive(Default)]
+pub(super) struct State {
+    /// Chunks that are being sealed now, and whether that has failed before.
+    running: BTreeMap<ChunkId, bool>,
+    retries: Retries,
+    /// Chunks that could be sealed on what answers, since when that is tried.
+    answered: BTreeMap<ChunkId, u64>,
+}
+
+impl State {
+    /// Whether the chunk may be sealed now: not just after a failure, and not too many at once.
+    fn begin(&mut self, chunk: ChunkId, now: u64) -> bool {
+        let is_again = self.retries.failures(chunk) > 0;
+        let again = self.running.values().filter(|is_again| **is_again).count();
+        let may = !self.running.contains_key(&chunk)
+            && self.retries.next_ms(chunk) <= now
+            && self.running.len() < SEALING_MAX
+            && (!is_again || again < AGAIN_MAX);
+        if may {
+            self.running.insert(chunk, is_again);
+        }
+        may
+    }
+
+    fn end(&mut self, chunk: ChunkId, now: u64, is_sealed: bool) {
+        self.running.remove(&chunk);
+        if is_sealed {
+            self.answered.remove(&chunk);
+            self.retries.succeeded(chunk);
+        } else {
+            self.retries.failed(chunk, now);
+        }
+    }
+
+    /// A node came back: what failed for want of it may be tried at once.
+    pub(super) fn hurry(&mut self) {
+        self.retries.hurry();
+    }
+}
+
+impl<H: Host> Master<H> {
+    /// Seals open chunks whose writers are gone, that lose a replica or could have one more, and goes
+    /// on with seals that were interrupted.
+    pub(super) async fn seal_abandoned(&self, term: u64) -> Result<(), FilesError> {
+        let view = self.look(term).await?;
+        let query = Query(&view);
+        let leaving = self.host.leaving();
+        let candidates = self.state(term).servers.candidates(self.now(), &leaving);
+        let (mut after, mut open, mut due) = (None, BTreeSet::new(), Vec::new());
+        loop {
+            let chunks = query.open_chunks(after, OPEN_PAGE)?;
+            after = chunks.last().copied();
+            let is_last = chunks.len() < OPEN_PAGE;
+            for chunk in chunks {
+                open.insert(chunk);
+                let Some(record) = query.chunk(chunk)? else { continue };
+                let now = self.now();
+                let mut state = self.state(term);
+                state.servers.opened(chunk, &record.replicas);
+                let heard = *state.leases.entry(chunk).or_insert(now);
+                let is_abandoned = now.saturating_sub(heard) > ABANDONED_AFTER_MS;
+                // Only sealed chunks are replicated again.
+                let may_be_dead = now.saturating_sub(state.since_ms) >= DEAD_AFTER_MS;
+                let lost_one = may_be_dead
+                    && record.replicas.iter().any(|node| !state.servers.is_alive(*node, now));
+                let loses_one = record.replicas.iter().any(|node| leaving.contains(node));
+                let may_have_more = record.replicas.len() < CHUNK_REPLICAS
+                    && candidates.iter().any(|node| !record.replicas.contains(node));
+                let is_ill_placed = lost_one || loses_one || may_have_more;
+                if record.state == ChunkState::Sealing || is_abandoned || is_ill_placed {
+                    due.push((state.seals.retries.next_ms(chunk), chunk));
+                }
+            }
+            if is_last {
+                break;
+            }
+        }
+        // Those that were tried longest ago first.
+        due.sort_unstable();
+        due.into_iter().for_each(|(_, chunk)| self.seal_soon(chunk));
+        // Forget what is not open any more; what was placed since the view was taken comes again.
+        let mut state = self.state(term);
+        state.seals.answered.retain(|chunk, _| open.contains(chunk));
+        state.seals.retries.retain(|chunk| open.contains(&chunk));
+        let gone: Vec<_> =
+            state.leases.keys().filter(|chunk| !open.contains(chunk)).copied().collect();
+        for chunk in gone {
+            let placed = state.leases.get(&chunk).copied().unwrap_or_default();
+            if self.now().saturating_sub(placed) > ABANDONED_AFTER_MS {
+                state.leases.remove(&chunk);
+                state.servers.closed(chunk);
+            }
+        }
+        Ok(())
+    }
+
+    /// Seals a chunk in the background, if this node leads. The tick does again what fails.
+    pub fn seal_soon(&self, chunk: ChunkId) {
+        let Ok(term) = self.term() else { return };
+        if !self.state(term).seals.begin(chunk, self.now()) {
+            // Of all that waits, the lease ends, and then it comes here again.
+            return;
+        }
+        let master = self.clone();
+        self.host.spawn(async move {
+            let outcome = master.seal(term, chunk).await;
+            if let Err(error) = &outcome {
+                master
+                    .host
+                    .warn(format_args!("a chunk is not sealed yet chunk={chunk} error={error}"));
+            }
+            master.state(term).seals.end(chunk, master.now(), outcome.is_ok());
+        });
+    }
+
+    async fn seal(&self, term: u64, chunk: ChunkId) -> Result<(), FilesError> {
+        let begun = self.host.run(&Command::BeginSeal { chunk }).await?;
+        let Reply::Chunk { record: Some(record), .. } = begun else { return Ok(()) };
+        if record.state == ChunkState::Sealed {
+            return Ok(());
+        }
+        let at = At { chunk, version: record.version };
+        let fences = record.replicas.iter().map(|node| {
+            self.host.ask(*node, Request::Fence(FenceRequest { order: self.order(term), at }))
+        });
+        let results = join_all(fences).await;
+        let (mut fenced, mut silent) = (Vec::new(), 0);
+        for (node, result) in record.replicas.iter().zip(results) {
+            match result {
+                Ok(answer) => fenced.push((*node, answer.fenced())),
+                Err(error) => {
+                    // A node that says it has none will not have one later.
+                    silent += usize::from(!matches!(error, ChunkError::NotFound { .. }));
+                    self.host.warn(format_args!(
+                        "a replica is not fenced chunk={chunk} node={node} error={error}"
+                    ));
+                }
+            }
+        }
+        let Some((length, survivors)) = plan::seal(&record, &fenced, silent) else {
+            let reason = format!("no replica with all committed bytes of chunk {chunk} answers");
+            return Err(FilesError::Unavailable { reason });
+        };
+        let now = self.now();
+        let since = *self.state(term).seals.answered.entry(chunk).or_insert(now);
+        let tried_for_ms = now.saturating_sub(since);
+        if !plan::may_finish(&record, survivors.len(), silent, tried_for_ms) {
+            let reason = format!("only one replica of chunk {chunk} answers; waiting for others");
+            return Err(FilesError::Unavailable { reason });
+        }
+        let version = record.version;
+        let finish = Command::FinishSeal { chunk, version, length, survivors };
+        let finished = self.host.run(&finish).await?;
+        {
+            let mut state = self.state(term);
+            state.leases.remove(&chunk);
+            state.servers.closed(chunk);
+        }
+        if let Reply::Chunk { record: Some(record), .. } = finished
+            && record.state == ChunkState::Sealed
+        {
+            self.tell_sealed(term, chunk, &record).await;
+        }
+        Ok(())
+    }
+
+    /// Tells the replicas where their chunk ends. One that does not hear it is told when it reports.
+    async fn tell_sealed(&self, term: u64, chunk: ChunkId, record: &ChunkRecord) {
+        let at = At { chunk, version: record.version };
+        let seals =
+            record.replicas.iter().map(|node| self.seal_replica(term, *node, at, record.length));
+        for result in join_all(seals).await {
+            if let Err(error) = result {
+                self.host.info(format_args!(
+                    "a replica does not know yet that it is sealed chunk={chunk} error={error}"
+                ));
+            }
+        }
+    }
+
+    pub(super) async fn seal_replica(
+        &self,
+        term: u64,
+        node: NodeId,
+        at: At,
+        length: u64,
+    ) -> Result<(), ChunkError> {
+        let request = SealRequest { order: self.order(term), at, length };
+        self.host.ask(node, Request::Seal(request)).await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chunks_that_cannot_be_sealed_hold_up_no_others() {
+        let mut state = State::default();
+        let chunks = |range: core::ops::Range<u64>| range.map(ChunkId);
+        for chunk in chunks(0..200) {
+            assert!(state.begin(chunk, 1));
+            state.end(chunk, 2, false);
+        }
+        assert!(!state.begin(ChunkId(0), 3), "it has just failed");
+        let again = chunks(0..200).filter(|chunk| state.begin(*chunk, 100_000)).count();
+        assert_eq!(again, AGAIN_MAX);
+        let fresh = chunks(200..400).filter(|chunk| state.begin(*chunk, 100_000)).count();
+        assert_eq!(fresh, SEALING_MAX - AGAIN_MAX);
+        state.end(ChunkId(200), 100_001, true);
+        assert!(state.begin(ChunkId(500), 100_002));
+    }
+}

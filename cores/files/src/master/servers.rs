@@ -1,0 +1,332 @@
+//! What the leader knows of chunkservers: soft state, learned from heartbeats and lost with the
+//! leadership. Time is the milliseconds since this leader began.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use onefold_types::limits::{CHUNK_BYTES_MAX, CHUNK_REPLICAS};
+use onefold_types::{ChunkId, Locations, NodeId};
+
+use super::balance::{Disk, Disks};
+use super::load::{Load, Loads};
+use crate::api::{Scrub, ServerUsage};
+use crate::chunk::Served;
+
+/// Silence after which a chunkserver is taken for dead.
+pub(super) const DEAD_AFTER_MS: u64 = 5_000;
+
+/// Space on each disk that new chunks do not use.
+const RESERVED_BYTES: u64 = 512 << 20;
+
+/// Thousandths of a disk up to which nothing is given up early to save space.
+const FULLNESS_EASY: u64 = 900;
+
+/// One chunkserver.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Server {
+    heard_ms: u64,
+    /// A call failed since the last heartbeat.
+    suspect: bool,
+    free_bytes: u64,
+    used_bytes: u64,
+    chunks: u64,
+    scrub: Scrub,
+    load: Load,
+    /// Open chunks that this leader placed there.
+    open: BTreeSet<ChunkId>,
+}
+
+/// All chunkservers that were heard of.
+#[derive(Debug, Default)]
+pub(super) struct Servers(BTreeMap<NodeId, Server>);
+
+/// Why no chunk can be placed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum NoPlace {
+    /// So many nodes answer; so many are needed.
+    TooFew { alive: usize, needed: usize },
+    /// Nodes answer, but their disks are full.
+    NoSpace { full: Vec<NodeId> },
+}
+
+impl Servers {
+    /// Takes up a heartbeat.
+    pub(super) fn heard(&mut self, node: NodeId, now: u64, (free, used, chunks): (u64, u64, u64)) {
+        let server = self.0.entry(node).or_default();
+        server.heard_ms = now;
+        server.suspect = false;
+        (server.free_bytes, server.used_bytes, server.chunks) = (free, used, chunks);
+    }
+
+    /// Takes up what the node served to others since it was heard last. Comes before
+    /// [`heard`](Self::heard).
+    pub(super) fn served(&mut self, node: NodeId, now: u64, served: Served) {
+        let server = self.0.entry(node).or_default();
+        server.load.heard(served, now.saturating_sub(server.heard_ms));
+    }
+
+    /// What the nodes that answered lately serve to others.
+    pub(super) fn loads(&self, now: u64, without: &BTreeSet<NodeId>) -> Loads {
+        self.usable(now, without).map(|(node, server)| (*node, server.load.clone())).collect()
+    }
+
+    /// A replica moves: what is read of it will be read there.
+    pub(super) fn load_moves(&mut self, chunk: ChunkId, from: NodeId, to: NodeId) {
+        let rate = self.0.get_mut(&from).map(|server| server.load.goes(chunk));
+        if let (Some(rate), Some(server)) = (rate, self.0.get_mut(&to)) {
+            server.load.comes(chunk, rate);
+        }
+    }
+
+    /// Takes up how far the node's replicas are verified.
+    pub(super) fn verified(&mut self, node: NodeId, scrub: Scrub) {
+        self.0.entry(node).or_default().scrub = scrub;
+    }
+
+    /// The node has taken a copy of so many bytes. Its next heartbeat tells so itself.
+    pub(super) fn copied(&mut self, node: NodeId, bytes: u64) {
+        self.change_disk(node, |disk| disk.fill(bytes));
+    }
+
+    /// So many bytes were removed from the node.
+    pub(super) fn removed(&mut self, node: NodeId, bytes: u64) {
+        self.change_disk(node, |disk| disk.free(bytes));
+    }
+
+    fn change_disk(&mut self, node: NodeId, change: impl FnOnce(&mut Disk)) {
+        if let Some(server) = self.0.get_mut(&node) {
+            let mut disk = server.disk();
+            change(&mut disk);
+            (server.used_bytes, server.free_bytes) = (disk.used_bytes, disk.free_bytes);
+        }
+    }
+
+    /// The disks of the nodes that answered lately.
+    pub(super) fn disks(&self, now: u64, without: &BTreeSet<NodeId>) -> Disks {
+        self.usable(now, without).map(|(node, server)| (*node, server.disk())).collect()
+    }
+
+    fn usable<'a>(
+        &'a self,
+        now: u64,
+        without: &'a BTreeSet<NodeId>,
+    ) -> impl Iterator<Item = (&'a NodeId, &'a Server)> {
+        self.0.iter().filter(move |(node, server)| server.is_alive(now) && !without.contains(node))
+    }
+
+    /// A call to the node failed: nothing is placed there before its next heartbeat.
+    pub(super) fn suspect(&mut self, node: NodeId) {
+        if let Some(server) = self.0.get_mut(&node) {
+            server.suspect = true;
+        }
+    }
+
+    /// Whether the node answered lately.
+    pub(super) fn is_alive(&self, node: NodeId, now: u64) -> bool {
+        self.0.get(&node).is_some_and(|server| server.is_alive(now))
+    }
+
+    /// Nodes that answered lately.
+    pub(super) fn alive(&self, now: u64) -> BTreeSet<NodeId> {
+        self.0.iter().filter(|(_, server)| server.is_alive(now)).map(|(node, _)| *node).collect()
+    }
+
+    /// These nodes and all that were heard of.
+    pub(super) fn members(&self, expected: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+        self.0.keys().chain(expected).copied().collect()
+    }
+
+    /// The nodes for a new chunk, at least `needed`, the primary first: the writer's own node if
+    /// possible, because its bytes then need not travel to reach the primary; then those that are
+    /// kept apart best, and of these the ones with the fewest open chunks and the most free space.
+    pub(super) fn place(
+        &self,
+        now: u64,
+        writer: NodeId,
+        needed: usize,
+        without: &BTreeSet<NodeId>,
+        locations: &Locations,
+    ) -> Result<Vec<NodeId>, NoPlace> {
+        let candidates = self.candidates(now, without);
+        let own = candidates.iter().find(|node| **node == writer);
+        let mut chosen: Vec<_> = own.or(candidates.first()).copied().into_iter().collect();
+        chosen.extend(locations.choose(&chosen, &candidates, CHUNK_REPLICAS - 1));
+        if chosen.len() >= needed {
+            return Ok(chosen);
+        }
+        let usable =
+            |node: &NodeId, server: &Server| server.is_usable(now) && !without.contains(node);
+        let alive: Vec<_> = self.0.iter().filter(|(node, server)| usable(node, server)).collect();
+        if alive.len() < needed {
+            return Err(NoPlace::TooFew { alive: alive.len(), needed });
+        }
+        let full = alive.iter().filter(|(_, server)| !server.has_space());
+        Err(NoPlace::NoSpace { full: full.map(|(node, _)| **node).collect() })
+    }
+
+    /// Nodes where a chunk could go, best first.
+    pub(super) fn candidates(&self, now: u64, without: &BTreeSet<NodeId>) -> Vec<NodeId> {
+        let usable = |node: &NodeId, server: &Server| {
+            server.is_usable(now) && server.has_space() && !without.contains(node)
+        };
+        let mut usable: Vec<_> =
+            self.0.iter().filter(|(node, server)| usable(node, server)).collect();
+        usable.sort_by_key(|(_, server)| (server.open.len(), server.fullness()));
+        usable.into_iter().map(|(node, _)| *node).collect()
+    }
+
+    /// Whether the disk of a node that answers is nearly full.
+    pub(super) fn are_short_of_space(&self, now: u64) -> bool {
+        let mut alive = self.0.values().filter(|server| server.is_alive(now));
+        alive.any(|server| server.fullness() > FULLNESS_EASY || !server.has_space())
+    }
+
+    /// An open chunk was placed on the nodes.
+    pub(super) fn opened(&mut self, chunk: ChunkId, nodes: &[NodeId]) {
+        for node in nodes {
+            self.0.entry(*node).or_default().open.insert(chunk);
+        }
+    }
+
+    /// The chunk is not open any more.
+    pub(super) fn closed(&mut self, chunk: ChunkId) {
+        for server in self.0.values_mut() {
+            server.open.remove(&chunk);
+        }
+    }
+
+    /// For status: these nodes and all that were heard of.
+    pub(super) fn usage(&self, expected: &BTreeSet<NodeId>, now: u64) -> Vec<ServerUsage> {
+        let unheard = Server::default();
+        let usage = |node: NodeId| {
+            let server = self.0.get(&node).unwrap_or(&unheard);
+            ServerUsage {
+                node,
+                alive: server.is_alive(now),
+                free_bytes: server.free_bytes,
+                used_bytes: server.used_bytes,
+                is_full: server.is_alive(now) && !server.has_space(),
+                chunks: server.chunks,
+                scrub: server.scrub,
+            }
+        };
+        self.members(expected).into_iter().map(usage).collect()
+    }
+}
+
+impl Server {
+    fn is_alive(&self, now: u64) -> bool {
+        self.heard_ms > 0 && now.saturating_sub(self.heard_ms) < DEAD_AFTER_MS
+    }
+
+    fn is_usable(&self, now: u64) -> bool {
+        self.is_alive(now) && !self.suspect
+    }
+
+    fn disk(&self) -> Disk {
+        Disk { used_bytes: self.used_bytes, free_bytes: self.free_bytes }
+    }
+
+    /// Room for its open chunks and one more.
+    fn has_space(&self) -> bool {
+        let spoken_for = (self.open.len() as u64 + 1) * CHUNK_BYTES_MAX;
+        // An open chunk may have most of its bytes on disk already: asking for a quarter of what is
+        // spoken for keeps small disks usable; a disk that fills up nonetheless fails the append,
+        // and the writer goes elsewhere.
+        self.free_bytes > RESERVED_BYTES + spoken_for / 4
+    }
+
+    /// Thousandths of the disk that chunks use.
+    fn fullness(&self) -> u64 {
+        let all = self.free_bytes.saturating_add(self.used_bytes).max(1);
+        self.used_bytes.saturating_mul(1000) / all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    const GIB: u64 = 1 << 30;
+
+    fn servers(free: &[u64]) -> Servers {
+        let mut servers = Servers::default();
+        for (place, free) in free.iter().enumerate() {
+            servers.heard(NodeId(place as u64 + 1), 1, (*free, GIB, 0));
+        }
+        servers
+    }
+
+    fn nodes(numbers: &[u64]) -> Vec<NodeId> {
+        numbers.iter().copied().map(NodeId).collect()
+    }
+
+    /// Where a chunk of the writer goes in a cluster of one place.
+    fn place(
+        servers: &Servers,
+        now: u64,
+        writer: u64,
+        without: &[u64],
+    ) -> Result<Vec<NodeId>, NoPlace> {
+        let without = nodes(without).into_iter().collect();
+        servers.place(now, NodeId(writer), 2, &without, &Locations::default())
+    }
+
+    #[test]
+    fn the_writer_comes_first_and_then_the_emptiest() {
+        let servers = servers(&[2 * GIB, 4 * GIB, 8 * GIB, 16 * GIB]);
+        assert_eq!(place(&servers, 2, 1, &[]), Ok(nodes(&[1, 4, 3])));
+        assert_eq!(place(&servers, 2, 9, &[]), Ok(nodes(&[4, 3, 2])));
+    }
+
+    #[test]
+    fn replicas_are_kept_in_zones_and_racks_of_their_own() {
+        let servers = servers(&[2 * GIB, 4 * GIB, 8 * GIB, 16 * GIB, 32 * GIB]);
+        let place = |writer, places| {
+            servers.place(2, NodeId(writer), 2, &BTreeSet::new(), &Locations::of(places))
+        };
+        assert_eq!(place(5, &["a", "a", "b", "c", "c"]), Ok(nodes(&[5, 3, 2])));
+        assert_eq!(place(5, &["a/1", "a/2", "a/2", "b", "b"]), Ok(nodes(&[5, 3, 1])));
+        assert_eq!(place(5, &["a", "b", "b", "b", "b"]), Ok(nodes(&[5, 1, 4])), "two zones");
+    }
+
+    #[test]
+    fn dead_suspect_and_full_servers_get_no_chunks() {
+        let mut servers = servers(&[GIB, GIB, 100 << 20]);
+        assert_eq!(place(&servers, 2, 3, &[]), Ok(nodes(&[1, 2])));
+        servers.suspect(NodeId(2));
+        let too_few = NoPlace::TooFew { alive: 1, needed: 2 };
+        servers.heard(NodeId(3), 1 + DEAD_AFTER_MS, (8 * GIB, 0, 0));
+        assert_eq!(place(&servers, 1 + DEAD_AFTER_MS, 3, &[]), Err(too_few));
+        servers.heard(NodeId(3), 1, (0, 0, 0));
+        servers.heard(NodeId(2), 1, (0, 0, 0));
+        let full = NoPlace::NoSpace { full: nodes(&[2, 3]) };
+        assert_eq!(place(&servers, 2, 3, &[]), Err(full));
+    }
+
+    #[test]
+    fn leaving_servers_get_no_chunks() {
+        let servers = servers(&[GIB, GIB, GIB]);
+        assert_eq!(place(&servers, 2, 1, &[1]), Ok(nodes(&[2, 3])));
+        let too_few = NoPlace::TooFew { alive: 1, needed: 2 };
+        assert_eq!(place(&servers, 2, 1, &[1, 2]), Err(too_few));
+    }
+
+    #[test]
+    fn a_member_that_was_never_heard_of_counts_as_dead() {
+        let expected = [NodeId(1), NodeId(3)].into();
+        let usage = servers(&[GIB, GIB]).usage(&expected, 2);
+        let alive: Vec<_> = usage.into_iter().map(|server| (server.node.0, server.alive)).collect();
+        assert_eq!(alive, vec![(1, true), (2, true), (3, false)]);
+    }
+
+    #[test]
+    fn open_chunks_are_spread() {
+        let mut servers = servers(&[8 * GIB, 8 * GIB, 8 * GIB, 8 * GIB, 8 * GIB]);
+        servers.opened(ChunkId(1), &nodes(&[1, 2]));
+        assert_eq!(place(&servers, 2, 9, &[]), Ok(nodes(&[3, 4, 5])));
+        servers.closed(ChunkId(1));
+        assert_eq!(place(&servers, 2, 9, &[]), Ok(nodes(&[1, 2, 3])));
+    }
+}

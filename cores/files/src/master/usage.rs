@@ -1,0 +1,105 @@
+//! What is stored, and how well: for people who look at the cluster.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use onefold_table_core::SpaceView;
+use onefold_types::limits::CHUNK_REPLICAS;
+
+use super::Master;
+use super::balance::bytes_to_move;
+use crate::api::{FilesError, Usage};
+use crate::host::Host;
+use crate::namespace::Query;
+
+/// Most chunks of each kind that are counted for one answer.
+const COUNTED_MAX: usize = 100_000;
+
+/// Ticks between two stock-takings.
+const STOCK_EVERY: u64 = 15;
+
+impl<H: Host> Master<H> {
+    /// What is stored, and how well.
+    ///
+    /// # Errors
+    /// When this node does not lead, or cannot read the namespace.
+    pub async fn usage(&self) -> Result<Usage, FilesError> {
+        let term = self.term()?;
+        self.usage_in(term, &self.host.fresh_view().await?)
+    }
+
+    fn usage_in(&self, term: u64, view: &SpaceView) -> Result<Usage, FilesError> {
+        let (query, time) = (Query(view), self.host.wall_time());
+        let counters = query.counters()?;
+        let (nodes, disks, now) = (self.nodes(term), self.disks(term), self.now());
+        let (servers, progress) = {
+            let mut state = self.state(term);
+            (state.servers.usage(&self.host.hosts(), now), state.copies.progress(now))
+        };
+        let wanted = servers.iter().filter(|server| !nodes.leaving.contains(&server.node)).count();
+        let wanted = wanted.min(CHUNK_REPLICAS);
+        let mut weak: BTreeSet<_> = nodes.damaged.iter().map(|(chunk, _)| *chunk).collect();
+        for replicas in 1..wanted {
+            weak.extend(query.chunks_wanting(replicas, None, COUNTED_MAX)?);
+        }
+        let dead = servers.iter().filter(|server| !server.alive).map(|server| server.node);
+        let mut leaving = BTreeMap::new();
+        for node in dead.chain(nodes.leaving.iter().copied()) {
+            let chunks = query.chunks_on(node, None, COUNTED_MAX)?;
+            if nodes.leaving.contains(&node) {
+                leaving.insert(node, chunks.len() as u64);
+            }
+            weak.extend(chunks);
+        }
+        let (mut under, mut unavailable, mut missing_bytes) = (0, 0, 0);
+        for chunk in weak {
+            let record = query.chunk(chunk)?.filter(|record| !record.is_gone(time));
+            let Some(record) = record else { continue };
+            let is_there = |node: &&_| {
+                nodes.alive.contains(*node) && !nodes.damaged.contains(&(chunk, **node))
+            };
+            let good = record.replicas.iter().filter(is_there).count();
+            under += u64::from(good < wanted);
+            unavailable += u64::from(!record.replicas.iter().any(|it| nodes.alive.contains(it)));
+            // Only what there is a node for can be copied.
+            let missing = nodes.wanted().saturating_sub(good) as u64;
+            missing_bytes += missing * record.length;
+        }
+        Ok(Usage {
+            buckets: counters.buckets,
+            files: counters.used.files,
+            file_bytes: counters.used.bytes,
+            removed: counters.removed,
+            chunks: counters.chunks,
+            live_bytes: counters.live_bytes,
+            garbage_bytes: counters.garbage_bytes,
+            chunks_under_replicated: under,
+            chunks_unavailable: unavailable,
+            repairs_running: progress.repairs,
+            moves_running: progress.moves,
+            missing_bytes,
+            uneven_bytes: if progress.is_balancing { bytes_to_move(&disks) } else { 0 },
+            copied_bytes_per_second: progress.bytes_per_second,
+            leaving,
+            servers,
+        })
+    }
+
+    /// Takes stock for the metrics page.
+    pub(super) async fn take_stock(&self, term: u64) -> Result<(), FilesError> {
+        let is_due = {
+            let mut state = self.state(term);
+            state.stock_ticks += 1;
+            state.stock_ticks % STOCK_EVERY == 1
+        };
+        if is_due {
+            let usage = self.usage_in(term, &self.look(term).await?)?;
+            self.state(term).stock = Some(usage);
+        }
+        Ok(())
+    }
+
+    /// What there was when stock was taken last, if this node leads.
+    pub fn stock(&self) -> Option<Usage> {
+        self.state(self.host.term()?).stock.clone()
+    }
+}

@@ -1,0 +1,87 @@
+//! Reading pieces of files: each from the nearest replica that has it.
+
+mod patience;
+mod race;
+mod replicas;
+
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+use onefold_types::ChunkVersion;
+
+pub use self::replicas::Counts;
+use self::replicas::State;
+use crate::api::FilesError;
+use crate::chunk::{At, ReadRequest};
+use crate::host::{Host, Shared};
+use crate::namespace::{ChunkRecord, ChunkState, Extent, Query};
+
+/// Rounds over all replicas before a read fails.
+const ROUNDS_MAX: u32 = 6;
+
+/// The pause after the first failed round, doubled by each further one.
+const ROUND_PAUSE: Duration = Duration::from_millis(100);
+
+/// Reads chunks on behalf of a node. Cheap to clone.
+#[derive(Clone)]
+pub struct ChunkReader<H: Host> {
+    host: H,
+    state: Shared<H, State>,
+}
+
+impl<H: Host> ChunkReader<H> {
+    /// A reader that knows nothing yet of how fast nodes are.
+    pub fn new(host: H) -> Self {
+        Self { host, state: Arc::default() }
+    }
+
+    /// The bytes of a piece, verified, from whichever replica gives them.
+    ///
+    /// # Errors
+    /// When its chunk is gone, or no replica gave it in several rounds.
+    pub async fn read(&self, piece: Extent) -> Result<Bytes, FilesError> {
+        if piece.is_zeros() {
+            return Ok(vec![0; piece.length as usize].into());
+        }
+        let mut pause = ROUND_PAUSE;
+        let mut problem = None;
+        for round in 0..ROUNDS_MAX {
+            // What this replica of the namespace has applied is nearly always enough: where bytes
+            // are changes rarely, and no replica serves wrong ones.
+            let record = if round == 0 {
+                Query(&self.host.view()).chunk(piece.chunk)?
+            } else {
+                Query(&self.host.fresh_view().await?).chunk(piece.chunk)?
+            };
+            let Some(record) = record else {
+                if round == 0 {
+                    continue;
+                }
+                let chunk = piece.chunk;
+                let reason = format!("chunk {chunk} is gone: its file was removed or replaced");
+                return Err(FilesError::Unavailable { reason });
+            };
+            match self.read_any(&record.replicas, request(piece, &record)).await {
+                Ok(bytes) => return Ok(bytes),
+                Err(error) => problem = Some(error),
+            }
+            self.host.sleep(pause).await;
+            pause *= 2;
+        }
+        Err(problem.expect("the last round found a record").into())
+    }
+}
+
+/// What a replica of a chunk with this record is asked for a piece.
+pub fn request(piece: Extent, record: &ChunkRecord) -> ReadRequest {
+    let version = match record.state {
+        ChunkState::Sealed => record.version,
+        // Every replica in the record has what is committed, fenced already or not.
+        ChunkState::Open | ChunkState::Sealing => ChunkVersion::ZERO,
+    };
+    let at = At { chunk: piece.chunk, version };
+    ReadRequest { at, offset: piece.offset.into(), length: piece.length }
+}

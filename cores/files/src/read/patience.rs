@@ -1,0 +1,119 @@
+//! How long a replica is waited for before another one is asked as well (Dean and Barroso, The Tail at
+//! Scale, 2013: hedged requests).
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+/// Reads from which it is learned.
+const SAMPLES: usize = 128;
+
+/// Reads between two looks at them.
+const LEARN_EVERY: usize = 16;
+
+/// Slower than that is one read in twenty.
+const USUAL_PERCENT: usize = 95;
+
+/// Before anything is learned.
+const PATIENCE_FIRST: Duration = Duration::from_millis(250);
+
+/// A disk that has to seek is not slow.
+const PATIENCE_MIN: Duration = Duration::from_millis(10);
+
+/// Bounds what a time of slow reads teaches.
+const PATIENCE_MAX: Duration = Duration::from_secs(1);
+
+/// One more request is allowed for so many reads.
+const READS_FOR_ONE: u32 = 20;
+
+/// Further requests that may be saved up.
+const SAVED_MAX: u32 = 10;
+
+/// What is learned from reads of about the same size.
+#[derive(Debug)]
+pub(super) struct Patience {
+    recent: VecDeque<Duration>,
+    unlearned: usize,
+    usual: Duration,
+    /// Reads that no further request was made for yet.
+    credit: u32,
+}
+
+impl Default for Patience {
+    fn default() -> Self {
+        let recent = VecDeque::with_capacity(SAMPLES);
+        let credit = SAVED_MAX * READS_FOR_ONE;
+        Self { recent, unlearned: 0, usual: PATIENCE_FIRST, credit }
+    }
+}
+
+impl Patience {
+    /// A read begins: how long its first replica is waited for.
+    pub(super) fn begin(&mut self) -> Duration {
+        self.credit = (self.credit + 1).min(SAVED_MAX * READS_FOR_ONE);
+        self.usual
+    }
+
+    /// Whether a further request may be made: they are few, so that a time in which all is slow does
+    /// not double the load.
+    pub(super) fn may_ask_another(&mut self) -> bool {
+        let may = self.credit >= READS_FOR_ONE;
+        if may {
+            self.credit -= READS_FOR_ONE;
+        }
+        may
+    }
+
+    /// A replica took so long, or is left to itself after that time.
+    pub(super) fn learn(&mut self, took: Duration) {
+        if self.recent.len() == SAMPLES {
+            self.recent.pop_front();
+        }
+        self.recent.push_back(took);
+        self.unlearned += 1;
+        if self.unlearned >= LEARN_EVERY {
+            self.unlearned = 0;
+            let mut sorted: Vec<_> = self.recent.iter().copied().collect();
+            sorted.sort_unstable();
+            let usual = sorted[sorted.len() * USUAL_PERCENT / 100];
+            self.usual = usual.clamp(PATIENCE_MIN, PATIENCE_MAX);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patience_is_what_nearly_all_reads_take() {
+        let ms = Duration::from_millis;
+        let mut patience = Patience::default();
+        assert_eq!(patience.begin(), PATIENCE_FIRST);
+        // One read in 32 is slow.
+        (0..SAMPLES).for_each(|n| patience.learn(ms(if n % 32 == 0 { 900 } else { 30 })));
+        assert_eq!(patience.begin(), ms(30));
+        (0..SAMPLES).for_each(|_| patience.learn(ms(1)));
+        assert_eq!(patience.begin(), PATIENCE_MIN);
+        (0..SAMPLES).for_each(|_| patience.learn(ms(60_000)));
+        assert_eq!(patience.begin(), PATIENCE_MAX);
+    }
+
+    #[test]
+    fn one_read_in_twenty_may_ask_another_replica() {
+        let mut patience = Patience::default();
+        let at_once =
+            |patience: &mut Patience| (0..100).filter(|_| patience.may_ask_another()).count();
+        assert_eq!(at_once(&mut patience), SAVED_MAX as usize, "the first reads need not wait");
+        let mut asked = 0;
+        for _ in 0..2_000 {
+            patience.begin();
+            asked += u32::from(patience.may_ask_another());
+        }
+        assert_eq!(asked, 100);
+        for _ in 0..2_000 {
+            patience.begin();
+        }
+        assert_eq!(at_once(&mut patience), SAVED_MAX as usize, "not more are saved up");
+    }
+}

@@ -1,0 +1,34 @@
+//! The open chunks of a node's writers, and how pieces of files get into them.
+//!
+//! A piece whose append fails is written again in another chunk; the failed chunk gets no more
+//! appends and is sealed. So a file may have bytes in several chunks and never a byte twice.
+
+mod held;
+mod pieces;
+mod pool;
+
+use onefold_types::ChunkId;
+
+pub use self::held::HeldChunks;
+pub use self::pieces::PieceWriter;
+pub use self::pool::{ChunkPool, OwnedChunk};
+use crate::api::FilesError;
+use crate::host::Host;
+use crate::master::Grant;
+
+/// The master as a node's writers reach it, wherever it is. Cheap to clone.
+pub trait Allocator: Clone + Send + Sync + 'static {
+    /// What the writers run on.
+    type Host: Host;
+
+    /// The writers' node.
+    fn host(&self) -> &Self::Host;
+
+    /// Gets a new chunk.
+    fn allocate(&self) -> impl Future<Output = Result<Grant, FilesError>> + Send;
+
+    /// Says that a chunk gets no more appends.
+    fn seal(&self, chunk: ChunkId) -> impl Future<Output = Result<(), FilesError>> + Send;
+}
+
+type Lock<A> = <<A as Allocator>::Host as Host>::Lock;

@@ -1,0 +1,138 @@
+//! From pieces of a file to extents in chunks.
+
+use alloc::boxed::Box;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::{BoxFuture, FutureExt, poll_immediate, ready};
+use futures_util::stream::FuturesOrdered;
+use onefold_types::ChunkId;
+
+use super::held::{HeldChunks, Holder};
+use super::pool::{ChunkPool, OwnedChunk};
+use super::{Allocator, Lock};
+use crate::api::FilesError;
+use crate::api::limits::PIECE_BYTES_MAX;
+use crate::chunk::ChunkError;
+use crate::namespace::{Content, Extent};
+
+/// Pieces of one file that are on their way to disk at once.
+const PIECES_AHEAD: usize = 4;
+
+type Append = BoxFuture<'static, (Bytes, ChunkId, Result<Extent, ChunkError>)>;
+
+/// Writes pieces behind each other, and holds their chunks until it is dropped.
+pub struct PieceWriter<A: Allocator> {
+    pool: ChunkPool<A>,
+    chunk: Option<OwnedChunk<A>>,
+    /// The chunk before, as long as appends to it are under way.
+    full: Option<OwnedChunk<A>>,
+    appends: FuturesOrdered<Append>,
+    content: Content,
+    holder: Holder<Lock<A>>,
+}
+
+impl<A: Allocator> PieceWriter<A> {
+    /// A writer that has written nothing yet.
+    pub fn new(pool: ChunkPool<A>, held: &HeldChunks<Lock<A>>) -> Self {
+        let (chunk, full, appends) = (None, None, FuturesOrdered::new());
+        Self { pool, chunk, full, appends, content: Content::default(), holder: held.holder() }
+    }
+
+    /// Goes on in this chunk, or in a new one of its own if an append to it has failed.
+    pub async fn go_on(&mut self, chunk: Option<OwnedChunk<A>>) -> Result<(), FilesError> {
+        self.chunk = match chunk.filter(OwnedChunk::is_good) {
+            Some(chunk) => Some(chunk),
+            None => Some(self.pool.take().await?),
+        };
+        Ok(())
+    }
+
+    /// The chunk in which the next piece would lie.
+    pub fn take_chunk(&mut self) -> Option<OwnedChunk<A>> {
+        self.chunk.take()
+    }
+
+    /// Starts the append of a piece, once there are not too many under way.
+    pub async fn submit(&mut self, piece: Bytes) -> Result<(), FilesError> {
+        assert!(piece.len() <= PIECE_BYTES_MAX, "a piece is not longer than a read may be");
+        while self.appends.len() >= PIECES_AHEAD {
+            self.settle_one().await?;
+        }
+        let grant = loop {
+            if let Some(chunk) = &mut self.chunk {
+                match chunk.reserve(piece.len()) {
+                    Some(grant) => break grant,
+                    None => self.full = self.chunk.take(),
+                }
+            } else {
+                self.chunk = Some(self.pool.take().await?);
+            }
+        };
+        // Now and not when it is settled: who writes slowly may not come back for long.
+        self.holder.hold(grant.at.chunk);
+        let pool = self.pool.clone();
+        let mut append: Append = Box::pin(async move {
+            let result = pool.append_to(grant, piece.clone()).await;
+            (piece, grant.at.chunk, result)
+        });
+        // The first poll places the piece: so pieces lie in the chunk in the order of the file.
+        if let Some(done) = poll_immediate(&mut append).await {
+            append = ready(done).boxed();
+        }
+        self.appends.push_back(append);
+        Ok(())
+    }
+
+    /// Appends the only piece of a small file to whichever shared chunk is free.
+    pub async fn submit_small(&mut self, piece: Bytes) -> Result<(), FilesError> {
+        let extent = self.pool.append_shared(piece).await?;
+        self.add(extent);
+        Ok(())
+    }
+
+    /// Waits for the oldest append; if it failed, its piece goes elsewhere.
+    async fn settle_one(&mut self) -> Result<(), FilesError> {
+        let Some((piece, chunk, result)) = self.appends.next().await else { return Ok(()) };
+        // Appends end in order: with the first to another chunk, those to the full one are done.
+        self.full.take_if(|full| full.id() != chunk);
+        let extent = match result {
+            Ok(extent) => extent,
+            Err(error) => {
+                match self.chunk.take_if(|own| own.id() == chunk) {
+                    Some(own) => own.retire(),
+                    None => self.pool.retire(chunk),
+                }
+                let (extent, chunk) = self.pool.append_elsewhere(piece, error).await?;
+                self.chunk.get_or_insert(chunk);
+                extent
+            }
+        };
+        self.add(extent);
+        Ok(())
+    }
+
+    fn add(&mut self, extent: Extent) {
+        self.holder.hold(extent.chunk);
+        self.content.push(extent);
+    }
+
+    /// Writes any number of bytes. Few of them share a chunk with others, unless there is one at hand.
+    pub async fn submit_all(&mut self, mut bytes: Bytes) -> Result<(), FilesError> {
+        if self.chunk.is_none() && !bytes.is_empty() && bytes.len() < PIECE_BYTES_MAX {
+            return self.submit_small(bytes).await;
+        }
+        while !bytes.is_empty() {
+            self.submit(bytes.split_to(bytes.len().min(PIECE_BYTES_MAX))).await?;
+        }
+        Ok(())
+    }
+
+    /// Has everything on disk, and says where.
+    pub async fn settle(&mut self) -> Result<Content, FilesError> {
+        while !self.appends.is_empty() {
+            self.settle_one().await?;
+        }
+        Ok(core::mem::take(&mut self.content))
+    }
+}

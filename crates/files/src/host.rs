@@ -1,0 +1,127 @@
+//! The exits of the file system's core on a real node: tokio, the namespace's group, chunkservers.
+
+use std::collections::BTreeSet;
+use std::fmt::Arguments;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use onefold_files_core::chunk::{Answer, ChunkError, ReadRequest, Request};
+use onefold_files_core::host::Host;
+use onefold_table::SpaceView;
+use onefold_transport::Turn;
+use onefold_types::{Locations, NodeId, Timestamp};
+use parking_lot::RwLock;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::api::FilesError;
+use crate::chunk::{ChunkServer, wall_time};
+use crate::commands::Commands;
+use crate::namespace::{Command, Reply};
+
+/// This node, to the core. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct NodeHost(pub(crate) Arc<Parts>);
+
+pub(crate) struct Parts {
+    pub(crate) commands: Commands,
+    pub(crate) chunks: ChunkServer,
+    /// Every node is told this and the next, whoever leads.
+    pub(crate) leaving: RwLock<BTreeSet<NodeId>>,
+    pub(crate) locations: RwLock<Arc<Locations>>,
+    began: Instant,
+    tasks: TaskTracker,
+    shutdown: CancellationToken,
+}
+
+impl NodeHost {
+    pub(crate) fn new(
+        commands: Commands,
+        chunks: ChunkServer,
+        tasks: TaskTracker,
+        shutdown: CancellationToken,
+    ) -> Self {
+        let (leaving, locations, began) = (RwLock::default(), RwLock::default(), Instant::now());
+        Self(Arc::new(Parts { commands, chunks, leaving, locations, began, tasks, shutdown }))
+    }
+}
+
+impl Host for NodeHost {
+    type Lock = parking_lot::RawMutex;
+    type Turn = Turn;
+
+    fn node(&self) -> NodeId {
+        self.0.chunks.store().node()
+    }
+
+    fn now(&self) -> Duration {
+        self.0.began.elapsed()
+    }
+
+    fn wall_time(&self) -> Timestamp {
+        wall_time()
+    }
+
+    async fn sleep(&self, time: Duration) {
+        tokio::time::sleep(time).await;
+    }
+
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.0.tasks.spawn(self.0.shutdown.clone().run_until_cancelled_owned(work));
+    }
+
+    fn warn(&self, message: Arguments<'_>) {
+        tracing::warn!("{message}");
+    }
+
+    fn info(&self, message: Arguments<'_>) {
+        tracing::info!("{message}");
+    }
+
+    fn debug(&self, message: Arguments<'_>) {
+        tracing::debug!("{message}");
+    }
+
+    fn hosts(&self) -> BTreeSet<NodeId> {
+        let status = self.0.commands.group().status();
+        status.voters.into_iter().chain(status.learners).collect()
+    }
+
+    fn leaving(&self) -> BTreeSet<NodeId> {
+        self.0.leaving.read().clone()
+    }
+
+    fn locations(&self) -> Arc<Locations> {
+        self.0.locations.read().clone()
+    }
+
+    fn term(&self) -> Option<u64> {
+        let leadership = *self.0.commands.group().leadership().borrow();
+        leadership.is_self.then_some(leadership.term.get())
+    }
+
+    fn view(&self) -> SpaceView {
+        self.0.commands.group().view()
+    }
+
+    async fn fresh_view(&self) -> Result<SpaceView, FilesError> {
+        self.0.commands.view().await
+    }
+
+    fn turn(&self) -> Turn {
+        self.0.commands.sessions().turn()
+    }
+
+    async fn propose(&self, command: &Command, turn: &Turn) -> Result<Reply, FilesError> {
+        self.0.commands.run_once(command, turn.into()).await
+    }
+
+    async fn ask(&self, node: NodeId, request: Request) -> Result<Answer, ChunkError> {
+        self.0.chunks.ask(node, request).await
+    }
+
+    async fn read(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {
+        self.0.chunks.read_from(node, request).await
+    }
+}

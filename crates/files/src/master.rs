@@ -1,0 +1,205 @@
+//! The master as any node reaches it, and the calls that it answers: numbers 144 to 159. What it does
+//! is in [`onefold_files_core::master`].
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use onefold_files_core::chunk::{HeartbeatRequest, Reporter};
+use onefold_files_core::host::Host;
+use onefold_files_core::master::{Grant, Master};
+use onefold_files_core::write::Allocator;
+use onefold_transport::{LeaderSearch, Method, Peers, RemoteCode, RemoteError, Router, methods};
+use onefold_types::{ChunkId, NodeId, Timestamp};
+
+use crate::api::{FilesError, FilesMetrics, Usage};
+use crate::chunk::Scrubber;
+use crate::chunk::methods::ScrubNow;
+use crate::host::NodeHost;
+use crate::write::ChunkPool;
+
+/// How long the leader is looked for.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// How long a chunkserver may take to begin a scrub.
+const SCRUB_TIMEOUT: Duration = Duration::from_secs(3);
+
+methods! {
+    /// Chunkserver to leader, about every second. The answer is the leader's term.
+    144 pub(crate) Heartbeat "files.heartbeat" HeartbeatRequest => u64;
+    /// Writer's node to leader: a new chunk, please.
+    145 pub(crate) Allocate "files.allocate" NodeId => Result<Grant, FilesError>;
+    /// Writer's node to leader: these chunks get no more appends.
+    146 pub(crate) SealChunks "files.seal" Vec<ChunkId> => ();
+    /// Any node to leader.
+    147 pub(crate) GetUsage "files.usage" () => Result<Usage, FilesError>;
+    /// Any node to leader: have all chunkservers verify what they hold; answers when each began.
+    148 pub(crate) ScrubAll "files.scrub" () => BTreeMap<NodeId, Timestamp>;
+}
+
+/// The leader as any node reaches it.
+#[derive(Clone)]
+pub(crate) struct Leader {
+    pub(crate) master: Master<NodeHost>,
+    pub(crate) host: NodeHost,
+    pub(crate) scrubber: Scrubber,
+    pub(crate) peers: Peers,
+}
+
+impl Leader {
+    /// Calls the leader, whoever it is by then, until it answers or the time is over.
+    async fn call<M: Method>(&self, request: &M::Request) -> Result<M::Response, FilesError> {
+        let until = Instant::now() + LEADER_TIMEOUT;
+        let mut search = LeaderSearch::new(self.host.0.commands.group().leadership(), until.into());
+        let mut reason = "the namespace has no leader".to_owned();
+        while search.next_attempt().await {
+            let Some(leader) = search.leader() else { continue };
+            match self.peers.ask::<M>(leader, request, search.time_left()).await {
+                Ok(response) => return Ok(response),
+                Err(error) => reason = error.to_string(),
+            }
+        }
+        Err(FilesError::Unavailable { reason })
+    }
+
+    pub(crate) async fn usage(&self) -> Result<Usage, FilesError> {
+        if self.master.term().is_ok() {
+            return self.master.usage().await;
+        }
+        self.call::<GetUsage>(&()).await?
+    }
+
+    /// Has every node that answers verify all its replicas now; says when each began.
+    pub(crate) async fn scrub(&self) -> Result<BTreeMap<NodeId, Timestamp>, FilesError> {
+        if let Ok(term) = self.master.term() {
+            return Ok(self.scrub_all(term).await);
+        }
+        self.call::<ScrubAll>(&()).await
+    }
+
+    async fn scrub_all(&self, term: u64) -> BTreeMap<NodeId, Timestamp> {
+        let asked = self.master.alive(term).into_iter().map(|node| async move {
+            if node == self.host.node() {
+                return Some((node, self.scrubber.ask()));
+            }
+            Some((node, self.peers.ask::<ScrubNow>(node, &(), SCRUB_TIMEOUT).await.ok()?))
+        });
+        futures::future::join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    /// What this node holds and, if it leads, how the file system is.
+    pub(crate) fn metrics(&self) -> FilesMetrics {
+        let store = self.host.0.chunks.store();
+        let (replicas, replica_bytes) = store.used();
+        let scrub = self.scrubber.progress();
+        let stock = self.master.stock().unwrap_or_default();
+        FilesMetrics {
+            replicas,
+            replica_bytes,
+            replicas_damaged: store.damaged(usize::MAX).len() as u64,
+            copied_bytes: self.host.0.chunks.copied_bytes(),
+            scrub_began_s: scrub.began.0 / 1000,
+            scrub_verified_bytes: scrub.verified_bytes,
+            scrub_damaged: scrub.damaged,
+            chunks_short: stock.chunks_under_replicated,
+            chunks_unavailable: stock.chunks_unavailable,
+            missing_bytes: stock.missing_bytes,
+            uneven_bytes: stock.uneven_bytes,
+            ..FilesMetrics::default()
+        }
+    }
+
+    /// Tells the leader that this node lives and what it has, until it is dropped.
+    pub(crate) async fn heartbeats(self, pool: ChunkPool) {
+        let (chunks, mut reporter) = (&self.host.0.chunks, Reporter::default());
+        let mut leadership = self.host.0.commands.group().leadership();
+        let mut ticks = tokio::time::interval(Reporter::INTERVAL);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {}
+                Ok(()) = leadership.changed() => reporter = Reporter::default(),
+            }
+            let (free_bytes, writing) = (chunks.free_bytes().await, pool.writing());
+            let mut request = reporter.report(&chunks.store().replicas(), free_bytes, writing);
+            (request.served, request.scrub) = (chunks.served(), self.scrubber.progress());
+            let sent = Instant::now();
+            match self.heartbeat(request).await {
+                Ok(term) => {
+                    chunks.renew_lease(sent, term);
+                    if reporter.heard(term) {
+                        ticks.reset_immediately();
+                    }
+                }
+                Err(error) => tracing::debug!(%error, "a heartbeat was not heard"),
+            }
+        }
+    }
+
+    /// Sends a heartbeat once, and gives the leader's term; the next one comes soon.
+    async fn heartbeat(&self, request: HeartbeatRequest) -> Result<u64, FilesError> {
+        if self.master.term().is_ok() {
+            return self.master.heartbeat(request);
+        }
+        let unavailable = |reason: String| FilesError::Unavailable { reason };
+        let leader = self.host.0.commands.group().leadership().borrow().leader;
+        let leader = leader.ok_or_else(|| unavailable("the namespace has no leader".to_owned()))?;
+        let heard = self.peers.ask::<Heartbeat>(leader, &request, Reporter::TIMEOUT).await;
+        heard.map_err(|error| unavailable(error.to_string()))
+    }
+
+    /// Enters the leader's methods into the node's router.
+    pub(crate) fn register(&self, router: &mut Router) {
+        let master = self.master.clone();
+        router.node_call::<Heartbeat, _, _>(move |_, request, _| {
+            let answer = master.heartbeat(request);
+            async move { leader_only(answer).map(|term| (term, Bytes::new())) }
+        });
+        self.route::<Allocate, _>(router, async |own, _, writer| own.master.allocate(writer).await);
+        self.route::<SealChunks, _>(router, async |own, _, chunks| {
+            chunks.into_iter().for_each(|chunk| own.master.seal_soon(chunk));
+        });
+        self.route::<ScrubAll, _>(router, async |own, term, ()| own.scrub_all(term).await);
+        self.route::<GetUsage, _>(router, async |own, _, ()| own.master.usage().await);
+    }
+
+    /// Enters a method that is answered only while this node leads.
+    fn route<M: Method, F: Future<Output = M::Response> + Send + 'static>(
+        &self,
+        router: &mut Router,
+        answer: impl Fn(Self, u64, M::Request) -> F + Send + Sync + 'static,
+    ) {
+        let own = self.clone();
+        router.node_call::<M, _, _>(move |_, request, _| {
+            let answer = own.master.term().map(|term| answer(own.clone(), term, request));
+            async move { Ok((leader_only(answer)?.await, Bytes::new())) }
+        });
+    }
+}
+
+impl Allocator for Leader {
+    type Host = NodeHost;
+
+    fn host(&self) -> &NodeHost {
+        &self.host
+    }
+
+    async fn allocate(&self) -> Result<Grant, FilesError> {
+        if self.master.term().is_ok() {
+            return self.master.allocate(self.host.node()).await;
+        }
+        self.call::<Allocate>(&self.host.node()).await?
+    }
+
+    async fn seal(&self, chunk: ChunkId) -> Result<(), FilesError> {
+        if self.master.term().is_ok() {
+            self.master.seal_soon(chunk);
+            return Ok(());
+        }
+        self.call::<SealChunks>(&vec![chunk]).await
+    }
+}
+
+fn leader_only<T>(result: Result<T, FilesError>) -> Result<T, RemoteError> {
+    result.map_err(|error| RemoteError::new(RemoteCode::NotLeader, error.to_string()))
+}

@@ -1,0 +1,177 @@
+//! The exits of the master, of readers and of writers on a simulated node.
+
+use std::{collections::BTreeSet, fmt::Arguments, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use onefold_files_core::{
+    api::FilesError,
+    chunk::{Answer, ChunkError, ReadRequest, Request},
+    host::Host,
+    master::{Grant, Master},
+    namespace::{Command, Reply},
+    write::Allocator,
+};
+use onefold_table::SpaceView;
+use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
+
+use super::{
+    namespace::Turn,
+    sabotage::Sabotage,
+    world::{Micros, Process, SECOND, micros},
+};
+
+/// How long the leader is looked for.
+const LEADER_TIMEOUT: Micros = 12 * SECOND;
+
+/// A call that has more time ends then: connections that lose something break.
+const CALL_MAX: Micros = 120 * SECOND;
+
+impl Host for Process {
+    type Lock = parking_lot::RawMutex;
+    type Turn = Turn;
+
+    fn node(&self) -> NodeId {
+        self.id
+    }
+
+    fn now(&self) -> Duration {
+        Duration::from_millis(self.world().clock_ms(self.id))
+    }
+
+    fn wall_time(&self) -> Timestamp {
+        self.world().wall()
+    }
+
+    async fn sleep(&self, time: Duration) {
+        self.wait(micros(time)).await;
+    }
+
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.world().begin(self.owner(), Box::pin(work));
+    }
+
+    fn warn(&self, message: Arguments<'_>) {
+        self.debug(message);
+    }
+
+    fn info(&self, message: Arguments<'_>) {
+        self.debug(message);
+    }
+
+    fn debug(&self, message: Arguments<'_>) {
+        self.world().tell(|| format!("n{}: {message}", self.id));
+    }
+
+    fn hosts(&self) -> BTreeSet<NodeId> {
+        self.world().ids().into_iter().collect()
+    }
+
+    fn leaving(&self) -> BTreeSet<NodeId> {
+        BTreeSet::new()
+    }
+
+    fn locations(&self) -> Arc<Locations> {
+        Arc::default()
+    }
+
+    fn term(&self) -> Option<u64> {
+        let (term, leader) = self.with(|running| running.leader);
+        (leader == Some(self.id)).then_some(term)
+    }
+
+    fn view(&self) -> SpaceView {
+        self.with(|running| running.lagging.clone()).unwrap_or_else(|| self.world().log.view())
+    }
+
+    async fn fresh_view(&self) -> Result<SpaceView, FilesError> {
+        let view = self.look(|world| world.log.view()).await?;
+        self.world().catch_up(self.id);
+        Ok(view)
+    }
+
+    fn turn(&self) -> Turn {
+        Turn::new(self)
+    }
+
+    async fn propose(&self, command: &Command, turn: &Turn) -> Result<Reply, FilesError> {
+        let mut command = command.clone();
+        self.world().spoil_seal(self, &mut command);
+        self.world().watch_command(self, &command);
+        let answer = self.send(&command, Bytes::new(), turn).await;
+        self.world()
+            .disturbed(self.id, matches!(command, Command::Touch { .. }) && answer.is_err());
+        answer
+    }
+
+    async fn ask(&self, node: NodeId, request: Request) -> Result<Answer, ChunkError> {
+        let sent = request.clone();
+        let serve = move |server: Process| server.serve(sent);
+        let answer = self.at(node, request.chunk(), request.timeout(), serve).await;
+        let mut world = self.world();
+        world.watch_answer(self, node, &request, &answer);
+        match (request, world.sabotage) {
+            (Request::Seal(_), Some(Sabotage::StaleReplicaTaken)) => Ok(Answer::Done),
+            _ => answer,
+        }
+    }
+
+    async fn read(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {
+        let read = self.read_from(node, request).await;
+        self.world().watch_read(self, node, request, read.is_ok());
+        read
+    }
+}
+
+impl Allocator for Process {
+    type Host = Self;
+
+    fn host(&self) -> &Self {
+        self
+    }
+
+    async fn allocate(&self) -> Result<Grant, FilesError> {
+        let writer = self.id;
+        let allocate =
+            move |leader: Process| async move { Some(leader.master()?.allocate(writer).await) };
+        self.at_leader(LEADER_TIMEOUT, LEADER_TIMEOUT, "allocates", allocate).await?
+    }
+
+    async fn seal(&self, chunk: ChunkId) -> Result<(), FilesError> {
+        let seal =
+            move |leader: Process| async move { leader.master().map(|it| it.seal_soon(chunk)) };
+        self.at_leader(LEADER_TIMEOUT, LEADER_TIMEOUT, "seals", seal).await
+    }
+}
+
+impl Process {
+    /// The master, if this node takes itself for the leader.
+    pub(super) fn master(&self) -> Option<Master<Self>> {
+        self.term().map(|_| self.with(|running| running.master.clone()))
+    }
+
+    /// Reads from a node, this one or another.
+    pub(super) async fn read_from(
+        &self,
+        node: NodeId,
+        request: ReadRequest,
+    ) -> Result<Bytes, ChunkError> {
+        let read = move |server: Process| server.serve_read(request);
+        self.at(node, request.at.chunk, ReadRequest::TIMEOUT, read).await
+    }
+
+    /// Has a chunkserver do something, this node's or another's.
+    async fn at<T: Send + 'static, F: Future<Output = Result<T, ChunkError>> + Send + 'static>(
+        &self,
+        node: NodeId,
+        chunk: ChunkId,
+        timeout: Duration,
+        serve: impl FnOnce(Self) -> F + Send + 'static,
+    ) -> Result<T, ChunkError> {
+        if node == self.id {
+            return serve(self.clone()).await;
+        }
+        let answer = self.call(node, micros(timeout).min(CALL_MAX), "is asked", serve).await;
+        let reason = "no answer in time".to_owned();
+        answer.unwrap_or(Err(ChunkError::Unreachable { chunk, node, reason }))
+    }
+}

@@ -1,0 +1,113 @@
+//! Tells from what passes through a node's exits which rare branches its cores took.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use onefold_files_core::{
+    chunk::{Answer, At, ChunkError, ReadRequest, Request},
+    namespace::Command,
+};
+use onefold_types::{ChunkId, ChunkVersion, NodeId};
+
+use super::{
+    coverage::Branch,
+    world::{Process, World},
+};
+
+/// What a process was answered.
+#[derive(Default)]
+pub(super) struct Seen {
+    /// The lengths of the replicas that accepted a fence.
+    pub(super) fenced: BTreeMap<(ChunkId, ChunkVersion), BTreeMap<NodeId, u64>>,
+    /// Copies that are not entered yet.
+    copied: BTreeSet<(ChunkId, NodeId)>,
+    /// The last read that failed: of what, at which offset, from whom.
+    failed_read: Option<(At, u64, NodeId)>,
+}
+
+impl World {
+    pub(super) fn seen(&mut self, process: &Process) -> &mut Seen {
+        &mut self.running(process).expect("its task goes on").seen
+    }
+
+    fn hit_if(&mut self, is_so: bool, branch: Branch) {
+        if is_so {
+            self.coverage.hit(branch);
+        }
+    }
+
+    /// A process has asked a chunkserver.
+    pub(super) fn watch_answer(
+        &mut self,
+        process: &Process,
+        node: NodeId,
+        request: &Request,
+        answer: &Result<Answer, ChunkError>,
+    ) {
+        let chunk = request.chunk();
+        match (request, answer) {
+            (Request::Append(..), Ok(_)) => self.coverage.hit(Branch::Appended),
+            (Request::Append(..), Err(error)) => {
+                let reason = error.to_string();
+                self.tell(|| format!("n{} appended in vain: {reason}", process.id));
+                self.coverage.hit(Branch::AppendedElsewhere);
+                self.hit_if(reason.contains("fenced"), Branch::FencedInTheMiddle);
+                self.hit_if(reason.contains("has not heard"), Branch::LeaseOver);
+            }
+            (Request::Fence(fence), Ok(Answer::Fenced(report))) => {
+                let fenced = self.seen(process).fenced.entry((chunk, fence.at.version));
+                fenced.or_default().insert(node, report.length);
+            }
+            (Request::Copy(_), Ok(_)) => {
+                self.coverage.hit(Branch::ReplicaCopied);
+                let counts = self.record(chunk).is_some_and(|it| it.replicas.contains(&node));
+                self.hit_if(counts, Branch::ReplicaRestored);
+                self.seen(process).copied.insert((chunk, node));
+            }
+            // Without a record it is garbage.
+            (Request::Delete(_), Ok(_)) => {
+                self.hit_if(self.record(chunk).is_some(), Branch::ReplicaRemoved)
+            }
+            _ => {}
+        }
+    }
+
+    /// A process proposes a command.
+    pub(super) fn watch_command(&mut self, process: &Process, command: &Command) {
+        match command {
+            Command::Decision { command, .. } => self.watch_command(process, command),
+            Command::Touch { .. } => self.coverage.hit(Branch::Touched),
+            Command::AddReplica { chunk, node, .. } => {
+                let is_copy = self.seen(process).copied.remove(&(*chunk, *node));
+                self.hit_if(!is_copy, Branch::ReplicaAdopted);
+            }
+            Command::FinishSeal { chunk, version, length, survivors } => {
+                let fenced =
+                    self.seen(process).fenced.remove(&(*chunk, *version)).unwrap_or_default();
+                self.hit_if(fenced.values().any(|found| found > length), Branch::SealedShorter);
+                let are_fewer =
+                    self.record(*chunk).is_some_and(|it| survivors.len() < it.replicas.len());
+                self.hit_if(are_fewer, Branch::SealedOnFewer);
+                self.hit_if(are_fewer && survivors.len() == 1, Branch::SealedOnOne);
+            }
+            _ => {}
+        }
+    }
+
+    /// A process has asked a replica for a piece of a file.
+    pub(super) fn watch_read(
+        &mut self,
+        process: &Process,
+        node: NodeId,
+        request: ReadRequest,
+        is_read: bool,
+    ) {
+        let failed = &mut self.seen(process).failed_read;
+        let before =
+            failed.take_if(|(at, offset, _)| (*at, *offset) == (request.at, request.offset));
+        if is_read {
+            self.hit_if(before.is_some_and(|(.., other)| other != node), Branch::ReadElsewhere);
+        } else {
+            *failed = Some((request.at, request.offset, node));
+        }
+    }
+}
