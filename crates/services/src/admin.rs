@@ -15,15 +15,15 @@ use onefold_types::{NodeId, Timestamp};
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
+use crate::bucket;
 use crate::catalog::Known;
 use crate::context::wall_ms;
 use crate::host::forget_orders;
 use crate::methods::{HandOver, Lines, MemberReport, Replace, Report};
 use crate::node::ServicesNode;
 use crate::placement::choose;
-use crate::snapshots;
+use crate::state::transfer::NOTHING;
 use crate::store::Deployment;
-use crate::transfer::NOTHING;
 
 /// How long another node may take to say how its replicas are.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -68,53 +68,17 @@ fn unanswered(error: impl std::fmt::Display) -> RemoteError {
 impl ServicesNode {
     /// Answers what clients ask.
     pub(crate) fn register_admin(&self, router: &mut Router) {
-        let node = self.clone();
-        router.call::<DeployService, _, _>(move |_, new, module| {
-            let node = node.clone();
-            async move {
-                node.be_informed().await?;
-                Ok((node.deploy(new, module).await?, NOTHING))
-            }
+        self.route::<DeployService, _>(router, async |node, new, module| {
+            node.deploy(new, module).await
         });
-        let node = self.clone();
-        router.call::<ListServices, _, _>(move |_, (), _| {
-            let node = node.clone();
-            async move {
-                node.be_informed().await?;
-                Ok((node.list().await, NOTHING))
-            }
+        self.route::<ListServices, _>(router, async |node, (), _| Ok(node.list().await));
+        self.route::<GetServiceLog, _>(router, async |node, name, _| node.log(&name).await);
+        self.route::<UpgradeService, _>(router, async |node, name, module| {
+            node.upgrade(&name, module).await
         });
-        let node = self.clone();
-        router.call::<GetServiceLog, _, _>(move |_, service, _| {
-            let node = node.clone();
-            async move {
-                node.be_informed().await?;
-                Ok((node.log(&service).await?, NOTHING))
-            }
-        });
-        let node = self.clone();
-        router.call::<UpgradeService, _, _>(move |_, service, module| {
-            let node = node.clone();
-            async move {
-                node.be_informed().await?;
-                Ok((node.upgrade(&service, module).await?, NOTHING))
-            }
-        });
-        let node = self.clone();
-        router.call::<MoveService, _, _>(move |_, service, _| {
-            let node = node.clone();
-            async move {
-                node.be_informed().await?;
-                Ok((node.hand_over(&service).await?, NOTHING))
-            }
-        });
-        let node = self.clone();
-        router.call::<RemoveService, _, _>(move |_, service, _| {
-            let node = node.clone();
-            async move {
-                node.be_informed().await?;
-                Ok((node.remove(&service).await?, NOTHING))
-            }
+        self.route::<MoveService, _>(router, async |node, name, _| node.hand_over(&name).await);
+        self.route::<RemoveService, _>(router, async |node, name, _| {
+            node.remove(&node.known(&name)?.deployment).await
         });
         let node = self.clone();
         router.node_call::<Report, _, _>(move |_, (), _| {
@@ -124,11 +88,33 @@ impl ServicesNode {
     }
 
     /// A node that has just started waits until it knows which services there are.
-    async fn be_informed(&self) -> Outcome<()> {
-        match self.keeper.catalog.is_read_within(INFORMED_TIMEOUT).await {
-            true => Ok(()),
-            false => Err(unanswered("this node does not know them yet; try again")),
-        }
+    fn route<M: Method, F>(
+        &self,
+        router: &mut Router,
+        answer: impl Fn(Self, M::Request, Bytes) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = Outcome<M::Response>> + Send + 'static,
+    {
+        let node = self.clone();
+        router.call::<M, _, _>(move |_, request, body| {
+            let (catalog, answer) =
+                (node.keeper.catalog.clone(), answer(node.clone(), request, body));
+            async move {
+                if !catalog.is_read_within(INFORMED_TIMEOUT).await {
+                    return Err(unanswered("this node does not know them yet; try again"));
+                }
+                Ok((answer.await?, NOTHING))
+            }
+        });
+    }
+
+    /// Checks the module of a deployment, and puts it where all nodes find it.
+    async fn keep_module(&self, deployment: &Deployment, module: Bytes) -> Outcome<()> {
+        let library = &self.keeper.context.library;
+        let checked = library.check(module.clone(), deployment.memory_bytes_max).await;
+        checked.map_err(|reason| refuse(RemoteCode::Invalid, reason))?;
+        let kept = library.keep(deployment, module).await;
+        kept.map_err(|error| unanswered(format_args!("its module is not stored: {error}")))
     }
 
     async fn deploy(&self, new: NewService, module: Bytes) -> Outcome<ServiceInfo> {
@@ -156,11 +142,6 @@ impl ServicesNode {
             return Err(refuse(RemoteCode::Overloaded, reason));
         }
         let context = &self.keeper.context;
-        let module_id = ModuleId(Sha256::digest(&module).into());
-        let checked = context.library.check(module.clone(), new.memory_bytes_max).await;
-        checked.map_err(|reason| refuse(RemoteCode::Invalid, reason))?;
-        let kept = context.library.keep(module_id, module).await;
-        kept.map_err(|error| unanswered(format_args!("its module is not stored: {error}")))?;
         let neighbourhood = self.keeper.neighbourhood.lock().clone();
         let down = self.keeper.down();
         let primary = choose(&neighbourhood, &down, &services, None).unwrap_or(context.node);
@@ -170,11 +151,12 @@ impl ServicesNode {
             port: new.port,
             mode: new.mode,
             protocol: new.protocol,
-            module: module_id,
+            module: ModuleId(Sha256::digest(&module).into()),
             memory_bytes_max: new.memory_bytes_max,
             deployed: Timestamp(wall_ms()),
             problem: None,
         };
+        self.keep_module(&deployment, module).await?;
         let view = View { epoch: Epoch(0), primary, backup: None };
         if !context.store.create(&deployment, view).await.map_err(unanswered)? {
             return taken(format!("there is a service {:?} already", new.name));
@@ -183,7 +165,7 @@ impl ServicesNode {
             Ok(_) => self.until_running(&new.name).await,
             Err(error) => {
                 // What never began has nothing to lose.
-                if let Err(left) = context.store.remove(&new.name).await {
+                if let Err(left) = self.remove(&deployment).await {
                     tracing::warn!(service = new.name, "stays although it did not begin: {left}");
                 }
                 Err(error)
@@ -201,7 +183,9 @@ impl ServicesNode {
                 if is_wished(known) {
                     return self.info(name).await;
                 }
-                if let Some(problem) = &known.deployment.problem {
+                if let Some(problem) = &known.deployment.problem
+                    && known.view.epoch.0 == 0
+                {
                     return Err(refuse(RemoteCode::Invalid, problem));
                 }
             }
@@ -309,12 +293,9 @@ impl ServicesNode {
 
     async fn upgrade(&self, service: &str, module: Bytes) -> Outcome<ServiceInfo> {
         let Known { deployment, .. } = self.known(service)?;
-        let (context, memory) = (&self.keeper.context, deployment.memory_bytes_max);
         let id = ModuleId(Sha256::digest(&module).into());
-        let checked = context.library.check(module.clone(), memory).await;
-        checked.map_err(|reason| refuse(RemoteCode::Invalid, reason))?;
-        let kept = context.library.keep(id, module).await;
-        kept.map_err(|error| unanswered(format_args!("its module is not stored: {error}")))?;
+        let upgraded = Deployment { module: id, problem: None, ..deployment };
+        self.keep_module(&upgraded, module).await?;
         let request = (service.to_owned(), id);
         if let Some(reason) =
             self.ask_primary::<Replace>(service, &request, UPGRADE_TIMEOUT).await?
@@ -322,8 +303,7 @@ impl ServicesNode {
             let reason = format!("{service:?} goes on with its old module: {reason}");
             return Err(refuse(RemoteCode::Conflict, reason));
         }
-        let upgraded = Deployment { module: id, problem: None, ..deployment };
-        context.store.update(&upgraded).await.map_err(unanswered)?;
+        self.keeper.context.store.update(&upgraded).await.map_err(unanswered)?;
         self.info(service).await
     }
 
@@ -341,16 +321,17 @@ impl ServicesNode {
         self.until_running(service).await
     }
 
-    async fn remove(&self, service: &str) -> Outcome<()> {
-        let Known { deployment, .. } = self.known(service)?;
-        let context = &self.keeper.context;
+    async fn remove(&self, deployment: &Deployment) -> Outcome<()> {
+        let (context, service) = (&self.keeper.context, deployment.name.as_str());
         if !context.store.remove(service).await.map_err(unanswered)? {
             return Err(no_such(service));
         }
-        if let Err(error) = snapshots::forget(context, &deployment).await {
-            tracing::warn!(service, "the snapshot of a removed service stays: {error}");
+        if let Err(error) =
+            bucket::remove(context.files.as_ref(), &bucket::folder(deployment), |_| true).await
+        {
+            tracing::warn!(service, "files of a removed service stay: {error}");
         }
-        let journal = self.keeper.journal(&deployment).await;
+        let journal = self.keeper.journal(deployment).await;
         if let Ok(Some(journal)) = journal
             && let Err(error) = journal.remove().await
         {

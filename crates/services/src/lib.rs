@@ -5,25 +5,22 @@
 //! road       from any node to the present primary
 //! host       a replica: its core (`onefold-pair`), its clients, the thread that runs its program
 //! keeper     keeps the replicas on a node as the views say, and each service served by somebody
-//! transfer   the state on its way to a new backup
-//! snapshots  the state in files, for when all who ran a service are gone
-//! states     the state on a node's own disk, for when it was stopped in order
-//! journal    the durable log of services that survive the loss of power
+//! state      a state outside the replicas: transfers, snapshots, the durable log
 //! catalog, store   which services there are and who serves them, in the system keyspace
 //! upkeep     what is done at leisure: snapshots, tidying up
 //! ports, admin   a node's ports, and what people ask
-//! library    their modules
+//! library, bucket   their modules, and where these and snapshots are
 //! ```
 //!
 //! The protocol between the members of a pair is `onefold-pair`; this room feeds it. What runs modules
 //! comes from outside ([`Engine`]), so that nothing here waits for a compiler of WebAssembly.
 
 mod admin;
+mod bucket;
 mod catalog;
 mod context;
 pub mod front;
 mod host;
-mod journal;
 mod keeper;
 mod library;
 mod methods;
@@ -32,13 +29,10 @@ mod passage;
 mod placement;
 mod ports;
 mod road;
-mod snapshot;
-mod snapshots;
-mod states;
+mod state;
 mod store;
 #[cfg(test)]
 mod testing;
-mod transfer;
 mod upkeep;
 
 pub use keeper::Journals;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use onefold_files::{Condition, CreateOptions, FileSystem, FilesError, FinishOptions};
+use onefold_files::{FileSystem, FilesError};
 use onefold_pair::{Fault, ModuleId, Modules, Program};
 use tokio::runtime::Handle;
 
-/// The bucket that holds modules and snapshots.
-pub(crate) const BUCKET: &str = "onefold-services";
+use crate::bucket::{self, BUCKET};
+use crate::store::Deployment;
 
 /// What runs modules.
 pub trait Engine: std::fmt::Debug + Send + Sync {
@@ -47,18 +47,24 @@ impl Library {
     }
 
     /// Puts a module where all nodes find it.
-    pub(crate) async fn keep(&self, id: ModuleId, module: Bytes) -> Result<(), FilesError> {
-        write(self.files.as_ref(), &module_key(id), vec![module]).await
+    pub(crate) async fn keep(
+        &self,
+        deployment: &Deployment,
+        module: Bytes,
+    ) -> Result<(), FilesError> {
+        bucket::write(self.files.as_ref(), &module_key(deployment, deployment.module), [module])
+            .await
     }
 
     /// A module, ready to run.
-    async fn get(&self, id: ModuleId, memory: Option<u64>) -> Result<Compiled, Fault> {
+    async fn get(&self, deployment: &Deployment, id: ModuleId) -> Result<Compiled, Fault> {
+        let memory = deployment.memory_bytes_max;
         if let Some(compiled) = self.compiled().get(&(id, memory)) {
             return Ok(Arc::clone(compiled));
         }
         let missing =
             |error: FilesError| Fault::new(format_args!("its module is missing: {error}"));
-        let file = self.files.open(BUCKET, &module_key(id)).await.map_err(missing)?;
+        let file = self.files.open(BUCKET, &module_key(deployment, id)).await.map_err(missing)?;
         let module = file.read_bytes(0..file.info().size).await.map_err(missing)?;
         let engine = Arc::clone(&self.engine);
         let compiling = tokio::task::spawn_blocking(move || engine.compile(&module, memory));
@@ -78,47 +84,24 @@ impl Library {
     }
 
     /// The library as a replica's own thread uses it.
-    pub(crate) fn shelf(&self, memory_bytes_max: Option<u64>) -> Shelf {
-        Shelf { library: self.clone(), memory_bytes_max, runtime: Handle::current() }
+    pub(crate) fn shelf(&self, deployment: &Deployment) -> Shelf {
+        Shelf { library: self.clone(), deployment: deployment.clone(), runtime: Handle::current() }
     }
 }
 
 /// Gives modules to a thread that may wait for them.
 pub(crate) struct Shelf {
     library: Library,
-    memory_bytes_max: Option<u64>,
+    deployment: Deployment,
     runtime: Handle,
 }
 
 impl Modules for Shelf {
     fn make(&mut self, module: ModuleId) -> Result<Box<dyn Program + Send>, Fault> {
-        self.runtime.block_on(self.library.get(module, self.memory_bytes_max))?()
+        self.runtime.block_on(self.library.get(&self.deployment, module))?()
     }
 }
 
-fn module_key(id: ModuleId) -> String {
-    format!("modules/{id}.wasm")
-}
-
-/// Writes a whole file of the services' own bucket.
-pub(crate) async fn write(
-    files: &dyn FileSystem,
-    key: &str,
-    pieces: Vec<Bytes>,
-) -> Result<(), FilesError> {
-    let options = || CreateOptions { condition: Condition::Always, ..CreateOptions::default() };
-    let mut writer = match files.create(BUCKET, key, options()).await {
-        Err(FilesError::NoSuchBucket { .. }) => {
-            match files.create_bucket(BUCKET).await {
-                Ok(()) | Err(FilesError::BucketExists { .. }) => {}
-                Err(error) => return Err(error),
-            }
-            files.create(BUCKET, key, options()).await?
-        }
-        created => created?,
-    };
-    for piece in pieces {
-        writer.write(piece).await?;
-    }
-    writer.finish(FinishOptions::default()).await.map(drop)
+fn module_key(deployment: &Deployment, id: ModuleId) -> String {
+    format!("{}modules/{id}.wasm", bucket::folder(deployment))
 }

@@ -16,7 +16,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::context::Context;
 use crate::front::Front;
-use crate::host::{Letter, MESSAGES, Wish};
+use crate::host::{Letter, MESSAGES};
 use crate::keeper::{Journals, Keeper};
 use crate::library::{Engine, Library};
 use crate::methods::{
@@ -26,10 +26,13 @@ use crate::methods::{
 use crate::placement::Neighbourhood;
 use crate::ports::{Listening, Ports};
 use crate::road::to_remote;
-use crate::states::States;
+use crate::state::kept::States;
+use crate::state::transfer::{Arrivals, NOTHING};
 use crate::store::Store;
-use crate::transfer::{Arrivals, NOTHING};
 use crate::upkeep;
+
+/// Wishes of replicas that wait for the keeper: a few of each service that there can be.
+const WISHES_MAX: usize = 4_096;
 
 /// What a node's part is made of.
 pub struct Parts {
@@ -74,8 +77,7 @@ impl ServicesNode {
             parts;
         let (store, library) = (Store::new(system), Library::new(engine, Arc::clone(&files)));
         let context = Arc::new(Context::new(node, peers, store.clone(), kv, files, library));
-        let (wishes, wished): (_, mpsc::UnboundedReceiver<(String, Wish)>) =
-            mpsc::unbounded_channel();
+        let (wishes, wished) = mpsc::channel(WISHES_MAX);
         let keeper =
             Keeper::new(context, wishes, leads, journals, States::new(folder.join("states")));
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
@@ -172,7 +174,15 @@ impl ServicesNode {
         let keeper = Arc::clone(&self.keeper);
         router.node_call::<Replace, _, _>(move |_, (service, module), _| {
             let member = keeper.member(&service).filter(|member| member.leads());
-            async move { Ok((member.ok_or_else(not_here)?.upgrade(module).await, NOTHING)) }
+            async move {
+                let upgraded = member.ok_or_else(not_here)?.upgrade(module).await;
+                let unknown =
+                    "the service moved meanwhile, with one module or the other; upgrade it again";
+                Ok((
+                    upgraded.ok_or_else(|| RemoteError::new(RemoteCode::Unavailable, unknown))?,
+                    NOTHING,
+                ))
+            }
         });
         let ports = Arc::clone(&self.ports);
         router.node_call::<GetFront, _, _>(move |_, (), _| {

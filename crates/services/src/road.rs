@@ -13,7 +13,7 @@ use crate::host::{Refusal, Replies};
 use crate::keeper::Keeper;
 use crate::methods::{CloseChannel, Exchange, ExchangeRequest};
 use crate::passage::{Passage, PassageError};
-use crate::transfer::NOTHING;
+use crate::state::transfer::NOTHING;
 
 /// Pause before the service is looked for again.
 const PAUSE: Duration = Duration::from_millis(5);

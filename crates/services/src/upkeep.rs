@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use onefold_pair::Position;
+use futures::{StreamExt, stream};
+use onefold_pair::Mark;
 use onefold_transport::Class;
 use onefold_types::{NodeId, Timestamp};
 
@@ -14,8 +15,8 @@ use crate::context::wall_ms;
 use crate::host::Member;
 use crate::keeper::Keeper;
 use crate::methods::GetFront;
-use crate::snapshots;
-use crate::transfer::NOTHING;
+use crate::state::snapshots;
+use crate::state::transfer::NOTHING;
 
 /// How often services are looked at.
 const ROUND: Duration = Duration::from_secs(2);
@@ -25,6 +26,12 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Most bytes of a service's snapshots in a second, on average: large states are written less often.
 const SNAPSHOT_BYTES_PER_SECOND: u64 = 8 << 20;
+
+/// Most bytes in a second that are restored to check them: an increment is checked with all that it builds on.
+const CHECKED_BYTES_PER_SECOND: u64 = 64 << 20;
+
+/// Most services of a node whose snapshots are written at once.
+const SNAPSHOTS_MAX: usize = 4;
 
 /// How often dead fronts are looked for.
 const FRONTS_INTERVAL: Duration = Duration::from_secs(10);
@@ -36,11 +43,19 @@ const FRONT_TIMEOUT: Duration = Duration::from_secs(1);
 const FRONT_SILENCE: Duration = Duration::from_secs(60);
 
 /// What was written of a service last.
+#[derive(Default)]
 struct Written {
-    token: u64,
-    position: Position,
-    at: Instant,
-    took_bytes: u64,
+    writer: snapshots::Writer,
+    mark: Mark,
+    next_at: Option<Instant>,
+}
+
+impl Written {
+    fn is_due(&self, member: &Member) -> bool {
+        // The checkpoint of a snapshot is followed by the entry that compares it.
+        let has_changed = member.report().position != self.mark.position.next();
+        self.next_at.is_none_or(|at| has_changed && Instant::now() >= at)
+    }
 }
 
 /// A node's front, and when it said so.
@@ -57,10 +72,19 @@ pub(crate) async fn run(keeper: Arc<Keeper>) {
     loop {
         tokio::time::sleep(ROUND).await;
         let services = keeper.catalog.get();
-        written.retain(|name, _| services.contains_key(name));
+        let mut before = std::mem::take(&mut written);
+        let mut rounds = Vec::new();
         for member in keeper.all().into_iter().filter(|member| member.leads()) {
-            snapshot(&keeper, &member, &mut written).await;
+            let (keeper, token) = (&keeper, member.deployment.token);
+            let mut last: Written = before.remove(&token).unwrap_or_default();
+            rounds.push(async move {
+                if last.is_due(&member) {
+                    Box::pin(snapshot(keeper, &member, &mut last)).await;
+                }
+                (token, last)
+            });
         }
+        written = stream::iter(rounds).buffer_unordered(SNAPSHOTS_MAX).collect().await;
         if looked_at.elapsed() >= FRONTS_INTERVAL {
             looked_at = Instant::now();
             close_orphans(&keeper, &mut fronts).await;
@@ -88,33 +112,30 @@ async fn tidy(keeper: &Keeper, services: &Services) {
     let _ = tokio::task::spawn_blocking(tidying).await;
 }
 
-/// Writes a service's state into the cluster's files, if it has changed and it is time.
-async fn snapshot(keeper: &Keeper, member: &Member, written: &mut BTreeMap<String, Written>) {
-    let (name, token) = (&member.deployment.name, member.deployment.token);
-    let position = member.report().position;
-    if let Some(last) = written.get(name).filter(|last| last.token == token) {
-        let pause = Duration::from_secs(last.took_bytes / SNAPSHOT_BYTES_PER_SECOND);
-        if last.position == position || last.at.elapsed() < pause.max(SNAPSHOT_INTERVAL) {
-            return;
-        }
-    }
-    let Some(view) = member.view() else { return };
+/// Writes a service's state into the cluster's files.
+async fn snapshot(keeper: &Keeper, member: &Arc<Member>, last: &mut Written) {
+    let service = &member.deployment.name;
     let Some(base) = member.image().await else { return };
-    let bytes = base.image.chunks.iter().flatten().map(|chunk| chunk.bytes().len() as u64).sum();
-    match snapshots::keep(&keeper.context, &member.deployment, view.epoch, &base).await {
-        Ok(()) => {
-            member.note_snapshot(Timestamp(wall_ms()));
-            let position = member.report().position;
-            let now = Written { token, position, at: Instant::now(), took_bytes: bytes };
-            written.insert(name.clone(), now);
-            let covered = base.state.mark().position;
-            if let Some(journal) = &member.journal
-                && let Err(error) = journal.forget(covered).await
-            {
-                tracing::debug!(service = name, "its log stays as long as it is: {error}");
-            }
-        }
-        Err(error) => tracing::warn!(service = name, "no snapshot is written: {error}"),
+    let (Some(view), mark) = (member.view(), base.state.mark()) else { return };
+    // A state that a fail-over can still undo would not fit the log that the next primary writes.
+    if !member.is_safe(mark.position).await {
+        return;
+    }
+    last.next_at = Some(Instant::now() + SNAPSHOT_INTERVAL);
+    let bytes =
+        match last.writer.write(&keeper.context, &member.deployment, view.epoch, &base).await {
+            Ok(bytes) => bytes,
+            Err(error) => return tracing::warn!(service, "no snapshot is written: {error}"),
+        };
+    member.note_snapshot(Timestamp(wall_ms()));
+    let seconds =
+        (bytes / SNAPSHOT_BYTES_PER_SECOND).max(base.image.bytes() / CHECKED_BYTES_PER_SECOND);
+    last.next_at = Some(Instant::now() + Duration::from_secs(seconds).max(SNAPSHOT_INTERVAL));
+    last.mark = mark;
+    if let Some(journal) = &member.journal
+        && let Err(error) = journal.forget(mark.position).await
+    {
+        tracing::debug!(service, "its log stays as long as it is: {error}");
     }
 }
 

@@ -26,6 +26,11 @@ impl Chunk {
         Self { hash: xxh3_64(bytes), bytes: bytes.into() }
     }
 
+    /// The hash of the bytes.
+    pub const fn hash(&self) -> u64 {
+        self.hash
+    }
+
     /// The bytes.
     pub fn bytes(&self) -> &[u8] {
         &self.bytes
@@ -50,6 +55,11 @@ impl Image {
         Digest(present.fold(seed, |hash, (index, chunk)| {
             xxh3_64_with_seed(&chunk.hash.to_le_bytes(), hash ^ index as u64)
         }))
+    }
+
+    /// Bytes of the chunks that have more than zeros.
+    pub fn bytes(&self) -> u64 {
+        self.chunks.iter().flatten().map(|chunk| chunk.bytes.len() as u64).sum()
     }
 
     /// The places of the chunks that differ from an earlier image, those that are zeros now included.

@@ -5,16 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use onefold_admin::{ServiceLine, ServiceReport};
 use onefold_pair::{
-    Backup, BackupOutput, Base, ChannelId, Epoch, Inbound, Installed, Log, Message, Mode, ModuleId,
-    Orders, Position, Primary, PrimaryOutput, ReplicaId, Service, View,
+    Backup, BackupOutput, Base, ChannelId, Epoch, Inbound, Installed, Log, Mark, Message, ModuleId,
+    Orders, Position, Primary, ReplicaId, Service, View,
 };
-use onefold_transport::{Class, MethodId};
 use onefold_types::{NodeId, Timestamp};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::desk::{Answer, Desk, Refusal, Replies};
@@ -24,35 +21,10 @@ use super::queue::{Asked, Order, Queue};
 use super::runner::Runner;
 use super::writer;
 use crate::context::Context;
-use crate::journal::Journal;
 use crate::library::Shelf;
 use crate::passage::PassageError;
+use crate::state::journal::Journal;
 use crate::store::Deployment;
-
-/// Messages between the members of pairs.
-pub(crate) const MESSAGES: MethodId = MethodId(400);
-
-/// What a message has beside its entries and the service's name, or little less.
-const HEAD_BYTES: usize = 128;
-
-/// A message between members, and of which service.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Letter {
-    pub(crate) service: String,
-    pub(crate) token: u64,
-    pub(crate) message: Message,
-}
-
-impl Letter {
-    pub(crate) fn encode(&self) -> Bytes {
-        let entries: usize = match &self.message {
-            Message::Records(records) => records.entries.iter().map(|it| it.len() + 4).sum(),
-            Message::Held(_) | Message::Withdrawn { .. } => 0,
-        };
-        let bytes = Vec::with_capacity(entries + self.service.len() + HEAD_BYTES);
-        postcard::to_extend(self, bytes).expect("plain data always serializes").into()
-    }
-}
 
 /// What a replica begins with.
 pub(crate) struct Start {
@@ -87,16 +59,19 @@ pub(crate) enum MemberEnd {
     Failed(String),
 }
 
-/// Messages with entries that may be on their way to the backup at once. What comes meanwhile goes together
-/// in the next one: under load that costs both members far less than a message for each request.
-const MESSAGES_UNDER_WAY_MAX: usize = 2;
-
 /// Ticks in which nothing happened after which a replica rests. By then everything that is sent again
 /// would have been.
 const AWAKE_TICKS: u32 = 10;
 
-/// Of the ticks of a replica that rests, every so-manieth counts: a node may have many that nobody uses.
-const RESTING_TICKS: u32 = 20;
+/// Of a node's ticks every so-manieth counts for replicas that rest. It is the same for all of them, so
+/// that their questions travel together: a node may have many that nobody uses.
+const RESTING_TICKS: u64 = 40;
+
+/// How long a snapshot or an upgrade waits to be safe: longer than a stuck backup is waited for.
+const SAFE_PATIENCE: Duration = Duration::from_secs(15);
+
+/// Pause between two looks at that.
+const SAFE_PAUSE: Duration = Duration::from_millis(2);
 
 /// What a member wants of the node.
 pub(crate) enum Wish {
@@ -128,7 +103,7 @@ pub(super) struct Core {
     pub(super) role: Role,
     pub(super) desk: Desk,
     /// Up to where the messages went that the backup has not acknowledged.
-    under_way: VecDeque<Position>,
+    pub(super) under_way: VecDeque<Position>,
 }
 
 /// What is counted of a replica.
@@ -158,9 +133,9 @@ pub(crate) struct Member {
     /// Raised when there is more for the durable log.
     pub(super) unwritten: Notify,
     end: watch::Sender<Option<MemberEnd>>,
-    wishes: mpsc::UnboundedSender<(String, Wish)>,
+    pub(super) wishes: mpsc::Sender<(String, Wish)>,
     /// Ticks since something happened.
-    quiet_ticks: AtomicU32,
+    pub(super) quiet_ticks: AtomicU32,
 }
 
 impl Member {
@@ -169,7 +144,7 @@ impl Member {
         context: Arc<Context>,
         deployment: Deployment,
         start: Start,
-        wishes: mpsc::UnboundedSender<(String, Wish)>,
+        wishes: mpsc::Sender<(String, Wish)>,
     ) -> std::io::Result<Arc<Self>> {
         let Start { service, log, role, journal } = start;
         let (node, mode) = (context.node, deployment.mode);
@@ -240,15 +215,49 @@ impl Member {
             // Who lets go of it without a word has ended.
             return answer.unwrap_or(Err(Refusal::NotHere));
         }
-        let released = match &self.core.lock().role {
-            Role::Primary(primary) => primary.released(self.context.now()),
-            _ => Position::ZERO,
-        };
+        let released = self.released().unwrap_or_default();
         if is_question || taken_at.load(Ordering::Acquire) <= released.0 {
             return Ok(Replies::new());
         }
         let reason = "it takes longer than usual to make a request safe".to_owned();
         Err(Refusal::Final(PassageError::Unavailable { reason }))
+    }
+
+    /// Up to where the output rule lets things leave, if this is the primary.
+    fn released(&self) -> Option<Position> {
+        match &self.core.lock().role {
+            Role::Primary(primary) => Some(primary.released(self.context.now())),
+            _ => None,
+        }
+    }
+
+    /// The output rule for what is no reply: waits until no fail-over can undo an entry. False when that
+    /// does not come to pass here and soon.
+    pub(crate) async fn is_safe(self: &Arc<Self>, position: Position) -> bool {
+        let until = Instant::now() + SAFE_PATIENCE;
+        while let Some(released) = self.released().filter(|_| Instant::now() < until) {
+            if released >= position {
+                return true;
+            }
+            self.as_primary(Primary::keep_contact);
+            tokio::time::sleep(SAFE_PAUSE).await;
+        }
+        false
+    }
+
+    /// Ends if a state that arrives from the primary of a view may take this replica's place. One that comes
+    /// late may not: this replica may have acknowledged what it lacks.
+    pub(crate) fn give_way(&self, view: View, taken: Mark) -> bool {
+        let mut core = self.core.lock();
+        let gives_way = match &core.role {
+            Role::Primary(primary) => primary.gives_way_to(view),
+            Role::Backup(backup) => backup.gives_way_to(view, taken),
+            Role::Changing | Role::Ended => true,
+        };
+        if gives_way {
+            core.role = Role::Ended;
+        }
+        gives_way
     }
 
     /// The client of a channel is gone.
@@ -275,9 +284,9 @@ impl Member {
     }
 
     /// Time passed.
-    pub(crate) fn tick(self: &Arc<Self>) {
+    pub(crate) fn tick(self: &Arc<Self>, tick: u64) {
         let quiet = self.quiet_ticks.fetch_add(1, Ordering::Relaxed);
-        if quiet >= AWAKE_TICKS && !quiet.is_multiple_of(RESTING_TICKS) {
+        if quiet >= AWAKE_TICKS && !tick.is_multiple_of(RESTING_TICKS) {
             return;
         }
         self.advance(|role, now| match role {
@@ -332,36 +341,30 @@ impl Member {
 
     /// Keeps the log behind a position for a node that the state is on its way to.
     pub(crate) fn promise(self: &Arc<Self>, behind: Option<Position>) {
-        self.step(|role, _| {
-            if let Role::Primary(primary) = role {
-                primary.promise(behind);
-            }
-        });
+        self.as_primary(|primary, _| primary.promise(behind));
     }
 
     /// A node installed the state. False if that came too late.
     pub(crate) fn invite(self: &Arc<Self>, node: NodeId, installed: Installed) -> bool {
-        let mut is_invited = false;
-        self.step(|role, now| {
-            if let Role::Primary(primary) = role {
-                is_invited = primary.invite(node, installed, now);
-            }
-        });
-        is_invited
+        self.as_primary(|primary, now| primary.invite(node, installed, now)) == Some(true)
     }
 
-    /// The state as it is now; `None` when the replica ends.
+    /// The state as it is now; `None` when the replica ends or hands over.
     pub(crate) async fn image(&self) -> Option<Base> {
         let (answer, image) = oneshot::channel();
         self.queue.order(Order::Image { answer });
         image.await.ok()
     }
 
-    /// Puts another module in the place of the present one; says why that failed.
-    pub(crate) async fn upgrade(&self, module: ModuleId) -> Option<String> {
-        let (answer, failure) = oneshot::channel();
+    /// Puts another module in the place of the present one; says why that failed. `None` when it is not
+    /// known which one holds.
+    pub(crate) async fn upgrade(self: &Arc<Self>, module: ModuleId) -> Option<Option<String>> {
+        let (answer, upgraded) = oneshot::channel();
         self.queue.order(Order::Upgrade { module, answer });
-        failure.await.unwrap_or_else(|_| Some("it moved to another node meanwhile".to_owned()))
+        match upgraded.await.ok()? {
+            Ok(position) => self.is_safe(position).await.then_some(None),
+            Err(reason) => Some(Some(reason)),
+        }
     }
 
     /// Lets the backup lead as soon as it has everything.
@@ -442,150 +445,5 @@ impl Member {
         // Whoever carries out orders or writes the log looks up.
         self.orders.send_modify(|_| {});
         self.unwritten.notify_one();
-    }
-
-    /// Sends entries that were made, unless enough are on their way: then they go when the next word of the
-    /// backup comes, or time passes.
-    pub(super) fn flush(self: &Arc<Self>) {
-        let is_full = self.core.lock().under_way.len() >= MESSAGES_UNDER_WAY_MAX;
-        self.step(|role, now| {
-            if let Role::Primary(primary) = role
-                && !is_full
-            {
-                primary.flush(now);
-            }
-        });
-    }
-
-    /// Does something that wakes a replica which rests.
-    pub(super) fn step(self: &Arc<Self>, step: impl FnOnce(&mut Role, u64)) {
-        self.quiet_ticks.store(0, Ordering::Relaxed);
-        self.advance(step);
-    }
-
-    /// Steps the core, lets replies go that may, and does what the core says.
-    fn advance(self: &Arc<Self>, step: impl FnOnce(&mut Role, u64)) {
-        let now = self.context.now();
-        let mut core = self.core.lock();
-        step(&mut core.role, now);
-        let mut end = None;
-        match &mut core.role {
-            Role::Primary(_) => end = self.carry_out_primary(&mut core, now),
-            Role::Backup(backup) => {
-                for output in backup.take_outputs() {
-                    self.quiet_ticks.store(0, Ordering::Relaxed);
-                    end = end.or(self.carry_out_backup(output));
-                }
-            }
-            Role::Changing | Role::Ended => {}
-        }
-        drop(core);
-        if let Some(end) = end {
-            self.finish(end);
-        }
-    }
-
-    fn carry_out_primary(self: &Arc<Self>, core: &mut Core, now: u64) -> Option<MemberEnd> {
-        let Core { role, desk, under_way } = core;
-        let Role::Primary(primary) = role else { return None };
-        let released = primary.released(now);
-        desk.release(released);
-        while under_way.pop_front_if(|end| *end <= released).is_some() {}
-        let has_orders = !self.orders.borrow().0.waiting.is_empty();
-        if desk.is_waiting() || has_orders {
-            self.quiet_ticks.store(0, Ordering::Relaxed);
-            primary.keep_contact(now);
-        }
-        if has_orders {
-            self.orders.send_if_modified(|(_, safe)| std::mem::replace(safe, released) < released);
-        }
-        self.queue.set_accepts(primary.accepts());
-        let mut has_handed_over = false;
-        for output in primary.take_outputs() {
-            self.quiet_ticks.store(0, Ordering::Relaxed);
-            match output {
-                PrimaryOutput::Send { to, message } => {
-                    if let Message::Records(records) = &message
-                        && !records.entries.is_empty()
-                        && self.deployment.mode == Mode::Pair
-                    {
-                        let count = records.entries.len() as u64;
-                        under_way.push_back(Position(records.after.position.0 + count));
-                    }
-                    self.send(to, message);
-                }
-                PrimaryOutput::Propose { from, to } => self.propose(from, to),
-                PrimaryOutput::Ask => self.ask_store(),
-                PrimaryOutput::Lost(_) => {
-                    self.wish(Wish::Backup);
-                }
-                PrimaryOutput::HandedOver(_) => has_handed_over = true,
-                PrimaryOutput::Ended(_) => return Some(MemberEnd::Replaced),
-            }
-        }
-        if !has_handed_over {
-            return None;
-        }
-        // What is here is what the new primary has.
-        desk.close(&Refusal::NotHere);
-        if let Role::Primary(primary) = std::mem::replace(role, Role::Changing) {
-            *role = Role::Backup(primary.demote());
-        }
-        self.queue.set_accepts(false);
-        None
-    }
-
-    fn carry_out_backup(self: &Arc<Self>, output: BackupOutput) -> Option<MemberEnd> {
-        match output {
-            BackupOutput::Send { to, message } => self.send(to, message),
-            BackupOutput::Run(entries) => self.queue.order(Order::Repeat(entries)),
-            BackupOutput::Propose { from, to } => self.propose(from, to),
-            BackupOutput::Ask => self.ask_store(),
-            BackupOutput::Lead(view) => self.queue.order(Order::Lead(view)),
-            BackupOutput::Ended(_) => return Some(MemberEnd::Replaced),
-        }
-        None
-    }
-
-    /// Tells the node what is wanted. It looks by itself, too.
-    pub(super) fn wish(&self, wish: Wish) {
-        let _ = self.wishes.send((self.deployment.name.clone(), wish));
-    }
-
-    fn send(&self, to: NodeId, message: Message) {
-        let Deployment { name: service, token, .. } = &self.deployment;
-        let letter = Letter { service: service.clone(), token: *token, message }.encode();
-        self.context.peers.send_by(to, Class::Call, MESSAGES, letter);
-    }
-
-    fn propose(self: &Arc<Self>, from: View, to: View) {
-        let (store, service) = (self.context.store.clone(), self.deployment.name.clone());
-        self.stored(async move { Some(store.replace(&service, from, to).await) });
-    }
-
-    fn ask_store(self: &Arc<Self>) {
-        let (store, service) = (self.context.store.clone(), self.deployment.name.clone());
-        // Without an answer it is asked again.
-        self.stored(async move { store.view(&service).await.ok() });
-    }
-
-    /// Has the core learn what the store says.
-    fn stored(
-        self: &Arc<Self>,
-        asking: impl Future<Output = Option<Option<View>>> + Send + 'static,
-    ) {
-        let member = Arc::clone(self);
-        self.context.runtime.spawn(async move {
-            let asked_at = member.context.now();
-            match asking.await {
-                Some(Some(view)) => member.step(|role, _| match role {
-                    Role::Primary(primary) => primary.stored(view, asked_at),
-                    Role::Backup(backup) => backup.stored(view, asked_at),
-                    Role::Changing | Role::Ended => {}
-                }),
-                Some(None) => member.finish(MemberEnd::Replaced),
-                None => {}
-            }
-        });
     }
 }

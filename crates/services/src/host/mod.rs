@@ -10,14 +10,17 @@
 //! lets replies go while the program is at its next event.
 
 mod desk;
+mod letter;
 mod member;
 mod orders;
 mod outside;
 mod queue;
 mod runner;
+mod step;
 mod writer;
 
 pub(crate) use desk::{Answer, Refusal, Replies};
-pub(crate) use member::{Letter, MESSAGES, Member, MemberEnd, Start, StartRole, Wish};
+pub(crate) use letter::{Letter, MESSAGES};
+pub(crate) use member::{Member, MemberEnd, Start, StartRole, Wish};
 pub(crate) use orders::forget as forget_orders;
 pub(crate) use outside::cluster;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use onefold_admin::ServiceLine;
 use onefold_files::{FilePath, FilesError};
 use onefold_kv::RangeRequest;
-use onefold_pair::{Finding, Outside, Question};
+use onefold_pair::{Cause, Finding, Outside, Question};
 use onefold_types::Timestamp;
 use parking_lot::Mutex;
 
@@ -15,6 +15,9 @@ use crate::context::{Context, wall_ms};
 
 /// How long a program waits for what it reads.
 const FIND_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Most bytes of a request and of what its event reads: they travel to the backup in one frame.
+const EVENT_BYTES_MAX: usize = 18 << 20;
 
 /// Most lines of a service's log that are kept.
 const LINES_MAX: usize = 2_000;
@@ -46,23 +49,48 @@ impl Lines {
 
 /// What a primary's program reads.
 pub(super) struct Cluster {
-    pub(super) context: Arc<Context>,
-    pub(super) lines: Arc<Lines>,
+    context: Arc<Context>,
+    lines: Arc<Lines>,
+    /// What the present event may still read.
+    room_bytes: usize,
 }
 
 /// The cluster for a program that nobody runs yet.
 pub(crate) fn cluster(context: Arc<Context>) -> impl Outside {
-    Cluster { context, lines: Arc::default() }
+    Cluster::new(context, Arc::default())
+}
+
+impl Cluster {
+    pub(super) fn new(context: Arc<Context>, lines: Arc<Lines>) -> Self {
+        Self { context, lines, room_bytes: EVENT_BYTES_MAX }
+    }
+
+    /// The next event begins.
+    pub(super) fn begin(&mut self, cause: &Cause) {
+        let taken = if let Cause::Message { bytes, .. } = cause { bytes.len() } else { 0 };
+        self.room_bytes = EVENT_BYTES_MAX.saturating_sub(taken);
+    }
 }
 
 impl Outside for Cluster {
     fn find(&mut self, question: &Question) -> Finding {
-        let finding = tokio::time::timeout(FIND_TIMEOUT, find(&self.context, question));
-        let late = |_| Finding::Failed("it was not read in time".to_owned());
-        // A timeout is made within the runtime that counts it.
-        let runtime = self.context.runtime.clone();
-        let _guard = runtime.enter();
-        runtime.block_on(finding).unwrap_or_else(late)
+        // A timeout has to be made within the runtime that counts it.
+        let finding =
+            async { tokio::time::timeout(FIND_TIMEOUT, find(&self.context, question)).await };
+        match self.context.runtime.block_on(finding) {
+            Err(_) => Finding::Failed("it was not read in time".to_owned()),
+            Ok(Finding::Found(bytes)) if bytes.len() > self.room_bytes => {
+                let most = EVENT_BYTES_MAX >> 20;
+                Finding::Failed(format!(
+                    "an event takes in {most} MiB at most; read the rest in the next"
+                ))
+            }
+            Ok(Finding::Found(bytes)) => {
+                self.room_bytes -= bytes.len();
+                Finding::Found(bytes)
+            }
+            Ok(finding) => finding,
+        }
     }
 
     fn log(&mut self, line: &str) {

@@ -43,8 +43,8 @@ pub(super) enum Order {
     CloseOrphans { alive: BTreeSet<u64> },
     /// The first of the service's orders was carried out, or was not.
     Done { number: u64, problem: Option<String> },
-    /// Put another module in the place of this one; the answer is why that failed.
-    Upgrade { module: ModuleId, answer: oneshot::Sender<Option<String>> },
+    /// Put another module in the place of this one; the answer is the entry that did it, or why that failed.
+    Upgrade { module: ModuleId, answer: oneshot::Sender<Result<Position, String>> },
     /// Take an image of the present state.
     Image { answer: oneshot::Sender<Base> },
     /// Let the backup lead.
@@ -81,7 +81,12 @@ pub(super) struct Queue {
 
 impl Queue {
     pub(super) fn order(&self, order: Order) {
-        self.lists.lock().orders.push_back(order);
+        let mut lists = self.lists.lock();
+        // Whoever waits for the answer to an order that nobody will take learns so when it is dropped.
+        if !lists.ended {
+            lists.orders.push_back(order);
+        }
+        drop(lists);
         self.news.notify_one();
     }
 
@@ -144,5 +149,18 @@ impl Queue {
                 Some(_) => {}
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nobody_waits_for_a_replica_that_has_ended() {
+        let (queue, (answer, mut image)) = (Queue::default(), oneshot::channel());
+        queue.end();
+        queue.order(Order::Image { answer });
+        assert_eq!(image.try_recv().err(), Some(oneshot::error::TryRecvError::Closed));
     }
 }

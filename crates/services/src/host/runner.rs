@@ -45,10 +45,18 @@ pub(super) struct Runner {
     missing: BTreeSet<u64>,
 }
 
+impl Drop for Runner {
+    /// A replica whose thread panicked would go on saying that it is there, and nobody would take over.
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.member.finish(MemberEnd::Failed("its thread panicked".to_owned()));
+        }
+    }
+}
+
 impl Runner {
     pub(super) fn new(member: Arc<Member>, service: Service<Shelf>) -> Self {
-        let outside =
-            Cluster { context: Arc::clone(&member.context), lines: Arc::clone(&member.lines) };
+        let outside = Cluster::new(Arc::clone(&member.context), Arc::clone(&member.lines));
         Self {
             member,
             service,
@@ -118,7 +126,8 @@ impl Runner {
         for asked in messages {
             self.take(asked)?;
         }
-        self.flush()
+        // Under load there is no pause in which timers would get their turn.
+        self.ring()
     }
 
     /// Handles a client's message, or finds the replies to one that was handled.
@@ -222,8 +231,9 @@ impl Runner {
             Order::Image { answer } => {
                 if self.runs() {
                     self.checkpoint()?;
+                    self.count();
+                    let _ = answer.send(self.service.base().clone());
                 }
-                let _ = answer.send(self.service.base().clone());
                 Ok(())
             }
             Order::Stop { answer } => {
@@ -231,11 +241,7 @@ impl Runner {
                 Ok(())
             }
             Order::HandOver => {
-                self.member.step(|role, _| {
-                    if let Role::Primary(primary) = role {
-                        primary.hand_over();
-                    }
-                });
+                self.member.as_primary(|primary, _| primary.hand_over());
                 Ok(())
             }
         }
@@ -284,14 +290,13 @@ impl Runner {
         };
         let reading = async {
             match journal.fence(view.epoch).await {
-                true => journal.read(held).await,
+                // The log may end before what this node was sent.
+                true => Ok((journal.read(held).await?, journal.end().await?)),
                 false => Err("another node leads since".to_owned()),
             }
         };
         match self.member.context.runtime.block_on(reading) {
-            Ok(entries) => {
-                // The log may end before what this node was sent.
-                let durable = self.member.context.runtime.block_on(journal.end());
+            Ok((entries, durable)) => {
                 self.member.step(|role, _| {
                     if let Role::Backup(backup) = role {
                         backup.recover(entries);
@@ -324,23 +329,24 @@ impl Runner {
     fn upgrade(
         &mut self,
         module: ModuleId,
-        answer: oneshot::Sender<Option<String>>,
+        answer: oneshot::Sender<Result<Position, String>>,
     ) -> Result<(), ApartError> {
         if !self.runs() {
-            let _ = answer.send(Some("the service is busy or moves; try again".to_owned()));
+            let _ = answer.send(Err("the service is busy or moves; try again".to_owned()));
             return Ok(());
         }
         let faults = self.member.counts.faults.load(Ordering::Relaxed);
-        self.make(Cause::Upgrade { module })?;
+        let position = self.make(Cause::Upgrade { module })?;
         let has_failed = self.member.counts.faults.load(Ordering::Relaxed) > faults;
         let reason = || self.member.lines().pop().map(|line| line.text).unwrap_or_default();
-        let _ = answer.send(has_failed.then(reason));
+        let _ = answer.send(if has_failed { Err(reason()) } else { Ok(position) });
         self.flush()
     }
 
     /// Makes an entry. What comes of it leaves when it is safe.
     fn make(&mut self, cause: Cause) -> Result<Position, ApartError> {
         let began = Instant::now();
+        self.outside.begin(&cause);
         let member = &self.member;
         let since = |position| match &member.core.lock().role {
             Role::Primary(primary) => primary.log().behind(position).cloned().collect(),
@@ -385,11 +391,9 @@ impl Runner {
         (self.entries, self.bytes, self.time) = (0, 0, Duration::ZERO);
         self.count_memory();
         let base = self.service.base().state.mark().position;
-        self.member.step(|role, now| {
-            if let Role::Primary(primary) = role {
-                primary.flush(now);
-                primary.forget(base);
-            }
+        self.member.as_primary(|primary, now| {
+            primary.flush(now);
+            primary.forget(base);
         });
         self.member.unwritten.notify_one();
         Ok(())
@@ -417,8 +421,7 @@ impl Runner {
     }
 
     fn count_memory(&self) {
-        let chunks = &self.service.base().image.chunks;
-        let bytes = chunks.iter().flatten().map(|chunk| chunk.bytes().len() as u64).sum();
+        let bytes = self.service.base().image.bytes();
         self.member.counts.memory_bytes.store(bytes, Ordering::Relaxed);
     }
 }

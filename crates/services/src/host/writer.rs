@@ -8,7 +8,7 @@ use bytes::Bytes;
 use onefold_pair::{Epoch, Position};
 
 use super::member::{Member, MemberEnd, Role};
-use crate::journal::Journal;
+use crate::state::journal::Journal;
 
 /// Most bytes of one record.
 const RECORD_BYTES_MAX: usize = 1 << 20;
@@ -23,17 +23,25 @@ pub(super) async fn write(member: Arc<Member>, journal: Journal) {
             member.unwritten.notified().await;
             continue;
         };
-        match journal.write(epoch, behind, &entries).await {
-            Ok(true) => member.step(|role, _| {
-                if let Role::Primary(primary) = role {
-                    primary.persisted(Position(behind.0 + entries.len() as u64));
-                }
-            }),
-            Ok(false) => member.finish(MemberEnd::Replaced),
-            Err(error) => {
-                tracing::debug!("writing a service's log: {error}");
-                tokio::time::sleep(RETRY_PAUSE).await;
+        let is_written = loop {
+            // The very same record again: a longer one could be overwritten by a first try that is late.
+            match journal.write(epoch, behind, &entries).await {
+                Ok(is_written) => break is_written,
+                Err(_) if member.end().is_some() => return,
+                Err(error) => tracing::debug!("writing a service's log: {error}"),
             }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        };
+        // The replica may have handed over meanwhile, and may even lead again.
+        if !member.leads() || member.fenced.load(Ordering::Relaxed) != epoch.0 {
+            continue;
+        }
+        if is_written {
+            member.as_primary(|primary, _| {
+                primary.persisted(Position(behind.0 + entries.len() as u64))
+            });
+        } else {
+            member.finish(MemberEnd::Replaced);
         }
     }
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use crate::context::Context;
 use crate::methods::{Install, Piece};
-use crate::snapshot::{Decoder, encode};
+use crate::state::format::{Decoder, encode};
 use crate::store::Deployment;
 
 /// How long a node may take for one piece; for the last one it makes the program, too.
@@ -100,7 +100,7 @@ pub(crate) async fn install(
     deployment: &Deployment,
     base: Base,
 ) -> Result<Service<crate::library::Shelf>, String> {
-    let shelf = context.library.shelf(deployment.memory_bytes_max);
+    let shelf = context.library.shelf(deployment);
     let installing = tokio::task::spawn_blocking(move || Service::install(shelf, base));
     let installed = installing.await.map_err(|_| "making the program failed".to_owned())?;
     installed.map_err(|error| error.to_string())

@@ -1,5 +1,7 @@
 //! Keeps the replicas on this node as the views say, and each service served by somebody.
 
+mod take_up;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,25 +10,21 @@ use std::time::{Duration, Instant};
 use futures::future::{BoxFuture, join_all};
 use onefold_kv::Kv;
 use onefold_pair::limits::ABANDONED_MS;
-use onefold_pair::{Base, Cause, Epoch, Fault, Installed, Log, Mode, Service, View};
+use onefold_pair::{Base, Installed, Log, Mode, View};
 use onefold_replica::Lives;
-use onefold_transport::Class;
 use onefold_types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::catalog::{Catalog, Known, Services};
-use crate::context::{Context, wall_ms};
+use crate::context::Context;
 use crate::host::{Member, MemberEnd, Start, StartRole, Wish};
-use crate::journal::Journal;
-use crate::library::Shelf;
-use crate::methods::Holds;
 use crate::placement::{Neighbourhood, choose};
-use crate::snapshots;
-use crate::states::States;
+use crate::state::journal::Journal;
+use crate::state::kept::States;
+use crate::state::transfer;
 use crate::store::Deployment;
-use crate::transfer::{self, NOTHING};
 
 /// How often replicas are told that time passes.
 const TICK: Duration = Duration::from_millis(50);
@@ -34,14 +32,14 @@ const TICK: Duration = Duration::from_millis(50);
 /// How often all services are looked at when nothing happens.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long another node may take to say whether it has a replica.
-const HOLDS_TIMEOUT: Duration = Duration::from_secs(1);
-
 /// How long a backup may take to lead when this node stops.
 const HAND_OVER_PATIENCE: Duration = Duration::from_secs(1);
 
 /// How long a node is not asked again to take a replica after it failed to.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
+
+/// How long the members of a durable service are waited for: its log has all that they have.
+const DURABLE_ABANDONED_MS: u64 = 3_000;
 
 /// The replicas of a node, and what it takes to keep them.
 pub(crate) struct Keeper {
@@ -49,7 +47,7 @@ pub(crate) struct Keeper {
     pub(crate) catalog: Catalog,
     pub(crate) members: Mutex<BTreeMap<String, Arc<Member>>>,
     pub(crate) neighbourhood: Mutex<Neighbourhood>,
-    pub(crate) wishes: mpsc::UnboundedSender<(String, Wish)>,
+    pub(crate) wishes: mpsc::Sender<(String, Wish)>,
     /// Services for which something is under way.
     busy: Mutex<BTreeSet<String>>,
     /// Nodes that could not take a replica lately.
@@ -73,7 +71,7 @@ pub type Journals = Box<dyn Fn() -> BoxFuture<'static, Result<Arc<dyn Kv>, Strin
 impl Keeper {
     pub(crate) fn new(
         context: Arc<Context>,
-        wishes: mpsc::UnboundedSender<(String, Wish)>,
+        wishes: mpsc::Sender<(String, Wish)>,
         leads: Box<dyn Fn() -> bool + Send + Sync>,
         journals: Journals,
         states: States,
@@ -113,7 +111,7 @@ impl Keeper {
     /// Works until it shall stop.
     pub(crate) async fn run(
         self: Arc<Self>,
-        mut wishes: mpsc::UnboundedReceiver<(String, Wish)>,
+        mut wishes: mpsc::Receiver<(String, Wish)>,
         mut lives: tokio::sync::watch::Receiver<Lives>,
         stop: CancellationToken,
     ) {
@@ -122,13 +120,14 @@ impl Keeper {
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let mut known = Lives::new();
+        let (mut known, mut tick) = (Lives::new(), 0);
         loop {
             let has_members = !self.members.lock().is_empty();
             tokio::select! {
                 () = stop.cancelled() => return,
                 _ = ticks.tick(), if has_members => {
-                    self.all().iter().for_each(Member::tick);
+                    tick += 1;
+                    self.all().iter().for_each(|member| member.tick(tick));
                     continue;
                 }
                 _ = lives.changed() => {
@@ -251,8 +250,12 @@ impl Keeper {
             abandoned.remove(name);
             return false;
         }
-        // Who has served nobody yet has nothing to lose.
-        let patience = if epoch.0 == 0 { 0 } else { ABANDONED_MS };
+        let patience = match known.deployment.mode {
+            // Who has served nobody yet has nothing to lose.
+            _ if epoch.0 == 0 => 0,
+            Mode::Durable => DURABLE_ABANDONED_MS,
+            Mode::Pair => ABANDONED_MS,
+        };
         let since = abandoned.entry(name.clone()).or_insert_with(Instant::now);
         since.elapsed() >= Duration::from_millis(patience)
     }
@@ -274,122 +277,6 @@ impl Keeper {
             };
             store.replace(&service, view, next).await;
         });
-    }
-
-    /// Begins to serve a service whose view names this node and which nobody runs here.
-    async fn take_up(self: Arc<Self>, known: Known, is_given_up: bool) {
-        match self.try_to_take_up(&known, is_given_up).await {
-            Ok(()) => {}
-            Err(problem) => self.note(&known.deployment, &problem).await,
-        }
-    }
-
-    async fn try_to_take_up(&self, known: &Known, is_given_up: bool) -> Result<(), String> {
-        let Known { deployment, view, .. } = known;
-        let (context, node) = (&self.context, self.context.node);
-        let kept = self.kept(deployment, *view).await;
-        let other = if view.primary == node { view.backup } else { Some(view.primary) };
-        // This node lost what it had, or knows that the other one may have gone on since.
-        let is_asked = !is_given_up && (kept.is_none() || view.primary != node);
-        let is_elsewhere = match other.filter(|_| is_asked) {
-            Some(other) => self.may_be_held(other, &deployment.name).await,
-            None => false,
-        };
-        if is_elsewhere || (kept.is_none() && view.primary != node) {
-            return Ok(());
-        }
-        let is_first = view.epoch.0 == 0;
-        let next = match is_first {
-            true => View { epoch: view.epoch.next(), ..*view },
-            false => view.succeeded_by(node, None),
-        };
-        let journal = self.journal(deployment).await?;
-        let has_everything = is_first || kept.is_some() || journal.is_some();
-        let service = match (kept, is_first) {
-            (Some(base), _) => transfer::install(context, deployment, base).await?,
-            (None, true) => first(context, deployment).await?,
-            (None, false) => match snapshots::read(context, deployment).await? {
-                Some(base) => transfer::install(context, deployment, base).await?,
-                None => first(context, deployment).await?,
-            },
-        };
-        if is_first && journal.is_some() {
-            // The durable log goes on from here.
-            let kept = snapshots::keep(context, deployment, view.epoch, service.base()).await;
-            kept.map_err(|error| format!("its first snapshot cannot be written: {error}"))?;
-        }
-        if self.leaves.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        if !is_first {
-            // Should this node die, it must not take what it kept for the state of the next view.
-            let (states, deployment, epoch) = (self.states.clone(), deployment.clone(), view.epoch);
-            let aging = tokio::task::spawn_blocking(move || states.age(&deployment, epoch));
-            let aged = aging.await.map_err(|_| "its state on this node's disk is in the way")?;
-            aged.map_err(|error| format!("its state on this node's disk is in the way: {error}"))?;
-        }
-        let asked_at = context.now();
-        if context.store.replace(&deployment.name, *view, next).await != Some(next) {
-            return Ok(());
-        }
-        let (service, log) = match &journal {
-            Some(journal) => catch_up(journal, next.epoch, service).await?,
-            None => {
-                let log = Log::after(service.mark());
-                (service, log)
-            }
-        };
-        if !has_everything {
-            let lost = "all who ran it were gone: it was begun anew from its last snapshot, and what came after \
-                        that is lost";
-            self.note(deployment, &format!("{lost} (epoch {})", next.epoch)).await;
-        }
-        let role = StartRole::Primary { view: next, asked_at, is_anew: !has_everything };
-        self.host(deployment.clone(), Start { service, log, role, journal });
-        Ok(())
-    }
-
-    /// What this node kept of a service when it was stopped as a member of this view.
-    async fn kept(&self, deployment: &Deployment, view: View) -> Option<Base> {
-        let View { epoch, primary, .. } = view;
-        // Who was to lead, and stopped before it heard of that, has answered nobody since.
-        let is_unheard = primary == self.context.node;
-        let before = epoch.before();
-        let (states, deployment) = (self.states.clone(), deployment.clone());
-        let reading = tokio::task::spawn_blocking(move || {
-            let kept = states.read(&deployment, epoch);
-            kept.or_else(|| states.read(&deployment, before).filter(|_| is_unheard))
-        });
-        reading.await.ok().flatten()
-    }
-
-    /// The view of a service of which this node has a replica, or kept the state when it was stopped.
-    ///
-    /// # Errors
-    /// When that is not known yet.
-    pub(crate) async fn holds(&self, service: &str) -> Result<Option<View>, String> {
-        if let Some(member) = self.member(service) {
-            return Ok(member.view());
-        }
-        let services = self.catalog.get();
-        let known = services.get(service).ok_or("this node does not know the service yet")?;
-        let view = self.context.store.view(service).await.map_err(|error| error.to_string())?;
-        let Some(view) = view else { return Ok(None) };
-        Ok(self.kept(&known.deployment, view).await.map(|_| view))
-    }
-
-    /// Whether another node has a replica, or may have one.
-    async fn may_be_held(&self, node: NodeId, service: &str) -> bool {
-        let (peers, service) = (&self.context.peers, service.to_owned());
-        let asking = peers.call::<Holds>(node, Class::Call, &service, NOTHING, HOLDS_TIMEOUT);
-        match asking.await {
-            Ok((view, _)) => view.is_some(),
-            Err(error) => {
-                tracing::debug!(%node, service, "may still run the service: {error}");
-                // Somebody decides about services whose members stay away.
-                true
-            }
-        }
     }
 
     /// The durable log of a service that has one.
@@ -436,16 +323,23 @@ impl Keeper {
         member.promise(None);
     }
 
-    /// Runs a replica on this node, in the place of one that was there.
+    /// Runs a replica on this node, in the place of one that was there and gives way.
     pub(crate) fn host(&self, deployment: Deployment, start: Start) -> Option<Arc<Member>> {
         let name = deployment.name.clone();
-        if let Some(former) = self.members.lock().remove(&name) {
+        let mut members = self.members.lock();
+        if let Some(former) = members.get(&name) {
+            if let StartRole::Backup { view } = start.role
+                && former.deployment.token == deployment.token
+                && !former.give_way(view, start.service.mark())
+            {
+                return None;
+            }
             former.finish(MemberEnd::Replaced);
         }
         let context = Arc::clone(&self.context);
         match Member::start(context, deployment, start, self.wishes.clone()) {
             Ok(member) => {
-                self.members.lock().insert(name, Arc::clone(&member));
+                members.insert(name, Arc::clone(&member));
                 Some(member)
             }
             Err(error) => {
@@ -469,7 +363,8 @@ impl Keeper {
         let service = transfer::install(&self.context, &deployment, base).await?;
         let log = Log::after(service.mark());
         let start = Start { service, log, role: StartRole::Backup { view }, journal };
-        Ok(self.host(deployment, start).and_then(|member| member.installed()))
+        let member = self.host(deployment, start);
+        Ok(member.and_then(|member| member.installed()))
     }
 
     /// Ends all replicas in order: backups take over where there are some, and what is here is kept for the
@@ -488,6 +383,10 @@ impl Keeper {
         join_all(handing).await;
         let keeping = members.into_iter().map(|member| async move {
             let Some((epoch, base)) = member.stop().await else { return };
+            if member.journal.is_some() {
+                // It goes on from its log, which this state may be ahead of.
+                return;
+            }
             let (states, deployment) = (self.states.clone(), member.deployment.clone());
             let name = deployment.name.clone();
             let kept = tokio::task::spawn_blocking(move || states.keep(&deployment, epoch, &base));
@@ -509,46 +408,4 @@ impl Keeper {
             tracing::debug!(service = name, "writing down what went wrong: {error}");
         }
     }
-}
-
-/// A service before its first event that anybody saw.
-async fn first(context: &Arc<Context>, deployment: &Deployment) -> Result<Service<Shelf>, String> {
-    let shelf = context.library.shelf(deployment.memory_bytes_max);
-    let (cluster, module) = (crate::host::cluster(Arc::clone(context)), deployment.module);
-    let beginning = tokio::task::spawn_blocking(move || {
-        let mut cluster = cluster;
-        let mut service = Service::new(shelf, module, rand::random())?;
-        for cause in [Cause::Start, Cause::Checkpoint] {
-            let step = service.run(cause, wall_ms(), &mut cluster, |_| Vec::new());
-            if let Some(fault) = step.map_err(Fault::new)?.fault {
-                return Err(Fault(fault));
-            }
-        }
-        Ok(service)
-    });
-    let begun = beginning.await.map_err(|_| "the program could not be made".to_owned())?;
-    begun.map_err(|fault| format!("the program fails when it begins: {fault}"))
-}
-
-/// Repeats what the durable log has behind a state.
-async fn catch_up(
-    journal: &Journal,
-    epoch: Epoch,
-    mut service: Service<Shelf>,
-) -> Result<(Service<Shelf>, Log), String> {
-    if !journal.fence(epoch).await {
-        return Err("another node leads since".to_owned());
-    }
-    let entries = journal.read(service.mark().position).await?;
-    let repeating = tokio::task::spawn_blocking(move || {
-        let mut log = Log::after(service.base().state.mark());
-        for entry in entries {
-            service.repeat(&entry).map_err(|error| error.to_string())?;
-            log.append(entry);
-            // A checkpoint among them makes what came before unnecessary.
-            log.forget(service.base().state.mark().position);
-        }
-        Ok((service, log))
-    });
-    repeating.await.map_err(|_| "repeating its log failed".to_owned())?
 }

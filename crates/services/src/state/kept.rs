@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use onefold_pair::{Base, Epoch};
 
-use crate::snapshot::{Decoder, encode};
+use crate::state::format::{Decoder, encode};
 use crate::store::Deployment;
 
 const READ_BYTES: usize = 1 << 20;

@@ -3,6 +3,7 @@
 //! ```text
 //! fence/<token>             the epoch that may write, 16 hexadecimal digits
 //! log/<token>/<position>    entries, the first of which has that position
+//! part/<token>/<position>/<number>   the beginning of a record that is too large for one write
 //! ```
 //!
 //! A primary writes the fence before it reads what it lacks. Whoever wrote before cannot write any more,
@@ -14,12 +15,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, KvError, Operation,
-    OperationResponse, PutRequest, RangeRequest, TxnRequest,
+    OperationResponse, PutRequest, RangeRequest, RangeResponse, TxnRequest,
 };
 use onefold_pair::{Epoch, Position};
 
-/// Records that are read at once; each has up to a mebibyte.
+/// Records that are read at once.
 const READ_RECORDS: u64 = 16;
+
+/// Records that are deleted at once.
+const DELETE_RECORDS: u64 = 512;
+
+/// Most bytes of one write.
+const PART_BYTES: usize = 1280 << 10;
 
 /// Pause before the store is asked again that did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -42,6 +49,10 @@ impl Journal {
 
     fn key(&self, position: Position) -> String {
         format!("log/{:016x}/{:016x}", self.token, position.0)
+    }
+
+    fn part_key(&self, position: Position, number: u8) -> String {
+        format!("part/{:016x}/{:016x}/{number:02x}", self.token, position.0)
     }
 
     /// Keeps those out who wrote in earlier epochs. False if somebody did that in a later one. Tries until
@@ -93,106 +104,138 @@ impl Journal {
         entries: &[Bytes],
     ) -> Result<bool, KvError> {
         let value = postcard::to_allocvec(entries).expect("plain data always serializes");
+        let mut parts = value.chunks(PART_BYTES);
+        let last = parts.next_back().unwrap_or_default();
+        let count = u8::try_from(parts.len()).expect("an entry has less than 256 MiB");
+        for (number, part) in (0..count).zip(parts) {
+            if !self.put(epoch, self.part_key(behind.next(), number), part.to_vec()).await? {
+                return Ok(false);
+            }
+        }
+        // Parts count only once the record is there.
+        self.put(epoch, self.key(behind.next()), [&[count], last].concat()).await
+    }
+
+    async fn put(&self, epoch: Epoch, key: String, value: Vec<u8>) -> Result<bool, KvError> {
         let fenced = CompareTarget::Value(fence_value(epoch));
         let request = TxnRequest {
             compare: vec![Compare::new(self.fence_key(), CompareResult::Equal, fenced)],
-            success: vec![Operation::Put(PutRequest::new(self.key(behind.next()), value))],
+            success: vec![Operation::Put(PutRequest::new(key, value))],
             failure: Vec::new(),
         };
         Ok(self.kv.txn(request).await?.succeeded)
     }
 
-    /// The entries behind a position, without a gap. Tries until the store answers.
-    pub(crate) async fn read(&self, behind: Position) -> Result<Vec<Bytes>, String> {
-        // A record may begin at or before the position and go beyond it.
-        let mut from = self.key(self.record_of(behind).await.unwrap_or(behind.next()));
-        let end = self.key(Position(u64::MAX));
-        let (mut next, mut entries) = (behind.next(), Vec::new());
+    /// Tries until the store answers.
+    async fn range(&self, request: RangeRequest) -> RangeResponse {
         loop {
-            let request = RangeRequest {
-                key: from.clone().into(),
-                range_end: end.clone().into(),
-                limit: READ_RECORDS,
-                ..RangeRequest::default()
-            };
-            let found = match self.kv.range(request).await {
-                Ok(found) => found,
-                Err(error) => {
-                    tracing::debug!("reading a service's log: {error}");
-                    tokio::time::sleep(RETRY_PAUSE).await;
-                    continue;
-                }
-            };
-            for record in &found.kvs {
-                let first = position_of(&record.key).ok_or("a record has no position")?;
-                let all: Vec<Bytes> = postcard::from_bytes(&record.value)
-                    .map_err(|error| format!("a record does not decode: {error}"))?;
-                if first > next {
-                    return Err(format!("entries from {next} to {first} are missing"));
-                }
-                let known = usize::try_from(next.0 - first.0).unwrap_or(usize::MAX);
-                for entry in all.into_iter().skip(known) {
-                    entries.push(entry);
-                    next = next.next();
-                }
-            }
-            match found.kvs.last() {
-                Some(last) if found.more => {
-                    from = format!("{}\0", String::from_utf8_lossy(&last.key));
-                }
-                _ => return Ok(entries),
-            }
-        }
-    }
-
-    /// Where the last record begins that begins at or before a position.
-    async fn record_of(&self, position: Position) -> Option<Position> {
-        loop {
-            let request = RangeRequest {
-                key: self.key(Position::ZERO).into(),
-                range_end: self.key(position.next()).into(),
-                limit: 1,
-                keys_only: true,
-                sort_order: onefold_kv::SortOrder::Descend,
-                ..RangeRequest::default()
-            };
-            match self.kv.range(request).await {
-                Ok(found) => return found.kvs.first().and_then(|found| position_of(&found.key)),
+            match self.kv.range(request.clone()).await {
+                Ok(found) => return found,
                 Err(error) => tracing::debug!("reading a service's log: {error}"),
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
-    /// The last entry.
-    pub(crate) async fn end(&self) -> Position {
-        let Some(last) = self.record_of(Position(u64::MAX - 1)).await else {
-            return Position::ZERO;
+    /// The entries behind a position, without a gap.
+    pub(crate) async fn read(&self, behind: Position) -> Result<Vec<Bytes>, String> {
+        // A record may begin at or before the position and go beyond it.
+        let mut from = self.record_of(behind.next()).await.unwrap_or(behind.next());
+        let mut entries = Vec::new();
+        loop {
+            let request = RangeRequest {
+                range_end: self.key(Position(u64::MAX)).into(),
+                limit: READ_RECORDS,
+                ..RangeRequest::key(self.key(from))
+            };
+            let found = self.range(request).await;
+            for record in &found.kvs {
+                let first = position_of(&record.key).ok_or("a record has no position")?;
+                let next = Position(behind.next().0 + entries.len() as u64);
+                if first > next {
+                    return Err(format!("entries from {next} to {first} are missing"));
+                }
+                let known = usize::try_from(next.0 - first.0).unwrap_or(usize::MAX);
+                entries.extend(self.entries(first, &record.value).await?.into_iter().skip(known));
+                from = first.next();
+            }
+            if !found.more {
+                return Ok(entries);
+            }
+        }
+    }
+
+    /// The entries of a record.
+    async fn entries(&self, first: Position, record: &[u8]) -> Result<Vec<Bytes>, String> {
+        let (count, last) = record.split_first().ok_or("a record is empty")?;
+        let mut whole = Vec::new();
+        for number in 0..*count {
+            let found = self.range(RangeRequest::key(self.part_key(first, number))).await;
+            whole.extend_from_slice(&found.kvs.first().ok_or("a record lacks a part")?.value);
+        }
+        whole.extend_from_slice(last);
+        postcard::from_bytes(&whole).map_err(|error| format!("a record does not decode: {error}"))
+    }
+
+    /// Where the last record begins that begins at or before a position.
+    async fn record_of(&self, position: Position) -> Option<Position> {
+        let request = RangeRequest {
+            range_end: self.key(position.next()).into(),
+            limit: 1,
+            keys_only: true,
+            sort_order: onefold_kv::SortOrder::Descend,
+            ..RangeRequest::key(self.key(Position::ZERO))
         };
-        let count = self.read(Position(last.0 - 1)).await.map_or(0, |entries| entries.len());
-        Position(last.0 - 1 + count as u64)
+        position_of(&self.range(request).await.kvs.first()?.key)
+    }
+
+    /// The last entry.
+    pub(crate) async fn end(&self) -> Result<Position, String> {
+        let Some(last) = self.record_of(Position(u64::MAX - 1)).await else {
+            return Ok(Position::ZERO);
+        };
+        let before = last.0.saturating_sub(1);
+        Ok(Position(before + self.read(Position(before)).await?.len() as u64))
     }
 
     /// Removes what a snapshot has: the records before the one that holds the entry behind it.
     pub(crate) async fn forget(&self, up_to: Position) -> Result<(), KvError> {
         let Some(kept) = self.record_of(up_to.next()).await else { return Ok(()) };
-        let request = DeleteRangeRequest {
-            key: self.key(Position::ZERO).into(),
-            range_end: self.key(kept).into(),
-            ..DeleteRangeRequest::default()
-        };
-        self.kv.delete_range(request).await.map(drop)
+        self.delete_before(kept).await
     }
 
     /// Removes the whole log of a service that is removed.
     pub(crate) async fn remove(&self) -> Result<(), KvError> {
-        let request = DeleteRangeRequest {
-            key: self.key(Position::ZERO).into(),
-            range_end: self.key(Position(u64::MAX)).into(),
-            ..DeleteRangeRequest::default()
+        // Without a fence nobody adds to it.
+        self.kv.delete_range(DeleteRangeRequest::key(self.fence_key())).await?;
+        self.delete_before(Position(u64::MAX)).await
+    }
+
+    async fn delete_before(&self, end: Position) -> Result<(), KvError> {
+        self.delete(self.key(Position::ZERO), self.key(end)).await?;
+        self.delete(self.part_key(Position::ZERO, 0), self.part_key(end, 0)).await
+    }
+
+    /// In steps: the store bounds what one revision deletes.
+    async fn delete(&self, start: String, end: String) -> Result<(), KvError> {
+        let (key, range_end) = (Bytes::from(start), Bytes::from(end));
+        let first = RangeRequest {
+            range_end: range_end.clone(),
+            limit: DELETE_RECORDS,
+            keys_only: true,
+            ..RangeRequest::key(key.clone())
         };
-        self.kv.delete_range(request).await?;
-        self.kv.delete_range(DeleteRangeRequest::key(self.fence_key())).await.map(drop)
+        loop {
+            let found = self.kv.range(first.clone()).await?;
+            let Some(last) = found.kvs.last() else { return Ok(()) };
+            let range_end = if found.more { &last.key } else { &range_end }.clone();
+            self.kv
+                .delete_range(DeleteRangeRequest {
+                    range_end,
+                    ..DeleteRangeRequest::key(key.clone())
+                })
+                .await?;
+        }
     }
 }
 

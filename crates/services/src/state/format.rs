@@ -6,6 +6,8 @@
 //!
 //! Numbers are little-endian. The head has everything but the program's memory; chunks that have only
 //! zeros are left out. Whoever installs it checks the state as a whole by its digest.
+//!
+//! An increment has only the chunks that differ from an earlier state; length 0 stands for zeros.
 
 use std::sync::Arc;
 
@@ -38,6 +40,27 @@ pub(crate) struct DecodeError(&'static str);
 
 /// The state in pieces that can be sent or written one after the other.
 pub(crate) fn encode(base: &Base) -> impl Iterator<Item = Bytes> + use<> {
+    encode_since(base, &Outline::default())
+}
+
+/// The hashes of a state's chunks: enough to tell what changed since, without holding on to its memory.
+#[derive(Default)]
+pub(crate) struct Outline(Vec<Option<u64>>);
+
+impl Outline {
+    pub(crate) fn of(image: &Image) -> Self {
+        Self(image.chunks.iter().map(|chunk| chunk.as_deref().map(Chunk::hash)).collect())
+    }
+
+    /// The places at which a later image differs.
+    pub(crate) fn changes(&self, image: &Image) -> Vec<usize> {
+        let Self(now) = Self::of(image);
+        (0..now.len()).filter(|&at| now[at] != self.0.get(at).copied().flatten()).collect()
+    }
+}
+
+/// The same for who has an earlier state.
+pub(crate) fn encode_since(base: &Base, earlier: &Outline) -> impl Iterator<Item = Bytes> + use<> {
     let Base { image, state, digest } = base.clone();
     let chunks = u32::try_from(image.chunks.len()).expect("a memory has less than 2^32 chunks");
     let head = Head { state, digest, chunks, rest: image.rest.clone() };
@@ -46,14 +69,14 @@ pub(crate) fn encode(base: &Base) -> impl Iterator<Item = Bytes> + use<> {
     first.put_slice(MAGIC);
     first.put_u32_le(u32::try_from(head.len()).expect("the answers that wait are bounded"));
     first.put_slice(&head);
-    let mut chunks = image.chunks.into_iter().enumerate();
+    let mut places = earlier.changes(&image).into_iter();
     let rest = std::iter::from_fn(move || {
         let mut piece = BytesMut::new();
-        for (place, chunk) in chunks.by_ref() {
-            let Some(chunk) = chunk else { continue };
+        for place in places.by_ref() {
+            let chunk = image.chunks[place].as_deref().map_or(&[][..], Chunk::bytes);
             piece.put_u32_le(u32::try_from(place).expect("a memory has less than 2^32 chunks"));
-            piece.put_u32_le(u32::try_from(chunk.bytes().len()).expect("chunks are small"));
-            piece.put_slice(chunk.bytes());
+            piece.put_u32_le(u32::try_from(chunk.len()).expect("chunks are small"));
+            piece.put_slice(chunk);
             if piece.len() >= PIECE_BYTES {
                 break;
             }
@@ -72,6 +95,11 @@ pub(crate) struct Decoder {
 }
 
 impl Decoder {
+    /// Takes an increment to an earlier state.
+    pub(crate) fn since(earlier: Base) -> Self {
+        Self { chunks: earlier.image.chunks, ..Self::default() }
+    }
+
     /// Takes the next piece.
     ///
     /// # Errors
@@ -92,7 +120,7 @@ impl Decoder {
             }
             let slot = self.chunks.get_mut(place as usize);
             *slot.ok_or(DecodeError("a chunk is beyond the memory"))? =
-                Some(Arc::new(Chunk::new(&self.buffer[8..end])));
+                (length > 0).then(|| Arc::new(Chunk::new(&self.buffer[8..end])));
             self.buffer.advance(end);
         }
         Ok(())
@@ -168,6 +196,18 @@ mod tests {
             assert_eq!((after.digest, &after.image), (before.digest, &before.image));
             assert_eq!(after.state.mark(), before.state.mark());
         }
+    }
+
+    #[test]
+    fn an_increment_has_only_what_changed() {
+        let mut later = base();
+        later.image.chunks[0] = None;
+        later.image.chunks.push(Some(Arc::new(Chunk::new(&[1; CHUNK_BYTES]))));
+        let bytes = encode_since(&later, &Outline::of(&base().image)).collect::<Vec<_>>().concat();
+        assert!(bytes.len() < 2 * CHUNK_BYTES);
+        let mut decoder = Decoder::since(base());
+        decoder.push(&bytes).unwrap();
+        assert_eq!(decoder.finish().unwrap().image, later.image);
     }
 
     #[test]

@@ -1,0 +1,197 @@
+//! Taking up a service that nobody runs: for the first time, after a stop in order, or from a snapshot.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use onefold_pair::{Base, Cause, Epoch, Fault, Log, Service, View};
+use onefold_transport::Class;
+use onefold_types::NodeId;
+
+use super::Keeper;
+use crate::catalog::Known;
+use crate::context::{Context, wall_ms};
+use crate::host::{Start, StartRole};
+use crate::library::Shelf;
+use crate::methods::Holds;
+use crate::state::journal::Journal;
+use crate::state::snapshots;
+use crate::state::transfer::{self, NOTHING};
+use crate::store::Deployment;
+
+/// How long another node may take to say whether it has a replica.
+const HOLDS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Pause after a service could not be taken up.
+const FAILURE_PAUSE: Duration = Duration::from_millis(500);
+
+impl Keeper {
+    /// Begins to serve a service whose view names this node and which nobody runs here.
+    pub(super) async fn take_up(self: Arc<Self>, known: Known, is_given_up: bool) {
+        if let Err(problem) = self.try_to_take_up(&known, is_given_up).await {
+            self.note(&known.deployment, &problem).await;
+            tokio::time::sleep(FAILURE_PAUSE).await;
+        }
+    }
+
+    async fn try_to_take_up(&self, known: &Known, is_given_up: bool) -> Result<(), String> {
+        let Known { deployment, view, .. } = known;
+        let (context, node) = (&self.context, self.context.node);
+        let kept = self.kept(deployment, *view).await;
+        let other = if view.primary == node { view.backup } else { Some(view.primary) };
+        // This node lost what it had, or knows that the other one may have gone on since.
+        let is_asked = !is_given_up && (kept.is_none() || view.primary != node);
+        let is_elsewhere = match other.filter(|_| is_asked) {
+            Some(other) => self.may_be_held(other, &deployment.name).await,
+            None => false,
+        };
+        if is_elsewhere || (kept.is_none() && view.primary != node) {
+            return Ok(());
+        }
+        let is_first = view.epoch.0 == 0;
+        let next = match is_first {
+            true => View { epoch: view.epoch.next(), ..*view },
+            false => view.succeeded_by(node, None),
+        };
+        let journal = self.journal(deployment).await?;
+        let has_everything = is_first || kept.is_some() || journal.is_some();
+        let at_hand = match kept {
+            Some(base) => Some(transfer::install(context, deployment, base).await?),
+            None if is_first => Some(first(context, deployment).await?),
+            None => None,
+        };
+        if self.leaves.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        if !is_first {
+            // Should this node die, it must not take what it kept for the state of the next view.
+            let (states, deployment, epoch) = (self.states.clone(), deployment.clone(), view.epoch);
+            let aging = tokio::task::spawn_blocking(move || states.age(&deployment, epoch));
+            let aged = aging.await.map_err(|_| "its state on this node's disk is in the way")?;
+            aged.map_err(|error| format!("its state on this node's disk is in the way: {error}"))?;
+        }
+        let asked_at = context.now();
+        if context.store.replace(&deployment.name, *view, next).await != Some(next) {
+            return Ok(());
+        }
+        let (service, log) =
+            recover(context, deployment, next.epoch, journal.as_ref(), at_hand).await?;
+        if !has_everything {
+            let lost = "all who ran it were gone: it was begun anew from its last snapshot, and what came after \
+                        that is lost";
+            self.note(deployment, &format!("{lost} (epoch {})", next.epoch)).await;
+        }
+        let role = StartRole::Primary { view: next, asked_at, is_anew: !has_everything };
+        self.host(deployment.clone(), Start { service, log, role, journal });
+        Ok(())
+    }
+
+    /// What this node kept of a service when it was stopped as a member of this view.
+    async fn kept(&self, deployment: &Deployment, view: View) -> Option<Base> {
+        let View { epoch, primary, .. } = view;
+        // Who was to lead, and stopped before it heard of that, has answered nobody since.
+        let is_unheard = primary == self.context.node;
+        let before = epoch.before();
+        let (states, deployment) = (self.states.clone(), deployment.clone());
+        let reading = tokio::task::spawn_blocking(move || {
+            let kept = states.read(&deployment, epoch);
+            kept.or_else(|| states.read(&deployment, before).filter(|_| is_unheard))
+        });
+        reading.await.ok().flatten()
+    }
+
+    /// The view of a service of which this node has a replica, or kept the state when it was stopped.
+    ///
+    /// # Errors
+    /// When that is not known yet.
+    pub(crate) async fn holds(&self, service: &str) -> Result<Option<View>, String> {
+        if let Some(member) = self.member(service) {
+            return Ok(member.view());
+        }
+        let services = self.catalog.get();
+        let known = services.get(service).ok_or("this node does not know the service yet")?;
+        let view = self.context.store.view(service).await.map_err(|error| error.to_string())?;
+        let Some(view) = view else { return Ok(None) };
+        Ok(self.kept(&known.deployment, view).await.map(|_| view))
+    }
+
+    /// Whether another node has a replica, or may have one.
+    async fn may_be_held(&self, node: NodeId, service: &str) -> bool {
+        let (peers, service) = (&self.context.peers, service.to_owned());
+        let asking = peers.call::<Holds>(node, Class::Call, &service, NOTHING, HOLDS_TIMEOUT);
+        match asking.await {
+            Ok((view, _)) => view.is_some(),
+            Err(error) => {
+                tracing::debug!(%node, service, "may still run the service: {error}");
+                // Somebody decides about services whose members stay away.
+                true
+            }
+        }
+    }
+}
+
+/// A service before its first event that anybody saw.
+async fn first(context: &Arc<Context>, deployment: &Deployment) -> Result<Service<Shelf>, String> {
+    let shelf = context.library.shelf(deployment);
+    let (cluster, module) = (crate::host::cluster(Arc::clone(context)), deployment.module);
+    let beginning = tokio::task::spawn_blocking(move || {
+        let mut cluster = cluster;
+        let mut service = Service::new(shelf, module, rand::random())?;
+        for cause in [Cause::Start, Cause::Checkpoint] {
+            let step = service.run(cause, wall_ms(), &mut cluster, |_| Vec::new());
+            if let Some(fault) = step.map_err(Fault::new)?.fault {
+                return Err(Fault(fault));
+            }
+        }
+        Ok(service)
+    });
+    let begun = beginning.await.map_err(|_| "the program could not be made".to_owned())?;
+    begun.map_err(|fault| format!("the program fails when it begins: {fault}"))
+}
+
+/// The state that an epoch begins with: the one at hand or the last snapshot, and the durable log behind it.
+/// View and fence come first, so that nothing is added behind what is read.
+async fn recover(
+    context: &Arc<Context>,
+    deployment: &Deployment,
+    epoch: Epoch,
+    journal: Option<&Journal>,
+    at_hand: Option<Service<Shelf>>,
+) -> Result<(Service<Shelf>, Log), String> {
+    if let Some(journal) = journal
+        && !journal.fence(epoch).await
+    {
+        return Err("another node leads since".to_owned());
+    }
+    let (mut service, has_snapshot) = match at_hand {
+        Some(service) => (service, false),
+        None => match snapshots::last(context, deployment).await? {
+            Some(base) => (transfer::install(context, deployment, base).await?, true),
+            None => (first(context, deployment).await?, false),
+        },
+    };
+    let Some(journal) = journal else {
+        let log = Log::after(service.mark());
+        return Ok((service, log));
+    };
+    if !has_snapshot {
+        if journal.end().await?.0 > 0 {
+            return Err("its snapshot is gone; bring it back, or remove the service".to_owned());
+        }
+        let base = service.base().clone();
+        let written = snapshots::Writer::default().write(context, deployment, epoch, &base).await;
+        written.map_err(|error| format!("its first snapshot cannot be written: {error}"))?;
+    }
+    let entries = journal.read(service.mark().position).await?;
+    let repeating = tokio::task::spawn_blocking(move || {
+        let mut log = Log::after(service.base().state.mark());
+        for entry in entries {
+            service.repeat(&entry).map_err(|error| error.to_string())?;
+            log.append(entry);
+            // A checkpoint among them makes what came before unnecessary.
+            log.forget(service.base().state.mark().position);
+        }
+        Ok((service, log))
+    });
+    repeating.await.map_err(|_| "repeating its log failed".to_owned())?
+}
