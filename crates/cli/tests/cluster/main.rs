@@ -29,6 +29,7 @@ mod membership;
 mod moving;
 mod planned;
 mod readme;
+mod released;
 mod s3_clients;
 mod services;
 mod services_page;

@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::local_cluster::{LocalCluster, PATIENCE};
 
 const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
+const READER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/reader.wat");
 
 /// A service of a cluster.
 struct Service<'a> {
@@ -17,10 +18,10 @@ struct Service<'a> {
 }
 
 impl<'a> Service<'a> {
-    fn deploy(cluster: &'a mut LocalCluster, name: &'static str, flags: &[&str]) -> Self {
+    fn deploy(cluster: &'a mut LocalCluster, name: &'static str, arguments: &[&str]) -> Self {
         let port = (cluster.base_port() + 60).to_string();
-        let deploy = ["service", "deploy", COUNTER, "--name", name, "--port", &port];
-        cluster.must(&[&deploy, flags].concat());
+        let deploy = ["service", "deploy", "--name", name, "--port", &port];
+        cluster.must(&[&deploy, arguments].concat());
         let mut service = Self { cluster, name };
         service.wait_for_backup();
         service
@@ -41,26 +42,32 @@ impl<'a> Service<'a> {
     }
 
     /// Asks at a node, as long as it takes; says what the service answered.
-    fn ask(&self, node: u64) -> String {
-        let status = self.status();
-        let endpoints = status["endpoints"].as_array().cloned().unwrap_or_default();
-        let endpoint = endpoints.iter().find(|endpoint| endpoint["node"] == node);
-        let address = endpoint.and_then(|it| it["address"].as_str()).expect("it is served there");
-        ask(address)
+    fn ask(&self, node: u64, body: &str) -> String {
+let give_up = Instant::now() + PATIENCE;
+loop {
+    let status = self.status();
+    let mut endpoints = status["endpoints"].as_array().into_iter().flatten();
+    let endpoint = endpoints.find(|endpoint| endpoint["node"] == node);
+    if let Some(address) = endpoint.and_then(|it| it["address"].as_str()) {
+        return ask(address, body);
+    }
+    assert!(Instant::now() < give_up, "it is not served at node {node}: {status}");
+    std::thread::sleep(Duration::from_millis(50));
+}
     }
 
     fn counts(&self, node: u64, expected: u64) {
-        assert_eq!(self.ask(node), format!("{expected}\n"), "{}", self.status());
+        assert_eq!(self.ask(node, ""), format!("{expected}\n"), "{}", self.status());
     }
 }
 
 /// One request; what did not come back is asked again under the same key.
-fn ask(address: &str) -> String {
+fn ask(address: &str, body: &str) -> String {
     static ASKED: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
     let number = ASKED.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     let request = format!(
         "POST / HTTP/1.1\r\nhost: {address}\r\nidempotency-key: test-{number}\r\n\
-         connection: close\r\ncontent-length: 0\r\n\r\n"
+         connection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len()
     );
     let give_up = Instant::now() + PATIENCE;
     loop {
@@ -86,7 +93,7 @@ fn node(status: &Value, role: &str) -> u64 {
 fn a_service_goes_on_where_it_was_when_its_primary_is_killed() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);
-    let mut service = Service::deploy(&mut cluster, "tally", &[]);
+    let mut service = Service::deploy(&mut cluster, "tally", &[COUNTER]);
     let mut expected = 0;
     for _ in 0..3 {
         let status = service.status();
@@ -113,7 +120,7 @@ fn a_stopped_cluster_goes_on_with_its_services_and_a_durable_one_survives_the_lo
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);
     let base_port = cluster.base_port();
-    let service = Service::deploy(&mut cluster, "safe", &["--mode", "durable"]);
+    let service = Service::deploy(&mut cluster, "safe", &[COUNTER, "--mode", "durable"]);
     (1..=5).for_each(|expected| service.counts(expected % 3 + 1, expected));
     cluster.stop();
 
@@ -127,6 +134,34 @@ fn a_stopped_cluster_goes_on_with_its_services_and_a_durable_one_survives_the_lo
     let mut service = Service { cluster: &mut cluster, name: "safe" };
     service.wait_for_backup();
     service.counts(2, 7);
+    cluster.stop();
+}
+
+#[test]
+fn what_a_program_read_of_the_cluster_comes_back_from_an_increment_and_a_large_record() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster = LocalCluster::start(folder.path(), 3);
+    let base_port = cluster.base_port();
+    let files = |cluster: &LocalCluster| cluster.must(&["fs", "ls", "-r", "/onefold-services"]);
+    cluster.must(&["kv", "put", "colour", "green"]);
+    let service = Service::deploy(&mut cluster, "reader", &[READER, "--mode", "durable"]);
+    assert_eq!(service.ask(1, ""), "blank");
+    cluster.wait_for("its order", |it| it.run(&["kv", "get", "seen"]).stdout.starts_with(b"green"));
+    cluster.wait_for("an increment", |cluster| {
+        assert_eq!(Service { cluster, name: "reader" }.ask(2, ""), "green");
+        files(cluster).contains("+00000000")
+    });
+    cluster.must(&["kv", "put", "colour", "white"]);
+    let larger_than_a_command = "x".repeat(6 << 20);
+    let service = Service { cluster: &mut cluster, name: "reader" };
+    assert_eq!(service.ask(3, &larger_than_a_command), "green");
+    cluster.must(&["kv", "put", "colour", "black"]);
+    cluster.stop();
+
+    let mut cluster = LocalCluster::start_at(folder.path(), 3, base_port);
+    assert_eq!(Service { cluster: &mut cluster, name: "reader" }.ask(1, ""), "white");
+    cluster.must(&["service", "remove", "reader"]);
+    assert!(!files(&cluster).contains(".wasm"));
     cluster.stop();
 }
 

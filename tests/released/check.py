@@ -1,0 +1,156 @@
+"""Starts a build on the data of the last release, and reads everything back from every node."""
+
+import argparse
+import json
+import re
+import tarfile
+import tempfile
+import time
+import uuid
+from base64 import b64decode, b64encode
+from pathlib import Path
+from urllib.parse import quote, unquote
+
+from cluster import PATIENCE_SECONDS, Node, sha256
+
+HERE = Path(__file__).parent
+WANTED = json.loads((HERE / "contents.json").read_bytes())
+
+
+def same(what: object, got: object, wanted: object) -> None:
+    if got != wanted:
+        raise SystemExit(f"{what!s:.600}: {got!s:.600} in place of {wanted!s:.600}")
+
+
+def must(node: Node, program: str, *arguments: str) -> bytes:
+    done = node.run(program, *arguments)
+    same((program, node.number, arguments, done.stderr, done.stdout), done.returncode, 0)
+    return done.stdout
+
+
+def b64(data: bytes) -> str:
+    return b64encode(data).decode()
+
+
+def read_keys(node: Node) -> None:
+    for key in WANTED["keys"]:
+        name = bytes.fromhex(key["key"])
+        for version in key["versions"]:
+            revision = str(version.get("revision", 0))
+            answer = node.etcd("kv/range", key["keyspace"], key=b64(name), revision=revision)
+            same(answer, "header" in answer, True)
+            fields = ("mod_revision", "create_revision", "version", "lease")
+            got = [
+                [sha256(b64decode(kv.get("value", ""))), *(int(kv.get(it, 0)) for it in fields)]
+                for kv in answer.get("kvs", [])
+            ]
+            wanted = [version.get(it, 0) for it in ("sha256", "mod", "create", "version", "lease")]
+            same((revision, name), got, [wanted] if version["sha256"] else [])
+    for place, count in WANTED["counts"].items():
+        keyspace, prefix = place.split(":")
+        start, end = b64(prefix.encode()), b64(prefix.encode() + b"\xff")
+        answer = node.etcd("kv/range", keyspace, key=start, range_end=end, count_only=True)
+        same(place, int(answer["count"]), count)
+    for lease in WANTED["leases"]:
+        answer = node.etcd("lease/timetolive", ID=str(lease["id"]), keys=True)
+        same(answer, 0 < int(answer["TTL"]) <= int(answer["grantedTTL"]) == lease["ttl"], True)
+        same(answer, sorted(b64decode(it).decode() for it in answer.get("keys", [])), lease["keys"])
+
+
+def read_objects(node: Node) -> None:
+    for file in WANTED["objects"]:
+        query = f"versionId={file['version']}" if file.get("version") else ""
+        status, headers, body = node.s3("GET", f"/{file['bucket']}/{file['key']}", query)
+        same(file, status, 200 if file["sha256"] else 404)
+        if file["sha256"]:
+            same(file, (len(body), sha256(body)), (file["size"], file["sha256"]))
+        for name, value in {"etag": file.get("etag"), **file.get("headers", {})}.items():
+            if value:
+                same(file, headers.get(name), value)
+    for listing in WANTED["listings"]:
+        query = "list-type=2&prefix=" + quote(listing["prefix"], safe="")
+        page = node.s3("GET", f"/{listing['bucket']}", query).body.decode()
+        same(query, [unquote(it) for it in re.findall("<Key>(.*?)</Key>", page)], listing["keys"])
+    for setting in WANTED["settings"]:
+        status, _, body = node.s3("GET", f"/{setting['path']}", setting["query"])
+        same(setting, (status, setting["has"] in body.decode()), (200, True))
+    body = node.s3("GET", "/versions", "versions").body
+    counts = {"versions": body.count(b"<Version>"), "markers": body.count(b"<DeleteMarker>")}
+    same("versions", counts, WANTED["versions"])
+    key = WANTED["read_only_key"]
+    for method, status in [("GET", 200), ("PUT", 403)]:
+        answer = node.s3(method, "/plain/described", access=key["access"], secret=key["secret"])
+        same(f"{method} with the read-only key", answer.status, status)
+
+
+def read_by_commands(node: Node, program: str) -> None:
+    for file in WANTED["records"]:
+        tail = must(node, program, "fs", "tail", "--from-record", str(file["from"]), file["path"])
+        same(file, sha256(tail), file["sha256"])
+    for command, pattern in [
+        ("kv keyspace list", "second.*active"),
+        (f"mr status {WANTED['job']}", "(?i)succeeded"),
+        ("fs quota /versions", re.escape(WANTED["quota"])),
+    ]:
+        said = must(node, program, *command.split()).decode()
+        same(said, bool(re.search(pattern, said)), True)
+
+
+def write(node: Node, other: Node, program: str) -> None:
+    name, text = uuid.uuid4().hex, b"word\n" * 20_000
+    for keyspace in ([], ["--keyspace", "second"]):
+        must(node, program, "kv", *keyspace, "put", "new", name)
+        same("a put", name.encode() in must(other, program, "kv", *keyspace, "get", "new"), True)
+    must(node, program, "fs", "mkdir", f"/{name}")
+    (node.folder / "text").write_bytes(text)
+    must(node, program, "fs", "put", str(node.folder / "text"), f"/{name}/first")
+    must(node, program, "fs", "mv", f"/{name}/first", f"/{name}/in/a")
+    same("an upload", node.s3("PUT", f"/{name}/in/b", body=text).status, 200)
+    same("its download", other.s3("GET", f"/{name}/in/b").body, text)
+    must(node, program, "mr", "run", "wordcount", f"--input=/{name}/in/", f"--output=/{name}/out")
+    same("a job", must(other, program, "fs", "cat", f"/{name}/out/part-*"), b"word\t40000\n")
+
+
+def check(nodes: list[Node], programs: list[str]) -> None:
+    for node in nodes:
+        node.wait_until_ready()
+    for node in nodes:
+        read_keys(node)
+        read_objects(node)
+        for program in programs:
+            read_by_commands(node, program)
+            write(node, nodes[node.number % len(nodes)], program)
+    until = time.monotonic() + PATIENCE_SECONDS
+    while nodes[0].run(programs[0], "status").returncode and time.monotonic() < until:
+        time.sleep(0.5)
+    must(nodes[0], programs[0], "status")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program")
+    parser.add_argument("--previous", help="the program whose nodes are replaced one by one")
+    parser.add_argument("--base-port", type=int, default=24700)
+    given = parser.parse_args()
+    programs = [it for it in (given.program, given.previous) if it]
+    with tempfile.TemporaryDirectory(prefix="onefold-released-") as folder:
+        with tarfile.open(HERE / "data.tar.xz") as archive:
+            archive.extractall(folder)
+        nodes = [Node(number, Path(folder), given.base_port) for number in (1, 2, 3)]
+        try:
+            for node in nodes:
+                node.start(programs[-1], nodes)
+            check(nodes, programs)
+            for node in nodes if given.previous else []:
+                node.stop(in_order=True)
+                node.start(given.program, nodes)
+                check(nodes, programs)
+                print(f"node {node.number} is replaced")
+        finally:
+            for node in nodes:
+                node.stop(in_order=False)
+    print("everything is as it was released")
+
+
+if __name__ == "__main__":
+    main()
