@@ -166,7 +166,7 @@ stop_moosefs() {
 median() { sort -n | awk '{ all[NR] = $1 } END { printf "%d (%d-%d)", all[int((NR + 1) / 2)], all[1], all[NR] }'; }
 
 measure_small() {
-  local workload count round line name rates
+  local workload count line name rates
   build
   limits
   # MooseFS has files' names on one disk when it answers, and one process that knows them: one node is
@@ -189,7 +189,7 @@ measure_small() {
   for workload in create get stat mkdir rename; do
     for count in ${BENCH_CLIENTS:-1 16 64}; do
       rates=$(mktemp -d)
-      for round in $(seq "${BENCH_ROUNDS:-3}"); do
+      for _ in $(seq "${BENCH_ROUNDS:-3}"); do
         for name in "${systems[@]}"; do
           ONEFOLD_ENDPOINT=${endpoints[$name]} "$onefold" --output json bench fs $workload \
             --clients "$count" --seconds "$seconds" | field per_second >>"$rates/$name"

@@ -1,7 +1,7 @@
 """The cluster that the scripts drive, and the runner of their tests."""
 
-import inspect
 import asyncio
+import inspect
 import json
 import os
 import subprocess

@@ -6,9 +6,8 @@ import io
 import sys
 
 import aetcd
-from aetcd import rpc
-
 import cluster as harness
+from aetcd import rpc
 
 
 def connect(cluster, index=0, **options):

@@ -5,12 +5,11 @@ import io
 import sys
 import threading
 
+import cluster as harness
 import etcd3
 import grpc
-from etcd3 import etcdrpc
-
-import cluster as harness
 from cluster import raises, until
+from etcd3 import etcdrpc
 
 REFUSED = (etcd3.exceptions.Etcd3Exception, grpc.RpcError)
 

@@ -43,17 +43,17 @@ impl<'a> Service<'a> {
 
     /// Asks at a node, as long as it takes; says what the service answered.
     fn ask(&self, node: u64, body: &str) -> String {
-let give_up = Instant::now() + PATIENCE;
-loop {
-    let status = self.status();
-    let mut endpoints = status["endpoints"].as_array().into_iter().flatten();
-    let endpoint = endpoints.find(|endpoint| endpoint["node"] == node);
-    if let Some(address) = endpoint.and_then(|it| it["address"].as_str()) {
-        return ask(address, body);
-    }
-    assert!(Instant::now() < give_up, "it is not served at node {node}: {status}");
-    std::thread::sleep(Duration::from_millis(50));
-}
+        let give_up = Instant::now() + PATIENCE;
+        loop {
+            let status = self.status();
+            let mut endpoints = status["endpoints"].as_array().into_iter().flatten();
+            let endpoint = endpoints.find(|endpoint| endpoint["node"] == node);
+            if let Some(address) = endpoint.and_then(|it| it["address"].as_str()) {
+                return ask(address, body);
+            }
+            assert!(Instant::now() < give_up, "it is not served at node {node}: {status}");
+            std::thread::sleep(Duration::from_millis(50));
+        }
     }
 
     fn counts(&self, node: u64, expected: u64) {
@@ -67,7 +67,8 @@ fn ask(address: &str, body: &str) -> String {
     let number = ASKED.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     let request = format!(
         "POST / HTTP/1.1\r\nhost: {address}\r\nidempotency-key: test-{number}\r\n\
-         connection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len()
+         connection: close\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
     );
     let give_up = Instant::now() + PATIENCE;
     loop {
