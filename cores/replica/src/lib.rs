@@ -1,9 +1,33 @@
 //! Many Raft groups on one node, as a pure state machine.
+//!
+//! [`consensus`] steps the Raft cores of all groups and says what is to be sent, written and applied.
+//! [`state`] makes state and answers of what is committed, through a [`StateMachine`]. The threads of
+//! `onefold-replica` drive both on a node that serves, and the simulator drives the same under faults.
 
 #![cfg_attr(not(test), no_std)]
 
 extern crate alloc;
 
+pub mod checkpoints;
+mod config;
+pub mod consensus;
+pub mod divergence;
+mod error;
+pub mod frames;
+#[cfg(test)]
+mod fuzz;
+mod lease;
+pub mod liveness;
 mod machine;
+pub mod metrics;
+mod published;
+pub mod replicated_time;
+pub mod state;
+mod status;
 
+pub use config::{HostConfig, Limits};
+pub use error::{ChangeError, ProposeError, ReadError, ReplicaError, TransferError};
 pub use machine::{Apply, StateMachine};
+pub use onefold_types::SessionTag;
+pub use published::Published;
+pub use status::{GroupStatus, MemberProgress, ProgressMode, Role};

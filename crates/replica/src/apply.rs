@@ -14,13 +14,13 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use onefold_raft::{Entry, SnapshotMark};
-use onefold_types::{GroupId, LogIndex};
-use tokio::sync::oneshot;
+use onefold_replica_core::consensus::{self, Report};
+use onefold_types::GroupId;
 
-use crate::core::{Core, GroupCell};
-use crate::inbox::Event;
+use crate::cell::GroupCell;
+use crate::inbox::Proposer;
+use crate::shared::{Shared, lock};
 use crate::state::{Applied, Checkpoint, GroupState};
 use crate::{HostError, ProposeError};
 
@@ -40,11 +40,7 @@ pub(crate) struct Replica {
     pub(crate) state: GroupState,
 }
 
-/// Somebody waits for the answer of an entry.
-pub(crate) struct Waiter {
-    pub(crate) index: LogIndex,
-    pub(crate) reply: oneshot::Sender<Result<Bytes, ProposeError>>,
-}
+pub(crate) type Waiter = consensus::Waiter<Proposer>;
 
 /// What the consensus thread hands to an apply thread.
 pub(crate) enum Work {
@@ -133,11 +129,8 @@ fn next(work: &Receiver<Work>, backlogs: &BTreeMap<GroupId, Backlog>) -> Option<
 ///
 /// # Errors
 /// What stops the host.
-pub(crate) fn run(
-    core: &Arc<Core>,
-    mut replicas: BTreeMap<GroupId, Replica>,
-    work: &Receiver<Work>,
-) -> Result<(), HostError> {
+pub(crate) fn run(shared: &Arc<Shared>, work: &Receiver<Work>) -> Result<(), HostError> {
+    let mut replicas: BTreeMap<GroupId, Replica> = BTreeMap::new();
     let mut backlogs: BTreeMap<GroupId, Backlog> = BTreeMap::new();
     let mut has_ended = false;
     while !has_ended || !backlogs.is_empty() {
@@ -159,10 +152,10 @@ pub(crate) fn run(
                     // What came before is part of the snapshot or of the state that it replaces.
                     if let Some(mut before) = backlogs.remove(&group) {
                         while !before.entries.is_empty() {
-                            round(core, replica, &mut before)?;
+                            round(shared, replica, &mut before)?;
                         }
                     }
-                    core.inbox.report(install(core, replica, mark)?);
+                    shared.inbox.report(install(shared, replica, mark)?);
                 }
                 Work::Host(replica) => {
                     replicas.insert(replica.cell.id, *replica);
@@ -173,14 +166,14 @@ pub(crate) fn run(
                     }
                     replicas.remove(&group);
                     // Nothing writes to its space any more.
-                    core.chores.reclaim(group);
+                    shared.chores.reclaim(group);
                 }
                 Work::Discard { group } => {
                     // What waits would be answered out of a wrong state.
                     if let Some(backlog) = backlogs.remove(&group) {
                         give_up(group, backlog, "this replica's state was found to be wrong");
                     }
-                    discard(core, hosted(&mut replicas, group))?;
+                    discard(shared, hosted(&mut replicas, group))?;
                 }
             }
         }
@@ -189,7 +182,7 @@ pub(crate) fn run(
         for (&group, backlog) in &mut backlogs {
             if has_ended || backlog.gathers_until.is_none_or(|until| until <= now) {
                 backlog.gathers_until = None;
-                round(core, hosted(&mut replicas, group), backlog)?;
+                round(shared, hosted(&mut replicas, group), backlog)?;
             }
         }
         backlogs.retain(|_, backlog| !backlog.entries.is_empty());
@@ -201,8 +194,8 @@ fn hosted(replicas: &mut BTreeMap<GroupId, Replica>, group: GroupId) -> &mut Rep
     replicas.get_mut(&group).expect("work is sent to the thread that has the group")
 }
 
-fn round(core: &Core, replica: &mut Replica, backlog: &mut Backlog) -> Result<(), HostError> {
-    let bytes_max = core.config.limits.apply_round_bytes_max;
+fn round(shared: &Shared, replica: &mut Replica, backlog: &mut Backlog) -> Result<(), HostError> {
+    let bytes_max = shared.config.limits.apply_round_bytes_max;
     let later = backlog.split_off_later();
     let mut applied = replica.state.apply(&mut backlog.entries, bytes_max)?;
     backlog.entries.extend(later);
@@ -220,7 +213,7 @@ fn round(core: &Core, replica: &mut Replica, backlog: &mut Backlog) -> Result<()
     let (group, index) = (replica.cell.id, applied.index);
     let Applied { hash, bytes, checkpoints, .. } = applied;
     let last = Checkpoint { index, hash };
-    core.inbox.report(Event::Applied { group, bytes, last, checkpoints });
+    shared.inbox.report(Report::Applied { group, bytes, last, checkpoints });
     Ok(())
 }
 
@@ -232,28 +225,34 @@ fn give_up(group: GroupId, backlog: Backlog, reason: &str) {
 }
 
 /// Gives the state up, durably: whatever happens, it is never served again.
-fn discard(core: &Core, replica: &mut Replica) -> Result<(), HostError> {
+fn discard(shared: &Shared, replica: &mut Replica) -> Result<(), HostError> {
     let group = replica.cell.id;
+    let _root = lock(&replica.cell.root);
     let wrong = replica.state.discard()?;
     replica.cell.applied.send_replace(replica.state.applied());
-    core.chores.wipe(group, wrong);
+    shared.chores.wipe(group, wrong);
     Ok(())
 }
 
 /// Replaces the state by the staged snapshot with this mark, and says whether there was one.
-fn install(core: &Core, replica: &mut Replica, mark: SnapshotMark) -> Result<Event, HostError> {
+fn install(
+    shared: &Shared,
+    replica: &mut Replica,
+    mark: SnapshotMark,
+) -> Result<Report, HostError> {
     let group = replica.cell.id;
-    let Some(staged) = core.transfers.take_staged(group, &mark) else {
-        return Ok(Event::SnapshotMissing { group, mark });
+    let Some(staged) = shared.transfers.take_staged(group, &mark) else {
+        return Ok(Report::SnapshotMissing(group, mark));
     };
+    let _root = lock(&replica.cell.root);
     let Some(replaced) = replica.state.install(&staged)? else {
-        core.chores.wipe(group, staged.generation());
-        return Ok(Event::SnapshotMissing { group, mark });
+        shared.chores.wipe(group, staged.generation());
+        return Ok(Report::SnapshotMissing(group, mark));
     };
-    core.chores.wipe(group, replaced);
+    shared.chores.wipe(group, replaced);
     replica.cell.applied.send_replace(mark.index);
     replica.cell.applied_time(replica.state.time());
     tracing::info!(%group, index = %mark.index, "installed a snapshot");
     let hash = replica.state.hash();
-    Ok(Event::SnapshotInstalled { group, mark, hash })
+    Ok(Report::SnapshotInstalled(group, mark, hash))
 }

@@ -9,83 +9,54 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_raft::MembershipChange;
+use onefold_replica_core::consensus::ChangeStep;
 use onefold_transport::{CallError, Class};
-use onefold_types::{LogIndex, NodeId};
+use onefold_types::NodeId;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use crate::ChangeError;
-use crate::core::{Core, GroupCell};
+use crate::cell::GroupCell;
 use crate::inbox::Event;
+use crate::leader::{GivenUp, PAUSE_MAX, PAUSE_MIN, Search};
+use crate::shared::{Shared, Unanswered};
 use crate::wire::{self, ChangeMembershipRequest, milliseconds};
-
-/// Pause before another attempt when nothing is heard of progress; doubled up to the longest.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
-
-/// What the leader's core says to a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ChangeStep {
-    /// Everything is so, and committed.
-    Done,
-    /// This entry begins it.
-    Begun(LogIndex),
-    /// This change or another one is under way, or the leader is new.
-    Busy,
-}
 
 /// Changes the members, wherever the leader is.
 ///
 /// # Errors
 /// See [`ChangeError`].
 pub(crate) async fn anywhere(
-    core: &Core,
+    shared: &Shared,
     cell: &GroupCell,
     change: MembershipChange,
     deadline: Duration,
 ) -> Result<(), ChangeError> {
-    let group = cell.id;
     check(cell, &change)?;
     let began = Instant::now();
     let until = began + deadline;
-    let mut leadership = cell.leadership.subscribe();
-    let mut pause = PAUSE_MIN;
-    let mut hint = None;
-    let mut attempts = 0;
+    let mut search = Search::new(shared, cell, began, until);
+    search.check_served()?;
+    // What a leader said tells more than that the time is over.
     let mut last = None;
     loop {
-        if let Some(reason) = core.inbox.closed() {
-            return Err(ChangeError::Stopped { reason });
-        }
-        if cell.is_destroyed() {
-            return Err(ChangeError::NotHosted { group });
-        }
-        let known = leadership.borrow_and_update().leader;
-        if let Some(leader) = hint.take().or(known).or_else(|| cell.another_member(attempts)) {
-            attempts += 1;
-            let outcome = if leader == cell.node {
-                here(core, cell, &change, until).await
-            } else {
-                there(core, cell, &change, leader, until).await
-            };
-            match outcome {
-                Ok(()) => return Ok(()),
-                Err(ChangeError::NotLeader { leader: other, .. }) => {
-                    hint = other.filter(|other| *other != leader && Some(*other) != known);
-                }
-                Err(error) if error.may_pass() => last = Some(error),
-                Err(error) => return Err(error),
-            }
-        }
-        if Instant::now() >= until {
-            let waited_ms = milliseconds(began.elapsed());
-            return Err(last.unwrap_or(ChangeError::NoLeader { group, waited_ms }));
-        }
-        if hint.is_none() {
-            let wake = (Instant::now() + pause).min(until);
-            // Woken by news of the leader, or to look again.
-            let _ = timeout_at(wake, leadership.changed()).await;
-            pause = (2 * pause).min(PAUSE_MAX);
+        let leader = search.next().await.map_err(|why| match (why, last.take()) {
+            (GivenUp::NoLeader { .. }, Some(last)) => last,
+            (why, _) => why.into(),
+        })?;
+        let outcome = if leader == cell.node {
+            here(shared, cell, &change, until).await
+        } else {
+            there(shared, cell, &change, leader, until).await
+        };
+        match outcome {
+            Err(ChangeError::NotLeader { leader, .. }) => search.redirect(leader),
+            Err(
+                error @ (ChangeError::NoLeader { .. }
+                | ChangeError::Busy { .. }
+                | ChangeError::Unfinished { .. }),
+            ) => last = Some(error),
+            outcome => return outcome,
         }
     }
 }
@@ -107,7 +78,7 @@ fn check(cell: &GroupCell, change: &MembershipChange) -> Result<(), ChangeError>
 /// # Errors
 /// See [`ChangeError`]; [`ChangeError::NotLeader`] when another node must be asked.
 pub(crate) async fn here(
-    core: &Core,
+    shared: &Shared,
     cell: &GroupCell,
     change: &MembershipChange,
     until: Instant,
@@ -118,7 +89,7 @@ pub(crate) async fn here(
     let mut is_begun = false;
     let mut pause = PAUSE_MIN;
     loop {
-        let step = ask(core, cell, change, until).await?;
+        let step = ask(shared, cell, change, until).await?;
         let wake = (Instant::now() + pause).min(until);
         match step {
             ChangeStep::Done => return Ok(()),
@@ -144,26 +115,23 @@ pub(crate) async fn here(
 }
 
 async fn ask(
-    core: &Core,
+    shared: &Shared,
     cell: &GroupCell,
     change: &MembershipChange,
     until: Instant,
 ) -> Result<ChangeStep, ChangeError> {
     let (reply, answer) = oneshot::channel();
     let group = cell.id;
-    core.inbox.report(Event::ChangeMembership { group, change: change.clone(), reply });
-    match timeout_at(until, answer).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(_)) => {
-            let reason = core.inbox.closed().unwrap_or_default();
-            Err(ChangeError::Stopped { reason })
-        }
-        Err(_) => Ok(ChangeStep::Busy),
+    shared.inbox.report(Event::ChangeMembership { group, change: change.clone(), reply });
+    match shared.answer(answer, until).await {
+        Ok(answer) => answer,
+        Err(Unanswered::Stopped { reason }) => Err(ChangeError::Stopped { reason }),
+        Err(Unanswered::Late) => Ok(ChangeStep::Busy),
     }
 }
 
 async fn there(
-    core: &Core,
+    shared: &Shared,
     cell: &GroupCell,
     change: &MembershipChange,
     leader: NodeId,
@@ -173,7 +141,7 @@ async fn there(
     let left = until.saturating_duration_since(Instant::now());
     let deadline_ms = milliseconds(left);
     let request = ChangeMembershipRequest { group, change: change.clone(), deadline_ms };
-    let call = core.peers.call::<wire::ChangeMembership>(
+    let call = shared.peers.call::<wire::ChangeMembership>(
         leader,
         Class::Call,
         &request,

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 
+use onefold_replica_core::consensus::Report;
 use onefold_types::GroupId;
 
 use crate::HostError;
-use crate::core::{Core, lock};
-use crate::inbox::Event;
+use crate::shared::{Shared, lock};
 use crate::state::{Generation, presence};
 
 /// Keys that one batch removes.
@@ -39,7 +39,7 @@ enum Chore {
 }
 
 impl Chores {
-    /// Makes the table durable; [`Event::TableSynced`] follows.
+    /// Makes the table durable; [`Report::TableSynced`] follows.
     pub(crate) fn sync(&self) {
         lock(&self.waiting).is_sync_wanted = true;
         self.arrived.notify_one();
@@ -91,26 +91,26 @@ impl Chores {
 ///
 /// # Errors
 /// When the table fails.
-pub(crate) fn run(core: &Arc<Core>) -> Result<(), HostError> {
-    while let Some(chore) = core.chores.next() {
+pub(crate) fn run(shared: &Arc<Shared>) -> Result<(), HostError> {
+    while let Some(chore) = shared.chores.next() {
         match chore {
             Chore::Sync => {
                 // Read first: what is applied after this moment may not be in the sync.
-                let cells = core.groups.all().into_iter();
+                let cells = shared.groups.all().into_iter();
                 let applied: BTreeMap<_, _> =
                     cells.map(|cell| (cell.id, *cell.applied.borrow())).collect();
-                core.table.sync()?;
-                core.inbox.report(Event::TableSynced(applied));
+                shared.table.sync()?;
+                shared.inbox.report(Report::TableSynced(applied));
             }
             Chore::Wipe(group, generation) => {
-                let Some(cell) = core.group(group) else { continue };
-                while !core.chores.is_closed()
+                let Some(cell) = shared.group(group) else { continue };
+                while !shared.chores.is_closed()
                     && cell.generations.wipe(generation, WIPE_STEP_KEYS)?
                 {}
             }
             Chore::Reclaim(group) => {
-                while !core.chores.is_closed()
-                    && presence::reclaim(&core.table, group, WIPE_STEP_KEYS)?
+                while !shared.chores.is_closed()
+                    && presence::reclaim(&shared.table, group, WIPE_STEP_KEYS)?
                 {}
             }
         }

@@ -11,9 +11,10 @@ use onefold_types::{GroupId, LogIndex, NodeId, SessionTag};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::core::{Core, GroupCell};
+use crate::cell::GroupCell;
 use crate::host::Life;
 use crate::inbox::Event;
+use crate::shared::{Shared, Unanswered};
 use crate::{
     ChangeError, GroupStatus, ProposeError, ReadError, TransferError, change, propose, read,
 };
@@ -56,15 +57,15 @@ const TRANSFER_PATIENCE: Duration = Duration::from_secs(1);
 /// clone.
 #[derive(Clone)]
 pub struct Group {
-    core: Arc<Core>,
+    shared: Arc<Shared>,
     cell: Arc<GroupCell>,
     /// The host runs for as long as anybody may use it.
     _life: Arc<Life>,
 }
 
 impl Group {
-    pub(crate) fn new(core: Arc<Core>, cell: Arc<GroupCell>, life: Arc<Life>) -> Self {
-        Self { core, cell, _life: life }
+    pub(crate) fn new(shared: Arc<Shared>, cell: Arc<GroupCell>, life: Arc<Life>) -> Self {
+        Self { shared, cell, _life: life }
     }
 
     /// The group's number.
@@ -103,7 +104,7 @@ impl Group {
         deadline: Duration,
     ) -> Result<Bytes, ProposeError> {
         let command = Command { bytes: command, session, answer };
-        propose::anywhere(&self.core, &self.cell, command, deadline).await
+        propose::anywhere(&self.shared, &self.cell, command, deadline).await
     }
 
     /// A view of the group's state that is as fresh as `consistency` says. It does not change
@@ -116,7 +117,7 @@ impl Group {
         consistency: Consistency,
         deadline: Duration,
     ) -> Result<SpaceView, ReadError> {
-        read::read(&self.core, &self.cell, consistency, deadline).await
+        read::read(&self.shared, &self.cell, consistency, deadline).await
     }
 
     /// The state that this replica has applied, as it is now. Unlike [`read`](Self::read), it does
@@ -200,7 +201,7 @@ impl Group {
         change: MembershipChange,
         deadline: Duration,
     ) -> Result<(), ChangeError> {
-        change::anywhere(&self.core, &self.cell, change, deadline).await
+        change::anywhere(&self.shared, &self.cell, change, deadline).await
     }
 
     async fn ask_to_transfer(
@@ -211,14 +212,11 @@ impl Group {
     ) -> Result<(), TransferError> {
         let group = self.cell.id;
         let (reply, answer) = oneshot::channel();
-        self.core.inbox.report(Event::Transfer { group, to, reply });
-        match timeout_at(until, answer).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => {
-                let reason = self.core.inbox.closed().unwrap_or_default();
-                Err(TransferError::Stopped { reason })
-            }
-            Err(_) => Err(TransferError::TimedOut { group, to, waited: deadline }),
+        self.shared.inbox.report(Event::Transfer { group, to, reply });
+        match self.shared.answer(answer, until).await {
+            Ok(answer) => answer,
+            Err(Unanswered::Stopped { reason }) => Err(TransferError::Stopped { reason }),
+            Err(Unanswered::Late) => Err(TransferError::TimedOut { group, to, waited: deadline }),
         }
     }
 }

@@ -14,12 +14,13 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::checkpoints::CHECKPOINTS;
-use crate::core::{Core, lock};
 use crate::forward::proposals;
 use crate::liveness::Lives;
+use crate::shared::{Shared, lock};
 use crate::start::{Started, start};
-use crate::wire::{BEATS, ChangeMembership, MESSAGES, ProposeMany, ReadIndex};
+use crate::wire::{
+    BEATS, CHECKPOINTS, ChangeMembership, MESSAGES, ProposeMany, ReadIndex, Refusal,
+};
 use crate::{
     ChangeError, Group, GroupError, GroupStatus, HostConfig, HostError, HostMetrics, ProposeError,
     ReadError, Role, SnapshotMetrics, StateMachine, change, driver, lifecycle, read, snapshot,
@@ -61,19 +62,19 @@ pub enum Formation {
 /// [`Group`]s.
 #[derive(Clone)]
 pub struct Host {
-    core: Arc<Core>,
+    shared: Arc<Shared>,
     life: Arc<Life>,
 }
 
-/// Ends the host when it is dropped. The host's own threads and handlers hold the core, not this.
+/// Ends the host when it is dropped. The host's own threads and handlers do not hold it.
 pub(crate) struct Life {
-    core: Arc<Core>,
+    shared: Arc<Shared>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
 impl Drop for Life {
     fn drop(&mut self) {
-        self.core.close();
+        self.shared.close();
     }
 }
 
@@ -95,63 +96,70 @@ impl Host {
         peers: Peers,
         groups: Vec<GroupSpec>,
     ) -> Result<Self, HostError> {
-        let Started { core, threads } = start(config, log, recovered, table, peers, groups)?;
-        let life = Arc::new(Life { core: core.clone(), threads: Mutex::new(threads) });
-        Ok(Self { core, life })
+        let Started { shared, threads } = start(config, log, recovered, table, peers, groups)?;
+        let life = Arc::new(Life { shared: shared.clone(), threads: Mutex::new(threads) });
+        Ok(Self { shared, life })
     }
 
     /// Enters the host's methods and messages into the node's router.
     pub fn register(&self, router: &mut Router) {
-        let core = self.core.clone();
-        router.one_way(MESSAGES, move |from, frame| driver::deliver(&core, from, frame));
+        let shared = self.shared.clone();
+        router.one_way(MESSAGES, move |from, frame| driver::deliver(&shared, from, frame));
 
-        let core = self.core.clone();
-        router.one_way(BEATS, move |from, beat| driver::deliver_beat(&core, from, &beat));
+        let shared = self.shared.clone();
+        router.one_way(BEATS, move |from, beat| driver::deliver_beat(&shared, from, &beat));
 
-        let core = self.core.clone();
+        let shared = self.shared.clone();
         router.one_way(CHECKPOINTS, move |from, frame| {
-            driver::deliver_checkpoints(&core, from, &frame);
+            driver::deliver_checkpoints(&shared, from, &frame);
         });
 
-        let core = self.core.clone();
+        let shared = self.shared.clone();
         router.node_call::<ProposeMany, _, _>(move |_, request, commands| {
-            let core = core.clone();
+            let shared = shared.clone();
             async move {
                 let group = request.group;
-                let cell = core.group(group).ok_or(ProposeError::NotHosted { group })?;
-                Ok::<_, RemoteError>(proposals::answer(&core, &cell, request, commands).await?)
+                let cell = shared
+                    .group(group)
+                    .ok_or_else(|| ProposeError::NotHosted { group }.remote())?;
+                proposals::answer(&shared, &cell, request, commands).await.map_err(Refusal::remote)
             }
         });
 
-        let core = self.core.clone();
+        let shared = self.shared.clone();
         router.node_call::<ReadIndex, _, _>(move |_, request, _| {
-            let core = core.clone();
+            let shared = shared.clone();
             async move {
                 let group = request.group;
-                let cell = core.group(group).ok_or(ReadError::NotHosted { group })?;
+                let cell =
+                    shared.group(group).ok_or_else(|| ReadError::NotHosted { group }.remote())?;
                 let until = Instant::now() + Duration::from_millis(request.deadline_ms);
-                let index = read::confirm_here(&core, &cell, until).await?;
+                let index =
+                    read::confirm_here(&shared, &cell, until).await.map_err(Refusal::remote)?;
                 Ok::<_, RemoteError>((index, Bytes::new()))
             }
         });
-        let core = self.core.clone();
+        let shared = self.shared.clone();
         router.node_call::<ChangeMembership, _, _>(move |_, request, _| {
-            let core = core.clone();
+            let shared = shared.clone();
             async move {
                 let group = request.group;
-                let cell = core.group(group).ok_or(ChangeError::NotHosted { group })?;
+                let cell =
+                    shared.group(group).ok_or_else(|| ChangeError::NotHosted { group }.remote())?;
                 let until = Instant::now() + Duration::from_millis(request.deadline_ms);
-                change::here(&core, &cell, &request.change, until).await?;
+                change::here(&shared, &cell, &request.change, until)
+                    .await
+                    .map_err(Refusal::remote)?;
                 Ok::<_, RemoteError>(((), Bytes::new()))
             }
         });
-        snapshot::register(&self.core, router);
+        snapshot::register(&self.shared, router);
     }
 
     /// A group, if this node hosts it.
     pub fn group(&self, id: GroupId) -> Option<Group> {
-        let cell = self.core.group(id)?;
-        Some(Group::new(self.core.clone(), cell, self.life.clone()))
+        let cell = self.shared.group(id)?;
+        Some(Group::new(self.shared.clone(), cell, self.life.clone()))
     }
 
     /// Creates a group on this node and takes part in it from now on, also after a restart: name it
@@ -161,9 +169,9 @@ impl Host {
     /// # Errors
     /// See [`GroupError`].
     pub async fn create_group(&self, spec: GroupSpec) -> Result<Group, GroupError> {
-        let core = self.core.clone();
-        let cell = on_blocking_thread(move || lifecycle::create(&core, spec)).await?;
-        Ok(Group::new(self.core.clone(), cell, self.life.clone()))
+        let shared = self.shared.clone();
+        let cell = on_blocking_thread(move || lifecycle::create(&shared, spec)).await?;
+        Ok(Group::new(self.shared.clone(), cell, self.life.clone()))
     }
 
     /// Destroys a group on this node, for good: the node forgets all of it and never hosts a group
@@ -176,25 +184,25 @@ impl Host {
     /// # Errors
     /// See [`GroupError`].
     pub async fn destroy_group(&self, group: GroupId) -> Result<bool, GroupError> {
-        let core = self.core.clone();
-        on_blocking_thread(move || lifecycle::destroy(&core, group)).await
+        let shared = self.shared.clone();
+        on_blocking_thread(move || lifecycle::destroy(&shared, group)).await
     }
 
     /// What this node knows of each of its groups, in the order of their numbers.
     pub fn status(&self) -> Vec<GroupStatus> {
-        self.core.groups.all().iter().map(|cell| cell.status()).collect()
+        self.shared.groups.all().iter().map(|cell| cell.status()).collect()
     }
 
     /// What this node's transfers of snapshots amount to since it was started.
     pub fn snapshot_metrics(&self) -> SnapshotMetrics {
-        self.core.transfers.metrics()
+        self.shared.transfers.metrics()
     }
 
     /// Everything that this host counted.
     pub fn metrics(&self) -> HostMetrics {
-        let counters = &self.core.counters;
-        self.core.inbox.count(counters);
-        let groups = self.core.groups.all();
+        let counters = &self.shared.counters;
+        self.shared.inbox.count(counters);
+        let groups = self.shared.groups.all();
         let groups = groups.iter().map(|cell| (cell.id, cell.metrics())).collect();
         HostMetrics { node: counters.values(), snapshots: self.snapshot_metrics(), groups }
     }
@@ -202,12 +210,12 @@ impl Host {
     /// Becomes `Some` when the host stopped because log, table or a thread failed. It serves nothing
     /// any more; the process should end with the error and be started again.
     pub fn failure(&self) -> watch::Receiver<Option<HostError>> {
-        self.core.failure.subscribe()
+        self.shared.failure.subscribe()
     }
 
     /// The lives of the other nodes, as their beats tell.
     pub fn lives(&self) -> watch::Receiver<Lives> {
-        self.core.lives.subscribe()
+        self.shared.lives.subscribe()
     }
 
     /// Hands each group that this node leads to the voter that has the most of its log, and waits for
@@ -216,9 +224,9 @@ impl Host {
     /// leads.
     pub async fn hand_over_leadership(&self, deadline: Duration) -> usize {
         let mut transfers = JoinSet::new();
-        for cell in self.core.groups.all() {
+        for cell in self.shared.groups.all() {
             let Some(to) = successor(&cell.status()) else { continue };
-            let group = Group::new(self.core.clone(), cell, self.life.clone());
+            let group = Group::new(self.shared.clone(), cell, self.life.clone());
             transfers.spawn(async move { group.transfer_leadership(to, deadline).await });
         }
         while let Some(transfer) = transfers.join_next().await {
@@ -234,7 +242,7 @@ impl Host {
     /// nothing: what it had in its log is committed by its successors, and only it can answer for that.
     pub async fn settle(&self, deadline: Duration) {
         let until = Instant::now() + deadline;
-        while self.core.awaited.get() > 0 && Instant::now() < until {
+        while self.shared.awaited.get() > 0 && Instant::now() < until {
             tokio::time::sleep(SETTLE_INTERVAL).await;
         }
     }
@@ -242,7 +250,7 @@ impl Host {
     /// Stops serving and waits until the threads have ended and the log is closed. What was
     /// acknowledged is durable.
     pub async fn shutdown(&self) {
-        self.core.close();
+        self.shared.close();
         let threads = std::mem::take(&mut *lock(&self.life.threads));
         let joined = tokio::task::spawn_blocking(move || {
             for thread in threads {

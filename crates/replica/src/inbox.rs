@@ -3,22 +3,23 @@
 //! One lock and one condition variable over bounded queues of different kinds: what others ask for
 //! is refused when a queue is full; what the host's own threads report is never dropped and never
 //! waits, since the consensus thread may be waiting for them. Those reports are bounded by the work
-//! that they answer. Groups share the room, see [`crate::share`]: a busy one leaves some for others.
+//! that they answer. Groups share the room, see [`share`]: a busy one leaves some for others.
 
 use std::collections::BTreeMap;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
-use onefold_raft::{MembershipChange, PersistSequence, SnapshotMark, SnapshotOutcome};
+use onefold_raft::MembershipChange;
+use onefold_replica_core::consensus::{self, Arrived, ChangeStep, Report};
+use onefold_replica_core::metrics::NodeCounters;
 use onefold_types::{GroupId, LogIndex, NodeId, share};
 use tokio::sync::oneshot;
 
-use crate::change::ChangeStep;
+use crate::driver::Wiring;
 use crate::liveness::Beat;
-use crate::metrics::NodeCounters;
 use crate::start::Restored;
-use crate::state::{Checkpoint, StateHash};
+use crate::state::Checkpoint;
 use crate::{ChangeError, Limits, ProposeError, ReadError, TransferError};
 
 /// Most nodes whose beats wait.
@@ -27,34 +28,14 @@ const BEATS_MAX: usize = 1024;
 /// Most checkpoints that wait.
 const CHECKPOINTS_WAITING_MAX: usize = 64 << 10;
 
-/// A command that waits for its place in a log.
-pub(crate) struct Proposal {
-    pub(crate) group: GroupId,
-    /// In its envelope.
-    pub(crate) command: Bytes,
-    pub(crate) reply: oneshot::Sender<Result<Bytes, ProposeError>>,
-}
-
-/// A read that asks what is committed now.
-pub(crate) struct Read {
-    pub(crate) group: GroupId,
-    pub(crate) reply: oneshot::Sender<Result<LogIndex, ReadError>>,
-}
+pub(crate) type Proposer = oneshot::Sender<Result<Bytes, ProposeError>>;
+pub(crate) type Reader = oneshot::Sender<Result<LogIndex, ReadError>>;
+pub(crate) type Proposal = consensus::Proposal<Proposer>;
 
 /// Something that the host's own threads and tasks report.
 pub(crate) enum Event {
-    /// One append to the log is durable.
-    Persisted(Vec<(GroupId, PersistSequence)>),
-    /// An apply round is done: up to `last`, through some checkpoints, oldest first.
-    Applied { group: GroupId, bytes: usize, last: Checkpoint, checkpoints: Vec<Checkpoint> },
-    /// A staged snapshot now is the state.
-    SnapshotInstalled { group: GroupId, mark: SnapshotMark, hash: StateHash },
-    /// There was no such staged snapshot.
-    SnapshotMissing { group: GroupId, mark: SnapshotMark },
-    /// A snapshot was delivered to a follower, or not.
-    SnapshotSent { group: GroupId, to: NodeId, outcome: SnapshotOutcome },
-    /// What each group had applied is durable in the table.
-    TableSynced(BTreeMap<GroupId, LogIndex>),
+    /// Something that consensus asked for is done.
+    Report(Report),
     /// A group that is durable on this node shall be taken part in.
     GroupCreated { restored: Box<Restored>, taken: oneshot::Sender<()> },
     /// A group that is destroyed in the table shall be taken part in no more.
@@ -69,35 +50,9 @@ pub(crate) enum Event {
     Transfer { group: GroupId, to: NodeId, reply: oneshot::Sender<Result<(), TransferError>> },
 }
 
-impl Event {
-    /// The group that it is about, which must be here.
-    pub(crate) fn group(&self) -> Option<GroupId> {
-        match self {
-            Self::Applied { group, .. }
-            | Self::SnapshotInstalled { group, .. }
-            | Self::SnapshotMissing { group, .. }
-            | Self::SnapshotSent { group, .. }
-            | Self::ChangeMembership { group, .. }
-            | Self::Transfer { group, .. } => Some(*group),
-            Self::Persisted(_)
-            | Self::TableSynced(_)
-            | Self::GroupCreated { .. }
-            | Self::GroupDestroyed { .. } => None,
-        }
-    }
-
-    /// Answers whoever asked that the group is not here.
-    pub(crate) fn refuse(self) {
-        match self {
-            // Who asked may have given up.
-            Self::ChangeMembership { group, reply, .. } => {
-                let _ = reply.send(Err(ChangeError::NotHosted { group }));
-            }
-            Self::Transfer { group, reply, .. } => {
-                let _ = reply.send(Err(TransferError::NotLeader { group, leader: None }));
-            }
-            _ => {}
-        }
+impl From<Report> for Event {
+    fn from(report: Report) -> Self {
+        Self::Report(report)
     }
 }
 
@@ -105,14 +60,7 @@ impl Event {
 #[derive(Default)]
 pub(crate) struct Round {
     pub(crate) events: Vec<Event>,
-    /// Frames of Raft messages, as they came.
-    pub(crate) frames: Vec<(NodeId, Bytes)>,
-    /// The last beat of each node that sent any.
-    pub(crate) beats: BTreeMap<NodeId, Beat>,
-    /// Checkpoints of other nodes.
-    pub(crate) checkpoints: Vec<(NodeId, Vec<(GroupId, Checkpoint)>)>,
-    pub(crate) proposals: Vec<Proposal>,
-    pub(crate) reads: Vec<Read>,
+    pub(crate) arrived: Arrived<Wiring>,
     /// The host stops; there will be no further round.
     pub(crate) is_closed: bool,
 }
@@ -142,9 +90,9 @@ struct Held {
 impl Waiting {
     fn is_empty(&self) -> bool {
         self.round.events.is_empty()
-            && self.round.frames.is_empty()
-            && self.round.proposals.is_empty()
-            && self.round.reads.is_empty()
+            && self.round.arrived.frames.is_empty()
+            && self.round.arrived.proposals.is_empty()
+            && self.round.arrived.reads.is_empty()
             && self.closed.is_none()
     }
 
@@ -154,7 +102,7 @@ impl Waiting {
             return Err(ProposeError::Stopped { reason: reason.clone() });
         }
         let (group, bytes) = (proposal.group, proposal.command.len());
-        let count = self.round.proposals.len() + self.put_back.len();
+        let count = self.round.arrived.proposals.len() + self.put_back.len();
         let count_max = limits.proposals_waiting_max;
         let (total_bytes, bytes_max) = (self.proposal_bytes, limits.proposals_waiting_bytes_max);
         let held = self.by_group.entry(group).or_default();
@@ -196,10 +144,10 @@ impl Inbox {
     }
 
     /// Reports something. After the inbox was closed nobody listens any more.
-    pub(crate) fn report(&self, event: Event) {
+    pub(crate) fn report(&self, event: impl Into<Event>) {
         let mut waiting = self.lock();
         if waiting.closed.is_none() {
-            waiting.round.events.push(event);
+            waiting.round.events.push(event.into());
             self.arrived.notify_one();
         }
     }
@@ -207,13 +155,13 @@ impl Inbox {
     /// Hands over a frame of another node; false when it was dropped for lack of room.
     pub(crate) fn deliver(&self, from: NodeId, frame: Bytes) -> bool {
         let mut waiting = self.lock();
-        let has_room = waiting.round.frames.len() < self.limits.messages_waiting_max
+        let has_room = waiting.round.arrived.frames.len() < self.limits.messages_waiting_max
             && waiting.frame_bytes + frame.len() <= self.limits.messages_waiting_bytes_max;
         if waiting.closed.is_some() || !has_room {
             return false;
         }
         waiting.frame_bytes += frame.len();
-        waiting.round.frames.push((from, frame));
+        waiting.round.arrived.frames.push((from, frame));
         self.arrived.notify_one();
         true
     }
@@ -222,7 +170,7 @@ impl Inbox {
     /// own, and nothing is lost when only the last one counts.
     pub(crate) fn deliver_beat(&self, from: NodeId, beat: Beat) {
         let mut waiting = self.lock();
-        let beats = &mut waiting.round.beats;
+        let beats = &mut waiting.round.arrived.beats;
         if beats.len() < BEATS_MAX || beats.contains_key(&from) {
             beats.insert(from, beat);
         }
@@ -233,17 +181,19 @@ impl Inbox {
         let mut waiting = self.lock();
         if waiting.checkpoints + made.len() <= CHECKPOINTS_WAITING_MAX {
             waiting.checkpoints += made.len();
-            waiting.round.checkpoints.push((from, made));
+            waiting.round.arrived.checkpoints.push((from, made));
         }
     }
 
     /// How much waits.
     pub(crate) fn count(&self, counters: &NodeCounters) {
         let waiting = self.lock();
-        counters.proposals_waiting.set(waiting.round.proposals.len() + waiting.put_back.len());
+        counters
+            .proposals_waiting
+            .set(waiting.round.arrived.proposals.len() + waiting.put_back.len());
         counters.proposals_waiting_bytes.set(waiting.proposal_bytes);
-        counters.reads_waiting.set(waiting.round.reads.len());
-        counters.frames_waiting.set(waiting.round.frames.len());
+        counters.reads_waiting.set(waiting.round.arrived.reads.len());
+        counters.frames_waiting.set(waiting.round.arrived.frames.len());
         counters.frames_waiting_bytes.set(waiting.frame_bytes);
     }
 
@@ -254,7 +204,7 @@ impl Inbox {
     pub(crate) fn propose(&self, proposal: Proposal) -> Result<(), ProposeError> {
         let mut waiting = self.lock();
         waiting.admit(&self.limits, &proposal)?;
-        waiting.round.proposals.push(proposal);
+        waiting.round.arrived.proposals.push(proposal);
         self.arrived.notify_one();
         Ok(())
     }
@@ -263,7 +213,7 @@ impl Inbox {
     pub(crate) fn propose_all(&self, proposals: Vec<Proposal>) {
         let mut waiting = self.lock();
         let mut admitted = waiting.admit_all(&self.limits, proposals);
-        waiting.round.proposals.append(&mut admitted);
+        waiting.round.arrived.proposals.append(&mut admitted);
         self.arrived.notify_one();
     }
 
@@ -279,20 +229,19 @@ impl Inbox {
     ///
     /// # Errors
     /// When there is no room, or the host stopped.
-    pub(crate) fn read(&self, read: Read) -> Result<(), ReadError> {
+    pub(crate) fn read(&self, group: GroupId, reader: Reader) -> Result<(), ReadError> {
         let mut guard = self.lock();
         let waiting = &mut *guard;
         if let Some(reason) = &waiting.closed {
             return Err(ReadError::Stopped { reason: reason.clone() });
         }
-        let group = read.group;
-        let count = waiting.round.reads.len();
+        let count = waiting.round.arrived.reads.len();
         let held = waiting.by_group.entry(group).or_default();
         if !share::allows(held.reads, 1, count, self.limits.reads_waiting_max) {
             return Err(ReadError::Overloaded { group });
         }
         held.reads += 1;
-        waiting.round.reads.push(read);
+        waiting.round.arrived.reads.push((group, reader));
         self.arrived.notify_one();
         Ok(())
     }
@@ -326,8 +275,9 @@ impl Inbox {
         waiting.by_group.clear();
         let is_closed = waiting.closed.is_some();
         let mut proposals = std::mem::take(&mut waiting.put_back);
-        proposals.append(&mut waiting.round.proposals);
-        Round { is_closed, proposals, ..std::mem::take(&mut waiting.round) }
+        proposals.append(&mut waiting.round.arrived.proposals);
+        waiting.round.arrived.proposals = proposals;
+        Round { is_closed, ..std::mem::take(&mut waiting.round) }
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting> {
@@ -353,12 +303,12 @@ mod tests {
     fn what_was_put_back_comes_first_but_begins_no_round() {
         let inbox = inbox();
         inbox.propose(proposal(7)).expect("there is room");
-        inbox.put_back(inbox.take(Instant::now()).proposals);
+        inbox.put_back(inbox.take(Instant::now()).arrived.proposals);
         assert!(inbox.lock().is_empty());
         inbox.propose(proposal(3)).expect("there is room");
         assert!(inbox.propose(proposal(5)).is_err(), "what was put back counts");
         let round = inbox.take(Instant::now());
-        assert!(round.proposals.iter().map(|proposal| proposal.command.len()).eq([7, 3]));
+        assert!(round.arrived.proposals.iter().map(|proposal| proposal.command.len()).eq([7, 3]));
     }
 
     fn proposal(bytes: usize) -> Proposal {
@@ -378,7 +328,7 @@ mod tests {
         assert_eq!(inbox.propose(proposal(9)), overloaded);
         inbox.propose(proposal(4)).expect("there is room");
         assert_eq!(inbox.propose(proposal(0)), overloaded);
-        assert_eq!(inbox.take(Instant::now()).proposals.len(), 2);
+        assert_eq!(inbox.take(Instant::now()).arrived.proposals.len(), 2);
         inbox.propose(proposal(20)).expect("there is room again");
     }
 
@@ -388,9 +338,9 @@ mod tests {
         let (busy, quiet) = (GroupId(16), GroupId(17));
         while inbox.propose(proposal_of(busy, 5)).is_ok() {}
         inbox.propose(proposal_of(quiet, 5)).expect("the busy one may not take all the room");
-        let read = |group| Read { group, reply: oneshot::channel().0 };
-        while inbox.read(read(busy)).is_ok() {}
-        inbox.read(read(quiet)).expect("the busy one may not take all the room");
+        let read = |group| inbox.read(group, oneshot::channel().0);
+        while read(busy).is_ok() {}
+        read(quiet).expect("the busy one may not take all the room");
     }
 
     #[test]
@@ -401,10 +351,10 @@ mod tests {
         for index in 0..100 {
             let last = Checkpoint { index: LogIndex(index), ..Checkpoint::default() };
             let checkpoints = Vec::new();
-            inbox.report(Event::Applied { group: GroupId::KV, bytes: 0, last, checkpoints });
+            inbox.report(Report::Applied { group: GroupId::KV, bytes: 0, last, checkpoints });
         }
         let round = inbox.take(Instant::now());
-        assert_eq!((round.frames.len(), round.events.len()), (1, 100));
+        assert_eq!((round.arrived.frames.len(), round.events.len()), (1, 100));
     }
 
     #[test]
@@ -414,8 +364,11 @@ mod tests {
             inbox.deliver_beat(NodeId(2), Beat { process: 7, count });
         }
         let round = inbox.take(Instant::now());
-        assert_eq!(round.beats, BTreeMap::from([(NodeId(2), Beat { process: 7, count: 3 })]));
-        assert!(inbox.take(Instant::now()).beats.is_empty());
+        assert_eq!(
+            round.arrived.beats,
+            BTreeMap::from([(NodeId(2), Beat { process: 7, count: 3 })])
+        );
+        assert!(inbox.take(Instant::now()).arrived.beats.is_empty());
     }
 
     #[test]
@@ -428,6 +381,6 @@ mod tests {
         assert_eq!(inbox.propose(proposal(1)), Err(stopped));
         let round = inbox.take(Instant::now());
         assert!(round.is_closed);
-        assert_eq!(round.proposals.len(), 1);
+        assert_eq!(round.arrived.proposals.len(), 1);
     }
 }

@@ -10,8 +10,9 @@ use std::sync::Arc;
 use onefold_types::GroupId;
 use tokio::sync::oneshot;
 
-use crate::core::{Core, GroupCell, lock};
+use crate::cell::GroupCell;
 use crate::inbox::Event;
+use crate::shared::{Shared, lock};
 use crate::start::restore;
 use crate::state::presence;
 use crate::{GroupError, GroupSpec, HostError};
@@ -20,31 +21,31 @@ use crate::{GroupError, GroupSpec, HostError};
 ///
 /// # Errors
 /// See [`GroupError`].
-pub(crate) fn create(core: &Arc<Core>, spec: GroupSpec) -> Result<Arc<GroupCell>, GroupError> {
-    let _one_at_a_time = lock(&core.lifecycle);
+pub(crate) fn create(shared: &Arc<Shared>, spec: GroupSpec) -> Result<Arc<GroupCell>, GroupError> {
+    let _one_at_a_time = lock(&shared.lifecycle);
     let group = spec.id;
-    check_running(core)?;
-    if core.groups.is_destroyed(group) {
+    check_running(shared)?;
+    if shared.groups.is_destroyed(group) {
         return Err(GroupError::Destroyed { group });
     }
-    if core.groups.get(group).is_some() {
+    if shared.groups.get(group).is_some() {
         return Err(GroupError::Exists { group });
     }
-    let groups_max = core.config.limits.groups_max;
-    if core.groups.count() >= groups_max {
+    let groups_max = shared.config.limits.groups_max;
+    if shared.groups.count() >= groups_max {
         return Err(GroupError::Full { group, groups_max });
     }
     // What was formed and is now told to others must not be formed differently after a crash.
-    let restored = restore(&core.config, &core.table, spec, None)
-        .and_then(|restored| Ok(core.table.sync().map(|()| restored)?));
-    let restored = restored.map_err(|error| failed(core, error))?;
-    let cell = restored.cell.clone();
-    core.groups.host(cell.clone());
+    let restored = restore(&shared.config, &shared.table, spec, None)
+        .and_then(|restored| Ok(shared.table.sync().map(|()| restored)?));
+    let restored = restored.map_err(|error| failed(shared, error))?;
+    let cell = restored.seat.handle.clone();
+    shared.groups.host(cell.clone());
     let (taken, is_taken) = oneshot::channel();
-    core.inbox.report(Event::GroupCreated { restored: Box::new(restored), taken });
+    shared.inbox.report(Event::GroupCreated { restored: Box::new(restored), taken });
     match is_taken.blocking_recv() {
         Ok(()) => Ok(cell),
-        Err(_) => Err(stopped(core)),
+        Err(_) => Err(stopped(shared)),
     }
 }
 
@@ -53,36 +54,36 @@ pub(crate) fn create(core: &Arc<Core>, spec: GroupSpec) -> Result<Arc<GroupCell>
 ///
 /// # Errors
 /// See [`GroupError`].
-pub(crate) fn destroy(core: &Arc<Core>, group: GroupId) -> Result<bool, GroupError> {
-    let _one_at_a_time = lock(&core.lifecycle);
-    check_running(core)?;
-    let Some(cell) = core.groups.get(group) else { return Ok(false) };
-    presence::bury(&core.table, group).map_err(|error| failed(core, error))?;
-    core.groups.destroy(group);
+pub(crate) fn destroy(shared: &Arc<Shared>, group: GroupId) -> Result<bool, GroupError> {
+    let _one_at_a_time = lock(&shared.lifecycle);
+    check_running(shared)?;
+    let Some(cell) = shared.groups.get(group) else { return Ok(false) };
+    presence::bury(&shared.table, group).map_err(|error| failed(shared, error.into()))?;
+    shared.groups.destroy(group);
     cell.set_destroyed();
-    core.transfers.forget(group);
+    shared.transfers.forget(group);
     let (gone, is_gone) = oneshot::channel();
-    core.inbox.report(Event::GroupDestroyed { group, gone });
+    shared.inbox.report(Event::GroupDestroyed { group, gone });
     match is_gone.blocking_recv() {
         Ok(()) => Ok(true),
-        Err(_) => Err(stopped(core)),
+        Err(_) => Err(stopped(shared)),
     }
 }
 
-fn check_running(core: &Core) -> Result<(), GroupError> {
-    match core.inbox.closed() {
+fn check_running(shared: &Shared) -> Result<(), GroupError> {
+    match shared.inbox.closed() {
         Some(reason) => Err(GroupError::Stopped { reason }),
         None => Ok(()),
     }
 }
 
-fn stopped(core: &Core) -> GroupError {
-    GroupError::Stopped { reason: core.inbox.closed().unwrap_or_default() }
+fn stopped(shared: &Shared) -> GroupError {
+    GroupError::Stopped { reason: shared.inbox.closed().unwrap_or_default() }
 }
 
 /// A table that fails stops the host.
-fn failed(core: &Core, error: HostError) -> GroupError {
+fn failed(shared: &Shared, error: HostError) -> GroupError {
     let reason = error.to_string();
-    core.fail(error);
+    shared.fail(error);
     GroupError::Stopped { reason }
 }

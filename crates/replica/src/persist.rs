@@ -6,8 +6,7 @@ use onefold_raft::{Entry, HardState, Membership, Payload, Persist, SnapshotMark}
 use onefold_types::GroupId;
 
 use crate::HostError;
-use crate::state::Logged;
-use crate::state::records::{decode, encode};
+use crate::state::{Logged, decode, encode};
 
 /// The kinds of entries in the log. Never used again for others.
 const EMPTY: u8 = 0;

@@ -8,13 +8,13 @@ use onefold_types::LogIndex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::core::{Core, GroupCell};
+use crate::cell::GroupCell;
 use crate::forward::reads::forward;
-use crate::inbox::Read;
-use crate::wire::milliseconds;
+use crate::leader::Search;
+use crate::shared::{Shared, Unanswered};
 use crate::{Consistency, ReadError, clock};
 
-/// Pause before another attempt when nothing is heard of a new leader.
+/// Time between two looks at a state that is being rebuilt.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// A view as fresh as asked for.
@@ -22,13 +22,13 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// # Errors
 /// See [`ReadError`].
 pub(crate) async fn read(
-    core: &Arc<Core>,
+    shared: &Arc<Shared>,
     cell: &Arc<GroupCell>,
     consistency: Consistency,
     deadline: Duration,
 ) -> Result<SpaceView, ReadError> {
     let until = Instant::now() + deadline;
-    if let Some(reason) = core.inbox.closed() {
+    if let Some(reason) = shared.inbox.closed() {
         return Err(ReadError::Stopped { reason });
     }
     if cell.is_removed() || cell.is_destroyed() {
@@ -47,11 +47,11 @@ pub(crate) async fn read(
             Consistency::Linearizable => false,
         };
         if !is_fresh_enough {
-            linearize(core, cell, until).await?;
+            linearize(shared, cell, until).await?;
         }
         let view = cell.view();
         // A state that was lost meanwhile may be what the view shows, or lack what it should show.
-        if cell.losses() == Some(losses) {
+        if cell.published.losses() == Some(losses) {
             return Ok(view);
         }
     }
@@ -60,7 +60,7 @@ pub(crate) async fn read(
 /// Waits while this replica has lost its state. Answers how often that happened so far.
 async fn trustworthy(cell: &GroupCell, until: Instant) -> Result<u64, ReadError> {
     loop {
-        if let Some(losses) = cell.losses() {
+        if let Some(losses) = cell.published.losses() {
             return Ok(losses);
         }
         if Instant::now() >= until {
@@ -72,23 +72,18 @@ async fn trustworthy(cell: &GroupCell, until: Instant) -> Result<u64, ReadError>
 
 /// Waits until this replica has applied all that was committed when it was asked.
 async fn linearize(
-    core: &Arc<Core>,
+    shared: &Arc<Shared>,
     cell: &Arc<GroupCell>,
     until: Instant,
 ) -> Result<(), ReadError> {
-    let began = Instant::now();
-    let group = cell.id;
-    let mut leadership = cell.leadership.subscribe();
+    let mut search = Search::new(shared, cell, Instant::now(), until);
     loop {
-        if cell.is_destroyed() {
-            return Err(ReadError::NotHosted { group });
-        }
+        let leader = search.next().await?;
         let attempt_began = clock::monotonic_micros();
-        let is_leader = leadership.borrow_and_update().is_self;
-        let confirmed = if is_leader {
-            confirm_here(core, cell, until).await
+        let confirmed = if leader == cell.node {
+            confirm_here(shared, cell, until).await
         } else {
-            confirm_there(core, cell, until).await
+            confirm_there(shared, cell, until).await
         };
         match confirmed {
             Ok(index) => {
@@ -99,12 +94,6 @@ async fn linearize(
             Err(ReadError::NotLeader { .. } | ReadError::NoLeader { .. }) => {}
             Err(error) => return Err(error),
         }
-        let wake = (Instant::now() + PAUSE).min(until);
-        // Woken by news of the leader, or to look again.
-        let _ = timeout_at(wake, leadership.changed()).await;
-        if Instant::now() >= until {
-            return Err(ReadError::NoLeader { group, waited_ms: milliseconds(began.elapsed()) });
-        }
     }
 }
 
@@ -113,43 +102,40 @@ async fn linearize(
 /// # Errors
 /// See [`ReadError`]; [`ReadError::NotLeader`] when another node must be asked.
 pub(crate) async fn confirm_here(
-    core: &Core,
+    shared: &Shared,
     cell: &GroupCell,
     until: Instant,
 ) -> Result<LogIndex, ReadError> {
-    if let Some(index) = cell.lease.committed(clock::monotonic_micros()) {
-        cell.counters.reads_total.increment();
+    if let Some(index) = cell.published.committed_under_lease(clock::monotonic_micros()) {
+        cell.published.counters.reads_total.increment();
         return Ok(index);
     }
     let (reply, answer) = oneshot::channel();
-    core.inbox.read(Read { group: cell.id, reply })?;
-    answered(core, cell, answer, until).await
+    shared.inbox.read(cell.id, reply)?;
+    answered(shared, cell, answer, until).await
 }
 
 async fn confirm_there(
-    core: &Arc<Core>,
+    shared: &Arc<Shared>,
     cell: &Arc<GroupCell>,
     until: Instant,
 ) -> Result<LogIndex, ReadError> {
     let (reply, answer) = oneshot::channel();
-    forward(core, cell, reply)?;
-    answered(core, cell, answer, until).await
+    forward(shared, cell, reply)?;
+    answered(shared, cell, answer, until).await
 }
 
 async fn answered(
-    core: &Core,
+    shared: &Shared,
     cell: &GroupCell,
     answer: oneshot::Receiver<Result<LogIndex, ReadError>>,
     until: Instant,
 ) -> Result<LogIndex, ReadError> {
     let group = cell.id;
-    match timeout_at(until, answer).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(_)) => {
-            let reason = core.inbox.closed().unwrap_or_else(|| "the read was dropped".to_owned());
-            Err(ReadError::Stopped { reason })
-        }
-        Err(_) => Err(ReadError::NotLeader { group, leader: None }),
+    match shared.answer(answer, until).await {
+        Ok(answer) => answer,
+        Err(Unanswered::Stopped { reason }) => Err(ReadError::Stopped { reason }),
+        Err(Unanswered::Late) => Err(ReadError::NotLeader { group, leader: None }),
     }
 }
 

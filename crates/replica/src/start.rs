@@ -1,55 +1,42 @@
 //! From a log and a table to running threads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::mpsc::{self, Sender};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use onefold_log::{Log, Recovered, Write};
 use onefold_raft::{Membership, Raft};
+use onefold_replica_core::consensus::Seat;
+use onefold_replica_core::metrics::Counter;
 use onefold_table::{Space, Table};
 use onefold_transport::Peers;
-use onefold_types::{GroupId, LogIndex};
+use onefold_types::GroupId;
 use tokio::sync::watch;
 
-use crate::apply::{self, Appliers, Replica, Work};
+use crate::apply::{self, Appliers};
+use crate::cell::GroupCell;
 use crate::chores::{self, Chores};
-use crate::core::{Core, GroupCell};
-use crate::driver::{Driver, Seat};
+use crate::driver::{self, Wiring};
 use crate::groups::Groups;
 use crate::inbox::Inbox;
-use crate::metrics::{Counter, NodeCounters};
 use crate::persist::stored;
+use crate::shared::Shared;
 use crate::snapshot::{self, Transfers};
 use crate::state::{Checkpoint, Generations, GroupState, Logged, stored_groups};
 use crate::{Formation, GroupSpec, HostConfig, HostError};
 
 /// A host that was just started: what it shares, and its threads.
 pub(crate) struct Started {
-    pub(crate) core: Arc<Core>,
+    pub(crate) shared: Arc<Shared>,
     pub(crate) threads: Vec<JoinHandle<()>>,
 }
 
 /// A group between recovery and the consensus thread.
 pub(crate) struct Restored {
-    pub(crate) cell: Arc<GroupCell>,
-    pub(crate) raft: Raft,
-    /// The entries that are in the log already, and their bytes.
-    pub(crate) logged: Vec<(LogIndex, usize)>,
+    pub(crate) seat: Seat<Arc<GroupCell>>,
     pub(crate) state: GroupState,
-}
-
-impl Restored {
-    /// The part for the consensus thread and that for an apply thread.
-    pub(crate) fn divide(self, applier: usize, work: &Sender<Work>) -> (Seat, Replica) {
-        let Self { cell, raft, logged, state } = self;
-        cell.set_applier(work.clone());
-        let last_checkpoint = Checkpoint { index: state.applied(), hash: state.hash() };
-        let replica = Replica { cell: cell.clone(), state };
-        (Seat { cell, raft, applier, logged, last_checkpoint }, replica)
-    }
 }
 
 /// Recovers every group and starts the threads.
@@ -64,7 +51,7 @@ pub(crate) fn start(
     peers: Peers,
     specs: Vec<GroupSpec>,
 ) -> Result<Started, HostError> {
-    config.check()?;
+    config.check().map_err(|what| HostError::Config(what.to_owned()))?;
     let runtime = tokio::runtime::Handle::try_current()
         .map_err(|error| HostError::Config(format!("it needs a tokio runtime: {error}")))?;
     let hosted: BTreeSet<_> = specs.iter().map(|spec| spec.id).collect();
@@ -88,8 +75,8 @@ pub(crate) fn start(
     // What was formed and is now told to others must not be formed differently after a crash.
     table.sync()?;
 
-    let cells = groups.iter().map(|group| (group.cell.id, group.cell.clone())).collect();
-    let core = Arc::new(Core {
+    let cells = groups.iter().map(|group| (group.seat.id, group.seat.handle.clone())).collect();
+    let shared = Arc::new(Shared {
         inbox: Inbox::new(config.limits.clone()),
         groups: Groups::new(cells, destroyed.clone()),
         lifecycle: Mutex::default(),
@@ -99,30 +86,30 @@ pub(crate) fn start(
         transfers: Transfers::default(),
         runtime,
         failure: watch::Sender::new(None),
-        counters: NodeCounters::default(),
+        counters: Arc::default(),
         awaited: Counter::default(),
         lives: watch::Sender::default(),
         clocks: Mutex::default(),
         config,
     });
-    snapshot::resume(&core)?;
-    forget_destroyed(&core, &log, &destroyed)?;
-    let threads = start_threads(&core, log, groups);
+    snapshot::resume(&shared)?;
+    forget_destroyed(&shared, &log, &destroyed)?;
+    let threads = start_threads(&shared, log, groups);
     if let Err(error) = &threads {
-        core.fail(error.clone());
+        shared.fail(error.clone());
     }
-    Ok(Started { core, threads: threads? })
+    Ok(Started { shared, threads: threads? })
 }
 
 /// Removes what log and table may still have of destroyed groups.
 fn forget_destroyed(
-    core: &Core,
+    shared: &Shared,
     log: &Log,
     destroyed: &BTreeSet<GroupId>,
 ) -> Result<(), HostError> {
     let removals: Vec<_> = destroyed.iter().map(|&group| Write::RemoveGroup { group }).collect();
     for group in destroyed {
-        core.chores.reclaim(*group);
+        shared.chores.reclaim(*group);
     }
     if removals.is_empty() {
         return Ok(());
@@ -159,9 +146,6 @@ pub(crate) fn restore(
     if applied.next() < first && raft.membership().voters == BTreeSet::from([config.node]) {
         return Err(HostError::StateLost { group: id, applied, first });
     }
-    let kept = raft.first_index()..=raft.last_index();
-    let logged = logged.into_iter().filter(|(index, _)| kept.contains(index)).collect();
-
     let cell = Arc::new(GroupCell::new(config.node, &state));
     if raft.is_state_lost() {
         tracing::error!(
@@ -170,9 +154,12 @@ pub(crate) fn restore(
             log_begins_at = %first,
             "the state in the table is older than the log; it is rebuilt from another replica"
         );
-        cell.set_state_lost();
+        cell.published.set_state_lost();
     }
-    Ok(Restored { cell, raft, logged, state })
+    let last_checkpoint = Checkpoint { index: applied, hash: state.hash() };
+    let published = cell.published.clone();
+    let seat = Seat { id, handle: cell, published, raft, logged, last_checkpoint };
+    Ok(Restored { seat, state })
 }
 
 /// A number that no other process of this node has had: clocks may go back between two starts.
@@ -187,50 +174,42 @@ fn seed() -> u64 {
 }
 
 fn start_threads(
-    core: &Arc<Core>,
+    shared: &Arc<Shared>,
     log: Log,
     groups: Vec<Restored>,
 ) -> Result<Vec<JoinHandle<()>>, HostError> {
-    let count = core.config.limits.apply_threads;
-    let mut replicas: Vec<BTreeMap<GroupId, Replica>> = Vec::new();
-    replicas.resize_with(count, BTreeMap::new);
-    let mut seats = Vec::new();
+    let count = shared.config.limits.apply_threads;
     // Bounded by what the cores hand out: each at most `applying_bytes_max`.
     let (appliers, works): (Vec<_>, Vec<_>) = (0..count).map(|_| mpsc::channel()).unzip();
-    for (place, group) in groups.into_iter().enumerate() {
-        let applier = place % count;
-        let (seat, replica) = group.divide(applier, &appliers[applier]);
-        replicas[applier].insert(seat.cell.id, replica);
-        seats.push(seat);
-    }
     let mut threads = Vec::new();
     let appliers = Appliers(appliers);
-    for (number, (replicas, work)) in replicas.into_iter().zip(works).enumerate() {
-        let host = core.clone();
-        let run = move || apply::run(&host, replicas, &work);
-        threads.push(spawn(core, format!("apply-{number}"), run)?);
+    for (number, work) in works.into_iter().enumerate() {
+        let host = shared.clone();
+        let run = move || apply::run(&host, &work);
+        threads.push(spawn(shared, format!("apply-{number}"), run)?);
     }
-    let host = core.clone();
-    threads.push(spawn(core, "chores".to_owned(), move || chores::run(&host))?);
-    let driver = Driver::new(core.clone(), log, appliers, seats, process());
-    threads.push(spawn(core, "consensus".to_owned(), move || driver.run())?);
+    let host = shared.clone();
+    threads.push(spawn(shared, "chores".to_owned(), move || chores::run(&host))?);
+    let (host, mut out) = (shared.clone(), Wiring::new(shared.clone(), log, appliers));
+    let run = move || driver::run(&host, &mut out, groups, process());
+    threads.push(spawn(shared, "consensus".to_owned(), run)?);
     Ok(threads)
 }
 
 /// Starts a thread whose failure, a panic included, stops the host.
 fn spawn(
-    core: &Arc<Core>,
+    shared: &Arc<Shared>,
     name: String,
     run: impl FnOnce() -> Result<(), HostError> + Send + 'static,
 ) -> Result<JoinHandle<()>, HostError> {
-    let (core, thread) = (core.clone(), name.clone());
+    let (shared, thread) = (shared.clone(), name.clone());
     let run = move || {
         let outcome = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
             let reason = panic_text(&*panic);
             Err(HostError::Thread { thread, reason })
         });
         if let Err(error) = outcome {
-            core.fail(error);
+            shared.fail(error);
         }
     };
     let spawned = thread::Builder::new().name(format!("onefold-{name}")).spawn(run);

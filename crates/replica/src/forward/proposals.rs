@@ -7,15 +7,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use onefold_replica_core::metrics::Counter;
 use onefold_transport::{CallError, Class};
 use onefold_types::{GroupId, NodeId};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::core::{Core, GroupCell, lock};
+use crate::cell::GroupCell;
 use crate::group::{AnswerSize, Command};
 use crate::inbox::Proposal;
-use crate::metrics::Counter;
+use crate::shared::{Shared, Unanswered, lock};
 use crate::wire::{
     self, ProposeItem, ProposeManyRequest, ProposeManyResponse, ReadIndex, ReadIndexRequest,
     milliseconds, split_body,
@@ -94,7 +95,7 @@ impl State {
 /// # Errors
 /// What the leader says, or what became of the call.
 pub(crate) async fn forward(
-    core: &Arc<Core>,
+    shared: &Arc<Shared>,
     cell: &Arc<GroupCell>,
     leader: NodeId,
     command: &Command,
@@ -105,7 +106,7 @@ pub(crate) async fn forward(
     let Command { bytes: command, session, answer: size } = command.clone();
     let is_sharing = size == AnswerSize::Small;
     {
-        let limits = &core.config.limits;
+        let limits = &shared.config.limits;
         let mut state = lock(&cell.forwarding_proposals.state);
         let bytes = state.bytes + command.len();
         if state.waiting.len() >= limits.proposals_waiting_max
@@ -117,7 +118,7 @@ pub(crate) async fn forward(
         state.waiting.push(Item { command, session, leader, until, is_sharing, reply });
         if state.calls < CALLS_MAX {
             state.calls += 1;
-            core.runtime.spawn(run(core.clone(), cell.clone()));
+            shared.runtime.spawn(run(shared.clone(), cell.clone()));
         }
     }
     match timeout_at(until, answer).await {
@@ -130,7 +131,7 @@ pub(crate) async fn forward(
 }
 
 /// Makes calls until no command waits.
-async fn run(core: Arc<Core>, cell: Arc<GroupCell>) {
+async fn run(shared: Arc<Shared>, cell: Arc<GroupCell>) {
     // Whatever else is ready to run may have commands for the same call.
     tokio::task::yield_now().await;
     let mut leadership = cell.leadership.subscribe();
@@ -146,12 +147,12 @@ async fn run(core: Arc<Core>, cell: Arc<GroupCell>) {
         };
         let leader = items[0].leader;
         leadership.mark_unchanged();
-        let mut call = Box::pin(call(core.clone(), cell.clone(), items));
+        let mut call = Box::pin(call(shared.clone(), cell.clone(), items));
         tokio::select! {
             () = &mut call => {}
             // The one that was asked may be gone. It holds up nobody who has a command for the next.
             () = replaced(leader, &mut leadership) => {
-                core.runtime.spawn(hear_out(core.clone(), cell.id, leader, call));
+                shared.runtime.spawn(hear_out(shared.clone(), cell.id, leader, call));
             }
         }
     }
@@ -159,7 +160,7 @@ async fn run(core: Arc<Core>, cell: Arc<GroupCell>) {
 
 /// Waits for the answer of a node that leads no more, for as long as it gives signs of life.
 async fn hear_out(
-    core: Arc<Core>,
+    shared: Arc<Shared>,
     group: GroupId,
     leader: NodeId,
     mut call: impl Future<Output = ()> + Unpin,
@@ -169,7 +170,7 @@ async fn hear_out(
             tokio::time::sleep(LATE_ANSWER_MAX).await;
             let deadline_ms = milliseconds(LATE_ANSWER_MAX);
             let (request, nothing) = (ReadIndexRequest { group, deadline_ms }, Bytes::new());
-            let peers = &core.peers;
+            let peers = &shared.peers;
             peers.call::<ReadIndex>(leader, Class::Call, &request, nothing, LATE_ANSWER_MAX).await
         };
         tokio::select! {
@@ -195,7 +196,7 @@ async fn replaced(leader: NodeId, leadership: &mut watch::Receiver<Leadership>) 
 }
 
 /// One call for commands to the same leader.
-async fn call(core: Arc<Core>, cell: Arc<GroupCell>, items: Vec<Item>) {
+async fn call(shared: Arc<Shared>, cell: Arc<GroupCell>, items: Vec<Item>) {
     let now = Instant::now();
     let leader = items[0].leader;
     let until = items.iter().map(|item| item.until).max().unwrap_or(now);
@@ -208,7 +209,7 @@ async fn call(core: Arc<Core>, cell: Arc<GroupCell>, items: Vec<Item>) {
     }
     let deadline_ms = milliseconds(left);
     let request = ProposeManyRequest { group: cell.id, deadline_ms, items: described };
-    let answered = core
+    let answered = shared
         .peers
         .call::<wire::ProposeMany>(leader, Class::Call, &request, body.freeze(), left)
         .await;
@@ -269,7 +270,7 @@ fn unknown(cell: &GroupCell, reason: &str) -> ProposeError {
 /// # Errors
 /// When the request makes no sense; what becomes of single commands is in the response.
 pub(crate) async fn answer(
-    core: &Core,
+    shared: &Shared,
     cell: &GroupCell,
     request: ProposeManyRequest,
     body: Bytes,
@@ -285,7 +286,7 @@ pub(crate) async fn answer(
     let mut waiting = Vec::with_capacity(commands.len());
     for (item, command) in request.items.iter().zip(&commands) {
         let (reply, answer) = oneshot::channel();
-        match cell.seal(core, item.session, command) {
+        match cell.seal(shared, item.session, command) {
             Ok(command) => {
                 proposals.push(Proposal { group, command, reply });
                 waiting.push(Ok(answer));
@@ -293,13 +294,13 @@ pub(crate) async fn answer(
             Err(error) => waiting.push(Err(error)),
         }
     }
-    core.inbox.propose_all(proposals);
+    shared.inbox.propose_all(proposals);
     let is_shared = waiting.len() > 1;
     let mut answers = Vec::with_capacity(waiting.len());
     let mut body = BytesMut::new();
     for answer in waiting {
         let answer = match answer {
-            Ok(answer) => outcome(core, cell, answer, until).await,
+            Ok(answer) => outcome(shared, cell, answer, until).await,
             Err(error) => Err(error),
         };
         answers.push(match answer {
@@ -318,19 +319,16 @@ pub(crate) async fn answer(
 
 /// What became of a proposal of this node.
 pub(crate) async fn outcome(
-    core: &Core,
+    shared: &Shared,
     cell: &GroupCell,
     answer: oneshot::Receiver<Result<Bytes, ProposeError>>,
     until: Instant,
 ) -> Result<Bytes, ProposeError> {
-    let _awaited = Awaited::new(&core.awaited);
-    match timeout_at(until, answer).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(_)) => {
-            let reason = core.inbox.closed();
-            Err(unknown(cell, reason.as_deref().unwrap_or("the command was dropped")))
-        }
-        Err(_) => Err(unknown(cell, "it was not committed in time")),
+    let _awaited = Awaited::new(&shared.awaited);
+    match shared.answer(answer, until).await {
+        Ok(answer) => answer,
+        Err(Unanswered::Stopped { reason }) => Err(unknown(cell, &reason)),
+        Err(Unanswered::Late) => Err(unknown(cell, "it was not committed in time")),
     }
 }
 

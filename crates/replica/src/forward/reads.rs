@@ -9,18 +9,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_transport::{CallError, Class};
 use onefold_types::{LogIndex, NodeId};
-use tokio::sync::oneshot;
 
 use crate::ReadError;
-use crate::core::{Core, GroupCell, lock};
+use crate::cell::GroupCell;
+use crate::inbox::Reader;
+use crate::shared::{Shared, lock};
 use crate::wire::{ReadIndex, ReadIndexRequest, milliseconds};
 
 /// How long the leader may take to answer, which needs two round trips; a read that has more time asks
 /// again.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(4);
-
-/// A follower's read that waits for the leader's answer.
-type ForwardedRead = oneshot::Sender<Result<LogIndex, ReadError>>;
 
 /// The reads of one group that wait.
 #[derive(Default)]
@@ -30,7 +28,7 @@ pub(crate) struct Forwarding {
 
 #[derive(Default)]
 struct State {
-    waiting: Vec<ForwardedRead>,
+    waiting: Vec<Reader>,
     /// Whether a task takes what waits.
     is_asking: bool,
 }
@@ -40,24 +38,24 @@ struct State {
 /// # Errors
 /// When too many wait.
 pub(crate) fn forward(
-    core: &Arc<Core>,
+    shared: &Arc<Shared>,
     cell: &Arc<GroupCell>,
-    read: ForwardedRead,
+    read: Reader,
 ) -> Result<(), ReadError> {
     let mut state = lock(&cell.forwarding_reads.state);
-    if state.waiting.len() >= core.config.limits.reads_waiting_max {
+    if state.waiting.len() >= shared.config.limits.reads_waiting_max {
         return Err(ReadError::Overloaded { group: cell.id });
     }
     state.waiting.push(read);
     if !std::mem::replace(&mut state.is_asking, true) {
-        core.runtime.spawn(run(core.clone(), cell.clone()));
+        shared.runtime.spawn(run(shared.clone(), cell.clone()));
     }
     Ok(())
 }
 
 /// Asks for the reads that wait, until there are none. While one question is under way, further
 /// reads wait for the next: an answer counts only for reads that began before its question.
-async fn run(core: Arc<Core>, cell: Arc<GroupCell>) {
+async fn run(shared: Arc<Shared>, cell: Arc<GroupCell>) {
     let group = cell.id;
     let mut leadership = cell.leadership.subscribe();
     loop {
@@ -73,7 +71,7 @@ async fn run(core: Arc<Core>, cell: Arc<GroupCell>) {
         let answer = match leader.filter(|leader| *leader != cell.node) {
             Some(leader) => {
                 tokio::select! {
-                    answer = ask(&core, &cell, leader) => answer,
+                    answer = ask(&shared, &cell, leader) => answer,
                     // Whoever leads now answers sooner than one who may be gone.
                     _ = leadership.changed() => Err(ReadError::NotLeader { group, leader: None }),
                 }
@@ -87,11 +85,11 @@ async fn run(core: Arc<Core>, cell: Arc<GroupCell>) {
     }
 }
 
-async fn ask(core: &Core, cell: &GroupCell, leader: NodeId) -> Result<LogIndex, ReadError> {
+async fn ask(shared: &Shared, cell: &GroupCell, leader: NodeId) -> Result<LogIndex, ReadError> {
     let group = cell.id;
     let deadline_ms = milliseconds(QUESTION_TIMEOUT);
     let request = ReadIndexRequest { group, deadline_ms };
-    let answer = core.peers.call::<ReadIndex>(
+    let answer = shared.peers.call::<ReadIndex>(
         leader,
         Class::Consensus,
         &request,

@@ -13,11 +13,9 @@
 //! the leader begins again with the same view, which it keeps for a while, and goes on where the
 //! follower says. Until the last step the follower keeps its old state.
 
-mod metrics;
 mod receive;
 mod send;
 
-pub use metrics::SnapshotMetrics;
 pub(crate) use receive::{Transfers, register, resume};
 pub(crate) use send::send;
 

@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_raft::SnapshotMark;
+use onefold_replica_core::metrics::{SnapshotCounters, SnapshotMetrics};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
 
-use super::metrics::Counts;
-use super::{GIVEN_UP_AFTER, SnapshotMetrics};
+use super::GIVEN_UP_AFTER;
 use crate::HostError;
-use crate::core::{Core, GroupCell, lock};
+use crate::cell::GroupCell;
+use crate::shared::{Shared, lock};
 use crate::state::{Generation, Piece, PieceError, Staged, Staging};
 use crate::wire::{
     SnapshotBegin, SnapshotBeginRequest, SnapshotBegun, SnapshotPiece, SnapshotPieceRequest,
@@ -29,7 +30,7 @@ const SWEEP_EVERY: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(crate) struct Transfers {
     by_group: Mutex<BTreeMap<GroupId, Arc<Transfer>>>,
-    pub(super) counts: Counts,
+    pub(super) counts: SnapshotCounters,
 }
 
 /// One snapshot on its way.
@@ -93,7 +94,7 @@ impl Transfers {
 
     /// The counts of both directions.
     pub(crate) fn metrics(&self) -> SnapshotMetrics {
-        self.counts.metrics()
+        self.counts.values()
     }
 
     fn find(&self, group: GroupId, id: u64) -> Option<Arc<Transfer>> {
@@ -107,12 +108,12 @@ impl Transfers {
 ///
 /// # Errors
 /// When the table can't be read.
-pub(crate) fn resume(core: &Arc<Core>) -> Result<(), HostError> {
-    let mut by_group = lock(&core.transfers.by_group);
-    for cell in core.groups.all() {
+pub(crate) fn resume(shared: &Arc<Shared>) -> Result<(), HostError> {
+    let mut by_group = lock(&shared.transfers.by_group);
+    for cell in shared.groups.all() {
         let group = cell.id;
         let applied = *cell.applied.borrow();
-        let has_room = by_group.len() < core.config.limits.snapshots_received_max;
+        let has_room = by_group.len() < shared.config.limits.snapshots_received_max;
         let kept = cell.generations.interrupted()?;
         let kept = kept.filter(|staging| has_room && staging.mark().index > applied);
         let kept = kept.map(|staging| Arc::new(Transfer::new(staging)));
@@ -120,25 +121,25 @@ pub(crate) fn resume(core: &Arc<Core>) -> Result<(), HostError> {
         for generation in cell.generations.all()? {
             let is_kept = kept.as_ref().is_some_and(|kept| kept.generation == generation);
             if generation != current && !is_kept {
-                core.chores.wipe(group, generation);
+                shared.chores.wipe(group, generation);
             }
         }
         by_group.extend(kept.map(|kept| (group, kept)));
     }
-    core.runtime.spawn(sweep(Arc::downgrade(core)));
+    shared.runtime.spawn(sweep(Arc::downgrade(shared)));
     Ok(())
 }
 
 /// Gives up transfers that nobody goes on with, until the host is gone.
-async fn sweep(core: Weak<Core>) {
+async fn sweep(shared: Weak<Shared>) {
     loop {
         tokio::time::sleep(SWEEP_EVERY).await;
-        let Some(core) = core.upgrade() else { return };
-        if core.inbox.closed().is_some() {
+        let Some(shared) = shared.upgrade() else { return };
+        if shared.inbox.closed().is_some() {
             return;
         }
         let swept = tokio::task::spawn_blocking(move || {
-            give_up_idle(&core, &mut lock(&core.transfers.by_group), GIVEN_UP_AFTER);
+            give_up_idle(&shared, &mut lock(&shared.transfers.by_group), GIVEN_UP_AFTER);
         });
         // Fails only when the runtime itself shuts down.
         let _ = swept.await;
@@ -146,17 +147,17 @@ async fn sweep(core: Weak<Core>) {
 }
 
 /// Enters the handlers of both calls.
-pub(crate) fn register(core: &Arc<Core>, router: &mut Router) {
-    let host = core.clone();
+pub(crate) fn register(shared: &Arc<Shared>, router: &mut Router) {
+    let host = shared.clone();
     router.node_call::<SnapshotBegin, _, _>(move |_, request, _| {
-        let core = host.clone();
-        async move { on_blocking_thread(move || Ok((begin(&core, request)?, Bytes::new()))).await }
+        let shared = host.clone();
+        async move { on_blocking_thread(move || Ok((begin(&shared, request)?, Bytes::new()))).await }
     });
-    let host = core.clone();
+    let host = shared.clone();
     router.node_call::<SnapshotPiece, _, _>(move |_, request, body| {
-        let core = host.clone();
+        let shared = host.clone();
         async move {
-            on_blocking_thread(move || piece(&core, request, body).map(|()| ((), Bytes::new())))
+            on_blocking_thread(move || piece(&shared, request, body).map(|()| ((), Bytes::new())))
                 .await
         }
     });
@@ -169,14 +170,14 @@ async fn on_blocking_thread<T: Send + 'static>(
     done.unwrap_or_else(|error| Err(RemoteError::new(RemoteCode::Internal, error.to_string())))
 }
 
-fn begin(core: &Core, request: SnapshotBeginRequest) -> Result<SnapshotBegun, RemoteError> {
+fn begin(shared: &Shared, request: SnapshotBeginRequest) -> Result<SnapshotBegun, RemoteError> {
     let SnapshotBeginRequest { group, mark, transfer } = request;
-    let cell = hosted(core, group)?;
+    let cell = hosted(shared, group)?;
     if mark.index <= *cell.applied.borrow() {
         let message = format!("group {group} is at {} already", *cell.applied.borrow());
         return Err(RemoteError::new(RemoteCode::Conflict, message));
     }
-    let mut by_group = lock(&core.transfers.by_group);
+    let mut by_group = lock(&shared.transfers.by_group);
     if cell.is_destroyed() {
         // Since it was looked up: nothing more is written to its space.
         return Err(missing(group));
@@ -190,18 +191,20 @@ fn begin(core: &Core, request: SnapshotBeginRequest) -> Result<SnapshotBegun, Re
             received.last_piece_at = Instant::now();
             let position = received.staging.position().clone();
             if position.pieces > 0 {
-                core.transfers.counts.resumed.add(1);
+                shared.transfers.counts.resumed.increment();
                 tracing::info!(%group, pieces = position.pieces, "goes on receiving a snapshot");
             }
             return Ok(SnapshotBegun::Send(position));
         }
         drop(received);
         by_group.remove(&group);
-        give_up(core, group, &before);
+        give_up(shared, group, &before);
     }
-    make_room(core, &mut by_group)?;
+    make_room(shared, &mut by_group)?;
     tracing::info!(%group, index = %mark.index, "receiving a snapshot");
-    let staging = cell.generations.stage(mark, transfer).map_err(|error| failed(core, error))?;
+    let _root = lock(&cell.root);
+    let staging =
+        cell.generations.stage(mark, transfer).map_err(|error| failed(shared, error.into()))?;
     let position = staging.position().clone();
     by_group.insert(group, Arc::new(Transfer::new(staging)));
     Ok(SnapshotBegun::Send(position))
@@ -209,12 +212,12 @@ fn begin(core: &Core, request: SnapshotBeginRequest) -> Result<SnapshotBegun, Re
 
 /// Gives up stalled transfers when there are as many as may be.
 fn make_room(
-    core: &Core,
+    shared: &Shared,
     by_group: &mut BTreeMap<GroupId, Arc<Transfer>>,
 ) -> Result<(), RemoteError> {
-    let received_max = core.config.limits.snapshots_received_max;
+    let received_max = shared.config.limits.snapshots_received_max;
     if by_group.len() >= received_max {
-        give_up_idle(core, by_group, STALLED_AFTER);
+        give_up_idle(shared, by_group, STALLED_AFTER);
     }
     if by_group.len() < received_max {
         return Ok(());
@@ -223,28 +226,28 @@ fn make_room(
     Err(RemoteError::new(RemoteCode::Overloaded, message))
 }
 
-fn give_up_idle(core: &Core, by_group: &mut BTreeMap<GroupId, Arc<Transfer>>, after: Duration) {
+fn give_up_idle(shared: &Shared, by_group: &mut BTreeMap<GroupId, Arc<Transfer>>, after: Duration) {
     by_group.retain(|&group, transfer| {
         let is_idle = transfer.is_idle_for(after);
         if is_idle {
             tracing::info!(%group, "gave up a snapshot that nobody goes on sending");
-            give_up(core, group, transfer);
+            give_up(shared, group, transfer);
         }
         !is_idle
     });
 }
 
-fn give_up(core: &Core, group: GroupId, transfer: &Transfer) {
+fn give_up(shared: &Shared, group: GroupId, transfer: &Transfer) {
     lock(&transfer.received).is_over = true;
-    core.transfers.counts.given_up.add(1);
-    core.chores.wipe(group, transfer.generation);
+    shared.transfers.counts.given_up.increment();
+    shared.chores.wipe(group, transfer.generation);
 }
 
-fn piece(core: &Core, request: SnapshotPieceRequest, body: Bytes) -> Result<(), RemoteError> {
+fn piece(shared: &Shared, request: SnapshotPieceRequest, body: Bytes) -> Result<(), RemoteError> {
     let SnapshotPieceRequest { group, transfer: id, number, crc32c, end } = request;
-    hosted(core, group)?;
+    hosted(shared, group)?;
     let gone = || RemoteError::new(RemoteCode::NotFound, "the transfer was given up; begin again");
-    let transfer = core.transfers.find(group, id).ok_or_else(gone)?;
+    let transfer = shared.transfers.find(group, id).ok_or_else(gone)?;
     let mut received = lock(&transfer.received);
     if received.is_over {
         return Err(gone());
@@ -254,26 +257,28 @@ fn piece(core: &Core, request: SnapshotPieceRequest, body: Bytes) -> Result<(), 
         Ok(()) => {
             let total = received.staging.position().total;
             received.last_piece_at = Instant::now();
-            let counts = &core.transfers.counts;
-            counts.pieces_received.add(received.staging.position().pieces - before.pieces);
-            counts.bytes_received.add(total.bytes - before.total.bytes);
+            let counts = &shared.transfers.counts;
+            counts
+                .pieces_received
+                .add((received.staging.position().pieces - before.pieces) as usize);
+            counts.bytes_received.add((total.bytes - before.total.bytes) as usize);
             return Ok(());
         }
-        Err(PieceError::Host(error)) => return Err(failed(core, error)),
+        Err(PieceError::Host(error)) => return Err(failed(shared, error.into())),
         Err(error) => error,
     };
     drop(received);
-    core.transfers.counts.pieces_refused.add(1);
+    shared.transfers.counts.pieces_refused.increment();
     tracing::warn!(%group, %error, "refused a piece of a snapshot");
     let code = match error {
         PieceError::OutOfOrder { .. } => RemoteCode::Conflict,
         PieceError::Damaged { .. } => RemoteCode::Corrupt,
         // Sent again it would be the same.
         _ => {
-            let mut by_group = lock(&core.transfers.by_group);
+            let mut by_group = lock(&shared.transfers.by_group);
             if by_group.get(&group).is_some_and(|now| now.id == id) {
                 by_group.remove(&group);
-                give_up(core, group, &transfer);
+                give_up(shared, group, &transfer);
             }
             RemoteCode::Invalid
         }
@@ -281,8 +286,8 @@ fn piece(core: &Core, request: SnapshotPieceRequest, body: Bytes) -> Result<(), 
     Err(RemoteError::new(code, error.to_string()))
 }
 
-fn hosted(core: &Core, group: GroupId) -> Result<Arc<GroupCell>, RemoteError> {
-    core.group(group).ok_or_else(|| missing(group))
+fn hosted(shared: &Shared, group: GroupId) -> Result<Arc<GroupCell>, RemoteError> {
+    shared.group(group).ok_or_else(|| missing(group))
 }
 
 fn missing(group: GroupId) -> RemoteError {
@@ -290,8 +295,8 @@ fn missing(group: GroupId) -> RemoteError {
 }
 
 /// A table that fails stops the host.
-fn failed(core: &Core, error: HostError) -> RemoteError {
+fn failed(shared: &Shared, error: HostError) -> RemoteError {
     let message = error.to_string();
-    core.fail(error);
+    shared.fail(error);
     RemoteError::new(RemoteCode::Unavailable, message)
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_raft::SnapshotOutcome;
+use onefold_replica_core::consensus::Report;
 use onefold_table::TableError;
 use onefold_transport::{CallError, Class, RemoteCode};
 use onefold_types::NodeId;
@@ -13,8 +14,8 @@ use tokio::time::Instant;
 
 use super::VIEW_KEPT_FOR;
 use crate::HostError;
-use crate::core::{Core, GroupCell};
-use crate::inbox::Event;
+use crate::cell::GroupCell;
+use crate::shared::Shared;
 use crate::state::{Export, Piece, Position};
 use crate::wire::{
     SnapshotBegin, SnapshotBeginRequest, SnapshotBegun, SnapshotPiece, SnapshotPieceRequest,
@@ -68,7 +69,7 @@ impl SendError {
 
 /// One state on its way to one follower.
 struct Sending<'a> {
-    core: &'a Core,
+    shared: &'a Shared,
     cell: &'a GroupCell,
     to: NodeId,
     export: Export,
@@ -84,15 +85,15 @@ struct Sending<'a> {
 
 /// Sends the present state of a group to a follower, and reports how that went.
 pub(crate) async fn send(
-    core: Arc<Core>,
+    shared: Arc<Shared>,
     cell: Arc<GroupCell>,
     to: NodeId,
     permits: Arc<Semaphore>,
 ) {
     let group = cell.id;
-    match deliver(&core, &cell, to, &permits).await {
-        Some(Ok(outcome)) => core.inbox.report(Event::SnapshotSent { group, to, outcome }),
-        Some(Err(error)) => core.fail(error),
+    match deliver(&shared, &cell, to, &permits).await {
+        Some(Ok(outcome)) => shared.inbox.report(Report::SnapshotSent(group, to, outcome)),
+        Some(Err(error)) => shared.fail(error),
         None => {}
     }
 }
@@ -100,7 +101,7 @@ pub(crate) async fn send(
 /// Tries until the follower has everything, or takes nothing for too long; `None` when the host
 /// stops.
 async fn deliver(
-    core: &Core,
+    shared: &Shared,
     cell: &GroupCell,
     to: NodeId,
     permits: &Semaphore,
@@ -110,28 +111,28 @@ async fn deliver(
     loop {
         // Not held between attempts: a follower that is gone must not keep others from theirs.
         let permit = permits.acquire().await.ok()?;
-        if core.inbox.closed().is_some() {
+        if shared.inbox.closed().is_some() {
             return None;
         }
         let under_way = match &mut sending {
             Some(sending) => sending,
             // Not before there is a permit: the state is to be new.
             None => match cell.generations.export() {
-                Ok(export) => sending.insert(Sending::new(core, cell, to, export)),
-                Err(error) => return Some(Err(error)),
+                Ok(export) => sending.insert(Sending::new(shared, cell, to, export)),
+                Err(error) => return Some(Err(error.into())),
             },
         };
         let mark = under_way.export.mark().clone();
         let Err(error) = under_way.attempt().await else {
-            core.transfers.counts.delivered.add(1);
+            shared.transfers.counts.delivered.increment();
             tracing::info!(%group, %to, index = %mark.index, "delivered a snapshot");
             return Some(Ok(SnapshotOutcome::Delivered(mark)));
         };
         drop(permit);
-        if core.inbox.closed().is_some() {
+        if shared.inbox.closed().is_some() {
             return None;
         }
-        core.transfers.counts.interrupted.add(1);
+        shared.transfers.counts.interrupted.increment();
         match error {
             SendError::Host(error) => return Some(Err(error)),
             error if error.may_resume() && under_way.progressed.elapsed() < VIEW_KEPT_FOR => {
@@ -150,9 +151,9 @@ async fn deliver(
 }
 
 impl<'a> Sending<'a> {
-    fn new(core: &'a Core, cell: &'a GroupCell, to: NodeId, export: Export) -> Self {
+    fn new(shared: &'a Shared, cell: &'a GroupCell, to: NodeId, export: Export) -> Self {
         Self {
-            core,
+            shared,
             cell,
             to,
             export,
@@ -167,7 +168,7 @@ impl<'a> Sending<'a> {
     async fn attempt(&mut self) -> Result<(), SendError> {
         let mark = self.export.mark().clone();
         let begin = SnapshotBeginRequest { group: self.cell.id, mark, transfer: self.transfer };
-        let begun = self.core.peers.call::<SnapshotBegin>(
+        let begun = self.shared.peers.call::<SnapshotBegin>(
             self.to,
             Class::Bulk,
             &begin,
@@ -177,7 +178,7 @@ impl<'a> Sending<'a> {
         let SnapshotBegun::Send(position) = begun.await?.0 else { return Ok(()) };
         self.accept(position)?;
         loop {
-            let is_closed = self.core.inbox.closed().is_some();
+            let is_closed = self.shared.inbox.closed().is_some();
             if is_closed || !self.cell.leadership.borrow().is_self {
                 return Err(SendError::NotLeader);
             }
@@ -210,7 +211,7 @@ impl<'a> Sending<'a> {
 
     async fn read(&self) -> Result<(Piece, Position), SendError> {
         let (export, at) = (self.export.clone(), self.acknowledged.clone());
-        let bytes_max = self.core.config.limits.snapshot_chunk_bytes;
+        let bytes_max = self.shared.config.limits.snapshot_chunk_bytes;
         let read = tokio::task::spawn_blocking(move || export.piece(&at, bytes_max));
         Ok(read.await??)
     }
@@ -218,9 +219,9 @@ impl<'a> Sending<'a> {
     async fn send(&self, piece: Piece) -> Result<(), SendError> {
         let Piece { number, crc32c, end, body } = piece;
         let (group, transfer) = (self.cell.id, self.transfer);
-        let bytes = body.len() as u64;
+        let bytes = body.len();
         let request = SnapshotPieceRequest { group, transfer, number, crc32c, end };
-        let call = self.core.peers.call::<SnapshotPiece>(
+        let call = self.shared.peers.call::<SnapshotPiece>(
             self.to,
             Class::Bulk,
             &request,
@@ -228,8 +229,8 @@ impl<'a> Sending<'a> {
             CALL_TIMEOUT,
         );
         call.await?;
-        self.core.transfers.counts.pieces_sent.add(1);
-        self.core.transfers.counts.bytes_sent.add(bytes);
+        self.shared.transfers.counts.pieces_sent.increment();
+        self.shared.transfers.counts.bytes_sent.add(bytes);
         Ok(())
     }
 }

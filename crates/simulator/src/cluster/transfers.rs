@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use onefold_raft::{Input, Restored, Role, SnapshotOutcome};
 use onefold_replica::{
-    HostError,
+    ReplicaError,
     state::{Generation, Generations, PieceError, Position, Staging},
 };
 use onefold_table::{Batch, KeyRange, Order, View};
@@ -32,7 +32,7 @@ const FAILURES_MAX: u32 = 4;
 /// Keys that one step of a removal takes.
 const WIPE_STEP_KEYS: usize = 1024;
 
-pub(super) fn host_failed(error: HostError) -> Violation {
+pub(super) fn host_failed(error: ReplicaError) -> Violation {
     Violation { invariant: "tables in memory do not fail", detail: error.to_string() }
 }
 
@@ -353,7 +353,7 @@ impl World {
         &self,
         generations: &Arc<Generations>,
         applied: LogIndex,
-    ) -> Result<Option<Staging>, HostError> {
+    ) -> Result<Option<Staging>, ReplicaError> {
         let kept = generations.interrupted()?;
         let kept = kept.filter(|staging| staging.mark().index > applied);
         let current = generations.current();

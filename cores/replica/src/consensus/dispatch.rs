@@ -1,0 +1,116 @@
+//! What the cores ask for: messages, writes, entries to apply, snapshots to send.
+
+use alloc::vec::Vec;
+
+use onefold_raft::{Input, Output};
+use onefold_types::GroupId;
+
+use super::{Consensus, Outputs};
+use crate::ReplicaError;
+use crate::frames::FrameKind;
+
+impl<O: Outputs> Consensus<O> {
+    /// Puts out what the cores ask for, for all groups at once. The driver then appends to its log.
+    ///
+    /// # Errors
+    /// What stops the host.
+    pub fn end_round(&mut self, out: &mut O) -> Result<(), ReplicaError> {
+        while let Some(group) = self.stepped.pop_first() {
+            let driven = self.groups.get_mut(&group).expect("it was stepped");
+            driven.publish_lease();
+            let output = out.take_output(&driven.handle, &mut driven.raft);
+            if !output.is_empty() {
+                self.dispatch(out, group, output);
+            }
+            self.note_members(out, group)?;
+            self.note_activity(out, group)?;
+        }
+        // Messages that depend on the writes are still inside the cores; these may go first.
+        for (&to, frame) in &mut self.frames {
+            let bytes = frame.take();
+            if !bytes.is_empty() {
+                self.counters.frames_sent_total.increment();
+                out.send(to, FrameKind::Messages, bytes);
+            }
+        }
+        self.send_checkpoints(out);
+        self.counters.rounds_total.increment();
+        self.counters.groups_quiet.set(self.groups.len() - self.active.len());
+        self.counters.retained_bytes.set(self.retained_bytes);
+        Ok(())
+    }
+
+    fn dispatch(&mut self, out: &mut O, group: GroupId, output: Output) {
+        let counters = &self.counters;
+        counters.messages_sent_total.add(output.messages.len());
+        for (to, message) in &output.messages {
+            if let Some(full) = self.frames.entry(*to).or_default().push(group, message) {
+                counters.frames_sent_total.increment();
+                out.send(*to, FrameKind::Messages, full);
+            }
+        }
+        let driven = self.groups.get_mut(&group).expect("its output was taken");
+        if let Some(persist) = output.persist {
+            driven.logged(out, &persist);
+            out.persist(&driven.handle, persist);
+        }
+        if let Some(change) = output.role_change {
+            let has_led = driven.is_leading;
+            driven.role_changed(out, &change, self.ticks, self.config.heartbeat_ticks);
+            match (has_led, driven.is_leading) {
+                (false, true) => counters.groups_led.add(1),
+                (true, false) => counters.groups_led.subtract(1),
+                _ => {}
+            }
+        }
+        driven.publish();
+        driven.answer_reads(out, output.read_states);
+        if !output.committed.is_empty() {
+            let waiters = driven.take_waiters(out, &output.committed);
+            out.apply(&driven.handle, output.committed, waiters);
+        }
+        driven.give_up_waiters_if_removed(out);
+        if let Some(mark) = output.install_snapshot {
+            driven.is_installing = true;
+            out.install(&driven.handle, mark);
+        }
+        for to in output.send_snapshot {
+            if driven.begin_sending(to) {
+                out.send_snapshot(&driven.handle, to);
+            }
+        }
+    }
+
+    /// If the members of a group became others: beats with those, and the group learns which of
+    /// them are down.
+    fn note_members(&mut self, out: &mut O, group: GroupId) -> Result<(), ReplicaError> {
+        let own = self.config.node;
+        let driven = self.groups.get_mut(&group).expect("it was stepped");
+        let Some(before) = driven.take_new_members() else { return Ok(()) };
+        if self.neighbours.replace(own, &before, &driven.members) {
+            self.liveness.watch(&self.neighbours.nodes());
+        }
+        let new: Vec<_> = self.groups[&group].members.difference(&before).copied().collect();
+        for node in new {
+            // What the core was told of a member that left and came back is long out of date.
+            let is_down = self.liveness.is_down(node);
+            let input = if is_down { Input::NodeDown(node) } else { Input::NodeUp(node) };
+            self.at(out, group).step(out, input)?;
+        }
+        Ok(())
+    }
+
+    /// Whether the group needs ticks may have changed.
+    fn note_activity(&mut self, out: &mut O, group: GroupId) -> Result<(), ReplicaError> {
+        let driven = self.groups.get_mut(&group).expect("it was stepped");
+        if driven.raft.is_quiet() {
+            if self.active.remove(&group) {
+                driven.fell_quiet(out);
+                self.note_checkpoint_if_quiet(out, group)?;
+            }
+        } else if self.active.insert(group) {
+            driven.woke(self.ticks, self.config.heartbeat_ticks);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,146 @@
+//! What hosts send each other unasked: beats, and one frame of Raft messages a round and destination.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use onefold_raft::Message;
+use onefold_types::{GroupId, serialize_after};
+
+use crate::liveness::Beat;
+
+/// What a frame carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameKind {
+    /// Raft [`messages`] of any groups.
+    Messages,
+    /// A [`beat`].
+    Beat,
+    /// [Checkpoints](crate::checkpoints) of any groups.
+    Checkpoints,
+}
+
+/// The format of a beat: this byte, then the beat.
+const BEAT_FORMAT: u8 = 1;
+
+/// The payload of a beat, and of what the sender's clock shows, in microseconds since 1970.
+pub(crate) fn encode_beat(beat: Beat, wall_micros: u64) -> Bytes {
+    let encoded = serialize_after(vec![BEAT_FORMAT], &(beat, wall_micros));
+    encoded.expect("a beat serializes into memory").into()
+}
+
+/// A beat and the time from their payload, if it is one.
+pub fn beat(payload: &[u8]) -> Option<(Beat, u64)> {
+    match payload.split_first() {
+        Some((&BEAT_FORMAT, beat)) => postcard::from_bytes(beat).ok(),
+        _ => None,
+    }
+}
+
+/// The format of a frame of messages: this byte, then pairs of group and message up to its end.
+const FRAME_FORMAT: u8 = 3;
+
+/// A frame is sent when it is this long; one message may make it longer.
+const FRAME_BYTES_TARGET: usize = 4 << 20;
+
+/// Raft messages for one node.
+#[derive(Default)]
+pub struct Frame {
+    bytes: Vec<u8>,
+}
+
+impl Frame {
+    /// Adds a message. A frame that is long enough is given back, to be sent.
+    pub fn push(&mut self, group: GroupId, message: &Message) -> Option<Bytes> {
+        let mut bytes = core::mem::take(&mut self.bytes);
+        if bytes.is_empty() {
+            bytes.push(FRAME_FORMAT);
+        }
+        let encoded = serialize_after(bytes, &(group, message));
+        self.bytes = encoded.expect("messages serialize into memory");
+        (self.bytes.len() >= FRAME_BYTES_TARGET).then(|| self.take())
+    }
+
+    /// What is left to be sent; empty if there is nothing.
+    pub fn take(&mut self) -> Bytes {
+        core::mem::take(&mut self.bytes).into()
+    }
+}
+
+/// The messages of a frame, up to the first that does not decode: that one is an `Err`.
+pub fn messages(frame: &[u8]) -> impl Iterator<Item = Result<(GroupId, Message), String>> {
+    let (mut rest, mut wrong) = match frame.split_first() {
+        Some((&FRAME_FORMAT, rest)) => (rest, None),
+        Some((format, _)) => (&[][..], Some(format!("format {format}, not {FRAME_FORMAT}"))),
+        None => (&[][..], None),
+    };
+    core::iter::from_fn(move || {
+        if let Some(wrong) = wrong.take() {
+            return Some(Err(wrong));
+        }
+        if rest.is_empty() {
+            return None;
+        }
+        match postcard::take_from_bytes(rest) {
+            Ok((message, left)) => {
+                rest = left;
+                Some(Ok(message))
+            }
+            Err(error) => {
+                rest = &[];
+                Some(Err(error.to_string()))
+            }
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_raft::Body;
+    use onefold_types::Term;
+
+    use super::*;
+
+    fn message(term: u64) -> Message {
+        Message { term: Term(term), body: Body::TimeoutNow }
+    }
+
+    #[test]
+    fn a_frame_carries_the_messages_of_many_groups_in_order() {
+        let mut frame = Frame::default();
+        for number in 0..5 {
+            assert_eq!(frame.push(GroupId(number), &message(number)), None);
+        }
+        let bytes = frame.take();
+        let read: Result<Vec<_>, _> = messages(&bytes).collect();
+        let expected: Vec<_> = (0..5).map(|number| (GroupId(number), message(number))).collect();
+        assert_eq!(read, Ok(expected));
+        assert!(frame.take().is_empty(), "nothing is sent twice");
+    }
+
+    #[test]
+    fn a_beat_travels_and_anything_else_is_none() {
+        let sent = Beat { process: u64::MAX, count: 1 };
+        let payload = encode_beat(sent, 1 << 50);
+        assert_eq!(beat(&payload), Some((sent, 1 << 50)));
+        assert_eq!(beat(&payload[..payload.len() - 1]), None);
+        assert_eq!(beat(&[9, 1, 1]), None);
+        assert_eq!(beat(&[]), None);
+    }
+
+    #[test]
+    fn a_damaged_frame_yields_its_good_beginning_and_one_error() {
+        let mut frame = Frame::default();
+        frame.push(GroupId(1), &message(1));
+        frame.push(GroupId(2), &message(2));
+        let bytes = frame.take();
+        let read: Vec<_> = messages(&bytes[..bytes.len() - 1]).collect();
+        assert_eq!(read.len(), 2);
+        assert_eq!(read[0], Ok((GroupId(1), message(1))));
+        read[1].as_ref().expect_err("it is cut off");
+        assert!(messages(&[9, 1, 2]).next().is_some_and(|first| first.is_err()));
+        assert!(messages(&[]).next().is_none());
+    }
+}

@@ -1,0 +1,267 @@
+//! What the threads and the handles of one group share.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, mpsc};
+
+use bytes::Bytes;
+use onefold_raft::{Membership, RoleChange};
+use onefold_replica_core::Published;
+use onefold_table::SpaceView;
+use onefold_types::{GroupId, LogIndex, NodeId, Timestamp};
+use tokio::sync::watch;
+
+use crate::apply::Work;
+use crate::forward::{proposals, reads};
+use crate::replicated_time::ReplicatedTime;
+use crate::shared::{Shared, lock};
+use crate::state::{Generations, GroupState, seal_command};
+use crate::{
+    GroupMetrics, GroupStatus, Leadership, MemberProgress, ProposeError, Role, SessionTag, clock,
+};
+
+/// One group on this node.
+pub(crate) struct GroupCell {
+    pub(crate) id: GroupId,
+    pub(crate) node: NodeId,
+    /// The state in the table.
+    pub(crate) generations: Arc<Generations>,
+    /// Held while a generation is begun, or made the state.
+    pub(crate) root: Mutex<()>,
+    pub(crate) applied: watch::Sender<LogIndex>,
+    /// To the thread that applies its entries.
+    applier: OnceLock<mpsc::Sender<Work>>,
+    pub(crate) leadership: watch::Sender<Leadership>,
+    pub(crate) published: Arc<Published>,
+    role: AtomicU8,
+    is_removed: AtomicBool,
+    is_destroyed: AtomicBool,
+    members: Mutex<Members>,
+    /// When the last confirmed read began, by [`clock::monotonic_micros`], and what it saw: that is
+    /// at most so old.
+    confirmed: Mutex<Option<(u64, LogIndex)>>,
+    time: Mutex<ReplicatedTime>,
+    pub(crate) forwarding_reads: reads::Forwarding,
+    pub(crate) forwarding_proposals: proposals::Forwarding,
+}
+
+/// Who belongs to a group, as its consensus thread sees it.
+#[derive(Default)]
+struct Members {
+    now: Membership,
+    /// Set once this node was a member.
+    is_joined: bool,
+    /// On the leader.
+    progress: Option<BTreeMap<NodeId, MemberProgress>>,
+}
+
+impl GroupCell {
+    pub(crate) fn new(node: NodeId, state: &GroupState) -> Self {
+        Self {
+            id: state.id(),
+            node,
+            generations: state.generations().clone(),
+            applied: watch::Sender::new(state.applied()),
+            applier: OnceLock::new(),
+            leadership: watch::Sender::new(Leadership::default()),
+            published: Arc::default(),
+            root: Mutex::default(),
+            role: AtomicU8::default(),
+            is_removed: AtomicBool::default(),
+            is_destroyed: AtomicBool::default(),
+            members: Mutex::new(Members {
+                is_joined: state.generations().formed().contains(node),
+                ..Members::default()
+            }),
+            confirmed: Mutex::new(None),
+            time: Mutex::new(ReplicatedTime::new(state.time(), clock::monotonic_micros())),
+            forwarding_reads: reads::Forwarding::default(),
+            forwarding_proposals: proposals::Forwarding::default(),
+        }
+    }
+
+    /// A thread applies its entries from now on.
+    pub(crate) fn set_applier(&self, work: mpsc::Sender<Work>) {
+        self.applier.set(work).expect("a group stays on its thread");
+    }
+
+    /// Hands work to the thread that applies its entries, once there is one.
+    pub(crate) fn tell_applier(&self, work: Work) {
+        if let Some(applier) = self.applier.get() {
+            // A thread that is gone has reported why.
+            let _ = applier.send(work);
+        }
+    }
+
+    /// Waits until this replica has applied an index; no longer than it must.
+    pub(crate) async fn reach(&self, wanted: LogIndex) {
+        if *self.applied.borrow() >= wanted {
+            return;
+        }
+        let mut updates = self.applied.subscribe();
+        // What comes after this finds the subscription.
+        self.tell_applier(Work::Hurry { group: self.id });
+        // The sender is in this cell.
+        let _ = updates.wait_for(|applied| *applied >= wanted).await;
+    }
+
+    /// What the state machine sees of the state, as it is now.
+    pub(crate) fn view(&self) -> SpaceView {
+        self.generations.view()
+    }
+
+    /// Commands up to this time were applied.
+    pub(crate) fn applied_time(&self, time: Timestamp) {
+        lock(&self.time).applied(time, clock::monotonic_micros());
+    }
+
+    /// Puts a command into its envelope, with the time that it gets if this node leads.
+    ///
+    /// # Errors
+    /// When it is too large; [`ProposeError::NotLeader`] when a new group has no time yet, which is over
+    /// as soon as a majority of the voters was heard of.
+    pub(crate) fn seal(
+        &self,
+        shared: &Shared,
+        session: Option<SessionTag>,
+        command: &[u8],
+    ) -> Result<Bytes, ProposeError> {
+        let time = self.stamp(shared);
+        let time = time.ok_or(ProposeError::NotLeader { group: self.id, leader: None })?;
+        // Too large: the only reason that there is.
+        seal_command(time, session, command)
+            .inspect_err(|_| self.published.counters.proposals_too_large_total.increment())
+    }
+
+    fn stamp(&self, shared: &Shared) -> Option<Timestamp> {
+        let (wall, now) = (clock::wall_micros(), clock::monotonic_micros());
+        let reading = {
+            let members = lock(&self.members);
+            lock(&shared.clocks).reading(self.node, &members.now.voters, wall, now)
+        };
+        lock(&self.time).stamp(reading, now)
+    }
+
+    /// Replaces what handles see of the members.
+    pub(crate) fn set_membership(&self, membership: &Membership) {
+        let mut members = lock(&self.members);
+        members.now.clone_from(membership);
+        let is_member = membership.contains(self.node);
+        members.is_joined |= is_member;
+        self.is_removed.store(members.is_joined && !is_member, Ordering::Release);
+    }
+
+    /// Replaces what handles see of the members' progress.
+    pub(crate) fn set_progress(&self, progress: Option<BTreeMap<NodeId, MemberProgress>>) {
+        lock(&self.members).progress = progress;
+    }
+
+    /// This node was a member, and is none any more.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.is_removed.load(Ordering::Acquire)
+    }
+
+    /// The group is on this node no more.
+    pub(crate) fn is_destroyed(&self) -> bool {
+        self.is_destroyed.load(Ordering::SeqCst)
+    }
+
+    /// From now on nothing is served, and nothing more is written to the group's space.
+    pub(crate) fn set_destroyed(&self) {
+        self.is_destroyed.store(true, Ordering::SeqCst);
+    }
+
+    /// Who may know the leader, when this node is not told of it since it is no member: each of the
+    /// members in turn.
+    pub(crate) fn another_member(&self, attempt: usize) -> Option<NodeId> {
+        let members = lock(&self.members);
+        if members.now.contains(self.node) {
+            return None;
+        }
+        let others = members.now.members();
+        others.iter().nth(attempt % others.len().max(1)).copied()
+    }
+
+    /// A read that began at `since` was told that `index` is enough.
+    pub(crate) fn confirm(&self, since: u64, index: LogIndex) {
+        let mut confirmed = lock(&self.confirmed);
+        if confirmed.is_none_or(|(before, _)| before < since) {
+            *confirmed = Some((since, index));
+        }
+    }
+
+    /// The last read that was confirmed.
+    pub(crate) fn confirmed(&self) -> Option<(u64, LogIndex)> {
+        *lock(&self.confirmed)
+    }
+
+    /// What is known of the group.
+    pub(crate) fn status(&self) -> GroupStatus {
+        let leadership = *self.leadership.borrow();
+        let (membership, progress) = {
+            let members = lock(&self.members);
+            (members.now.clone(), members.progress.clone())
+        };
+        // In this order, each number is at most the next one.
+        let applied = *self.applied.borrow();
+        let commit = LogIndex(self.published.counters.commit_index.get()).max(applied);
+        let last = self.published.last_index().max(commit);
+        GroupStatus {
+            group: self.id,
+            node: self.node,
+            role: role_from(self.role.load(Ordering::Acquire)),
+            term: leadership.term,
+            leader: leadership.leader,
+            commit,
+            applied,
+            last,
+            voters: membership.voters,
+            outgoing: membership.outgoing,
+            learners: membership.learners,
+            joining: membership.joining,
+            is_quiet: self.published.is_quiet(),
+            is_state_lost: self.published.is_state_lost(),
+            is_removed: self.is_removed(),
+            progress,
+        }
+    }
+
+    /// What was counted in the group.
+    pub(crate) fn metrics(&self) -> GroupMetrics {
+        let applied = *self.applied.borrow();
+        let mut values = self.published.counters.values();
+        values.applied_index = applied.get();
+        values.commit_index = values.commit_index.max(applied.get());
+        let progress = &lock(&self.members).progress;
+        let in_flight = progress.iter().flat_map(BTreeMap::values).map(|it| it.in_flight_bytes);
+        values.in_flight_bytes = in_flight.sum();
+        values
+    }
+
+    /// Publishes who leads.
+    pub(crate) fn set_leadership(&self, RoleChange { role, term, leader }: RoleChange) {
+        let number = match role {
+            onefold_raft::Role::Follower => 0,
+            onefold_raft::Role::PreCandidate => 1,
+            onefold_raft::Role::Candidate => 2,
+            onefold_raft::Role::Leader => 3,
+        };
+        self.role.store(number, Ordering::Release);
+        let is_self = role == onefold_raft::Role::Leader;
+        let leadership = Leadership { leader, term, is_self };
+        self.leadership.send_if_modified(|current| {
+            let is_changed = *current != leadership;
+            *current = leadership;
+            is_changed
+        });
+    }
+}
+
+const fn role_from(number: u8) -> Role {
+    match number {
+        1 => Role::PreCandidate,
+        2 => Role::Candidate,
+        3 => Role::Leader,
+        _ => Role::Follower,
+    }
+}

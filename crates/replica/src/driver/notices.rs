@@ -1,0 +1,116 @@
+//! What consensus notices, as lines of the node's log.
+
+use std::time::Instant;
+
+use onefold_raft::{Role, RoleChange, StepError};
+use onefold_replica_core::consensus::{Dropped, Notice};
+use onefold_transport::Complaints;
+use onefold_types::{GroupId, NodeId};
+
+use crate::divergence::Finding;
+use crate::shared::Shared;
+
+/// Remembers what was logged of what others send, so that they cannot fill the log.
+pub(super) struct Notices {
+    complaints: Complaints,
+    started: Instant,
+}
+
+impl Notices {
+    pub(super) fn new() -> Self {
+        Self { complaints: Complaints::default(), started: Instant::now() }
+    }
+
+    pub(super) fn log(&mut self, shared: &Shared, notice: Notice<'_>) {
+        match notice {
+            Notice::Role(group, change) => role_changed(group, change),
+            Notice::Compacted(group, through) => {
+                tracing::debug!(%group, %through, "compacted the log");
+            }
+            Notice::Found(group, finding) => found(group, finding),
+            Notice::Undecodable(from, reason) => {
+                if self.is_news(from, "frame") {
+                    tracing::warn!(%from, reason, "dropped a frame that does not decode");
+                }
+            }
+            Notice::Dropped(from, group, why) => self.dropped(shared, from, group, why),
+        }
+    }
+
+    fn dropped(&mut self, shared: &Shared, from: NodeId, group: GroupId, why: Dropped) {
+        let counters = &shared.counters;
+        match why {
+            Dropped::NotHosted if shared.groups.is_destroyed(group) => {
+                counters.messages_destroyed_group_total.increment();
+            }
+            Dropped::NotHosted => {
+                counters.messages_unknown_group_total.increment();
+                if self.is_news(from, "unknown_group") {
+                    // As it may be where a group was just created elsewhere.
+                    tracing::info!(%from, %group, "dropped a message: the group is not here");
+                }
+            }
+            Dropped::NotMember => {
+                counters.messages_not_member_total.increment();
+                if self.is_news(from, "not_member") {
+                    tracing::info!(%from, %group, "dropped an answer: its node is no member");
+                }
+            }
+            Dropped::Malformed(error) => {
+                counters.messages_malformed_total.increment();
+                let what = error.to_string();
+                if matches!(error, StepError::TwoLeaders { .. }) {
+                    if self.is_news(from, "two_leaders") {
+                        tracing::error!(%from, %group, what, "refused a second leader");
+                    }
+                } else if self.is_news(from, "message") {
+                    tracing::warn!(%from, %group, what, "refused a message");
+                }
+            }
+        }
+    }
+
+    /// Whether it should be logged that something of this kind came from a node; it is counted always.
+    fn is_news(&mut self, from: NodeId, kind: &'static str) -> bool {
+        self.complaints.is_news(&from.to_string(), kind, self.started.elapsed())
+    }
+}
+
+fn role_changed(name: GroupId, RoleChange { role, term, leader }: RoleChange) {
+    // The number beside the name is for programs that read logs.
+    let group = name.get();
+    match (role, leader) {
+        (Role::Leader, _) => tracing::info!(group, %term, "leads the group {name}"),
+        (Role::Follower, Some(leader)) => {
+            tracing::info!(group, %term, "follows node {leader} in the group {name}");
+        }
+        (Role::Follower, None) => {
+            tracing::info!(group, %term, "knows no leader of the group {name}");
+        }
+        (Role::PreCandidate | Role::Candidate, _) => {
+            tracing::debug!(group, %term, "stands for election in the group {name}");
+        }
+    }
+}
+
+fn found(group: GroupId, finding: &Finding) {
+    match finding {
+        Finding::Diverged { index, own, majority } => {
+            tracing::error!(
+                %group, %index, %own, %majority,
+                "this replica's state differs from that of the majority: it is served no \
+                 longer, and is rebuilt from another node; if this happens again, suspect \
+                 this machine's memory, or a program of another version"
+            );
+        }
+        Finding::Disagreement { index, hashes } => {
+            tracing::error!(
+                %group, %index, ?hashes,
+                "replicas differ in their states, and no majority says which one is right"
+            );
+        }
+        Finding::OtherDiverged { index, node } => {
+            tracing::warn!(%group, %index, %node, "another replica's state is wrong");
+        }
+    }
+}

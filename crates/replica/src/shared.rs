@@ -1,0 +1,90 @@
+//! What the threads, the tasks and the handles of one host share.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use onefold_replica_core::metrics::{Counter, NodeCounters};
+use onefold_table::Table;
+use onefold_transport::Peers;
+use onefold_types::GroupId;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, timeout_at};
+
+use crate::cell::GroupCell;
+use crate::chores::Chores;
+use crate::groups::Groups;
+use crate::inbox::Inbox;
+use crate::liveness::Lives;
+use crate::replicated_time::Clocks;
+use crate::snapshot::Transfers;
+use crate::{HostConfig, HostError};
+
+/// What everything in one host shares.
+pub(crate) struct Shared {
+    pub(crate) config: HostConfig,
+    pub(crate) inbox: Inbox,
+    pub(crate) groups: Groups,
+    /// Held while a group is created or destroyed.
+    pub(crate) lifecycle: Mutex<()>,
+    pub(crate) table: Arc<dyn Table>,
+    pub(crate) peers: Peers,
+    pub(crate) chores: Chores,
+    pub(crate) transfers: Transfers,
+    pub(crate) runtime: tokio::runtime::Handle,
+    pub(crate) failure: watch::Sender<Option<HostError>>,
+    pub(crate) lives: watch::Sender<Lives>,
+    pub(crate) counters: Arc<NodeCounters>,
+    /// Commands that this node proposed, or was sent, and whose outcome somebody waits for.
+    pub(crate) awaited: Counter,
+    /// What other nodes' clocks show.
+    pub(crate) clocks: Mutex<Clocks>,
+}
+
+/// Why a request to the host's threads has no answer.
+pub(crate) enum Unanswered {
+    Late,
+    Stopped { reason: String },
+}
+
+impl Shared {
+    /// The group, if this node hosts it.
+    pub(crate) fn group(&self, id: GroupId) -> Option<Arc<GroupCell>> {
+        self.groups.get(id)
+    }
+
+    /// Waits for the answer to a request to the host's threads.
+    pub(crate) async fn answer<T>(
+        &self,
+        answer: oneshot::Receiver<T>,
+        until: Instant,
+    ) -> Result<T, Unanswered> {
+        timeout_at(until, answer).await.map_err(|_| Unanswered::Late)?.map_err(|_| {
+            let reason = self.inbox.closed().unwrap_or_else(|| "it was dropped".to_owned());
+            Unanswered::Stopped { reason }
+        })
+    }
+
+    /// Stops the host: it serves nothing any more. The first failure is the one that is shown.
+    pub(crate) fn fail(&self, error: HostError) {
+        self.inbox.close(&error.to_string());
+        self.chores.close();
+        self.failure.send_if_modified(|failure| {
+            let is_first = failure.is_none();
+            if is_first {
+                tracing::error!(node = %self.config.node, %error, "the group host stops");
+                *failure = Some(error);
+            }
+            is_first
+        });
+    }
+
+    /// Stops the host because that was asked for.
+    pub(crate) fn close(&self) {
+        self.inbox.close("the node is shutting down");
+        self.chores.close();
+    }
+}
+
+/// Locks; a thread that panicked with the lock has stopped the host already.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
