@@ -1,5 +1,5 @@
 //! What a node does about the registry: it knows the members, refuses the removed, keeps its data
-//! folder up to date, and stops when it was removed itnode.
+//! folder up to date, and stops when it was removed itself.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -51,13 +51,16 @@ pub(crate) async fn follow(node: &Node) {
     node.registry.follow(is_founder.then(|| change::bootstrap(&node.formed))).await;
 }
 
-/// Keeps the node in line with the registry until it must stop: it was removed, and no process shall
-/// start on its data folder again, or that cannot be written.
-pub(crate) async fn obey(node: &Node) -> FolderError {
+/// Keeps the node in line with the registry until it was removed, or its folder cannot be written.
+pub(crate) async fn obey(node: &Node) -> Result<(), FolderError> {
     tokio::select! {
-        kept = keep(node) => if let Err(error) = kept { return error },
-        () = exchange(node) => {}
+        kept = keep(node) => kept,
+        () = exchange(node) => Ok(()),
     }
+}
+
+/// The node was removed: no process shall start on its folder again.
+pub(crate) async fn close_folder(node: &Node) -> FolderError {
     let path = node.config.data_dir.clone();
     let removed = FolderError::Removed { path, node: node.id, cluster: node.cluster };
     node.write_folder(Folder::mark_removed).await.err().unwrap_or(removed)

@@ -59,7 +59,7 @@ async fn create(node: &Node, new: NewKeyspace) -> Result<KeyspaceInfo, CatalogEr
     }
 }
 
-/// Refuses a port at which a node listens itnode. Another node of the same machine would take it
+/// Refuses a port at which a node listens itself. Another node of the same machine would take it
 /// once that node is down, and clients would find the wrong keyspace there.
 fn check_port(
     node: &Node,

@@ -20,21 +20,17 @@ use onefold_transport::Router;
 use onefold_types::GroupId;
 use tokio_util::sync::CancellationToken;
 
-use crate::admin;
 use crate::admin::http::HttpPort;
 use crate::config::{NodeConfig, NodeError, NodeEvent};
 use crate::etcd::{self, Source};
 use crate::folder::Folder;
-use crate::following;
-use crate::joining;
 use crate::joining::duplicate::until_duplicated;
 use crate::node::Node;
-use crate::placement;
 use crate::process::life::{Life, Phase};
 use crate::process::listening::{Listeners, listen, listen_for_peers};
 use crate::process::open_files::OpenFiles;
 use crate::process::tasks::Tasks;
-use crate::registry;
+use crate::{admin, following, joining, placement, registry};
 
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -211,7 +207,10 @@ async fn watch(
     tokio::select! {
         () = shutdown.cancelled() => Ok(()),
         never = announce(node, notify).then(|()| std::future::pending()) => never,
-        error = following::registry::obey(node) => Err(error.into()),
+        removed = following::registry::obey(node) => {
+            removed?;
+            Err(following::registry::close_folder(node).await.into())
+        }
         () = until_duplicated(node.id, &node.peers) => Err(NodeError::Duplicate { node: node.id }),
         error = tasks.first_to_end() => Err(error),
         failed = failure.wait_for(Option::is_some) => {
