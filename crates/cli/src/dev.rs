@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use tokio::signal::unix::{SignalKind, signal};
 
 use crate::etcd_options::EtcdArgs;
 use crate::local::{Action, ClusterOptions, Control, LocalCluster, S3_ACCESS_KEY, S3_SECRET_KEY};
 use crate::output::{Format, print_rows};
 use crate::reach;
+use crate::waiting::StopSignals;
 
 /// How often ended nodes are noticed, and the pause before one is started again.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -87,8 +87,7 @@ pub async fn run(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
 
 async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
     // Listened to from the start, so that a signal while nodes start still stops them in order.
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    let mut signals = StopSignals::listen()?;
     let options = ClusterOptions {
         nodes: arguments.nodes,
         folder: arguments.data_dir,
@@ -101,8 +100,7 @@ async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
     let mut cluster = tokio::select! {
         started = LocalCluster::start(options) => started?,
         // Dropping the cluster closes the nodes' standard input, at which they stop.
-        _ = interrupt.recv() => return Ok(()),
-        _ = terminate.recv() => return Ok(()),
+        () = signals.received() => return Ok(()),
     };
     let (_control, mut actions) = Control::listen(&folder).await?;
     // A command that knows one of the nodes finds the others, even if that one is gone by then.
@@ -112,8 +110,7 @@ async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
     let mut watch = tokio::time::interval(WATCH_INTERVAL);
     loop {
         tokio::select! {
-            _ = interrupt.recv() => break,
-            _ = terminate.recv() => break,
+            () = signals.received() => break,
             Some((action, done)) = actions.recv() => {
                 let acting = async {
                     match action {
@@ -126,8 +123,7 @@ async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
                 };
                 let outcome = tokio::select! {
                     outcome = acting => outcome.map_err(|error| format!("{error:#}")),
-                    _ = interrupt.recv() => break,
-                    _ = terminate.recv() => break,
+                    () = signals.received() => break,
                 };
                 if done.send(outcome).is_err() {
                     tracing::debug!("the caller did not wait for the outcome");

@@ -29,6 +29,7 @@ mod status;
 mod store_options;
 mod torture;
 mod transfer;
+mod waiting;
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;

@@ -20,6 +20,7 @@ use onefold_mapreduce::{
 
 use crate::Global;
 use crate::output::{Format, Progress, Unit, bytes, print_json, print_rows, time};
+use crate::waiting::interrupted;
 
 /// What can be done with jobs.
 #[derive(Subcommand)]
@@ -288,16 +289,6 @@ async fn run_job(arguments: RunArgs, global: &Global) -> anyhow::Result<ExitCode
     };
     progress.finish();
     conclude(&status, global.format())
-}
-
-/// Waits until the user, or whoever runs the program, wants it to end.
-async fn interrupted() -> std::io::Result<()> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let mut terminate = signal(SignalKind::terminate())?;
-    tokio::select! {
-        pressed = tokio::signal::ctrl_c() => pressed,
-        _ = terminate.recv() => Ok(()),
-    }
 }
 
 async fn cancel(mapreduce: &dyn MapReduce, job: JobId) -> anyhow::Result<()> {

@@ -11,7 +11,7 @@ use onefold_node::{Repair, RepairOptions, repair};
 use onefold_types::NodeId;
 
 use crate::Global;
-use crate::output::{Format, Progress, Unit, print_json, print_rows};
+use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_rows};
 
 /// How often a node that goes is looked at.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -159,13 +159,8 @@ fn tell_repair(format: Format, data_dir: &Path, repaired: &Repair) -> anyhow::Re
 }
 
 fn said(format: Format, node: NodeId, state: &str, hint: &str) -> anyhow::Result<()> {
-    match format {
-        Format::Json => print_json(&serde_json::json!({ "node": node, "state": state })),
-        Format::Table => {
-            println!("node {node} is {state}; {hint}");
-            Ok(())
-        }
-    }
+    let text = format!("node {node} is {state}; {hint}");
+    print_outcome(format, &serde_json::json!({ "node": node, "state": state }), &text)
 }
 
 async fn add(

@@ -65,23 +65,33 @@ pub fn print_rows<T: Serialize>(
 ) -> anyhow::Result<()> {
     match format {
         Format::Json => print_json(&values),
-        Format::Table => {
-            let mut table = Table::new();
-            table.load_preset(presets::NOTHING);
-            table.set_content_arrangement(ContentArrangement::Disabled);
-            table.set_header(head.iter().map(|name| name.to_uppercase()));
-            // Names may hold what a terminal would obey.
-            let plain = |cell: String| match cell.contains(char::is_control) {
-                true => cell.escape_debug().to_string(),
-                false => cell,
-            };
-            table.add_rows(values.iter().map(|value| row(value).into_iter().map(plain)));
-            let mut out = std::io::stdout().lock();
-            for line in table.lines() {
-                writeln!(out, "{}", line.trim_end())?;
-            }
-            Ok(())
-        }
+        Format::Table => print_table(head, &mut values.iter().map(row)),
+    }
+}
+
+fn print_table(head: &[&str], rows: &mut dyn Iterator<Item = Vec<String>>) -> anyhow::Result<()> {
+    let mut table = Table::new();
+    table.load_preset(presets::NOTHING);
+    table.set_content_arrangement(ContentArrangement::Disabled);
+    table.set_header(head.iter().map(|name| name.to_uppercase()));
+    // Names may hold what a terminal would obey.
+    let plain = |cell: String| match cell.contains(char::is_control) {
+        true => cell.escape_debug().to_string(),
+        false => cell,
+    };
+    table.add_rows(rows.map(|row| row.into_iter().map(plain)));
+    let mut out = std::io::stdout().lock();
+    for line in table.lines() {
+        writeln!(out, "{}", line.trim_end())?;
+    }
+    Ok(())
+}
+
+/// Prints what came of a verb: a value as JSON, or else the text.
+pub fn print_outcome<T: Serialize>(format: Format, value: &T, text: &str) -> anyhow::Result<()> {
+    match format {
+        Format::Json => print_json(value),
+        Format::Table => Ok(writeln!(std::io::stdout(), "{text}")?),
     }
 }
 

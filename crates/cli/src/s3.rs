@@ -9,7 +9,7 @@ use onefold_client::Client;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::output::{Format, print_json, print_rows};
+use crate::output::{Format, print_json, print_outcome, print_rows};
 
 /// What can be managed.
 #[derive(Subcommand)]
@@ -126,12 +126,8 @@ pub async fn run(command: S3Command, client: &Client, format: Format) -> anyhow:
                     client.create_account_key(NewAccountKey { account, key: new }).await?
                 }
             };
-            match format {
-                Format::Json => print_json(&key)?,
-                Format::Table => {
-                    println!("access key  {}\nsecret key  {}", key.access_key, key.secret_key);
-                }
-            }
+            let text = format!("access key  {}\nsecret key  {}", key.access_key, key.secret_key);
+            print_outcome(format, &key, &text)?;
         }
         KeyCommand::List => {
             let accounts = client.s3_accounts().await?;

@@ -8,7 +8,7 @@ use clap::{Subcommand, ValueEnum};
 use onefold_admin::{Mode, NewService, Protocol, ServiceInfo, ServiceState};
 use onefold_client::Client;
 
-use crate::output::{Format, bytes, parse_bytes, print_json, print_rows, time};
+use crate::output::{Format, bytes, parse_bytes, print_json, print_outcome, print_rows, time};
 
 /// What can be done.
 #[derive(Subcommand)]
@@ -150,12 +150,8 @@ pub async fn run(
         ServiceCommand::Move { name } => show(&client.move_service(&name).await?, format)?,
         ServiceCommand::Remove { name } => {
             client.remove_service(&name).await?;
-            match format {
-                Format::Json => {
-                    print_json(&serde_json::json!({ "name": name, "state": "removed" }))?
-                }
-                Format::Table => println!("the service {name} is removed"),
-            }
+            let text = format!("the service {name} is removed");
+            print_outcome(format, &serde_json::json!({ "name": name, "state": "removed" }), &text)?;
         }
     }
     Ok(ExitCode::SUCCESS)

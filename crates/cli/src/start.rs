@@ -12,12 +12,12 @@ use onefold_files::FilesConfig;
 use onefold_node::{NodeConfig, NodeEvent};
 use onefold_types::{LOCATION_NAME_CHARACTERS_MAX, Location};
 use tokio::io::AsyncReadExt;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::engine::LazyEngine;
 use crate::etcd_options::EtcdArgs;
 use crate::store_options::StoreArgs;
+use crate::waiting::StopSignals;
 
 /// The least pace of copies that can be chosen, in bytes a second: a chunk takes a minute.
 const COPY_RATE_MIN: u64 = 1 << 20;
@@ -251,12 +251,10 @@ fn is_loopback(host: &str) -> bool {
 }
 
 fn stop_on_signals(shutdown: CancellationToken, with_stdin: bool) -> anyhow::Result<()> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    let mut signals = StopSignals::listen()?;
     tokio::spawn(async move {
         tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
+            () = signals.received() => {}
             () = stdin_closed(), if with_stdin => {}
         }
         shutdown.cancel();

@@ -15,6 +15,7 @@ use onefold_types::Revision;
 
 use super::lease::{grant, keep_alive};
 use super::text::Text;
+use crate::waiting::interrupted;
 
 /// A contender's place in the queue.
 struct Contender {
@@ -154,14 +155,9 @@ async fn while_alive<T>(
 
 /// Waits for Ctrl-C or SIGTERM: either way what is held is given up at once.
 async fn told_to_stop() {
-    use tokio::signal::unix::{SignalKind, signal};
-    let Ok(mut terminate) = signal(SignalKind::terminate()) else {
+    if interrupted().await.is_err() {
         // Without the one signal there is still the other.
-        return tokio::signal::ctrl_c().await.unwrap_or_default();
-    };
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        _ = terminate.recv() => {}
+        tokio::signal::ctrl_c().await.unwrap_or_default();
     }
 }
 

@@ -9,7 +9,7 @@ use onefold_admin::{KeyspaceInfo, KeyspaceState, KeyspaceUsage, LimitsChange, Ne
 use onefold_client::Client;
 
 use super::limits::LimitArgs;
-use crate::output::{Format, bytes, print_json, print_rows};
+use crate::output::{Format, bytes, print_json, print_outcome, print_rows};
 
 /// How often a keyspace that comes or goes is looked at.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -87,13 +87,8 @@ pub async fn run(command: KeyspaceCommand, client: &Client, format: Format) -> a
                 wait(client, &name, |found| found.is_none()).await?;
             }
             let state = if no_wait { "deleting" } else { "deleted" };
-            match format {
-                Format::Json => print_json(&serde_json::json!({ "name": name, "state": state })),
-                Format::Table => {
-                    println!("the keyspace {name} is {state}");
-                    Ok(())
-                }
-            }
+            let text = format!("the keyspace {name} is {state}");
+            print_outcome(format, &serde_json::json!({ "name": name, "state": state }), &text)
         }
     }
 }

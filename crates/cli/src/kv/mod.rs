@@ -28,9 +28,9 @@ use onefold_kv::{
 };
 use onefold_types::Revision;
 use serde::Serialize;
-
-use crate::output::{Format, print_json};
 use text::Record;
+
+use crate::output::{Format, print_json, print_outcome};
 
 /// Which keyspace, and what to do in it.
 #[derive(Args)]
@@ -272,10 +272,8 @@ pub async fn run(arguments: KvArgs, client: &Client, format: Format) -> anyhow::
         KvCommand::Compact { revision, physical } => {
             let revision = Revision(revision);
             kv.compact(CompactRequest { revision, physical }).await?;
-            match format {
-                Format::Json => print_json(&serde_json::json!({ "compacted": revision }))?,
-                Format::Table => println!("compacted revision {revision}"),
-            }
+            let text = format!("compacted revision {revision}");
+            print_outcome(format, &serde_json::json!({ "compacted": revision }), &text)?;
         }
         KvCommand::Lease(command) => lease::run(command, &kv, format).await?,
         KvCommand::Lock { name, ttl, command } => {

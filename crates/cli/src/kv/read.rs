@@ -7,7 +7,7 @@ use onefold_types::Revision;
 
 use super::Span;
 use super::text::Record;
-use crate::output::{Format, print_json};
+use crate::output::{Format, print_json, print_outcome};
 
 /// What to read and how to show it.
 #[derive(Args)]
@@ -106,10 +106,8 @@ impl GetArgs {
 pub async fn run(kv: &dyn Kv, arguments: GetArgs, format: Format) -> anyhow::Result<()> {
     let answer = kv.range(arguments.request()?).await?;
     if arguments.count_only {
-        match format {
-            Format::Json => print_json(&serde_json::json!({ "count": answer.count }))?,
-            Format::Table => println!("{}", answer.count),
-        }
+        let text = format!("{}", answer.count);
+        print_outcome(format, &serde_json::json!({ "count": answer.count }), &text)?;
         return Ok(());
     }
     if arguments.span.is_one() && answer.kvs.is_empty() {

@@ -24,6 +24,7 @@ use super::layout::{
 };
 use super::process::{NodeProcess, last_line};
 use crate::etcd_options::EtcdArgs;
+use crate::waiting::patiently;
 
 /// How long nodes may take to be ready, recovery of their data included.
 const READY_PATIENCE: Duration = Duration::from_secs(120);
@@ -136,21 +137,11 @@ impl LocalCluster {
         };
         let running = self.slots.iter().filter(|slot| slot.process.is_some());
         let peers: Vec<&str> = running.map(|slot| slot.entry.peer.as_str()).collect();
-        let give_up = Instant::now() + READY_PATIENCE;
-        loop {
-            let serving = async {
-                self.client()?.create_s3_key(key.clone()).await?;
-                try_join_all(peers.iter().map(|peer| serves(peer, peers.len()))).await
-            };
-            match serving.await {
-                Ok(_) => return Ok(()),
-                Err(error) if Instant::now() > give_up => {
-                    return Err(error.context("the nodes run, but do not serve"));
-                }
-                Err(error) => tracing::debug!("not serving yet: {error:#}"),
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        let serving = || async {
+            self.client()?.create_s3_key(key.clone()).await?;
+            try_join_all(peers.iter().map(|peer| serves(peer, peers.len()))).await.map(drop)
+        };
+        patiently(READY_PATIENCE, serving).await.context("the nodes run, but do not serve")
     }
 
     /// Lists the nodes in `dev.json`, for programs that wait for it.

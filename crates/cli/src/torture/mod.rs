@@ -6,6 +6,7 @@
 //! faults     does them: to processes with signals, to the network through relays
 //! network    the relays between the nodes
 //! workload   clients of the etcd API that write down what they see
+//! run        divides the time into rounds
 //! round      a minute of all that, then rest, read back, judge
 //! ledger     the same for a service instead of the store
 //! report     what is printed in the end
@@ -17,6 +18,7 @@ mod network;
 mod plan;
 mod report;
 mod round;
+mod run;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -29,19 +31,20 @@ use anyhow::{Context, bail, ensure};
 use clap::Args;
 use onefold_admin::Mode;
 use onefold_types::NodeId;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Mutex;
 
 use crate::etcd_options::EtcdArgs;
 use crate::local::{ClusterOptions, LocalCluster, NODES_DEFAULT, NODES_MAX, Ports, free_base_port};
 use crate::output::Format;
 use crate::service::ModeName;
+use crate::waiting::StopSignals;
 use faults::Target;
 use ledger::Ledger;
 use network::Network;
 use plan::Fault;
 use report::Report;
 use round::Rounds;
+use run::Run;
 use workload::session::Address;
 
 /// Kill, cut off, slow down and restart a real cluster of separate processes while clients use it,
@@ -87,7 +90,7 @@ pub struct TortureArgs {
 
 /// Runs the verb.
 pub async fn run(arguments: TortureArgs, format: Format) -> anyhow::Result<ExitCode> {
-    let mut terminate = signal(SignalKind::terminate())?;
+    let mut signals = StopSignals::listen()?;
     let temporary = match arguments.data_dir {
         Some(_) => None,
         None => Some(
@@ -105,8 +108,7 @@ pub async fn run(arguments: TortureArgs, format: Format) -> anyhow::Result<ExitC
     // Dropping the cluster closes the nodes' standard input, at which they stop.
     let report = tokio::select! {
         report = torture(&arguments, &folder) => report,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted"),
-        _ = terminate.recv() => bail!("interrupted"),
+        () = signals.received() => bail!("interrupted"),
     };
     if let Some(temporary) = temporary
         && !report.as_ref().is_ok_and(Report::is_clean)
@@ -166,24 +168,23 @@ async fn torture(arguments: &TortureArgs, folder: &Path) -> anyhow::Result<Repor
     });
     let (total, folder, epoch) =
         (Duration::from_secs(arguments.seconds), folder.to_owned(), Instant::now());
+    let run = Run { target: target.clone(), faults, seed, total, folder, epoch };
     let report = if let Some(mode) = mode {
         let port = Ports::of(nodes, Some(base_port))?.peer;
-        let target = target.clone();
         let address = |position| {
             let port = u16::try_from(position).ok().and_then(|position| port.checked_add(position));
             let port = port.context("the ports would pass 65535; choose a smaller --base-port")?;
             Ok(format!("127.0.0.1:{port}"))
         };
         let addresses = (0..nodes).map(address).collect::<anyhow::Result<_>>()?;
-        Ledger { target, mode, port, addresses, faults, seed, total, folder, epoch }.run().await
+        Ledger { run, mode, port, addresses }.run().await
     } else {
         let address = |(id, ports): (&u64, &Ports)| Address {
             node: NodeId(*id),
             etcd: format!("127.0.0.1:{}", ports.etcd),
         };
         let addresses = ports.iter().map(address).collect();
-        let target = target.clone();
-        Rounds { target, addresses, faults, seed, total, folder, epoch }.run().await
+        Rounds { run, addresses }.run().await
     };
     if let Some(target) = Arc::into_inner(target) {
         target.cluster.into_inner().stop().await?;

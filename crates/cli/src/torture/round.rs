@@ -1,7 +1,6 @@
 //! Rounds: a while of faults under load, then rest, read back, judge. Rounds bound what has to be
 //! remembered, and tell of a violation when it has happened.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,29 +10,21 @@ use onefold_checker::history::{History, Operation, Record};
 use onefold_checker::judge;
 use onefold_types::Revision;
 
-use super::faults::Target;
-use super::plan::{self, Fault, Victim};
-use super::report::{PlannedRound, Report};
+use super::plan::Victim;
+use super::report::Report;
 use super::workload::readback::{count, present, read_copy, read_history};
 use super::workload::recorder::Recorder;
 use super::workload::session::Address;
 use super::workload::{Keys, Workload};
+use crate::torture::run::{PATIENCE, Round, Run};
+use crate::waiting::patiently;
 
-/// Longest round.
-const ROUND_MAX: Duration = Duration::from_secs(60);
-/// How long a cluster without faults may take to be whole again, and watches to be told everything.
-const PATIENCE: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A run's rounds.
 pub struct Rounds {
-    pub target: Arc<Target>,
+    pub run: Run,
     pub addresses: Arc<[Address]>,
-    pub faults: Vec<Fault>,
-    pub seed: u64,
-    pub total: Duration,
-    pub folder: PathBuf,
-    pub epoch: Instant,
 }
 
 /// What one round hands to the next.
@@ -49,17 +40,10 @@ impl Rounds {
     /// # Errors
     /// When the cluster does not recover, or something could not be checked.
     pub async fn run(self) -> anyhow::Result<Report> {
-        let mut report = Report::new(self.seed, self.addresses.len());
+        let mut report = Report::new(self.run.seed, self.addresses.len());
         let mut carried = self.first().await?;
-        let mut left = self.total;
-        for number in 0.. {
-            if left.is_zero() || !report.is_clean() {
-                break;
-            }
-            let time = left.min(ROUND_MAX);
-            carried = self.round(number, time, carried, &mut report).await?;
-            report.seconds += time.as_secs();
-            left -= time;
+        while let Some(round) = self.run.next_round(&report) {
+            carried = self.round(round, carried, &mut report).await?;
             eprintln!(
                 "after {} s: {} answers, {} revisions, {} events watched, {} violations",
                 report.seconds,
@@ -80,30 +64,23 @@ impl Rounds {
 
     async fn round(
         &self,
-        number: u64,
-        time: Duration,
+        round: Round,
         carried: Carried,
         report: &mut Report,
     ) -> anyhow::Result<Carried> {
-        let seed = self.seed.wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        let victims = Victim::of_store(&self.target.nodes);
-        let plan = plan::draw(seed, &self.faults, &victims, time);
-        eprintln!("round {number}:");
-        plan.iter().for_each(|step| eprintln!("  {step}"));
+        let Round { number, seed, .. } = round;
+        let victims = Victim::of_store(&self.run.target.nodes);
         let keys = Keys::of_round(number);
-        let recorder = Arc::new(Recorder::new(self.epoch, carried.begin));
+        let recorder = Arc::new(Recorder::new(self.run.epoch, carried.begin));
         let began = recorder.now();
         let workload =
             Workload::start(&keys, seed, recorder.clone(), self.addresses.clone(), carried.begin);
-        let start = tokio::time::Instant::now();
-        self.target.endure(&plan, start, start + time).await;
-        report.plan.push(PlannedRound { round: number, steps: plan });
+        self.run.endure(round, &victims, report).await;
         let ended = recorder.now();
+        self.run.heal(report).await;
         let carried_over = carried.open.len();
         let history = self.settle(&keys, workload, carried).await?;
         report.count(&history, began, ended);
-        report.faults = self.target.done.lock().await.clone();
-        report.ended = self.target.ended.lock().await.clone();
         self.judge(number, history, carried_over, report).await
     }
 
@@ -114,7 +91,6 @@ impl Rounds {
         mut workload: Workload,
         carried: Carried,
     ) -> anyhow::Result<History> {
-        self.target.heal().await;
         workload.stop().await;
         self.wait_for_leases(keys).await?;
         let end = self.present().await?;
@@ -148,20 +124,12 @@ impl Rounds {
 
     /// The present revision, once a majority answers every node.
     async fn present(&self) -> anyhow::Result<Revision> {
-        let give_up = Instant::now() + PATIENCE;
-        loop {
-            let asked = self.addresses.iter().map(present);
-            match try_join_all(asked).await {
-                Ok(revisions) => return Ok(revisions.into_iter().max().unwrap_or_default()),
-                Err(error) if Instant::now() > give_up => {
-                    let waited = PATIENCE.as_secs();
-                    return Err(error.context(format!(
-                        "the cluster does not answer at every node {waited} s after all faults ended"
-                    )));
-                }
-                Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
-            }
-        }
+        let asked = patiently(PATIENCE, || try_join_all(self.addresses.iter().map(present))).await;
+        let waited = PATIENCE.as_secs();
+        let revisions = asked.with_context(|| {
+            format!("the cluster does not answer at every node {waited} s after all faults ended")
+        })?;
+        Ok(revisions.into_iter().max().unwrap_or_default())
     }
 
     /// Waits until all leases have ended, which nobody keeps alive any more. If they do not, the
@@ -187,7 +155,7 @@ impl Rounds {
     ) -> anyhow::Result<Carried> {
         let judging = tokio::task::spawn_blocking(move || (judge(&history), history));
         let (verdict, history) = judging.await.context("the checker failed")?;
-        let path = self.folder.join(format!("history-{number}.json"));
+        let path = self.run.folder.join(format!("history-{number}.json"));
         let keep = || -> anyhow::Result<String> {
             let file = std::fs::File::create(&path)?;
             serde_json::to_writer(std::io::BufWriter::new(file), &history)?;

@@ -1,9 +1,7 @@
 //! Rounds of a ledger under faults: the same as those of the store, with other clients and another judge.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use onefold_admin::Mode;
@@ -14,33 +12,24 @@ use serde::Serialize;
 use super::clients::{Clients, Seen};
 use super::judge::{History, Standing, Transfer, judge};
 use super::{NAME, service, teller};
-use crate::torture::faults::Target;
-use crate::torture::plan::{self, Fault, Victim};
-use crate::torture::report::{PlannedRound, Report, list};
+use crate::torture::plan::Victim;
+use crate::torture::report::{Report, list};
+use crate::torture::run::{PATIENCE, Round, Run};
+use crate::waiting::patiently;
 
 /// How many clients there are.
 const CLIENTS: u64 = 64;
-/// Longest round.
-const ROUND_MAX: Duration = Duration::from_secs(60);
-/// How long a service without faults may take to answer, and to be protected again.
-const PATIENCE: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whom faults hit.
 const VICTIMS: [Victim; 3] = [Victim::Primary, Victim::Backup, Victim::SystemLeader];
 
 /// A ledger to be tortured.
 pub struct Ledger {
-    pub target: Arc<Target>,
+    pub run: Run,
     pub mode: Mode,
     pub port: u16,
     /// Where the nodes serve it.
     pub addresses: Arc<[String]>,
-    pub faults: Vec<Fault>,
-    pub seed: u64,
-    pub total: Duration,
-    pub folder: PathBuf,
-    pub epoch: Instant,
 }
 
 /// What the clients of a ledger did and saw.
@@ -97,23 +86,15 @@ impl Ledger {
     /// When the service cannot be deployed, or does not recover.
     pub async fn run(self) -> anyhow::Result<Report> {
         let nodes = self.addresses.len();
-        let mut report = Report::new(self.seed, nodes);
+        let mut report = Report::new(self.run.seed, nodes);
         let mut tally = Tally { mode: self.mode, clients: CLIENTS, ..Tally::default() };
-        let client = self.target.cluster.lock().await.client()?;
+        let client = self.run.target.cluster.lock().await.client()?;
         let (new, module) = service(NAME, self.port, self.mode);
         client.deploy_service(new, module).await?;
         self.wait_until_protected().await?;
         let (mut before, mut open) = (Standing::default(), Vec::new());
-        let mut left = self.total;
-        for number in 0.. {
-            if left.is_zero() || !report.is_clean() {
-                break;
-            }
-            let time = left.min(ROUND_MAX);
-            (before, open) =
-                self.round(number, time, before, open, &mut report, &mut tally).await?;
-            report.seconds += time.as_secs();
-            left -= time;
+        while let Some(round) = self.run.next_round(&report) {
+            (before, open) = self.round(round, before, open, &mut report, &mut tally).await?;
             eprintln!(
                 "after {} s: {} transfers acknowledged, {} epochs, longest {} ms without an answer, {} violations",
                 report.seconds,
@@ -129,32 +110,24 @@ impl Ledger {
 
     async fn round(
         &self,
-        number: u64,
-        time: Duration,
+        round: Round,
         before: Standing,
         open: Vec<Transfer>,
         report: &mut Report,
         tally: &mut Tally,
     ) -> anyhow::Result<(Standing, Vec<Transfer>)> {
-        let seed = self.seed.wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-        let plan = plan::draw(seed, &self.faults, &VICTIMS, time);
-        eprintln!("round {number}:");
-        plan.iter().for_each(|step| eprintln!("  {step}"));
-        let clients = Clients::start(CLIENTS, seed, self.epoch, &self.addresses);
+        let Round { number, seed, .. } = round;
+        let clients = Clients::start(CLIENTS, seed, self.run.epoch, &self.addresses);
         let began = self.now();
-        let start = tokio::time::Instant::now();
-        self.target.endure(&plan, start, start + time).await;
+        self.run.endure(round, &VICTIMS, report).await;
         let ended = self.now();
-        self.target.heal().await;
+        self.run.heal(report).await;
         let Seen { mut transfers, looks, failures } = clients.stop(PATIENCE).await;
         tally.epochs = self.wait_until_protected().await?;
         let page = teller::read_back(&self.addresses[0], before.count, PATIENCE).await?;
         let after = Standing { count: page.count, balances: page.balances };
 
-        report.plan.push(PlannedRound { round: number, steps: plan });
-        report.faults = self.target.done.lock().await.clone();
-        report.ended = self.target.ended.lock().await.clone();
-        tally.hit = self.target.hit.lock().await.clone();
+        tally.hit = self.run.target.hit.lock().await.clone();
         count(&transfers, began, ended, tally);
         tally.looks += looks.len() as u64;
         tally.listed = after.count;
@@ -185,7 +158,7 @@ impl Ledger {
             .partition(|transfer| listed.contains(&transfer.wish.id));
         tally.unknown_happened += happened.len() as u64;
         if !report.violations.is_empty() {
-            let path = self.folder.join(format!("ledger-{number}.txt"));
+            let path = self.run.folder.join(format!("ledger-{number}.txt"));
             std::fs::write(&path, format!("{history:#?}")).context("the history cannot be kept")?;
             report.history = Some(path.display().to_string());
         }
@@ -193,21 +166,15 @@ impl Ledger {
     }
 
     fn now(&self) -> Nanos {
-        u64::try_from(self.epoch.elapsed().as_nanos()).unwrap_or(Nanos::MAX)
+        u64::try_from(self.run.epoch.elapsed().as_nanos()).unwrap_or(Nanos::MAX)
     }
 
     /// Waits until the service has a primary and a backup, and says how often they have changed.
     async fn wait_until_protected(&self) -> anyhow::Result<u64> {
-        let give_up = Instant::now() + PATIENCE;
-        loop {
-            if let Some(members) = self.target.members().await {
-                return Ok(members.epoch);
-            }
-            if Instant::now() > give_up {
-                bail!("the service has no backup {} s after all faults ended", PATIENCE.as_secs());
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        let waited = PATIENCE.as_secs();
+        let lack = || format!("the service has no backup {waited} s after all faults ended");
+        let members = || async { self.run.target.members().await.with_context(lack) };
+        Ok(patiently(PATIENCE, members).await?.epoch)
     }
 }
 

@@ -1,6 +1,6 @@
 //! A client of the ledger, by HTTP through any node.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use bytes::{Buf, Bytes};
@@ -9,6 +9,8 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
+
+use crate::waiting::patiently;
 
 /// How many accounts there are.
 pub const ACCOUNTS: usize = 16;
@@ -19,9 +21,6 @@ pub const AMOUNT_AT_FIRST: u64 = 1_000;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a connection may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// Rest before a ledger is read again that did not answer.
-const READ_PAUSE: Duration = Duration::from_millis(100);
 
 /// What all accounts hold.
 pub type Balances = [u64; ACCOUNTS];
@@ -203,15 +202,7 @@ fn parse_page(mut body: Bytes) -> Option<Page> {
 
 /// Reads everything behind a transfer at a ledger that nobody changes any more, within `patience`.
 pub async fn read_back(address: &str, behind: u64, patience: Duration) -> anyhow::Result<Page> {
-    let give_up = Instant::now() + patience;
-    loop {
-        match read_all(address, behind).await {
-            Ok(page) => return Ok(page),
-            Err(error) if Instant::now() > give_up => return Err(error),
-            Err(error) => tracing::debug!("not read back yet: {error:#}"),
-        }
-        tokio::time::sleep(READ_PAUSE).await;
-    }
+    patiently(patience, || read_all(address, behind)).await
 }
 
 async fn read_all(address: &str, behind: u64) -> anyhow::Result<Page> {

@@ -8,17 +8,17 @@ use onefold_etcd::proto::etcdserverpb::HashKvRequest;
 use onefold_etcd::proto::etcdserverpb::kv_client::KvClient;
 use onefold_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use onefold_types::Revision;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 use tonic::Code;
 
 use super::convert::{range_request, record, revision, signed, unsigned};
 use super::recorder::Recorder;
 use super::session::Address;
 use super::watcher::{WatchStream, Wish};
+use crate::waiting::patiently;
 
 /// How long a node may be silent before reading from it is given up.
 const SILENCE_MAX: Duration = Duration::from_secs(20);
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Reads all events of a stretch of history from one node.
 pub async fn read_history(
@@ -83,16 +83,8 @@ pub async fn read_copy(
     at: Revision,
     patience: Duration,
 ) -> anyhow::Result<Copy> {
-    let give_up = Instant::now() + patience;
-    loop {
-        match try_copy(address, at).await {
-            Ok(copy) => return Ok(copy),
-            Err(error) if Instant::now() > give_up => {
-                return Err(error.context(format!("node {} cannot be read", address.node)));
-            }
-            Err(_) => sleep(RETRY_PAUSE).await,
-        }
-    }
+    let copy = patiently(patience, || try_copy(address, at)).await;
+    copy.map_err(|error| error.context(format!("node {} cannot be read", address.node)))
 }
 
 async fn try_copy(address: &Address, at: Revision) -> anyhow::Result<Copy> {
