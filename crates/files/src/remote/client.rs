@@ -203,3 +203,33 @@ fn batches(pieces: Pieces) -> impl Iterator<Item = Vec<Extent>> {
         Some(batch)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use onefold_transport::{
+        Identity, IdentityCell, Limits, RemoteCode, RemoteError, Router, Server,
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_doubt_stays_when_no_node_answers_afterwards() {
+        let doubt = || FilesError::Unknown { reason: "the leader was lost".to_owned() };
+        let mut router = Router::default();
+        router.answer(Call, &Arc::new(AtomicBool::new(false)), move |was_asked, _| async move {
+            match was_asked.swap(true, Ordering::Relaxed) {
+                false => Ok(Answer { answer: Err(doubt()), is_leader: false }),
+                true => Err(RemoteError::new(RemoteCode::Overloaded, "busy")),
+            }
+        });
+        let server = Server::bind("127.0.0.1:0").await.unwrap();
+        let addresses = vec![server.local_address().to_string()];
+        let identity = Arc::new(IdentityCell::new(Identity::CLIENT));
+        tokio::spawn(server.serve(identity.clone(), router, Default::default()));
+        let files = RemoteFiles::new(Peers::new(identity, Limits::default()), addresses);
+        assert_eq!(files.create_bucket("bucket").await, Err(doubt()));
+    }
+}
