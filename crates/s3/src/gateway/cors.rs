@@ -1,4 +1,4 @@
-//! Which web pages may use a bucket: set, shown and removed here, applied in front.
+//! Which web pages may use a bucket: set and shown here, applied in front.
 
 use onefold_files::Setting;
 use s3s::dto::*;
@@ -28,13 +28,4 @@ pub(super) async fn put_bucket_cors(
     let rules = Rules::from_document(input.cors_configuration)?;
     settings::store(&*gateway.files, &input.bucket, Setting::Cors, Some(&rules)).await?;
     Ok(S3Response::new(PutBucketCorsOutput::default()))
-}
-
-pub(super) async fn delete_bucket_cors(
-    gateway: &Gateway,
-    request: S3Request<DeleteBucketCorsInput>,
-) -> S3Result<S3Response<DeleteBucketCorsOutput>> {
-    let bucket = &request.input.bucket;
-    settings::store::<Rules>(&*gateway.files, bucket, Setting::Cors, None).await?;
-    Ok(S3Response::new(DeleteBucketCorsOutput::default()))
 }

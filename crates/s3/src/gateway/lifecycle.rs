@@ -1,4 +1,4 @@
-//! Lifecycle rules: set, shown and removed here, carried out by [`crate::lifecycle`].
+//! Lifecycle rules: set and shown here, carried out by [`crate::lifecycle`].
 
 use std::time::Duration;
 
@@ -83,13 +83,4 @@ pub(super) async fn put_bucket_lifecycle_configuration(
     Ok(S3Response::new(PutBucketLifecycleConfigurationOutput {
         transition_default_minimum_object_size: Some(rules.minimum_size()),
     }))
-}
-
-pub(super) async fn delete_bucket_lifecycle(
-    gateway: &Gateway,
-    request: S3Request<DeleteBucketLifecycleInput>,
-) -> S3Result<S3Response<DeleteBucketLifecycleOutput>> {
-    let bucket = &request.input.bucket;
-    settings::store::<Rules>(&*gateway.files, bucket, Setting::Lifecycle, None).await?;
-    Ok(S3Response::new(DeleteBucketLifecycleOutput::default()))
 }

@@ -1,6 +1,8 @@
 //! The operations, each over [`VersionedFiles`]. One file a family; this one is the table of contents.
 //!
 //! Nothing in here knows of signatures, sockets or limits on time: the layers above did that.
+//!
+//! A new call needs a line in the table below, its function, and an action in `policy/actions.rs`.
 
 mod acl;
 mod buckets;
@@ -25,13 +27,16 @@ pub(crate) mod versions;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use onefold_files::VersionedFiles;
+use onefold_files::{Setting, VersionedFiles};
 use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result};
 
 use crate::admission::Admission;
 use crate::credentials::Credentials;
+use crate::errors::from_files;
 use crate::relaxed::Verified;
+
+type Answer<T> = S3Result<S3Response<T>>;
 
 /// S3 over a file system. What is not listed below answers `NotImplemented`.
 #[derive(Clone)]
@@ -51,22 +56,42 @@ impl Gateway {
     }
 }
 
+/// Makes a method of each line. What stands behind its `=` depends on the section:
+/// - `handled`: the module whose function of the same name answers;
+/// - `removing`: the [`Setting`] that is removed from the bucket;
+/// - `unconfigured`: the function of that module which answers, once the bucket is found.
 macro_rules! operations {
-    ($($name:ident: $input:ident -> $output:ident = $module:ident;)*) => {
+    (
+        [handled] $($name:ident: $input:ident -> $output:ident = $module:ident;)*
+        [removing] $($remove:ident: $remove_in:ident -> $remove_out:ident = $setting:ident;)*
+        [unconfigured] $($fixed:ident: $fixed_in:ident -> $fixed_out:ident = $answer:ident;)*
+    ) => {
         #[async_trait]
         impl S3 for Gateway {
-            $(async fn $name(
-                &self,
-                mut request: S3Request<$input>,
-            ) -> S3Result<S3Response<$output>> {
+            $(async fn $name(&self, mut request: S3Request<$input>) -> Answer<$output> {
                 Verified::restore(&mut request);
                 $module::$name(self, request).await
+            })*
+
+            $(async fn $remove(&self, mut request: S3Request<$remove_in>) -> Answer<$remove_out> {
+                Verified::restore(&mut request);
+                let set = self.files.set_setting(&request.input.bucket, Setting::$setting, None);
+                set.await.map_err(|error| from_files(&error))?;
+                Ok(S3Response::new($remove_out::default()))
+            })*
+
+            $(async fn $fixed(&self, mut request: S3Request<$fixed_in>) -> Answer<$fixed_out> {
+                Verified::restore(&mut request);
+                let found = self.files.head_bucket(&request.input.bucket).await;
+                found.map_err(|error| from_files(&error))?;
+                unconfigured::$answer(&request.input).map(S3Response::new)
             })*
         }
     };
 }
 
 operations! {
+    [handled]
     list_buckets: ListBucketsInput -> ListBucketsOutput = buckets;
     create_bucket: CreateBucketInput -> CreateBucketOutput = buckets;
     delete_bucket: DeleteBucketInput -> DeleteBucketOutput = buckets;
@@ -85,25 +110,19 @@ operations! {
     put_object_legal_hold: PutObjectLegalHoldInput -> PutObjectLegalHoldOutput = lock;
     get_bucket_cors: GetBucketCorsInput -> GetBucketCorsOutput = cors;
     put_bucket_cors: PutBucketCorsInput -> PutBucketCorsOutput = cors;
-    delete_bucket_cors: DeleteBucketCorsInput -> DeleteBucketCorsOutput = cors;
     get_bucket_lifecycle_configuration:
         GetBucketLifecycleConfigurationInput -> GetBucketLifecycleConfigurationOutput = lifecycle;
     put_bucket_lifecycle_configuration:
         PutBucketLifecycleConfigurationInput -> PutBucketLifecycleConfigurationOutput = lifecycle;
-    delete_bucket_lifecycle: DeleteBucketLifecycleInput -> DeleteBucketLifecycleOutput = lifecycle;
     get_bucket_tagging: GetBucketTaggingInput -> GetBucketTaggingOutput = tagging;
     put_bucket_tagging: PutBucketTaggingInput -> PutBucketTaggingOutput = tagging;
-    delete_bucket_tagging: DeleteBucketTaggingInput -> DeleteBucketTaggingOutput = tagging;
     get_bucket_policy: GetBucketPolicyInput -> GetBucketPolicyOutput = policy;
     get_bucket_policy_status: GetBucketPolicyStatusInput -> GetBucketPolicyStatusOutput = policy;
     put_bucket_policy: PutBucketPolicyInput -> PutBucketPolicyOutput = policy;
-    delete_bucket_policy: DeleteBucketPolicyInput -> DeleteBucketPolicyOutput = policy;
     get_public_access_block:
         GetPublicAccessBlockInput -> GetPublicAccessBlockOutput = public_access;
     put_public_access_block:
         PutPublicAccessBlockInput -> PutPublicAccessBlockOutput = public_access;
-    delete_public_access_block:
-        DeletePublicAccessBlockInput -> DeletePublicAccessBlockOutput = public_access;
     get_bucket_ownership_controls:
         GetBucketOwnershipControlsInput -> GetBucketOwnershipControlsOutput = acl;
     put_bucket_ownership_controls:
@@ -134,50 +153,61 @@ operations! {
     abort_multipart_upload: AbortMultipartUploadInput -> AbortMultipartUploadOutput = multipart;
     list_parts: ListPartsInput -> ListPartsOutput = multipart;
     list_multipart_uploads: ListMultipartUploadsInput -> ListMultipartUploadsOutput = multipart;
-    get_bucket_encryption: GetBucketEncryptionInput -> GetBucketEncryptionOutput = unconfigured;
-    delete_bucket_encryption:
-        DeleteBucketEncryptionInput -> DeleteBucketEncryptionOutput = unconfigured;
-    get_bucket_website: GetBucketWebsiteInput -> GetBucketWebsiteOutput = unconfigured;
-    delete_bucket_website: DeleteBucketWebsiteInput -> DeleteBucketWebsiteOutput = unconfigured;
-    get_bucket_replication: GetBucketReplicationInput -> GetBucketReplicationOutput = unconfigured;
+
+    [removing]
+    delete_bucket_cors: DeleteBucketCorsInput -> DeleteBucketCorsOutput = Cors;
+    delete_bucket_lifecycle: DeleteBucketLifecycleInput -> DeleteBucketLifecycleOutput = Lifecycle;
+    delete_bucket_tagging: DeleteBucketTaggingInput -> DeleteBucketTaggingOutput = Tagging;
+    delete_bucket_policy: DeleteBucketPolicyInput -> DeleteBucketPolicyOutput = Policy;
+    delete_public_access_block:
+        DeletePublicAccessBlockInput -> DeletePublicAccessBlockOutput = PublicAccess;
+
+    [unconfigured]
+    get_bucket_encryption: GetBucketEncryptionInput -> GetBucketEncryptionOutput = no_encryption;
+    delete_bucket_encryption: DeleteBucketEncryptionInput -> DeleteBucketEncryptionOutput = empty;
+    get_bucket_website: GetBucketWebsiteInput -> GetBucketWebsiteOutput = no_website;
+    delete_bucket_website: DeleteBucketWebsiteInput -> DeleteBucketWebsiteOutput = empty;
+    get_bucket_replication:
+        GetBucketReplicationInput -> GetBucketReplicationOutput = no_replication;
     delete_bucket_replication:
-        DeleteBucketReplicationInput -> DeleteBucketReplicationOutput = unconfigured;
-    get_bucket_logging: GetBucketLoggingInput -> GetBucketLoggingOutput = unconfigured;
+        DeleteBucketReplicationInput -> DeleteBucketReplicationOutput = empty;
+    get_bucket_logging: GetBucketLoggingInput -> GetBucketLoggingOutput = empty;
     get_bucket_notification_configuration:
-        GetBucketNotificationConfigurationInput -> GetBucketNotificationConfigurationOutput = unconfigured;
+        GetBucketNotificationConfigurationInput -> GetBucketNotificationConfigurationOutput = empty;
     get_bucket_accelerate_configuration:
-        GetBucketAccelerateConfigurationInput -> GetBucketAccelerateConfigurationOutput = unconfigured;
+        GetBucketAccelerateConfigurationInput -> GetBucketAccelerateConfigurationOutput = empty;
     get_bucket_request_payment:
-        GetBucketRequestPaymentInput -> GetBucketRequestPaymentOutput = unconfigured;
+        GetBucketRequestPaymentInput -> GetBucketRequestPaymentOutput = owner_pays;
     get_bucket_analytics_configuration:
-        GetBucketAnalyticsConfigurationInput -> GetBucketAnalyticsConfigurationOutput = unconfigured;
-    delete_bucket_analytics_configuration:
-        DeleteBucketAnalyticsConfigurationInput -> DeleteBucketAnalyticsConfigurationOutput = unconfigured;
-    get_bucket_intelligent_tiering_configuration:
-        GetBucketIntelligentTieringConfigurationInput -> GetBucketIntelligentTieringConfigurationOutput = unconfigured;
+        GetBucketAnalyticsConfigurationInput -> GetBucketAnalyticsConfigurationOutput = no_such_id;
+    delete_bucket_analytics_configuration: DeleteBucketAnalyticsConfigurationInput
+        -> DeleteBucketAnalyticsConfigurationOutput = no_such_id;
+    get_bucket_intelligent_tiering_configuration: GetBucketIntelligentTieringConfigurationInput
+        -> GetBucketIntelligentTieringConfigurationOutput = no_such_id;
     delete_bucket_intelligent_tiering_configuration:
-        DeleteBucketIntelligentTieringConfigurationInput -> DeleteBucketIntelligentTieringConfigurationOutput = unconfigured;
+        DeleteBucketIntelligentTieringConfigurationInput
+        -> DeleteBucketIntelligentTieringConfigurationOutput = no_such_id;
     get_bucket_inventory_configuration:
-        GetBucketInventoryConfigurationInput -> GetBucketInventoryConfigurationOutput = unconfigured;
-    delete_bucket_inventory_configuration:
-        DeleteBucketInventoryConfigurationInput -> DeleteBucketInventoryConfigurationOutput = unconfigured;
+        GetBucketInventoryConfigurationInput -> GetBucketInventoryConfigurationOutput = no_such_id;
+    delete_bucket_inventory_configuration: DeleteBucketInventoryConfigurationInput
+        -> DeleteBucketInventoryConfigurationOutput = no_such_id;
     get_bucket_metrics_configuration:
-        GetBucketMetricsConfigurationInput -> GetBucketMetricsConfigurationOutput = unconfigured;
-    delete_bucket_metrics_configuration:
-        DeleteBucketMetricsConfigurationInput -> DeleteBucketMetricsConfigurationOutput = unconfigured;
-    list_bucket_analytics_configurations:
-        ListBucketAnalyticsConfigurationsInput -> ListBucketAnalyticsConfigurationsOutput = unconfigured;
-    list_bucket_intelligent_tiering_configurations:
-        ListBucketIntelligentTieringConfigurationsInput -> ListBucketIntelligentTieringConfigurationsOutput = unconfigured;
-    list_bucket_inventory_configurations:
-        ListBucketInventoryConfigurationsInput -> ListBucketInventoryConfigurationsOutput = unconfigured;
+        GetBucketMetricsConfigurationInput -> GetBucketMetricsConfigurationOutput = no_such_id;
+    delete_bucket_metrics_configuration: DeleteBucketMetricsConfigurationInput
+        -> DeleteBucketMetricsConfigurationOutput = no_such_id;
+    list_bucket_analytics_configurations: ListBucketAnalyticsConfigurationsInput
+        -> ListBucketAnalyticsConfigurationsOutput = no_analytics;
+    list_bucket_intelligent_tiering_configurations: ListBucketIntelligentTieringConfigurationsInput
+        -> ListBucketIntelligentTieringConfigurationsOutput = no_tiering;
+    list_bucket_inventory_configurations: ListBucketInventoryConfigurationsInput
+        -> ListBucketInventoryConfigurationsOutput = no_inventory;
     list_bucket_metrics_configurations:
-        ListBucketMetricsConfigurationsInput -> ListBucketMetricsConfigurationsOutput = unconfigured;
-    put_bucket_logging: PutBucketLoggingInput -> PutBucketLoggingOutput = unconfigured;
-    put_bucket_notification_configuration:
-        PutBucketNotificationConfigurationInput -> PutBucketNotificationConfigurationOutput = unconfigured;
-    put_bucket_accelerate_configuration:
-        PutBucketAccelerateConfigurationInput -> PutBucketAccelerateConfigurationOutput = unconfigured;
+        ListBucketMetricsConfigurationsInput -> ListBucketMetricsConfigurationsOutput = no_metrics;
+    put_bucket_logging: PutBucketLoggingInput -> PutBucketLoggingOutput = keep_logging_off;
+    put_bucket_notification_configuration: PutBucketNotificationConfigurationInput
+        -> PutBucketNotificationConfigurationOutput = keep_notifications_off;
+    put_bucket_accelerate_configuration: PutBucketAccelerateConfigurationInput
+        -> PutBucketAccelerateConfigurationOutput = keep_acceleration_off;
     put_bucket_request_payment:
-        PutBucketRequestPaymentInput -> PutBucketRequestPaymentOutput = unconfigured;
+        PutBucketRequestPaymentInput -> PutBucketRequestPaymentOutput = keep_payer;
 }

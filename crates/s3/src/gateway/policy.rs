@@ -1,4 +1,4 @@
-//! The policy of a bucket: set, shown and removed here, applied by [`crate::access`].
+//! The policy of a bucket: set and shown here, applied by [`crate::access`].
 
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use onefold_files::Setting;
@@ -81,13 +81,4 @@ pub(super) async fn put_bucket_policy(
     let set = gateway.files.set_setting(&bucket, Setting::Policy, Some(text.into())).await;
     set.map_err(|error| from_files(&error))?;
     Ok(S3Response::new(PutBucketPolicyOutput::default()))
-}
-
-pub(super) async fn delete_bucket_policy(
-    gateway: &Gateway,
-    request: S3Request<DeleteBucketPolicyInput>,
-) -> S3Result<S3Response<DeleteBucketPolicyOutput>> {
-    let set = gateway.files.set_setting(&request.input.bucket, Setting::Policy, None).await;
-    set.map_err(|error| from_files(&error))?;
-    Ok(S3Response::new(DeleteBucketPolicyOutput::default()))
 }

@@ -79,12 +79,3 @@ pub(super) async fn put_public_access_block(
     settings::store(&*gateway.files, &bucket, Setting::PublicAccess, Some(&access)).await?;
     Ok(S3Response::new(PutPublicAccessBlockOutput::default()))
 }
-
-pub(super) async fn delete_public_access_block(
-    gateway: &Gateway,
-    request: S3Request<DeletePublicAccessBlockInput>,
-) -> S3Result<S3Response<DeletePublicAccessBlockOutput>> {
-    let bucket = &request.input.bucket;
-    settings::store::<PublicAccess>(&*gateway.files, bucket, Setting::PublicAccess, None).await?;
-    Ok(S3Response::new(DeletePublicAccessBlockOutput::default()))
-}

@@ -38,10 +38,21 @@ struct Selection {
     checksum: Option<(Algorithm, String)>,
 }
 
-/// Fills in what GetObject and HeadObject answer alike.
+/// Opens the object, checks the conditions, selects its bytes and fills in what GetObject and HeadObject
+/// answer alike. Their types have the same fields and no trait in common.
 macro_rules! describe {
-    ($output:ident, $info:expr, $selection:expr, $with_checksums:expr) => {{
-        let info: &FileInfo = $info;
+    ($output:ident, $gateway:ident, $request:expr) => {{
+        let S3Request { input, headers, extensions, .. } = $request;
+        let rights = Rights::of(extensions)?;
+        let version = asked(input.version_id.as_deref())?;
+        let path = (input.bucket.as_str(), input.key.as_str());
+        let reader = Opened::open(extensions, &*$gateway.files, path, version).await;
+        let veil = |error: FilesError| rights.veil(from_read(&error, version), &input.bucket);
+        let reader = reader.map_err(veil)?;
+        let info = reader.info();
+        check(&ReadConditions::from_headers(headers, ""), info)?;
+        let range = input.range.filter(|_| ReadConditions::allow_range(headers, info));
+        let selection = select(range, input.part_number, info)?;
         let header = |name: &str| info.attributes.headers.get(name).cloned();
         let content_type = info.attributes.content_type.clone();
         let locked = lock::shown(&info.attributes);
@@ -52,8 +63,8 @@ macro_rules! describe {
             content_disposition: header("content-disposition"),
             content_encoding: header("content-encoding"),
             content_language: header("content-language"),
-            content_length: Some(size($selection.bytes.end - $selection.bytes.start)),
-            content_range: $selection.header.clone(),
+            content_length: Some(size(selection.bytes.end - selection.bytes.start)),
+            content_range: selection.header.clone(),
             content_type: Some(content_type.unwrap_or_else(|| DEFAULT_CONTENT_TYPE.to_owned())),
             e_tag: Some(etag(&info.etag)),
             last_modified: Some(http_date(info.modified)),
@@ -61,15 +72,19 @@ macro_rules! describe {
             object_lock_legal_hold_status: locked.hold,
             object_lock_mode: locked.mode,
             object_lock_retain_until_date: locked.until,
-            parts_count: $selection.parts,
+            parts_count: selection.parts,
             version_id: told(info),
             ..$output::default()
         };
-        if $with_checksums && let Some(checksum) = $selection.checksum.clone() {
+        let with_checksums = is_enabled(input.checksum_mode.as_ref());
+        if with_checksums && let Some(checksum) = selection.checksum.clone() {
             output.checksum_type = checksum_type(info);
             set_checksum!(output, Some(checksum));
         }
-        output
+        if version.is_none() {
+            output.expiration = $gateway.expiration(&input.bucket, &input.key, info).await;
+        }
+        (reader, selection, output)
     }};
 }
 
@@ -77,23 +92,9 @@ pub(super) async fn get_object(
     gateway: &Gateway,
     request: S3Request<GetObjectInput>,
 ) -> S3Result<S3Response<GetObjectOutput>> {
-    let S3Request { input, headers, extensions, .. } = request;
-    let rights = Rights::of(&extensions)?;
-    let version = asked(input.version_id.as_deref())?;
-    let path = (input.bucket.as_str(), input.key.as_str());
-    let reader = Opened::open(&extensions, &*gateway.files, path, version).await;
-    let veil = |error: FilesError| rights.veil(from_read(&error, version), &input.bucket);
-    let reader = reader.map_err(veil)?;
-    let info = reader.info();
-    check(&ReadConditions::from_headers(&headers, ""), info)?;
-    let range = input.range.filter(|_| ReadConditions::allow_range(&headers, info));
-    let selection = select(range, input.part_number, info)?;
-    let with_checksums = is_enabled(input.checksum_mode.as_ref());
-    let mut output = describe!(GetObjectOutput, info, &selection, with_checksums);
+    let (reader, selection, mut output) = describe!(GetObjectOutput, gateway, &request);
+    let (input, info) = (request.input, reader.info());
     output.tag_count = tagging::count(info);
-    if version.is_none() {
-        output.expiration = gateway.expiration(&input.bucket, &input.key, info).await;
-    }
     let length = selection.bytes.end - selection.bytes.start;
     let place = gateway.admission.transfer(length).await?;
     let download = Download::start(reader.read(selection.bytes), length, place).await;
@@ -110,22 +111,8 @@ pub(super) async fn head_object(
     gateway: &Gateway,
     request: S3Request<HeadObjectInput>,
 ) -> S3Result<S3Response<HeadObjectOutput>> {
-    let S3Request { input, headers, extensions, .. } = request;
-    let rights = Rights::of(&extensions)?;
-    let version = asked(input.version_id.as_deref())?;
-    let path = (input.bucket.as_str(), input.key.as_str());
-    let reader = Opened::open(&extensions, &*gateway.files, path, version).await;
-    let veil = |error: FilesError| rights.veil(from_read(&error, version), &input.bucket);
-    let reader = reader.map_err(veil)?;
-    let info = reader.info();
-    check(&ReadConditions::from_headers(&headers, ""), info)?;
-    let range = input.range.filter(|_| ReadConditions::allow_range(&headers, info));
-    let selection = select(range, input.part_number, info)?;
-    let with_checksums = is_enabled(input.checksum_mode.as_ref());
-    let mut output = describe!(HeadObjectOutput, info, &selection, with_checksums);
-    if version.is_none() {
-        output.expiration = gateway.expiration(&input.bucket, &input.key, info).await;
-    }
+    let (reader, _, mut output) = describe!(HeadObjectOutput, gateway, &request);
+    let (input, info) = (request.input, reader.info());
     // For GetObject the library beneath does this, and gives a part of an object its status.
     output.cache_control = input.response_cache_control.or(output.cache_control);
     output.content_disposition = input.response_content_disposition.or(output.content_disposition);

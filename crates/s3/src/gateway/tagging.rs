@@ -105,12 +105,3 @@ pub(super) async fn put_bucket_tagging(
     set.await.map_err(|error| from_files(&error))?;
     Ok(Amendment::Status(StatusCode::NO_CONTENT).of(PutBucketTaggingOutput::default()))
 }
-
-pub(super) async fn delete_bucket_tagging(
-    gateway: &Gateway,
-    request: S3Request<DeleteBucketTaggingInput>,
-) -> S3Result<S3Response<DeleteBucketTaggingOutput>> {
-    let set = gateway.files.set_setting(&request.input.bucket, Setting::Tagging, None).await;
-    set.map_err(|error| from_files(&error))?;
-    Ok(S3Response::new(DeleteBucketTaggingOutput::default()))
-}

@@ -1,7 +1,7 @@
 //! Accounts against each other.
 
 use crate::client::Request;
-use crate::policies::denied;
+use crate::policies::DENIED;
 use crate::server::Server;
 
 fn policy(principal: &str, actions: &str) -> String {
@@ -30,17 +30,17 @@ async fn buckets_belong_to_who_creates_them() {
     assert_eq!(anna.put("/annas", b"").await.status, 200);
     for other in [&first, &otto] {
         let taken = other.put("/annas", b"").await;
-        assert_eq!(taken.error(), (409, "BucketAlreadyExists".to_owned()));
+        assert_eq!(taken.error(), (409, "BucketAlreadyExists"));
     }
     anna.put("/annas/k", b"hello").await;
     for other in [&first, &otto] {
         assert_eq!(other.head("/annas").await.status, 403);
         for path in ["/annas", "/annas/k", "/annas/none", "/annas?policy", "/annas?acl"] {
-            assert_eq!(other.get(path).await.error(), denied(), "{path}");
+            assert_eq!(other.get(path).await.error(), DENIED, "{path}");
         }
-        assert_eq!(other.put("/annas/k", b"").await.error(), denied());
-        assert_eq!(other.delete("/annas/k").await.error(), denied());
-        assert_eq!(other.delete("/annas").await.error(), denied());
+        assert_eq!(other.put("/annas/k", b"").await.error(), DENIED);
+        assert_eq!(other.delete("/annas/k").await.error(), DENIED);
+        assert_eq!(other.delete("/annas").await.error(), DENIED);
     }
     assert_eq!(anna.get("/annas/k").await.text(), "hello");
 }
@@ -63,19 +63,19 @@ async fn a_policy_lets_another_account_in() {
         assert_eq!(set.status, 204, "{}", set.text());
         assert_eq!(anna.get("/annas?policyStatus").await.one("IsPublic"), "false");
         assert_eq!(otto.get("/annas/k").await.text(), "hello", "{principal}");
-        assert_eq!(otto.get("/annas").await.error(), denied());
-        assert_eq!(server.client().get("/annas/k").await.error(), denied());
+        assert_eq!(otto.get("/annas").await.error(), DENIED);
+        assert_eq!(server.client().get("/annas/k").await.error(), DENIED);
         assert_eq!(anna.delete("/annas?policy").await.status, 204);
-        assert_eq!(otto.get("/annas/k").await.error(), denied());
+        assert_eq!(otto.get("/annas/k").await.error(), DENIED);
     }
     // A name that nobody has is a mistake.
     let absent = policy(r#"{"AWS":"111122223333"}"#, r#""s3:GetObject""#);
     let refused = anna.put("/annas?policy", absent.as_bytes()).await;
-    assert_eq!(refused.error(), (400, "MalformedPolicy".to_owned()));
+    assert_eq!(refused.error(), (400, "MalformedPolicy"));
     // What others store in it is the bucket owner's.
     anna.put("/annas?policy", policy(r#"{"AWS":"otto"}"#, r#""s3:PutObject""#).as_bytes()).await;
     assert_eq!(otto.put("/annas/ottos", b"x").await.status, 200);
-    assert_eq!(otto.get("/annas/ottos").await.error(), denied());
+    assert_eq!(otto.get("/annas/ottos").await.error(), DENIED);
     assert_eq!(anna.get("/annas/ottos").await.text(), "x");
     assert_eq!(
         anna.get("/annas?list-type=2&fetch-owner=true").await.all("DisplayName"),

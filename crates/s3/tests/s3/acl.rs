@@ -1,7 +1,7 @@
 //! Access control lists and object ownership.
 
 use crate::client::{Client, Reply, Request};
-use crate::policies::{anonymous, denied};
+use crate::policies::{DENIED, anonymous};
 use crate::server::Server;
 
 const ALL: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
@@ -22,9 +22,7 @@ async fn set(client: &Client, path: &str, name: &str, value: &str) -> Reply {
     client.send(Request::new("PUT", path).header(name, value)).await
 }
 
-fn not_supported() -> (u16, String) {
-    (400, "AccessControlListNotSupported".to_owned())
-}
+const NOT_SUPPORTED: (u16, &str) = (400, "AccessControlListNotSupported");
 
 #[tokio::test]
 async fn a_public_object_is_there_for_anybody() {
@@ -43,21 +41,21 @@ async fn a_public_object_is_there_for_anybody() {
         ("PUT", "/annas/open"),
         ("DELETE", "/annas/open"),
     ] {
-        assert_eq!(anonymous(&server, method, path, "").await.error(), denied(), "{method} {path}");
+        assert_eq!(anonymous(&server, method, path, "").await.error(), DENIED, "{method} {path}");
     }
     // A copy is a new object.
     let copy = Request::new("PUT", "/annas/copy").header("x-amz-copy-source", "annas/open");
     assert_eq!(anna.send(copy).await.status, 200);
-    assert_eq!(anonymous(&server, "GET", "/annas/copy", "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", "/annas/copy", "").await.error(), DENIED);
     assert_eq!(anna.get("/annas/copy").await.text(), "hello");
     let copy = Request::new("PUT", "/annas/copy").header("x-amz-copy-source", "annas/open");
     assert_eq!(anna.send(copy.header("x-amz-acl", "public-read")).await.status, 200);
     assert_eq!(anonymous(&server, "GET", "/annas/copy", "").await.text(), "hello");
     // It closes when its list says so, or when it is replaced.
     assert_eq!(set(&anna, "/annas/copy?acl", "x-amz-acl", "private").await.status, 200);
-    assert_eq!(anonymous(&server, "GET", "/annas/copy", "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", "/annas/copy", "").await.error(), DENIED);
     anna.put("/annas/open", b"new").await;
-    assert_eq!(anonymous(&server, "GET", "/annas/open", "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", "/annas/open", "").await.error(), DENIED);
 }
 
 #[tokio::test]
@@ -103,13 +101,13 @@ async fn lists_are_shown_and_written_back() {
         );
         let annas = acl.all("ID").pop().unwrap();
         let stolen = acl.text().replace(&annas, &otto);
-        assert_eq!(anna.put(path, stolen.as_bytes()).await.error(), denied());
+        assert_eq!(anna.put(path, stolen.as_bytes()).await.error(), DENIED);
         for (name, value, code) in [
             ("x-amz-acl", "public", "InvalidArgument"),
             ("x-amz-grant-read", "id=nobody", "InvalidArgument"),
             ("x-amz-grant-read", "emailAddress=\"a@b.c\"", "UnresolvableGrantByEmailAddress"),
         ] {
-            assert_eq!(set(&anna, path, name, value).await.error(), (400, code.to_owned()));
+            assert_eq!(set(&anna, path, name, value).await.error(), (400, code));
         }
         let grant = "<Grant><Grantee xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" \
                      xsi:type=\"CanonicalUser\"><ID>anna</ID></Grantee>\
@@ -131,7 +129,7 @@ async fn who_may_write_to_a_bucket_owns_what_he_writes() {
     let anna = with_lists(&server, "BucketOwnerPreferred").await;
     let otto = server.client_of("otto");
     anna.put("/annas/annas", b"x").await;
-    assert_eq!(otto.put("/annas/ottos", b"x").await.error(), denied());
+    assert_eq!(otto.put("/annas/ottos", b"x").await.error(), DENIED);
     assert_eq!(set(&anna, "/annas?acl", "x-amz-grant-write", "id=otto").await.status, 200);
     assert_eq!(otto.put("/annas/ottos", b"x").await.status, 200);
     assert_eq!(otto.put("/annas/ottos", b"y").await.status, 200);
@@ -140,19 +138,19 @@ async fn who_may_write_to_a_bucket_owns_what_he_writes() {
     // The bucket's owner sees that it is there and may remove it, and no more.
     let listed = anna.get("/annas?list-type=2&fetch-owner=true").await;
     assert_eq!(listed.all("DisplayName"), ["anna", "otto"]);
-    assert_eq!(anna.get("/annas/ottos").await.error(), denied());
+    assert_eq!(anna.get("/annas/ottos").await.error(), DENIED);
     // Nobody touches what is another one's.
-    assert_eq!(otto.put("/annas/annas", b"y").await.error(), denied());
-    assert_eq!(otto.delete("/annas/annas").await.error(), denied());
-    assert_eq!(otto.get("/annas/annas").await.error(), denied());
+    assert_eq!(otto.put("/annas/annas", b"y").await.error(), DENIED);
+    assert_eq!(otto.delete("/annas/annas").await.error(), DENIED);
+    assert_eq!(otto.get("/annas/annas").await.error(), DENIED);
     let shared = put_with(&otto, "/annas/read", "x-amz-acl", "bucket-owner-read").await;
     assert_eq!(shared.status, 200);
     assert_eq!(anna.get("/annas/read").await.text(), "hello");
-    assert_eq!(anna.get("/annas/read?acl").await.error(), denied());
+    assert_eq!(anna.get("/annas/read?acl").await.error(), DENIED);
     let given = put_with(&otto, "/annas/given", "x-amz-acl", "bucket-owner-full-control").await;
     assert_eq!(given.status, 200);
     assert_eq!(anna.get("/annas/given?acl").await.all("DisplayName"), ["anna"; 2]);
-    assert_eq!(otto.get("/annas/given").await.error(), denied());
+    assert_eq!(otto.get("/annas/given").await.error(), DENIED);
     assert_eq!(otto.delete("/annas/ottos").await.status, 204);
     assert_eq!(anna.delete("/annas/read").await.status, 204);
     // Without lists all is the bucket owner's, and with them again as it was.
@@ -165,28 +163,27 @@ async fn who_may_write_to_a_bucket_owns_what_he_writes() {
     };
     let path = "/annas?ownershipControls";
     let refused = anna.put(path, controls("BucketOwnerEnforced").as_bytes()).await;
-    assert_eq!(refused.error(), (400, "InvalidBucketAclWithObjectOwnership".to_owned()));
+    assert_eq!(refused.error(), (400, "InvalidBucketAclWithObjectOwnership"));
     assert_eq!(set(&anna, "/annas?acl", "x-amz-acl", "private").await.status, 200);
     assert_eq!(anna.put(path, controls("BucketOwnerEnforced").as_bytes()).await.status, 200);
     assert_eq!(anna.get("/annas/ottos").await.text(), "z");
-    assert_eq!(otto.get("/annas/ottos").await.error(), denied());
+    assert_eq!(otto.get("/annas/ottos").await.error(), DENIED);
     assert_eq!(anna.put(path, controls("ObjectWriter").as_bytes()).await.status, 200);
     assert_eq!(anna.get(path).await.one("ObjectOwnership"), "ObjectWriter");
-    assert_eq!(anna.get("/annas/ottos").await.error(), denied());
+    assert_eq!(anna.get("/annas/ottos").await.error(), DENIED);
     assert_eq!(otto.get("/annas/ottos").await.text(), "z");
     assert_eq!(anna.delete(path).await.status, 204);
-    assert_eq!(anna.get(path).await.error(), (404, "OwnershipControlsNotFoundError".to_owned()));
+    assert_eq!(anna.get(path).await.error(), (404, "OwnershipControlsNotFoundError"));
     assert_eq!(anna.put(path, controls("Nobody").as_bytes()).await.status, 400);
 }
 
 #[tokio::test]
 async fn buckets_allow_no_lists_unless_asked_to() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let path = "/bucket?ownershipControls";
     assert_eq!(client.get(path).await.one("ObjectOwnership"), "BucketOwnerEnforced");
     let refused = put_with(&client, "/bucket/k", "x-amz-acl", "public-read").await;
-    assert_eq!(refused.error(), not_supported());
+    assert_eq!(refused.error(), NOT_SUPPORTED);
     assert!(refused.one("Message").contains("ObjectWriter"), "it says what to do");
     assert_eq!(client.head("/bucket/k").await.status, 404);
     let all = format!("uri={ALL}");
@@ -203,7 +200,7 @@ async fn buckets_allow_no_lists_unless_asked_to() {
     }
     let create = Request::new("PUT", "/open").header("x-amz-acl", "public-read");
     let refused = client.send(create).await;
-    assert_eq!(refused.error(), (400, "InvalidBucketAclWithObjectOwnership".to_owned()));
+    assert_eq!(refused.error(), (400, "InvalidBucketAclWithObjectOwnership"));
     let create = Request::new("PUT", "/open").header("x-amz-acl", "public-read");
     let create = create.header("x-amz-object-ownership", "ObjectWriter");
     assert_eq!(client.send(create).await.status, 200);
@@ -226,12 +223,12 @@ async fn public_lists_can_be_blocked_and_ignored() {
     };
     block("BlockPublicAcls").await;
     for path in ["/annas/new", "/annas/k?acl", "/annas?acl"] {
-        assert_eq!(set(&anna, path, "x-amz-acl", "public-read").await.error(), denied(), "{path}");
+        assert_eq!(set(&anna, path, "x-amz-acl", "public-read").await.error(), DENIED, "{path}");
     }
     assert_eq!(set(&anna, "/annas/new", "x-amz-grant-read", "id=otto").await.status, 200);
     assert_eq!(anonymous(&server, "GET", "/annas/k", "").await.status, 200);
     block("IgnorePublicAcls").await;
-    assert_eq!(anonymous(&server, "GET", "/annas/k", "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", "/annas/k", "").await.error(), DENIED);
     assert!(anna.get("/annas/k?acl").await.all("URI").is_empty(), "it shows what is in force");
     assert_eq!(anna.delete("/annas?publicAccessBlock").await.status, 204);
     assert_eq!(anonymous(&server, "GET", "/annas/k", "").await.status, 200);
@@ -245,7 +242,7 @@ async fn policies_deny_what_lists_allow() {
     let deny = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*",
         "Action":"s3:GetObject","Resource":"arn:aws:s3:::annas/k"}]}"#;
     assert_eq!(anna.put("/annas?policy", deny.as_bytes()).await.status, 204);
-    assert_eq!(anonymous(&server, "GET", "/annas/k", "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", "/annas/k", "").await.error(), DENIED);
     anna.delete("/annas?policy").await;
     assert_eq!(anonymous(&server, "GET", "/annas/k", "").await.status, 200);
 }
@@ -259,8 +256,8 @@ async fn each_version_has_its_list() {
     let first = put_with(&anna, "/annas/k", "x-amz-acl", "public-read").await;
     let first = format!("/annas/k?versionId={}", first.header("x-amz-version-id").unwrap());
     anna.put("/annas/k", b"second").await;
-    assert_eq!(anonymous(&server, "GET", "/annas/k", "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", "/annas/k", "").await.error(), DENIED);
     assert_eq!(anonymous(&server, "GET", &first, "").await.text(), "hello");
     assert_eq!(set(&anna, &format!("{first}&acl"), "x-amz-acl", "private").await.status, 200);
-    assert_eq!(anonymous(&server, "GET", &first, "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", &first, "").await.error(), DENIED);
 }

@@ -36,7 +36,7 @@ async fn pages_of_buckets_continue_where_they_ended() {
     assert!(client.get("/?bucket-region=eu-west-1").await.all("Name").is_empty());
     for limit in ["0", "10001", "-1"] {
         let refused = client.get(&format!("/?max-buckets={limit}")).await;
-        assert_eq!(refused.error(), (400, "InvalidArgument".to_owned()), "{limit}");
+        assert_eq!(refused.error(), (400, "InvalidArgument"), "{limit}");
     }
 }
 
@@ -50,7 +50,7 @@ async fn a_bucket_is_created_with_its_tags() {
         Request::new("PUT", "/bucket").body(body)
     };
     let refused = client.send(create("<Tag><Key>aws:x</Key><Value>1</Value></Tag>")).await;
-    assert_eq!(refused.error(), (400, "InvalidTag".to_owned()));
+    assert_eq!(refused.error(), (400, "InvalidTag"));
     assert_eq!(client.head("/bucket").await.status, 404);
     let tags = "<Tag><Key>shelf</Key><Value>7</Value></Tag><Tag><Key>a</Key><Value>b</Value></Tag>";
     assert_eq!(client.send(create(tags)).await.status, 200);
@@ -59,21 +59,20 @@ async fn a_bucket_is_created_with_its_tags() {
 
 #[tokio::test]
 async fn errors_of_buckets_have_the_codes_of_s3() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     // In the first region of S3 this is no error.
     assert_eq!(client.put("/bucket", b"").await.status, 200);
     let mut elsewhere = server.client();
     elsewhere.region = "eu-central-1".to_owned();
     let again = elsewhere.put("/bucket", b"").await;
-    assert_eq!(again.error(), (409, "BucketAlreadyOwnedByYou".to_owned()));
-    assert_eq!(client.delete("/absent").await.error(), (404, "NoSuchBucket".to_owned()));
-    assert_eq!(client.get("/absent?location").await.error(), (404, "NoSuchBucket".to_owned()));
+    assert_eq!(again.error(), (409, "BucketAlreadyOwnedByYou"));
+    assert_eq!(client.delete("/absent").await.error(), (404, "NoSuchBucket"));
+    assert_eq!(client.get("/absent?location").await.error(), (404, "NoSuchBucket"));
     client.put("/bucket/key", b"x").await;
-    assert_eq!(client.delete("/bucket").await.error(), (409, "BucketNotEmpty".to_owned()));
+    assert_eq!(client.delete("/bucket").await.error(), (409, "BucketNotEmpty"));
     for name in ["UPPER", "ab", "a..b", "192.168.0.1", "xn--a", "a_b", "abc-s3alias", "-ab"] {
         let refused = client.put(&format!("/{name}"), b"").await;
-        assert_eq!(refused.error(), (400, "InvalidBucketName".to_owned()), "{name}");
+        assert_eq!(refused.error(), (400, "InvalidBucketName"), "{name}");
     }
 }
 
@@ -104,16 +103,15 @@ async fn a_bucket_can_be_a_host() {
     by_host.host = "s3.test:9000".to_owned();
     assert_eq!(by_host.get("/bucket/a/b").await.text(), "x");
     by_host.host = "absent.s3.test".to_owned();
-    assert_eq!(by_host.get("/a/b").await.error(), (404, "NoSuchBucket".to_owned()));
+    assert_eq!(by_host.get("/a/b").await.error(), (404, "NoSuchBucket"));
 }
 
 #[tokio::test]
 async fn a_subresource_is_never_taken_for_the_whole() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     for path in ["/bucket?versioning", "/bucket?logging", "/bucket?abac"] {
         let refused = client.delete(path).await;
-        assert_eq!(refused.error(), (405, "MethodNotAllowed".to_owned()), "{path}");
+        assert_eq!(refused.error(), (405, "MethodNotAllowed"), "{path}");
     }
     assert_eq!(client.head("/bucket").await.status, 200);
     client.put("/bucket/key", b"x").await;
@@ -127,8 +125,7 @@ async fn a_subresource_is_never_taken_for_the_whole() {
 
 #[tokio::test]
 async fn lists_of_access_are_what_they_are_when_the_owner_owns_all() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     client.put("/bucket/key", b"").await;
     for path in ["/bucket?acl", "/bucket/key?acl"] {
         let acl = client.get(path).await;
@@ -137,23 +134,22 @@ async fn lists_of_access_are_what_they_are_when_the_owner_owns_all() {
         assert_eq!(client.put(path, &acl.body).await.status, 200, "{path}");
         let other = acl.text().replace("<ID>onefold", "<ID>somebody");
         let refused = client.put(path, other.as_bytes()).await;
-        assert_eq!(refused.error(), (400, "AccessControlListNotSupported".to_owned()), "{path}");
+        assert_eq!(refused.error(), (400, "AccessControlListNotSupported"), "{path}");
         for (acl, status) in [("private", 200), ("public-read", 400)] {
             let put = Request::new("PUT", path).header("x-amz-acl", acl);
             assert_eq!(client.send(put).await.status, status, "{path} {acl}");
         }
     }
     let absent = client.get("/bucket/absent?acl").await;
-    assert_eq!(absent.error(), (404, "NoSuchKey".to_owned()));
+    assert_eq!(absent.error(), (404, "NoSuchKey"));
 }
 
 #[tokio::test]
 async fn a_bucket_without_versions_says_so() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let versioning = client.get("/bucket?versioning").await;
     assert_eq!(versioning.status, 200);
     assert!(!versioning.text().contains("Status"), "{}", versioning.text());
     let absent = client.get("/absent?versioning").await;
-    assert_eq!(absent.error(), (404, "NoSuchBucket".to_owned()));
+    assert_eq!(absent.error(), (404, "NoSuchBucket"));
 }

@@ -18,12 +18,11 @@ pub(crate) fn crc32(bytes: &[u8]) -> String {
 
 #[tokio::test]
 async fn content_md5_is_verified_before_anything_is_visible() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let wrong = client.send(put().header("content-md5", &base64(&Md5::checksum(b"x")))).await;
-    assert_eq!(wrong.error(), (400, "BadDigest".to_owned()));
+    assert_eq!(wrong.error(), (400, "BadDigest"));
     let malformed = client.send(put().header("content-md5", "AAAA")).await;
-    assert_eq!(malformed.error(), (400, "InvalidDigest".to_owned()));
+    assert_eq!(malformed.error(), (400, "InvalidDigest"));
     assert_eq!(client.head("/bucket/key").await.status, 404);
     let right = client.send(put().header("content-md5", &base64(&Md5::checksum(BODY)))).await;
     assert_eq!(right.status, 200);
@@ -31,16 +30,15 @@ async fn content_md5_is_verified_before_anything_is_visible() {
 
 #[tokio::test]
 async fn settings_are_what_their_digests_say() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     client.put("/bucket/key", BODY).await;
     let tags = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>";
     for path in ["/bucket?tagging", "/bucket/key?tagging"] {
         let put = || Request::new("PUT", path).body(tags);
         let wrong = put().header("content-md5", &base64(&Md5::checksum(b"x")));
-        assert_eq!(client.send(wrong).await.error(), (400, "BadDigest".to_owned()), "{path}");
+        assert_eq!(client.send(wrong).await.error(), (400, "BadDigest"), "{path}");
         let wrong = put().header("x-amz-checksum-crc32", &crc32(b"x"));
-        assert_eq!(client.send(wrong).await.error(), (400, "BadDigest".to_owned()), "{path}");
+        assert_eq!(client.send(wrong).await.error(), (400, "BadDigest"), "{path}");
         let right = put().header("x-amz-checksum-crc32", &crc32(tags.as_bytes()));
         assert!(client.send(right).await.status < 300, "{path}");
         assert_eq!(client.get(path).await.one("Key"), "a");
@@ -49,8 +47,7 @@ async fn settings_are_what_their_digests_say() {
 
 #[tokio::test]
 async fn checksums_are_verified_kept_and_returned_on_request() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let cases = [
         ("x-amz-checksum-crc32", base64(&Crc32::checksum(BODY))),
         ("x-amz-checksum-crc64nvme", base64(&Crc64Nvme::checksum(BODY))),
@@ -68,19 +65,18 @@ async fn checksums_are_verified_kept_and_returned_on_request() {
         assert_eq!(client.delete("/bucket/key").await.status, 204);
     }
     let wrong = client.send(put().header("x-amz-checksum-crc32", "AAAAAA==")).await;
-    assert_eq!(wrong.error(), (400, "BadDigest".to_owned()));
+    assert_eq!(wrong.error(), (400, "BadDigest"));
     let malformed = client.send(put().header("x-amz-checksum-crc32", "AAAA")).await;
-    assert_eq!(malformed.error(), (400, "InvalidRequest".to_owned()));
+    assert_eq!(malformed.error(), (400, "InvalidRequest"));
     let two = put().header(cases[0].0, &cases[0].1).header(cases[2].0, &cases[2].1);
-    assert_eq!(client.send(two).await.error(), (400, "InvalidRequest".to_owned()));
+    assert_eq!(client.send(two).await.error(), (400, "InvalidRequest"));
     assert_eq!(client.head("/bucket/key").await.status, 404);
 }
 
 /// The values are those that the common runtime of Amazon's SDKs computes.
 #[tokio::test]
 async fn newer_checksums_are_verified_kept_and_returned() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let cases = [
         ("md5", "MPPJPkZDbetYunCBao7BJA=="),
         (
@@ -95,7 +91,7 @@ async fn newer_checksums_are_verified_kept_and_returned() {
         let header = format!("x-amz-checksum-{name}");
         let element = format!("Checksum{}", name.to_uppercase());
         let wrong = client.send(put().body("other").header(&header, value)).await;
-        assert_eq!(wrong.error(), (400, "BadDigest".to_owned()), "{name}");
+        assert_eq!(wrong.error(), (400, "BadDigest"), "{name}");
         let payload = Payload::UnsignedTrailer(10, Some((header.clone().leak(), value.to_owned())));
         for request in [put().header(&header, value), put().payload(payload)] {
             let stored = client.send(request).await;
@@ -122,7 +118,7 @@ async fn newer_checksums_are_verified_kept_and_returned() {
                 .post(&format!("/bucket/parts?uploadId={upload}"), &body.replace("</ETag>", &etag))
                 .await
         };
-        assert_eq!(complete("AAAA").await.error(), (400, "InvalidPart".to_owned()), "{name}");
+        assert_eq!(complete("AAAA").await.error(), (400, "InvalidPart"), "{name}");
         let done = complete(value).await;
         assert_eq!(done.status, 200, "{}", done.text());
         assert!(done.one(&element).ends_with("=-1"), "{}", done.text());
@@ -132,8 +128,7 @@ async fn newer_checksums_are_verified_kept_and_returned() {
 
 #[tokio::test]
 async fn trailing_checksums_are_verified() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let bytes: Vec<u8> = (0..2_500_000u32).map(|n| (n >> 5) as u8).collect();
     let value = base64(&Crc32::checksum(&bytes));
     let put = |chunk, trailer| {
@@ -142,9 +137,9 @@ async fn trailing_checksums_are_verified() {
     };
     let name = "x-amz-checksum-crc32";
     let wrong = client.send(put(65_536, Some((name, "AAAAAA==".to_owned())))).await;
-    assert_eq!(wrong.error(), (400, "BadDigest".to_owned()));
+    assert_eq!(wrong.error(), (400, "BadDigest"));
     let missing = client.send(put(65_536, None)).await;
-    assert_eq!(missing.error(), (400, "MalformedTrailerError".to_owned()));
+    assert_eq!(missing.error(), (400, "MalformedTrailerError"));
     assert_eq!(client.head("/bucket/key").await.status, 404);
     for chunk in [1000, 65_536, bytes.len()] {
         let stored = client.send(put(chunk, Some((name, value.clone())))).await;
@@ -157,8 +152,7 @@ async fn trailing_checksums_are_verified() {
 
 #[tokio::test]
 async fn multipart_objects_have_the_checksum_of_their_parts() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let (one, two) = (vec![1; 5 << 20], b"end".to_vec());
     let whole = [one.clone(), two.clone()].concat();
     let crcs = [Crc32::checksum(&one), Crc32::checksum(&two)];
@@ -182,7 +176,7 @@ async fn multipart_objects_have_the_checksum_of_their_parts() {
             request.body(&body).header("x-amz-checksum-crc32", checksum)
         };
         let wrong = client.send(complete("AAAAAA==")).await;
-        assert_eq!(wrong.error(), (400, "BadDigest".to_owned()));
+        assert_eq!(wrong.error(), (400, "BadDigest"));
         let other = format!("{}-3", expected.trim_end_matches("-2"));
         assert_eq!(client.send(complete(&other)).await.error().1, "BadDigest");
         let done = client.send(complete(&expected)).await;
@@ -196,5 +190,5 @@ async fn multipart_objects_have_the_checksum_of_their_parts() {
     let create = Request::new("POST", "/bucket/key?uploads")
         .header("x-amz-checksum-algorithm", "SHA1")
         .header("x-amz-checksum-type", "FULL_OBJECT");
-    assert_eq!(client.send(create).await.error(), (400, "InvalidRequest".to_owned()));
+    assert_eq!(client.send(create).await.error(), (400, "InvalidRequest"));
 }

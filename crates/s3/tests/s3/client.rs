@@ -111,9 +111,10 @@ impl Reply {
     }
 
     /// Status and error code, with words beside them.
-    pub(crate) fn error(&self) -> (u16, String) {
+    pub(crate) fn error(&self) -> (u16, &str) {
         assert!(!self.one("Message").is_empty() && !self.one("RequestId").is_empty());
-        (self.status, self.one("Code"))
+        let (_, rest) = str::from_utf8(&self.body).unwrap().split_once("<Code>").unwrap();
+        (self.status, rest.split_once("</Code>").unwrap().0)
     }
 }
 

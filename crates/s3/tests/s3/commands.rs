@@ -49,6 +49,18 @@ impl Aws {
     }
 }
 
+/// Runs a session of commands against a server of its own.
+async fn with_aws(session: fn(Aws)) {
+    let Some(program) = aws_program() else {
+        eprintln!("SKIPPED: the AWS CLI is not installed (Debian: apt-get install awscli)");
+        return;
+    };
+    let server = Server::start().await;
+    let endpoint = format!("http://{}", server.address);
+    let aws = Aws { program, endpoint, home: tempfile::tempdir().unwrap() };
+    tokio::task::spawn_blocking(move || session(aws)).await.unwrap();
+}
+
 fn write(path: &Path, bytes: &[u8]) -> String {
     std::fs::create_dir_all(path.parent().unwrap()).unwrap();
     std::fs::write(path, bytes).unwrap();
@@ -57,14 +69,7 @@ fn write(path: &Path, bytes: &[u8]) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_aws_cli_copies_lists_syncs_and_removes() {
-    let Some(program) = aws_program() else {
-        eprintln!("SKIPPED: the AWS CLI is not installed (Debian: apt-get install awscli)");
-        return;
-    };
-    let server = Server::start().await;
-    let endpoint = format!("http://{}", server.address);
-    let session = tokio::task::spawn_blocking(move || {
-        let aws = Aws { program, endpoint, home: tempfile::tempdir().unwrap() };
+    with_aws(|aws| {
         let folder = aws.home.path().join("data");
         let big: Vec<u8> = (0..20u32 << 20).map(|n| (n ^ (n >> 9)) as u8).collect();
         let big_path = write(&folder.join("big"), &big);
@@ -93,20 +98,13 @@ async fn the_aws_cli_copies_lists_syncs_and_removes() {
         aws.fails(&["s3", "rb", "s3://cli-bucket"], "BucketNotEmpty");
         aws.ok(&["s3", "rm", "--recursive", "s3://cli-bucket"]);
         aws.ok(&["s3", "rb", "s3://cli-bucket"]);
-    });
-    session.await.unwrap();
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_aws_cli_understands_the_single_operations() {
-    let Some(program) = aws_program() else {
-        eprintln!("SKIPPED: the AWS CLI is not installed (Debian: apt-get install awscli)");
-        return;
-    };
-    let server = Server::start().await;
-    let endpoint = format!("http://{}", server.address);
-    let session = tokio::task::spawn_blocking(move || {
-        let aws = Aws { program, endpoint, home: tempfile::tempdir().unwrap() };
+    with_aws(|aws| {
         let path = write(&aws.home.path().join("file"), b"0123456789");
         let out = aws.home.path().join("out");
         let out = out.to_str().unwrap();
@@ -139,6 +137,6 @@ async fn the_aws_cli_understands_the_single_operations() {
         assert!(api(&[&["list-parts"], &at[..], &upload[..]].concat()).contains("\"Size\": 10"));
         api(&[&["abort-multipart-upload"], &at[..], &upload[..]].concat());
         api(&["delete-bucket", "--bucket", "api-bucket"]);
-    });
-    session.await.unwrap();
+    })
+    .await;
 }

@@ -45,7 +45,7 @@ async fn a_browser_is_told_what_the_rules_say() {
         ("http://www.example.com", "PUT", "access-control-request-headers: x-other\r\n"),
     ] {
         let refused = preflight(&server, origin, method, headers).await;
-        assert_eq!(refused.error(), (403, "AccessForbidden".to_owned()), "{origin} {method}");
+        assert_eq!(refused.error(), (403, "AccessForbidden"), "{origin} {method}");
     }
     // The answer to the request itself has the headers, too, whether it is good or bad.
     client.put("/bucket/key", b"x").await;
@@ -69,14 +69,13 @@ async fn rules_are_shown_and_removed() {
     assert_eq!(client.get("/bucket?cors").await.text(), shown.text());
     assert_eq!(client.delete("/bucket?cors").await.status, 204);
     let none = client.get("/bucket?cors").await;
-    assert_eq!(none.error(), (404, "NoSuchCORSConfiguration".to_owned()));
+    assert_eq!(none.error(), (404, "NoSuchCORSConfiguration"));
     assert_eq!(preflight(&server, "http://a.example.com", "GET", "").await.status, 403);
 }
 
 #[tokio::test]
 async fn rules_that_cannot_be_are_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let rule = |origin: &str, method: &str| {
         format!(
             "<CORSConfiguration><CORSRule><AllowedOrigin>{origin}</AllowedOrigin>\
@@ -85,6 +84,6 @@ async fn rules_that_cannot_be_are_refused() {
     };
     for (origin, method) in [("http://*.*", "GET"), ("*", "PATCH")] {
         let refused = client.put("/bucket?cors", rule(origin, method).as_bytes()).await;
-        assert_eq!(refused.error(), (400, "InvalidRequest".to_owned()), "{origin} {method}");
+        assert_eq!(refused.error(), (400, "InvalidRequest"), "{origin} {method}");
     }
 }

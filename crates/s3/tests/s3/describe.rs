@@ -9,8 +9,7 @@ const FIRST: usize = 5 << 20;
 
 #[tokio::test]
 async fn parts_are_read_by_number() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let upload = client.post("/bucket/k?uploads", "").await.one("UploadId");
     let parts = [vec![1; FIRST], b"the end".to_vec()];
     let mut etags = Vec::new();
@@ -28,9 +27,9 @@ async fn parts_are_read_by_number() {
     let head = client.head("/bucket/k?partNumber=1").await;
     assert_eq!(head.header("content-length"), Some(FIRST.to_string().as_str()));
     let beyond = client.get("/bucket/k?partNumber=3").await;
-    assert_eq!(beyond.error(), (416, "InvalidPartNumber".to_owned()));
+    assert_eq!(beyond.error(), (416, "InvalidPartNumber"));
     let both = Request::new("GET", "/bucket/k?partNumber=1").header("range", "bytes=0-1");
-    assert_eq!(client.send(both).await.error(), (400, "InvalidRequest".to_owned()));
+    assert_eq!(client.send(both).await.error(), (400, "InvalidRequest"));
     client.put("/bucket/plain", b"whole").await;
     assert_eq!(client.get("/bucket/plain?partNumber=1").await.text(), "whole");
     assert_eq!(client.get("/bucket/plain?partNumber=2").await.status, 416);
@@ -51,13 +50,12 @@ async fn parts_are_read_by_number() {
     assert_eq!(described.all("Size"), [FIRST.to_string(), "7".to_owned()]);
     let unknown = Request::new("GET", "/bucket/k?attributes");
     let unknown = client.send(unknown.header("x-amz-object-attributes", "Colour")).await;
-    assert_eq!(unknown.error(), (400, "InvalidArgument".to_owned()));
+    assert_eq!(unknown.error(), (400, "InvalidArgument"));
 }
 
 #[tokio::test]
 async fn an_object_that_came_without_a_checksum_gets_one() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let expected = base64(&Crc64Nvme::checksum(b"the quick brown fox"));
     let stored = client.put("/bucket/k", b"the quick brown fox").await;
     assert_eq!(stored.header("x-amz-checksum-crc64nvme"), Some(expected.as_str()));

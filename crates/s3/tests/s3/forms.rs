@@ -41,8 +41,7 @@ fn form(client: &Client, conditions: &str, more: &[(&str, &str)]) -> Vec<(String
 
 #[tokio::test]
 async fn a_browser_stores_what_the_policy_allows() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let conditions = format!(
         r#"{KEY},{{"acl":"private"}},["starts-with","$Content-Type","text/"],
         ["eq","$x-amz-meta-colour","blue"],["starts-with","$tagging",""],
@@ -74,8 +73,7 @@ async fn a_browser_stores_what_the_policy_allows() {
 
 #[tokio::test]
 async fn a_form_says_what_its_answer_is() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let conditions = format!(
         r#"{KEY},["starts-with","$success_action_status",""],
         ["starts-with","$success_action_redirect",""]"#
@@ -100,9 +98,8 @@ async fn a_form_says_what_its_answer_is() {
 
 #[tokio::test]
 async fn what_the_policy_does_not_allow_is_not_stored() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
-    let denied = (403, "AccessDenied".to_owned());
+    let (server, client) = Server::start_with_bucket().await;
+    let denied = (403, "AccessDenied");
     let key = [("key", "in/a")];
     let cases = [
         (form(&client, KEY, &[("key", "out/a")]), "AccessDenied"),
@@ -124,7 +121,7 @@ async fn what_the_policy_does_not_allow_is_not_stored() {
     assert_eq!(post(&server, &unsigned, b"x").await.error(), denied);
     let forger = Client::new(server.address, "onefold", "guessed-secret");
     let forged = post(&server, &form(&forger, KEY, &key), b"x").await;
-    assert_eq!(forged.error(), (403, "SignatureDoesNotMatch".to_owned()));
+    assert_eq!(forged.error(), (403, "SignatureDoesNotMatch"));
     // A field never becomes a header that does something else.
     let source = format!(r#"{KEY},["starts-with","$x-amz-copy-source",""]"#);
     let copying = form(&client, &source, &[("key", "in/a"), ("x-amz-copy-source", "/bucket/b")]);
@@ -134,11 +131,10 @@ async fn what_the_policy_does_not_allow_is_not_stored() {
 
 #[tokio::test]
 async fn forms_that_are_none_are_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let many = form(&client, KEY, &[("key", "in/a"), ("x-ignore-a", &"v".repeat(300_000))]);
     let refused = post(&server, &many, b"x").await;
-    assert_eq!(refused.error(), (400, "MaxPostPreDataLengthExceededError".to_owned()));
+    assert_eq!(refused.error(), (400, "MaxPostPreDataLengthExceededError"));
     for (kind, path, body, code) in [
         ("multipart/form-data", "/bucket", "", "MalformedPOSTRequest"),
         ("multipart/form-data; boundary=a", "/bucket", "--a\r\n\r\n", "MalformedPOSTRequest"),

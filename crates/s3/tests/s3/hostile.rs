@@ -6,8 +6,7 @@ use crate::server::Server;
 
 #[tokio::test]
 async fn a_body_that_ends_early_leaves_nothing() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let payloads = [
         || Payload::Hash,
         || Payload::Unsigned,
@@ -30,8 +29,7 @@ async fn a_body_that_ends_early_leaves_nothing() {
 
 #[tokio::test]
 async fn a_decoded_length_that_is_wrong_leaves_nothing() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     // The signed length says 4, the chunks hold more or less.
     for body in [&b"6\r\nabcdef\r\n0\r\n\r\n"[..], b"2\r\nab\r\n0\r\n\r\n"] {
         let put = Request::new("PUT", "/bucket/key").body("abcd").payload(
@@ -44,29 +42,27 @@ async fn a_decoded_length_that_is_wrong_leaves_nothing() {
         );
         let request = [head.as_bytes(), body].concat();
         let reply = exchange(server.address, &request, false).await.unwrap();
-        assert_eq!(reply.error(), (400, "IncompleteBody".to_owned()));
+        assert_eq!(reply.error(), (400, "IncompleteBody"));
         assert_eq!(client.head("/bucket/key").await.status, 404);
     }
 }
 
 #[tokio::test]
 async fn a_body_without_a_length_is_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let put = Request::new("PUT", "/bucket/key")
         .header("transfer-encoding", "chunked")
         .payload(Payload::Unsigned);
     let (head, _) = client.sign(put);
     let request = format!("{head}5\r\nhello\r\n0\r\n\r\n");
     let reply = exchange(server.address, request.as_bytes(), false).await.unwrap();
-    assert_eq!(reply.error(), (411, "MissingContentLength".to_owned()));
+    assert_eq!(reply.error(), (411, "MissingContentLength"));
     assert_eq!(client.head("/bucket/key").await.status, 404);
 }
 
 #[tokio::test]
 async fn hostile_xml_is_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     client.put("/bucket/a", b"x").await;
     let entities = "<!DOCTYPE d [<!ENTITY a \"aaaaaaaaaa\"><!ENTITY b \"&a;&a;&a;&a;\">\
                     <!ENTITY c SYSTEM \"file:///etc/passwd\">]>\
@@ -97,8 +93,7 @@ async fn hostile_xml_is_refused() {
 
 #[tokio::test]
 async fn oversized_documents_are_refused_unread() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let large = Request::new("POST", "/bucket?delete").body(vec![b' '; (4 << 20) + 1]);
     let refused = client.send(large.header("x-amz-checksum-crc32", "AAAAAA==")).await;
     assert_eq!(refused.status, 400, "{}", refused.text());
@@ -106,12 +101,11 @@ async fn oversized_documents_are_refused_unread() {
 
 #[tokio::test]
 async fn malformed_requests_get_an_answer_and_harm_nobody() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let long_key = client.put(&format!("/bucket/{}", "k".repeat(1025)), b"x").await;
-    assert_eq!(long_key.error(), (400, "KeyTooLongError".to_owned()));
+    assert_eq!(long_key.error(), (400, "KeyTooLongError"));
     let not_utf8 = client.put("/bucket/%FF", b"x").await;
-    assert_eq!(not_utf8.error(), (400, "InvalidURI".to_owned()));
+    assert_eq!(not_utf8.error(), (400, "InvalidURI"));
     for garbage in ["\0\0\0\0\r\n\r\n", "GET\r\n\r\n", "GET / HTTP/9.9\r\n\r\n"] {
         let reply = exchange(server.address, garbage.as_bytes(), false).await;
         assert!(reply.is_none_or(|reply| reply.status >= 400), "{garbage:?}");

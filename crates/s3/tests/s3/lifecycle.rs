@@ -22,8 +22,7 @@ async fn keys(client: &Client) -> Vec<String> {
 
 #[tokio::test]
 async fn objects_expire_by_prefix_and_tag() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     for key in ["logs/a", "logs/b", "kept"] {
         client.put(&format!("/bucket/{key}"), b"x").await;
     }
@@ -49,8 +48,7 @@ async fn objects_expire_by_prefix_and_tag() {
 
 #[tokio::test]
 async fn the_minimum_size_of_transitions_is_told_as_it_was_set() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let name = "x-amz-transition-default-minimum-object-size";
     let rules = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>\
                  <Expiration><Days>3</Days></Expiration></Rule></LifecycleConfiguration>";
@@ -67,8 +65,7 @@ async fn the_minimum_size_of_transitions_is_told_as_it_was_set() {
 
 #[tokio::test]
 async fn versions_markers_and_uploads_expire() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let enable = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
     client.put("/bucket?versioning", enable).await;
     for body in ["1", "2", "3", "4"] {
@@ -109,10 +106,9 @@ async fn versions_markers_and_uploads_expire() {
 
 #[tokio::test]
 async fn rules_are_shown_and_removed() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let none = client.get("/bucket?lifecycle").await;
-    assert_eq!(none.error(), (404, "NoSuchLifecycleConfiguration".to_owned()));
+    assert_eq!(none.error(), (404, "NoSuchLifecycleConfiguration"));
     set(
         &client,
         "<Rule><ID>a</ID><Status>Enabled</Status><Filter><And><Prefix>p/</Prefix>\
@@ -133,8 +129,7 @@ async fn rules_are_shown_and_removed() {
 
 #[tokio::test]
 async fn rules_that_cannot_be_are_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let rule = |inner: &str| {
         format!(
             "<LifecycleConfiguration><Rule><Status>Enabled</Status>{inner}</Rule>\
@@ -162,6 +157,6 @@ async fn rules_that_cannot_be_are_refused() {
         ),
     ] {
         let refused = client.put("/bucket?lifecycle", rule(inner).as_bytes()).await;
-        assert_eq!(refused.error(), (status, code.to_owned()), "{inner}");
+        assert_eq!(refused.error(), (status, code), "{inner}");
     }
 }

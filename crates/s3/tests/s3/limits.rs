@@ -38,7 +38,7 @@ async fn more_requests_than_places_are_told_to_slow_down() {
     loop {
         let reply = client.get("/").await;
         if reply.status != 200 {
-            assert_eq!(reply.error(), (503, "SlowDown".to_owned()));
+            assert_eq!(reply.error(), (503, "SlowDown"));
             break;
         }
     }
@@ -64,7 +64,7 @@ async fn bodies_beyond_the_memory_are_told_to_slow_down() {
     loop {
         let reply = client.send(put(300)).await;
         if reply.status != 200 {
-            assert_eq!(reply.error(), (503, "SlowDown".to_owned()));
+            assert_eq!(reply.error(), (503, "SlowDown"));
             break;
         }
     }
@@ -83,7 +83,7 @@ async fn a_body_that_stalls_is_given_up() {
     slow.write_all(head.as_bytes()).await.unwrap();
     slow.write_all(&body[..500]).await.unwrap();
     let reply = parse(&read_all(&mut slow).await, false).expect("an answer");
-    assert_eq!(reply.error(), (400, "RequestTimeout".to_owned()));
+    assert_eq!(reply.error(), (400, "RequestTimeout"));
     assert_eq!(client.head("/bucket/key").await.status, 404);
 }
 
@@ -113,7 +113,7 @@ async fn a_body_that_trickles_is_given_up() {
     let _ = reading.read_to_end(&mut answer).await;
     trickle.abort();
     let reply = parse(&answer, false).expect("an answer");
-    assert_eq!(reply.error(), (400, "RequestTimeout".to_owned()));
+    assert_eq!(reply.error(), (400, "RequestTimeout"));
     assert_eq!(client.head("/bucket/key").await.status, 404);
 }
 
@@ -147,8 +147,7 @@ async fn a_client_that_reads_nothing_is_given_up() {
 
 #[tokio::test]
 async fn an_upload_beyond_the_bounds_is_refused_before_its_body() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let put = Request::new("PUT", "/bucket/key")
         .header("content-length", &((5u64 << 30) + 1).to_string())
         .header("expect", "100-continue")
@@ -158,13 +157,12 @@ async fn an_upload_beyond_the_bounds_is_refused_before_its_body() {
     stream.write_all(head.as_bytes()).await.unwrap();
     let answer = read_all(&mut stream).await;
     assert!(!answer.starts_with(b"HTTP/1.1 100"));
-    assert_eq!(parse(&answer, false).unwrap().error(), (400, "EntityTooLarge".to_owned()));
+    assert_eq!(parse(&answer, false).unwrap().error(), (400, "EntityTooLarge"));
 }
 
 #[tokio::test]
 async fn one_connection_serves_many_requests() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     for round in 0..3 {
         let put = Request::new("PUT", "/bucket/key").body(format!("round {round}"));
@@ -182,8 +180,7 @@ async fn one_connection_serves_many_requests() {
 
 #[tokio::test]
 async fn who_expects_to_go_on_with_nothing_gets_one_answer_on_the_connection() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let put = Request::new("PUT", "/bucket/key").header("expect", "100-continue").body("");
     let (head, _) = client.sign(put);
     let head = head.replace("connection: close\r\n", "");
@@ -195,8 +192,7 @@ async fn who_expects_to_go_on_with_nothing_gets_one_answer_on_the_connection() {
 
 #[tokio::test]
 async fn a_shutdown_lets_open_requests_end() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let put = Request::new("PUT", "/bucket/key").header("expect", "100-continue");
     let put = put.body(vec![7; 1000]);
     let (head, body) = client.sign(put);

@@ -3,8 +3,7 @@ use crate::server::Server;
 
 #[tokio::test]
 async fn pages_cover_every_key_once_and_in_order() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let mut keys: Vec<String> = (0..25).map(|n| format!("k{n:02}")).collect();
     for key in &keys {
         client.put(&format!("/bucket/{key}"), b"x").await;
@@ -35,8 +34,7 @@ async fn pages_cover_every_key_once_and_in_order() {
 
 #[tokio::test]
 async fn a_delimiter_rolls_keys_up() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     for key in ["a/1", "a/2", "a/b/3", "b", "c/4"] {
         client.put(&format!("/bucket/{key}"), b"x").await;
     }
@@ -56,8 +54,7 @@ async fn a_delimiter_rolls_keys_up() {
 
 #[tokio::test]
 async fn the_first_version_of_the_listing_works_with_markers() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     for key in ["a", "b", "c"] {
         client.put(&format!("/bucket/{key}"), b"x").await;
     }
@@ -73,8 +70,7 @@ async fn the_first_version_of_the_listing_works_with_markers() {
 
 #[tokio::test]
 async fn keys_are_url_encoded_on_request_and_escaped_otherwise() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     assert_eq!(client.put("/bucket/a%20%3C%26%C3%BC/z", b"x").await.status, 200);
     let plain = client.get("/bucket?list-type=2").await;
     assert_eq!(plain.one("Key"), "a &lt;&amp;ü/z");
@@ -85,8 +81,7 @@ async fn keys_are_url_encoded_on_request_and_escaped_otherwise() {
 
 #[tokio::test]
 async fn control_characters_survive_the_reader_of_a_document() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     assert_eq!(client.put("/bucket/a%0D%01b", b"x").await.status, 200);
     for path in ["/bucket?list-type=2", "/bucket", "/bucket?versions"] {
         assert_eq!(client.get(path).await.one("Key"), "a&#13;&#1;b", "{path}");
@@ -100,17 +95,16 @@ async fn control_characters_survive_the_reader_of_a_document() {
 
 #[tokio::test]
 async fn wrong_arguments_are_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let cases = ["max-keys=-1", "continuation-token=%21%21", "encoding-type=base64", "max-keys=x"];
     for case in cases {
         let mut pairs = [case, "list-type=2"];
         pairs.sort_unstable();
         let page = client.get(&format!("/bucket?{}", pairs.join("&"))).await;
-        assert_eq!(page.error(), (400, "InvalidArgument".to_owned()), "{case}");
+        assert_eq!(page.error(), (400, "InvalidArgument"), "{case}");
     }
     let absent = client.get("/absent?list-type=2").await;
-    assert_eq!(absent.error(), (404, "NoSuchBucket".to_owned()));
+    assert_eq!(absent.error(), (404, "NoSuchBucket"));
     let absent = client.get("/absent?list-type=2&max-keys=0").await;
-    assert_eq!(absent.error(), (404, "NoSuchBucket".to_owned()));
+    assert_eq!(absent.error(), (404, "NoSuchBucket"));
 }

@@ -27,7 +27,7 @@ async fn put(client: &Client, headers: &[(&str, &str)]) -> String {
 async fn a_retention_keeps_a_version_from_being_removed() {
     let server = Server::start().await;
     let client = lockable(&server).await;
-    let denied = (403, "AccessDenied".to_owned());
+    let denied = (403, "AccessDenied");
     for mode in ["COMPLIANCE", "GOVERNANCE"] {
         let until = ("x-amz-object-lock-retain-until-date", "2100-01-01T00:00:00Z");
         let version = put(&client, &[("x-amz-object-lock-mode", mode), until]).await;
@@ -60,7 +60,7 @@ async fn a_legal_hold_lasts_until_it_is_lifted() {
     let server = Server::start().await;
     let client = lockable(&server).await;
     let version = put(&client, &[("x-amz-object-lock-legal-hold", "ON")]).await;
-    let denied = (403, "AccessDenied".to_owned());
+    let denied = (403, "AccessDenied");
     let delete = Request::new("DELETE", &version);
     let delete = delete.header("x-amz-bypass-governance-retention", "true");
     assert_eq!(client.send(delete).await.error(), denied);
@@ -86,7 +86,7 @@ async fn new_versions_get_the_default_of_their_bucket() {
     assert_eq!(client.delete(&version).await.status, 403);
     let suspend = b"<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>";
     let refused = client.put("/bucket?versioning", suspend).await;
-    assert_eq!(refused.error(), (409, "InvalidBucketState".to_owned()));
+    assert_eq!(refused.error(), (409, "InvalidBucketState"));
     // A copy elsewhere is not locked.
     client.put("/other", b"").await;
     let copy = Request::new("PUT", "/other/k").header("x-amz-copy-source", "/bucket/k");
@@ -96,24 +96,23 @@ async fn new_versions_get_the_default_of_their_bucket() {
 
 #[tokio::test]
 async fn locks_that_cannot_be_are_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     client.put("/bucket/k", b"x").await;
     let refused = client.put("/bucket/k?retention", retention("GOVERNANCE", 2100).as_bytes()).await;
-    assert_eq!(refused.error(), (400, "InvalidRequest".to_owned()));
+    assert_eq!(refused.error(), (400, "InvalidRequest"));
     let enable = b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>\
                    </ObjectLockConfiguration>";
     let refused = client.put("/bucket?object-lock", enable).await;
-    assert_eq!(refused.error(), (409, "InvalidBucketState".to_owned()));
+    assert_eq!(refused.error(), (409, "InvalidBucketState"));
     let none = client.get("/bucket?object-lock").await;
-    assert_eq!(none.error(), (404, "ObjectLockConfigurationNotFoundError".to_owned()));
+    assert_eq!(none.error(), (404, "ObjectLockConfigurationNotFoundError"));
     let on = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
     client.put("/bucket?versioning", on).await;
     assert_eq!(client.put("/bucket?object-lock", enable).await.status, 200);
     let past = client.put("/bucket/k?retention", retention("GOVERNANCE", 2001).as_bytes()).await;
-    assert_eq!(past.error(), (400, "InvalidArgument".to_owned()));
+    assert_eq!(past.error(), (400, "InvalidArgument"));
     let none = client.get("/bucket/k?retention").await;
-    assert_eq!(none.error(), (404, "NoSuchObjectLockConfiguration".to_owned()));
+    assert_eq!(none.error(), (404, "NoSuchObjectLockConfiguration"));
     let half = Request::new("PUT", "/bucket/k").header("x-amz-object-lock-mode", "GOVERNANCE");
-    assert_eq!(client.send(half).await.error(), (400, "InvalidArgument".to_owned()));
+    assert_eq!(client.send(half).await.error(), (400, "InvalidArgument"));
 }

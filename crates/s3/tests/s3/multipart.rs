@@ -32,8 +32,7 @@ async fn complete(client: &Client, upload: &str, parts: &[(usize, &str)]) -> Rep
 
 #[tokio::test]
 async fn parts_in_any_order_become_one_object() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let create = Request::new("POST", "/bucket/key?uploads")
         .header("content-type", "text/x-big")
         .header("x-amz-meta-color", "blue");
@@ -58,13 +57,12 @@ async fn parts_in_any_order_become_one_object() {
     let again = complete(&client, &upload, &[(1, &one), (2, &two), (30, &third)]).await;
     assert_eq!(again.status, 200, "a completion whose answer was lost can be repeated");
     let other = complete(&client, &upload, &[(1, &one)]).await;
-    assert_eq!(other.error(), (404, "NoSuchUpload".to_owned()));
+    assert_eq!(other.error(), (404, "NoSuchUpload"));
 }
 
 #[tokio::test]
 async fn wrong_completions_change_nothing() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let upload = start(&client, Request::new("POST", "/bucket/key?uploads")).await;
     let one = part(&client, &upload, 1, b"small").await;
     let two = part(&client, &upload, 2, b"small too").await;
@@ -79,7 +77,7 @@ async fn wrong_completions_change_nothing() {
     ];
     for (parts, code) in cases {
         let refused = complete(&client, &upload, parts).await;
-        assert_eq!(refused.error(), (400, code.to_owned()));
+        assert_eq!(refused.error(), (400, code));
     }
     assert_eq!(client.head("/bucket/key").await.status, 404);
     assert_eq!(complete(&client, &upload, &[(2, &two)]).await.status, 200);
@@ -88,8 +86,7 @@ async fn wrong_completions_change_nothing() {
 
 #[tokio::test]
 async fn uploads_are_listed_and_aborted() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     for key in ["a", "b/1", "b/2", "c"] {
         start(&client, Request::new("POST", &format!("/bucket/{key}?uploads"))).await;
     }
@@ -108,13 +105,13 @@ async fn uploads_are_listed_and_aborted() {
     let upload = &listed.all("UploadId")[0];
     let path = format!("/bucket/a?uploadId={upload}");
     assert_eq!(client.delete(&path).await.status, 204);
-    assert_eq!(client.delete(&path).await.error(), (404, "NoSuchUpload".to_owned()));
+    assert_eq!(client.delete(&path).await.error(), (404, "NoSuchUpload"));
     let late = client.put(&format!("/bucket/a?partNumber=1&uploadId={upload}"), b"x").await;
-    assert_eq!(late.error(), (404, "NoSuchUpload".to_owned()));
+    assert_eq!(late.error(), (404, "NoSuchUpload"));
     assert_eq!(client.get("/bucket?uploads").await.all("Key"), ["b/1", "b/2", "c"]);
     // What was broken off does not keep a bucket, and goes only when nothing else does.
     client.put("/bucket/object", b"x").await;
-    assert_eq!(client.delete("/bucket").await.error(), (409, "BucketNotEmpty".to_owned()));
+    assert_eq!(client.delete("/bucket").await.error(), (409, "BucketNotEmpty"));
     assert_eq!(client.get("/bucket?uploads").await.all("Key").len(), 3);
     client.delete("/bucket/object").await;
     assert_eq!(client.delete("/bucket").await.status, 204);
@@ -122,8 +119,7 @@ async fn uploads_are_listed_and_aborted() {
 
 #[tokio::test]
 async fn parts_can_be_copied_from_objects() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     client.put("/bucket/source", b"0123456789").await;
     let create = Request::new("POST", "/bucket/key?uploads");
     let upload = start(&client, create.header("x-amz-checksum-algorithm", "CRC32")).await;
@@ -133,9 +129,9 @@ async fn parts_can_be_copied_from_objects() {
             .header("x-amz-copy-source", "/bucket/source")
             .header("x-amz-copy-source-range", range)
     };
-    assert_eq!(client.send(copy("bytes=5-10")).await.error(), (416, "InvalidRange".to_owned()));
+    assert_eq!(client.send(copy("bytes=5-10")).await.error(), (416, "InvalidRange"));
     for range in ["bytes=5-", "bytes=-5"] {
-        assert_eq!(client.send(copy(range)).await.error(), (400, "InvalidArgument".to_owned()));
+        assert_eq!(client.send(copy(range)).await.error(), (400, "InvalidArgument"));
     }
     let copied = client.send(copy("bytes=2-4")).await;
     assert_eq!(copied.status, 200);
@@ -147,16 +143,15 @@ async fn parts_can_be_copied_from_objects() {
 
 #[tokio::test]
 async fn numbers_out_of_range_and_halves_of_requests_are_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let upload = start(&client, Request::new("POST", "/bucket/key?uploads")).await;
     for number in ["0", "10001", "-1", "99999999999"] {
         let path = format!("/bucket/key?partNumber={number}&uploadId={upload}");
-        assert_eq!(client.put(&path, b"x").await.error(), (400, "InvalidArgument".to_owned()));
+        assert_eq!(client.put(&path, b"x").await.error(), (400, "InvalidArgument"));
     }
     let half = client.put("/bucket/key?partNumber=1", b"x").await;
-    assert_eq!(half.error(), (400, "InvalidRequest".to_owned()));
+    assert_eq!(half.error(), (400, "InvalidRequest"));
     assert_eq!(client.head("/bucket/key").await.status, 404);
     let absent = client.send(Request::new("POST", "/absent/key?uploads")).await;
-    assert_eq!(absent.error(), (404, "NoSuchBucket".to_owned()));
+    assert_eq!(absent.error(), (404, "NoSuchBucket"));
 }

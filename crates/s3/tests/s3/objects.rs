@@ -8,8 +8,7 @@ fn quoted_md5(bytes: &[u8]) -> String {
 
 #[tokio::test]
 async fn an_object_comes_back_as_it_was_put() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     for (key, size) in [("empty", 0), ("small", 1000), ("big", 3_500_001)] {
         let bytes: Vec<u8> = (0..size).map(|n: u32| (n.wrapping_mul(31) >> 3) as u8).collect();
         let path = format!("/bucket/{key}");
@@ -29,8 +28,7 @@ async fn an_object_comes_back_as_it_was_put() {
 
 #[tokio::test]
 async fn keys_of_any_shape_are_distinct() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let keys = ["a", "a/", "a//b", "a/./b", "a/../b", "%C3%BC", "x%20y", "%2B", "a%26b%3Cc"];
     for key in keys {
         assert_eq!(
@@ -47,8 +45,7 @@ async fn keys_of_any_shape_are_distinct() {
 
 #[tokio::test]
 async fn headers_and_metadata_are_kept_and_replaced_on_request() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let kept = [
         ("content-type", "text/x-test"),
         ("cache-control", "max-age=60"),
@@ -74,13 +71,12 @@ async fn headers_and_metadata_are_kept_and_replaced_on_request() {
         assert_eq!(reply.header("content-language"), Some("de"));
     }
     let large = Request::new("PUT", "/bucket/key").header("x-amz-meta-a", &"v".repeat(2100));
-    assert_eq!(client.send(large).await.error(), (400, "MetadataTooLarge".to_owned()));
+    assert_eq!(client.send(large).await.error(), (400, "MetadataTooLarge"));
 }
 
 #[tokio::test]
 async fn ranges_are_cut_from_the_object() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     client.put("/bucket/key", b"0123456789").await;
     let cases = [
         ("bytes=0-0", "0", "bytes 0-0/10"),
@@ -100,15 +96,14 @@ async fn ranges_are_cut_from_the_object() {
     }
     for range in ["bytes=10-", "bytes=10-20", "bytes=-0"] {
         let got = client.send(Request::new("GET", "/bucket/key").header("range", range)).await;
-        assert_eq!(got.error(), (416, "InvalidRange".to_owned()), "{range}");
+        assert_eq!(got.error(), (416, "InvalidRange"), "{range}");
         assert_eq!(got.header("content-range"), Some("bytes */10"));
     }
 }
 
 #[tokio::test]
 async fn headers_that_make_no_sense_are_ignored() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     client.put("/bucket/key", b"0123456789").await;
     let cases = [
         ("range", "bytes=0-1,4-5"),
@@ -126,13 +121,12 @@ async fn headers_that_make_no_sense_are_ignored() {
     let (head, _) = client.sign(Request::new("GET", "/bucket/key").header("range", "bytes=1"));
     let forged = head.replace("range: bytes=1", "range: bytes=2");
     let refused = exchange(server.address, forged.as_bytes(), false).await.unwrap();
-    assert_eq!(refused.error(), (403, "SignatureDoesNotMatch".to_owned()));
+    assert_eq!(refused.error(), (403, "SignatureDoesNotMatch"));
 }
 
 #[tokio::test]
 async fn conditional_reads_follow_the_rfc() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let etag = client.put("/bucket/key", b"x").await.header("etag").unwrap().to_owned();
     let modified = client.head("/bucket/key").await.header("last-modified").unwrap().to_owned();
     let past = "Wed, 21 Oct 2015 07:28:00 GMT";
@@ -161,40 +155,38 @@ async fn conditional_reads_follow_the_rfc() {
 
 #[tokio::test]
 async fn conditional_writes_are_checked() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let put = |name: &str, value: &str| {
         Request::new("PUT", "/bucket/key").header(name, value).body("new")
     };
     let absent = client.send(put("if-match", "\"any\"")).await;
-    assert_eq!(absent.error(), (404, "NoSuchKey".to_owned()));
+    assert_eq!(absent.error(), (404, "NoSuchKey"));
     assert_eq!(client.send(put("if-none-match", "*")).await.status, 200);
     let refused = client.send(put("if-none-match", "*")).await;
-    assert_eq!(refused.error(), (412, "PreconditionFailed".to_owned()));
+    assert_eq!(refused.error(), (412, "PreconditionFailed"));
     let refused = client.send(put("if-match", "\"other\"")).await;
-    assert_eq!(refused.error(), (412, "PreconditionFailed".to_owned()));
+    assert_eq!(refused.error(), (412, "PreconditionFailed"));
     assert_eq!(client.send(put("if-match", &quoted_md5(b"new"))).await.status, 200);
     let refused = client.send(put("if-none-match", "\"other\"")).await;
-    assert_eq!(refused.error(), (501, "NotImplemented".to_owned()));
+    assert_eq!(refused.error(), (501, "NotImplemented"));
 }
 
 #[tokio::test]
 async fn deleting_is_idempotent_and_in_bulk() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     for key in ["a", "b", "c&d"] {
         client.put(&format!("/bucket/{}", key.replace('&', "%26")), b"x").await;
     }
     assert_eq!(client.delete("/bucket/a").await.status, 204);
     assert_eq!(client.delete("/bucket/a").await.status, 204);
-    assert_eq!(client.get("/bucket/a").await.error(), (404, "NoSuchKey".to_owned()));
+    assert_eq!(client.get("/bucket/a").await.error(), (404, "NoSuchKey"));
     let body = "<Delete><Object><Key>b</Key></Object><Object><Key>c&amp;d</Key></Object>\
                 <Object><Key>absent</Key></Object><Object><Key></Key></Object></Delete>";
     let bulk = || Request::new("POST", "/bucket?delete").body(body);
     let refused = client.send(bulk()).await;
-    assert_eq!(refused.error(), (400, "InvalidRequest".to_owned()), "neither MD5 nor checksum");
+    assert_eq!(refused.error(), (400, "InvalidRequest"), "neither MD5 nor checksum");
     let wrong = bulk().header("content-md5", "AAAAAAAAAAAAAAAAAAAAAA==");
-    assert_eq!(client.send(wrong).await.error(), (400, "BadDigest".to_owned()));
+    assert_eq!(client.send(wrong).await.error(), (400, "BadDigest"));
     assert_eq!(client.head("/bucket/b").await.status, 200, "nothing was deleted yet");
     let md5 = base64(&Md5::checksum(body.as_bytes()));
     let deleted = client.send(bulk().header("content-md5", &md5)).await;
@@ -211,8 +203,7 @@ pub(crate) fn base64(bytes: &[u8]) -> String {
 
 #[tokio::test]
 async fn copies_keep_or_replace_the_attributes() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let put = Request::new("PUT", "/bucket/a%20b")
         .header("x-amz-meta-color", "blue")
         .header("content-type", "text/plain")
@@ -233,34 +224,32 @@ async fn copies_keep_or_replace_the_attributes() {
     assert_eq!((new.text().as_str(), new.header("x-amz-meta-color")), ("hello", Some("red")));
     assert_eq!(new.header("content-type"), Some("binary/octet-stream"));
     let neither = copy("neither").header("x-amz-metadata-directive", "MERGE");
-    assert_eq!(client.send(neither).await.error(), (400, "InvalidArgument".to_owned()));
+    assert_eq!(client.send(neither).await.error(), (400, "InvalidArgument"));
 }
 
 #[tokio::test]
 async fn copies_check_their_conditions_and_sources() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let etag = client.put("/bucket/a", b"hello").await.header("etag").unwrap().to_owned();
     let copy = |from: &str, to: &str| {
         Request::new("PUT", &format!("/bucket/{to}")).header("x-amz-copy-source", from)
     };
     let onto_itself = client.send(copy("/bucket/a", "a")).await;
-    assert_eq!(onto_itself.error(), (400, "InvalidRequest".to_owned()));
+    assert_eq!(onto_itself.error(), (400, "InvalidRequest"));
     let absent = client.send(copy("/bucket/absent", "b")).await;
-    assert_eq!(absent.error(), (404, "NoSuchKey".to_owned()));
+    assert_eq!(absent.error(), (404, "NoSuchKey"));
     let matching = copy("bucket/a", "b").header("x-amz-copy-source-if-match", &etag);
     assert_eq!(client.send(matching).await.status, 200);
     let other = copy("bucket/a", "c").header("x-amz-copy-source-if-none-match", &etag);
-    assert_eq!(client.send(other).await.error(), (412, "PreconditionFailed".to_owned()));
+    assert_eq!(client.send(other).await.error(), (412, "PreconditionFailed"));
     assert_eq!(client.head("/bucket/c").await.status, 404);
     let exists = copy("bucket/a", "b").header("if-none-match", "*");
-    assert_eq!(client.send(exists).await.error(), (412, "PreconditionFailed".to_owned()));
+    assert_eq!(client.send(exists).await.error(), (412, "PreconditionFailed"));
 }
 
 #[tokio::test]
 async fn what_would_be_ignored_is_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let cases = [
         ("x-amz-server-side-encryption", "AES256", "NotImplemented"),
         ("x-amz-server-side-encryption-customer-algorithm", "AES256", "NotImplemented"),
@@ -282,8 +271,7 @@ async fn what_would_be_ignored_is_refused() {
 
 #[tokio::test]
 async fn bytes_are_appended_where_the_object_ends() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let append = |offset: &str, body: &str| {
         let put = Request::new("PUT", "/bucket/log").body(body);
         client.send(put.header("x-amz-write-offset-bytes", offset))
@@ -294,10 +282,10 @@ async fn bytes_are_appended_where_the_object_ends() {
     assert_eq!(second.status, 200);
     assert_eq!(second.header("x-amz-object-size"), Some("7"));
     assert_ne!(first.header("etag"), second.header("etag"));
-    let wrong = (400, "InvalidWriteOffset".to_owned());
+    let wrong = (400, "InvalidWriteOffset");
     assert_eq!(append("4", "lost").await.error(), wrong);
     assert_eq!(append("8", "lost").await.error(), wrong);
-    assert_eq!(append("-1", "lost").await.error(), (400, "InvalidArgument".to_owned()));
+    assert_eq!(append("-1", "lost").await.error(), (400, "InvalidArgument"));
     let got = client.get("/bucket/log").await;
     assert_eq!((got.text(), got.header("etag")), ("one,two".into(), second.header("etag")));
     assert_eq!(got.header("x-amz-checksum-crc64nvme"), None, "it would be that of a part");

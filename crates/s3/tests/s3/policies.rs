@@ -25,17 +25,14 @@ pub(crate) async fn anonymous(server: &Server, method: &str, path: &str, body: &
     exchange(server.address, request.as_bytes(), method == "HEAD").await.unwrap()
 }
 
-pub(crate) fn denied() -> (u16, String) {
-    (403, "AccessDenied".to_owned())
-}
+pub(crate) const DENIED: (u16, &str) = (403, "AccessDenied");
 
 #[tokio::test]
 async fn anybody_may_do_what_the_policy_of_the_bucket_allows() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     client.put("/bucket/open/a", b"hello").await;
     client.put("/bucket/closed", b"secret").await;
-    assert_eq!(anonymous(&server, "GET", "/bucket/open/a", "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", "/bucket/open/a", "").await.error(), DENIED);
     set(&client, &[OPEN]).await;
     assert_eq!(anonymous(&server, "GET", "/bucket/open/a", "").await.text(), "hello");
     assert_eq!(anonymous(&server, "HEAD", "/bucket/open/a", "").await.status, 200);
@@ -47,27 +44,26 @@ async fn anybody_may_do_what_the_policy_of_the_bucket_allows() {
         ("DELETE", "/bucket/open/a"),
         ("GET", "/"),
     ] {
-        assert_eq!(anonymous(&server, method, path, "").await.error(), denied(), "{method} {path}");
+        assert_eq!(anonymous(&server, method, path, "").await.error(), DENIED, "{method} {path}");
     }
     // Who may not list does not learn what there is.
-    assert_eq!(anonymous(&server, "GET", "/bucket/open/none", "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", "/bucket/open/none", "").await.error(), DENIED);
     let list = r#"{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket",
         "Resource":"arn:aws:s3:::bucket","Condition":{"StringLike":{"s3:prefix":"open/*"}}}"#;
     set(&client, &[OPEN, list]).await;
     let listed = anonymous(&server, "GET", "/bucket?prefix=open/", "").await;
     assert_eq!(listed.all("Key"), ["open/a"]);
-    assert_eq!(anonymous(&server, "GET", "/bucket", "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", "/bucket", "").await.error(), DENIED);
     let twice = anonymous(&server, "GET", "/bucket?Prefix=open/&prefix=", "").await;
-    assert_eq!(twice.error(), denied());
+    assert_eq!(twice.error(), DENIED);
     let renamed = "/bucket/open/a?response-content-type=text/html";
     let refused = anonymous(&server, "GET", renamed, "").await;
-    assert_eq!(refused.error(), (400, "InvalidRequest".to_owned()));
+    assert_eq!(refused.error(), (400, "InvalidRequest"));
 }
 
 #[tokio::test]
 async fn a_policy_is_shown_as_it_was_set() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     set(&client, &[OPEN]).await;
     let shown = client.get("/bucket?policy").await;
     assert_eq!((shown.status, shown.text()), (200, document(&[OPEN])));
@@ -81,23 +77,22 @@ async fn a_policy_is_shown_as_it_was_set() {
     assert_eq!(client.get("/bucket?policyStatus").await.one("IsPublic"), "false");
     let bad =
         client.put("/bucket?policy", document(&[&OPEN.replace("Get", "Got")]).as_bytes()).await;
-    assert_eq!(bad.error(), (400, "MalformedPolicy".to_owned()));
+    assert_eq!(bad.error(), (400, "MalformedPolicy"));
     assert_eq!(client.delete("/bucket?policy").await.status, 204);
-    assert_eq!(client.get("/bucket?policy").await.error(), (404, "NoSuchBucketPolicy".to_owned()));
+    assert_eq!(client.get("/bucket?policy").await.error(), (404, "NoSuchBucketPolicy"));
 }
 
 #[tokio::test]
 async fn a_denial_holds_for_every_key_and_can_be_taken_back() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     client.put("/bucket/a", b"x").await;
     client.put("/bucket/kept/a", b"x").await;
     let keep = r#"{"Effect":"Deny","Principal":"*","Action":["s3:DeleteObject","s3:PutObject"],
         "Resource":"arn:aws:s3:::bucket/kept/*"}"#;
     set(&client, &[keep]).await;
-    assert_eq!(client.delete("/bucket/kept/a").await.error(), denied());
+    assert_eq!(client.delete("/bucket/kept/a").await.error(), DENIED);
     let copy = Request::new("PUT", "/bucket/kept/b").header("x-amz-copy-source", "/bucket/a");
-    assert_eq!(client.send(copy).await.error(), denied());
+    assert_eq!(client.send(copy).await.error(), DENIED);
     let body = "<Delete><Object><Key>a</Key></Object><Object><Key>kept/a</Key></Object></Delete>";
     let checksum = crate::checksums::crc32(body.as_bytes());
     let bulk = Request::new("POST", "/bucket?delete").header("x-amz-checksum-crc32", &checksum);
@@ -110,21 +105,20 @@ async fn a_denial_holds_for_every_key_and_can_be_taken_back() {
     let all = r#"{"Effect":"Deny","Principal":"*","Action":"s3:*",
         "Resource":["arn:aws:s3:::bucket","arn:aws:s3:::bucket/*"]}"#;
     set(&client, &[all]).await;
-    assert_eq!(client.get("/bucket").await.error(), denied());
+    assert_eq!(client.get("/bucket").await.error(), DENIED);
     assert_eq!(client.delete("/bucket?policy").await.status, 204);
     assert_eq!(client.get("/bucket").await.status, 200);
 }
 
 #[tokio::test]
 async fn a_key_may_do_what_its_policy_or_the_bucket_allows() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     client.put("/other", b"").await;
     client.put("/bucket/a", b"x").await;
     client.put("/other/a", b"x").await;
     let reader = Client::new(server.address, "reader", SECRET_KEY);
     assert_eq!(reader.get("/bucket/a").await.text(), "x");
-    assert_eq!(reader.get("/bucket/none").await.error(), (404, "NoSuchKey".to_owned()));
+    assert_eq!(reader.get("/bucket/none").await.error(), (404, "NoSuchKey"));
     for refused in [
         reader.put("/bucket/a", b"y").await,
         reader.delete("/bucket/a").await,
@@ -133,17 +127,17 @@ async fn a_key_may_do_what_its_policy_or_the_bucket_allows() {
         reader.put("/new-bucket", b"").await,
         reader.put("/bucket?policy", document(&[OPEN]).as_bytes()).await,
     ] {
-        assert_eq!(refused.error(), denied());
+        assert_eq!(refused.error(), DENIED);
     }
     let write = r#"{"Effect":"Allow","Principal":{"AWS":"arn:aws:iam::onefold:user/reader"},
         "Action":"s3:PutObject","Resource":"arn:aws:s3:::bucket/in/${aws:username}/*"}"#;
     set(&client, &[write]).await;
     assert_eq!(reader.put("/bucket/in/reader/a", b"y").await.status, 200);
-    assert_eq!(reader.put("/bucket/in/other/a", b"y").await.error(), denied());
+    assert_eq!(reader.put("/bucket/in/other/a", b"y").await.error(), DENIED);
     // A copy needs its source, too.
     let copy =
         |from: &str| Request::new("PUT", "/bucket/in/reader/b").header("x-amz-copy-source", from);
-    assert_eq!(reader.send(copy("/other/a")).await.error(), denied());
+    assert_eq!(reader.send(copy("/other/a")).await.error(), DENIED);
     assert_eq!(reader.send(copy("/bucket/a")).await.status, 200);
 }
 
@@ -162,15 +156,14 @@ async fn governance_mode_is_bypassed_by_who_may() {
     let deny = r#"{"Effect":"Deny","Principal":"*","Action":"s3:BypassGovernanceRetention",
         "Resource":"arn:aws:s3:::bucket/*"}"#;
     set(&client, &[deny]).await;
-    assert_eq!(client.send(delete()).await.error(), denied());
+    assert_eq!(client.send(delete()).await.error(), DENIED);
     client.delete("/bucket?policy").await;
     assert_eq!(client.send(delete()).await.status, 204);
 }
 
 #[tokio::test]
 async fn public_access_can_be_blocked() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     client.put("/bucket/open/a", b"x").await;
     set(&client, &[OPEN]).await;
     let block = |policies: bool, buckets: bool| {
@@ -187,18 +180,17 @@ async fn public_access_can_be_blocked() {
     );
     assert_eq!(client.get("/bucket?publicAccessBlock").await.one("BlockPublicPolicy"), "true");
     let refused = client.put("/bucket?policy", document(&[OPEN]).as_bytes()).await;
-    assert_eq!(refused.error(), denied());
+    assert_eq!(refused.error(), DENIED);
     assert_eq!(anonymous(&server, "GET", "/bucket/open/a", "").await.status, 200);
     client.put("/bucket?publicAccessBlock", block(false, true).as_bytes()).await;
-    assert_eq!(anonymous(&server, "GET", "/bucket/open/a", "").await.error(), denied());
+    assert_eq!(anonymous(&server, "GET", "/bucket/open/a", "").await.error(), DENIED);
     assert_eq!(client.delete("/bucket?publicAccessBlock").await.status, 204);
     assert_eq!(anonymous(&server, "GET", "/bucket/open/a", "").await.status, 200);
 }
 
 #[tokio::test]
 async fn an_unsigned_form_is_stored_where_anybody_may() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let form = "--e\r\nContent-Disposition: form-data; name=\"key\"\r\n\r\nin/a\r\n\
                 --e\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\nhello\r\n--e--\r\n";
     let request = format!(
@@ -207,7 +199,7 @@ async fn an_unsigned_form_is_stored_where_anybody_may() {
         form.len()
     );
     let send = async || exchange(server.address, request.as_bytes(), false).await.unwrap();
-    assert_eq!(send().await.error(), denied());
+    assert_eq!(send().await.error(), DENIED);
     let drop = r#"{"Effect":"Allow","Principal":"*","Action":"s3:PutObject",
         "Resource":"arn:aws:s3:::bucket/in/*"}"#;
     set(&client, &[drop]).await;

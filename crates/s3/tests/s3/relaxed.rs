@@ -37,7 +37,7 @@ async fn a_presigned_url_says_what_the_object_is() {
     assert_eq!(upload(&server, &unknown, "hello").await.status, 200);
     let checksum = crate::checksums::crc32(b"hello").replace('=', "%3D");
     let known = url(&format!("&x-amz-checksum-crc32={checksum}"));
-    assert_eq!(upload(&server, &known, "other").await.error(), (400, "BadDigest".to_owned()));
+    assert_eq!(upload(&server, &known, "other").await.error(), (400, "BadDigest"));
     assert_eq!(upload(&server, &known, "hello").await.status, 200);
     let copied =
         client.presign_saying("PUT", "/bucket/copy", 60, "&x-amz-copy-source=bucket%2Fkey");
@@ -46,15 +46,14 @@ async fn a_presigned_url_says_what_the_object_is() {
 
     // It is refused like a header, and is as little to be changed.
     let encrypted = url("&x-amz-server-side-encryption=AES256");
-    assert_eq!(upload(&server, &encrypted, "x").await.error(), (501, "NotImplemented".to_owned()));
+    assert_eq!(upload(&server, &encrypted, "x").await.error(), (501, "NotImplemented"));
     let changed = said.replace("north", "south");
     assert_eq!(upload(&server, &changed, "x").await.error().1, "SignatureDoesNotMatch");
 }
 
 #[tokio::test]
 async fn repeated_headers_are_lists() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (server, client) = Server::start_with_bucket().await;
     let put = Request::new("PUT", "/bucket/key")
         .header("content-encoding", "gzip,aws-chunked")
         .unsigned_header("cache-control", "no-cache")
@@ -75,8 +74,7 @@ async fn repeated_headers_are_lists() {
 
 #[tokio::test]
 async fn a_copy_source_is_read_as_a_form_is() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     for key in ["a%20b", "a%2Bb"] {
         client.put(&format!("/bucket/{key}"), key.as_bytes()).await;
     }
@@ -91,8 +89,7 @@ async fn a_copy_source_is_read_as_a_form_is() {
 
 #[tokio::test]
 async fn an_object_expires_as_its_owner_says() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     for said in ["0", "-1", "Fri, 1 Sep 2023 01:01:01 GMT", "Fri, 01 Sep 2023 01:01:01 GMT"] {
         let put = Request::new("PUT", "/bucket/key").header("expires", said).body("x");
         assert_eq!(client.send(put).await.status, 200, "{said}");
@@ -107,8 +104,7 @@ async fn an_object_expires_as_its_owner_says() {
 
 #[tokio::test]
 async fn a_download_has_the_name_that_its_owner_gave() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let said = "attachment; filename=\"grün 本.txt\"";
     let put = Request::new("PUT", "/bucket/key").header("content-disposition", said).body("x");
     assert_eq!(client.send(put).await.status, 200);
@@ -118,8 +114,7 @@ async fn a_download_has_the_name_that_its_owner_gave() {
 
 #[tokio::test]
 async fn documents_are_read_however_they_are_written() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     for key in ["a%26b", "ab"] {
         client.put(&format!("/bucket/{key}"), b"x").await;
     }

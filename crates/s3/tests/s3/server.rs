@@ -54,6 +54,12 @@ impl Server {
         Self::start_with(Config::default()).await
     }
 
+    pub(crate) async fn start_with_bucket() -> (Self, Client) {
+        let server = Self::start().await;
+        let client = server.with_bucket().await;
+        (server, client)
+    }
+
     pub(crate) async fn start_with(config: Config) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

@@ -19,8 +19,7 @@ fn pair(key: &str, value: &str) -> (String, String) {
 
 #[tokio::test]
 async fn objects_are_tagged_at_once_and_later() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let put = Request::new("PUT", "/bucket/k").header("x-amz-tagging", "colour=dark%20blue&size=1");
     let modified = client.send(put).await;
     assert_eq!(modified.status, 200, "{}", modified.text());
@@ -42,13 +41,12 @@ async fn objects_are_tagged_at_once_and_later() {
     assert_eq!(tags(&client, "/bucket/own").await, [pair("own", "1")]);
     assert_eq!(client.delete("/bucket/k?tagging").await.status, 204);
     assert!(tags(&client, "/bucket/k").await.is_empty());
-    assert_eq!(client.get("/bucket/absent?tagging").await.error(), (404, "NoSuchKey".to_owned()));
+    assert_eq!(client.get("/bucket/absent?tagging").await.error(), (404, "NoSuchKey"));
 }
 
 #[tokio::test]
 async fn an_upload_in_parts_is_tagged_where_it_begins() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let create = Request::new("POST", "/bucket/k?uploads").header("x-amz-tagging", "a=b");
     let upload = client.send(create).await.one("UploadId");
     let part = client.put(&format!("/bucket/k?partNumber=1&uploadId={upload}"), b"x").await;
@@ -59,8 +57,7 @@ async fn an_upload_in_parts_is_tagged_where_it_begins() {
 
 #[tokio::test]
 async fn versions_have_tags_of_their_own() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let body = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
     client.put("/bucket?versioning", body).await;
     let one = client.put("/bucket/k", b"one").await.header("x-amz-version-id").unwrap().to_owned();
@@ -74,12 +71,11 @@ async fn versions_have_tags_of_their_own() {
 
 #[tokio::test]
 async fn buckets_are_tagged() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let none = client.get("/bucket?tagging").await;
-    assert_eq!(none.error(), (404, "NoSuchTagSet".to_owned()));
+    assert_eq!(none.error(), (404, "NoSuchTagSet"));
     let set = client.put("/bucket?tagging", document(&[("team", "blue & co")]).as_bytes()).await;
-    assert_eq!(set.error(), (400, "MalformedXML".to_owned()), "an ampersand is not escaped");
+    assert_eq!(set.error(), (400, "MalformedXML"), "an ampersand is not escaped");
     let set = client.put("/bucket?tagging", document(&[("team", "dark blue")]).as_bytes()).await;
     assert_eq!(set.status, 204, "{}", set.text());
     assert_eq!(tags(&client, "/bucket").await, [pair("team", "dark blue")]);
@@ -89,16 +85,15 @@ async fn buckets_are_tagged() {
 
 #[tokio::test]
 async fn tags_that_cannot_be_are_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     client.put("/bucket/k", b"").await;
     let many: Vec<(String, String)> = (0..11).map(|n| (format!("k{n}"), String::new())).collect();
     let many: Vec<(&str, &str)> = many.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
     for bad in [&many[..], &[("a", "1"), ("a", "2")], &[("", "v")], &[("k", "a;b")]] {
         let refused = client.put("/bucket/k?tagging", document(bad).as_bytes()).await;
-        assert_eq!(refused.error(), (400, "InvalidTag".to_owned()), "{bad:?}");
+        assert_eq!(refused.error(), (400, "InvalidTag"), "{bad:?}");
     }
     let put = Request::new("PUT", "/bucket/new").header("x-amz-tagging", "a=%zz");
-    assert_eq!(client.send(put).await.error(), (400, "InvalidArgument".to_owned()));
+    assert_eq!(client.send(put).await.error(), (400, "InvalidArgument"));
     assert_eq!(client.head("/bucket/new").await.status, 404);
 }

@@ -4,8 +4,7 @@ use crate::server::Server;
 
 #[tokio::test]
 async fn what_a_bucket_does_not_have_is_told_as_s3_does() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     for (query, code) in [
         ("encryption", "ServerSideEncryptionConfigurationNotFoundError"),
         ("policy", "NoSuchBucketPolicy"),
@@ -17,7 +16,7 @@ async fn what_a_bucket_does_not_have_is_told_as_s3_does() {
         ("id=a&inventory", "NoSuchConfiguration"),
     ] {
         let none = client.get(&format!("/bucket?{query}")).await;
-        assert_eq!(none.error(), (404, code.to_owned()), "{query}");
+        assert_eq!(none.error(), (404, code), "{query}");
     }
     // For these words older versions of Terraform's provider look.
     for (query, words) in [
@@ -31,7 +30,7 @@ async fn what_a_bucket_does_not_have_is_told_as_s3_does() {
         let empty = client.get(&format!("/bucket?{query}")).await;
         assert_eq!(empty.status, 200, "{query}: {}", empty.text());
         let absent = client.get(&format!("/absent?{query}")).await;
-        assert_eq!(absent.error(), (404, "NoSuchBucket".to_owned()), "{query}");
+        assert_eq!(absent.error(), (404, "NoSuchBucket"), "{query}");
     }
     assert_eq!(client.get("/bucket?requestPayment").await.one("Payer"), "BucketOwner");
     for query in ["encryption", "policy", "publicAccessBlock", "replication", "website"] {
@@ -41,8 +40,7 @@ async fn what_a_bucket_does_not_have_is_told_as_s3_does() {
 
 #[tokio::test]
 async fn a_bucket_can_be_told_what_it_is_and_nothing_else() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let payer = |payer: &str| {
         format!("<RequestPaymentConfiguration><Payer>{payer}</Payer></RequestPaymentConfiguration>")
     };
@@ -76,13 +74,12 @@ async fn a_bucket_can_be_told_what_it_is_and_nothing_else() {
 
 #[tokio::test]
 async fn the_owner_owns_every_object() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let owned = client.get("/bucket?ownershipControls").await;
     assert_eq!(owned.one("ObjectOwnership"), "BucketOwnerEnforced");
     assert_eq!(client.delete("/bucket?ownershipControls").await.status, 204);
     let none = client.get("/bucket?ownershipControls").await;
-    assert_eq!(none.error(), (404, "OwnershipControlsNotFoundError".to_owned()));
+    assert_eq!(none.error(), (404, "OwnershipControlsNotFoundError"));
     assert_eq!(client.put("/bucket?ownershipControls", &owned.body).await.status, 200);
     assert_eq!(client.get("/bucket?ownershipControls").await.text(), owned.text());
     let other = owned.text().replace("BucketOwnerEnforced", "ObjectWriter");

@@ -43,11 +43,11 @@ async fn what_is_replaced_and_deleted_is_kept() {
     let marker = id(&deleted);
     let gone = client.get("/bucket/k").await;
     assert_eq!(gone.header("x-amz-delete-marker"), Some("true"));
-    assert_eq!(gone.error(), (404, "NoSuchKey".to_owned()));
+    assert_eq!(gone.error(), (404, "NoSuchKey"));
     let of_marker = client.get(&format!("/bucket/k?versionId={marker}")).await;
-    assert_eq!(of_marker.error(), (405, "MethodNotAllowed".to_owned()));
+    assert_eq!(of_marker.error(), (405, "MethodNotAllowed"));
     assert!(client.get("/bucket?list-type=2").await.all("Key").is_empty());
-    assert_eq!(client.delete("/bucket").await.error(), (409, "BucketNotEmpty".to_owned()));
+    assert_eq!(client.delete("/bucket").await.error(), (409, "BucketNotEmpty"));
 
     // Without the marker the object is there again; without that version, the one before it.
     assert_eq!(client.delete(&format!("/bucket/k?versionId={marker}")).await.status, 204);
@@ -56,17 +56,16 @@ async fn what_is_replaced_and_deleted_is_kept() {
     assert_eq!((id(&removed), removed.header("x-amz-delete-marker")), (two.clone(), None));
     assert_eq!(client.get("/bucket/k").await.text(), "one");
     let absent = client.get(&format!("/bucket/k?versionId={two}")).await;
-    assert_eq!(absent.error(), (404, "NoSuchVersion".to_owned()));
+    assert_eq!(absent.error(), (404, "NoSuchVersion"));
     let malformed = client.get("/bucket/k?versionId=abc").await;
-    assert_eq!(malformed.error(), (400, "InvalidArgument".to_owned()));
+    assert_eq!(malformed.error(), (400, "InvalidArgument"));
     client.delete(&format!("/bucket/k?versionId={one}")).await;
     assert_eq!(client.delete("/bucket").await.status, 204);
 }
 
 #[tokio::test]
 async fn the_null_version_is_the_one_made_without_versioning() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let before = client.put("/bucket/k", b"before").await;
     assert_eq!(before.header("x-amz-version-id"), None);
     set(&client, "Enabled").await;
@@ -125,7 +124,7 @@ async fn all_versions_are_listed_in_pages() {
     let under = client.get("/bucket?versions&prefix=b%2F").await;
     assert_eq!(under.all("VersionId").len(), 6);
     let lonely = client.get("/bucket?versions&version-id-marker=null").await;
-    assert_eq!(lonely.error(), (400, "InvalidArgument".to_owned()));
+    assert_eq!(lonely.error(), (400, "InvalidArgument"));
 }
 
 #[tokio::test]
@@ -143,10 +142,10 @@ async fn versions_are_copied_and_removed_by_name() {
     assert_eq!(client.get("/bucket/k").await.text(), "one");
     let marker = id(&client.delete("/bucket/k").await);
     let copy = Request::new("PUT", "/bucket/other").header("x-amz-copy-source", "/bucket/k");
-    assert_eq!(client.send(copy).await.error(), (404, "NoSuchKey".to_owned()));
+    assert_eq!(client.send(copy).await.error(), (404, "NoSuchKey"));
     let copy = Request::new("PUT", "/bucket/other")
         .header("x-amz-copy-source", &format!("/bucket/k?versionId={marker}"));
-    assert_eq!(client.send(copy).await.error(), (400, "InvalidRequest".to_owned()));
+    assert_eq!(client.send(copy).await.error(), (400, "InvalidRequest"));
     let body = format!(
         "<Delete><Object><Key>k</Key><VersionId>{marker}</VersionId></Object>\
          <Object><Key>k</Key><VersionId>{two}</VersionId></Object>\
@@ -165,24 +164,22 @@ async fn versions_are_copied_and_removed_by_name() {
 
 #[tokio::test]
 async fn what_versioning_cannot_be_is_refused() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
-    assert_eq!(set(&client, "Off").await.error(), (400, "MalformedXML".to_owned()));
+    let (_server, client) = Server::start_with_bucket().await;
+    assert_eq!(set(&client, "Off").await.error(), (400, "MalformedXML"));
     let with_mfa = "<VersioningConfiguration><Status>Enabled</Status>\
                     <MfaDelete>Enabled</MfaDelete></VersioningConfiguration>";
     let refused = client.put("/bucket?versioning", with_mfa.as_bytes()).await;
-    assert_eq!(refused.error(), (501, "NotImplemented".to_owned()));
+    assert_eq!(refused.error(), (501, "NotImplemented"));
     assert!(!client.get("/bucket?versioning").await.text().contains("Status"));
 }
 
 #[tokio::test]
 async fn deletes_are_conditional() {
-    let server = Server::start().await;
-    let client = server.with_bucket().await;
+    let (_server, client) = Server::start_with_bucket().await;
     let etag = client.put("/bucket/k", b"one").await.header("etag").unwrap().to_owned();
     let delete = |etag: &str| Request::new("DELETE", "/bucket/k").header("if-match", etag);
     let refused = client.send(delete("\"other\"")).await;
-    assert_eq!(refused.error(), (412, "PreconditionFailed".to_owned()));
+    assert_eq!(refused.error(), (412, "PreconditionFailed"));
     assert_eq!(client.head("/bucket/k").await.status, 200);
     let body =
         |etag: &str| format!("<Delete><Object><Key>k</Key><ETag>{etag}</ETag></Object></Delete>");
@@ -193,7 +190,7 @@ async fn deletes_are_conditional() {
     };
     assert_eq!(send(body("&quot;other&quot;")).await.all("Code"), ["PreconditionFailed"]);
     assert_eq!(client.send(delete(&etag)).await.status, 204);
-    assert_eq!(client.send(delete(&etag)).await.error(), (404, "NoSuchKey".to_owned()));
+    assert_eq!(client.send(delete(&etag)).await.error(), (404, "NoSuchKey"));
     client.put("/bucket/k", b"one").await;
     assert!(send(body(&etag)).await.all("Code").is_empty());
     assert_eq!(client.head("/bucket/k").await.status, 404);
