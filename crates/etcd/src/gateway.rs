@@ -8,7 +8,7 @@ use onefold_types::Revision;
 use prost::Message;
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataMap;
-use tonic::{Extensions, Request, Status, Streaming};
+use tonic::{Extensions, Request, Response, Status, Streaming};
 
 use crate::admission::{Admission, Permit};
 use crate::convert::number;
@@ -25,6 +25,9 @@ pub(crate) const TOKEN_SCHEME: &str = "Bearer ";
 
 /// Metadata by which clients ask to be refused rather than kept waiting without a leader.
 const REQUIRE_LEADER: &str = "hasleader";
+
+/// What a gRPC method returns.
+pub(crate) type Reply<T> = Result<Response<T>, Status>;
 
 /// The store, the cluster and the bounds, behind every service. Cheap to clone.
 #[derive(Clone)]

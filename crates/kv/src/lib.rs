@@ -20,6 +20,8 @@ pub mod api;
 #[cfg(feature = "node")]
 mod local;
 mod remote;
+#[cfg(feature = "node")]
+pub mod testing;
 
 pub use api::*;
 #[cfg(feature = "node")]

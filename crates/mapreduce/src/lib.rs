@@ -4,7 +4,7 @@
 //! api          what a job is, what is known of it, what can be asked
 //! service      the interface on a node and from outside; what a node runs
 //! coordinator  who decides: elected through kv, its state in kv
-//!   job        … by a pure scheduler
+//!              … by the pure scheduler of onefold-mapreduce-core
 //! worker       who works: slots, attempts, map output for others
 //!   task       … one attempt at a time: split → lines → mapper → runs; runs → reducer → part file
 //!   input · program · shuffle
@@ -22,7 +22,6 @@
 mod api;
 mod coordinator;
 mod input;
-mod job;
 mod local;
 mod program;
 mod service;
@@ -30,6 +29,8 @@ mod shuffle;
 mod task;
 mod timing;
 mod worker;
+
+use onefold_mapreduce_core::job;
 
 pub use api::{
     AttemptFailure, AttemptLog, Counters, InputFormat, JobId, JobPage, JobSpec, JobStatus,

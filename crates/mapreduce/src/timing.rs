@@ -1,6 +1,8 @@
 //! How often things happen. Tests use a faster clockwork.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use onefold_types::Timestamp;
 
 use crate::api::limits::{HEARTBEAT_INTERVAL, WORKER_TIMEOUT};
 
@@ -35,4 +37,10 @@ impl Default for Timing {
             fetch_patience: Duration::from_secs(4),
         }
     }
+}
+
+/// The time of the machine, for people.
+pub(crate) fn wall_clock() -> Timestamp {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }

@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status, async_trait};
 use super::place::{Place, Taken, first, if_since, lease, row};
 use crate::convert::{key_value, number, revision};
 use crate::errors::{self, status};
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, Reply};
 use crate::proto::v3electionpb::election_server::Election;
 use crate::proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
@@ -26,10 +26,7 @@ type Answers = mpsc::Sender<Result<LeaderResponse, Status>>;
 
 #[async_trait]
 impl Election for Gateway {
-    async fn campaign(
-        &self,
-        request: Request<CampaignRequest>,
-    ) -> Result<Response<CampaignResponse>, Status> {
+    async fn campaign(&self, request: Request<CampaignRequest>) -> Reply<CampaignResponse> {
         let call = self.admit(request).await?;
         let CampaignRequest { name, lease: id, value } = call.request.clone();
         let lease = lease(&*call.kv, id).await?;
@@ -49,10 +46,7 @@ impl Election for Gateway {
         Ok(Response::new(CampaignResponse { header, leader: Some(leader) }))
     }
 
-    async fn proclaim(
-        &self,
-        request: Request<ProclaimRequest>,
-    ) -> Result<Response<ProclaimResponse>, Status> {
+    async fn proclaim(&self, request: Request<ProclaimRequest>) -> Reply<ProclaimResponse> {
         let call = self.admit(request).await?;
         let leader = call.request.leader.ok_or_else(errors::missing_leader_key)?;
         let lease = lease(&*call.kv, leader.lease).await?;
@@ -65,10 +59,7 @@ impl Election for Gateway {
         Ok(Response::new(ProclaimResponse { header: self.header(response.header) }))
     }
 
-    async fn leader(
-        &self,
-        request: Request<LeaderRequest>,
-    ) -> Result<Response<LeaderResponse>, Status> {
+    async fn leader(&self, request: Request<LeaderRequest>) -> Reply<LeaderResponse> {
         let call = self.admit(request).await?;
         let response = call.kv.range(first(&call.request.name)).await.map_err(status)?;
         let leader = response.kvs.into_iter().next().ok_or_else(errors::nobody_elected)?;
@@ -77,10 +68,7 @@ impl Election for Gateway {
 
     type ObserveStream = ReceiverStream<Result<LeaderResponse, Status>>;
 
-    async fn observe(
-        &self,
-        request: Request<LeaderRequest>,
-    ) -> Result<Response<Self::ObserveStream>, Status> {
+    async fn observe(&self, request: Request<LeaderRequest>) -> Reply<Self::ObserveStream> {
         let call = self.admit(request).await?;
         let permit = self.admission.watch().ok_or_else(errors::too_many_requests)?;
         let (answers, queue) = mpsc::channel(ANSWERS_QUEUED_MAX);
@@ -105,10 +93,7 @@ impl Election for Gateway {
         Ok(Response::new(ReceiverStream::new(queue)))
     }
 
-    async fn resign(
-        &self,
-        request: Request<ResignRequest>,
-    ) -> Result<Response<ResignResponse>, Status> {
+    async fn resign(&self, request: Request<ResignRequest>) -> Reply<ResignResponse> {
         let call = self.admit(request).await?;
         let leader = call.request.leader.ok_or_else(errors::missing_leader_key)?;
         let request = if_since(leader.key, revision(leader.rev), None);

@@ -6,13 +6,13 @@ use tonic::{Request, Response, Status, async_trait};
 
 use super::place::{Place, lease};
 use crate::errors::{self, status};
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, Reply};
 use crate::proto::v3lockpb::lock_server::Lock;
 use crate::proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
 
 #[async_trait]
 impl Lock for Gateway {
-    async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
+    async fn lock(&self, request: Request<LockRequest>) -> Reply<LockResponse> {
         let call = self.admit(request).await?;
         let LockRequest { name, lease: id } = call.request.clone();
         let lease = lease(&*call.kv, id).await?;
@@ -29,10 +29,7 @@ impl Lock for Gateway {
         Ok(Response::new(LockResponse { header: self.header(header), key: place.keep() }))
     }
 
-    async fn unlock(
-        &self,
-        request: Request<UnlockRequest>,
-    ) -> Result<Response<UnlockResponse>, Status> {
+    async fn unlock(&self, request: Request<UnlockRequest>) -> Reply<UnlockResponse> {
         let call = self.admit(request).await?;
         let request = DeleteRangeRequest::key(call.request.key);
         let response = call.kv.delete_range(request).await.map_err(status)?;

@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status, async_trait};
 
 use crate::choice::Choice;
 use crate::errors::status;
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, Reply};
 use crate::proto::authpb;
 use crate::proto::etcdserverpb::auth_server::Auth;
 use crate::proto::etcdserverpb::{
@@ -28,10 +28,7 @@ use crate::proto::etcdserverpb::{
 
 #[async_trait]
 impl Auth for Gateway {
-    async fn auth_enable(
-        &self,
-        request: Request<AuthEnableRequest>,
-    ) -> Result<Response<AuthEnableResponse>, Status> {
+    async fn auth_enable(&self, request: Request<AuthEnableRequest>) -> Reply<AuthEnableResponse> {
         let header = self.change(request, |_| Ok(AuthChange::Enable)).await?;
         Ok(Response::new(AuthEnableResponse { header }))
     }
@@ -39,15 +36,12 @@ impl Auth for Gateway {
     async fn auth_disable(
         &self,
         request: Request<AuthDisableRequest>,
-    ) -> Result<Response<AuthDisableResponse>, Status> {
+    ) -> Reply<AuthDisableResponse> {
         let header = self.change(request, |_| Ok(AuthChange::Disable)).await?;
         Ok(Response::new(AuthDisableResponse { header }))
     }
 
-    async fn auth_status(
-        &self,
-        request: Request<AuthStatusRequest>,
-    ) -> Result<Response<AuthStatusResponse>, Status> {
+    async fn auth_status(&self, request: Request<AuthStatusRequest>) -> Reply<AuthStatusResponse> {
         let (answer, header) = self.ask(request, |_| AuthQuery::Status).await?;
         Ok(Response::new(AuthStatusResponse {
             header,
@@ -59,7 +53,7 @@ impl Auth for Gateway {
     async fn authenticate(
         &self,
         request: Request<AuthenticateRequest>,
-    ) -> Result<Response<AuthenticateResponse>, Status> {
+    ) -> Reply<AuthenticateResponse> {
         let choice = request.extensions().get::<Choice>().cloned();
         let call = self.admit_stranger(request).await?;
         let AuthenticateRequest { name, password } = call.request;
@@ -71,18 +65,12 @@ impl Auth for Gateway {
         Ok(Response::new(AuthenticateResponse { header, token: answer.token }))
     }
 
-    async fn user_add(
-        &self,
-        request: Request<AuthUserAddRequest>,
-    ) -> Result<Response<AuthUserAddResponse>, Status> {
+    async fn user_add(&self, request: Request<AuthUserAddRequest>) -> Reply<AuthUserAddResponse> {
         let header = self.change(request, user_add).await?;
         Ok(Response::new(AuthUserAddResponse { header }))
     }
 
-    async fn user_get(
-        &self,
-        request: Request<AuthUserGetRequest>,
-    ) -> Result<Response<AuthUserGetResponse>, Status> {
+    async fn user_get(&self, request: Request<AuthUserGetRequest>) -> Reply<AuthUserGetResponse> {
         let (answer, header) = self.ask(request, |request| AuthQuery::User(request.name)).await?;
         Ok(Response::new(AuthUserGetResponse { header, roles: answer.names }))
     }
@@ -90,7 +78,7 @@ impl Auth for Gateway {
     async fn user_list(
         &self,
         request: Request<AuthUserListRequest>,
-    ) -> Result<Response<AuthUserListResponse>, Status> {
+    ) -> Reply<AuthUserListResponse> {
         let (answer, header) = self.ask(request, |_| AuthQuery::Users).await?;
         Ok(Response::new(AuthUserListResponse { header, users: answer.names }))
     }
@@ -98,7 +86,7 @@ impl Auth for Gateway {
     async fn user_delete(
         &self,
         request: Request<AuthUserDeleteRequest>,
-    ) -> Result<Response<AuthUserDeleteResponse>, Status> {
+    ) -> Reply<AuthUserDeleteResponse> {
         let change =
             |request: AuthUserDeleteRequest| Ok(AuthChange::UserDelete { name: request.name });
         let header = self.change(request, change).await?;
@@ -108,7 +96,7 @@ impl Auth for Gateway {
     async fn user_change_password(
         &self,
         request: Request<AuthUserChangePasswordRequest>,
-    ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
+    ) -> Reply<AuthUserChangePasswordResponse> {
         let header = self.change(request, user_change_password).await?;
         Ok(Response::new(AuthUserChangePasswordResponse { header }))
     }
@@ -116,7 +104,7 @@ impl Auth for Gateway {
     async fn user_grant_role(
         &self,
         request: Request<AuthUserGrantRoleRequest>,
-    ) -> Result<Response<AuthUserGrantRoleResponse>, Status> {
+    ) -> Reply<AuthUserGrantRoleResponse> {
         let change = |request: AuthUserGrantRoleRequest| {
             Ok(AuthChange::UserGrantRole { user: request.user, role: request.role })
         };
@@ -127,7 +115,7 @@ impl Auth for Gateway {
     async fn user_revoke_role(
         &self,
         request: Request<AuthUserRevokeRoleRequest>,
-    ) -> Result<Response<AuthUserRevokeRoleResponse>, Status> {
+    ) -> Reply<AuthUserRevokeRoleResponse> {
         let change = |request: AuthUserRevokeRoleRequest| {
             Ok(AuthChange::UserRevokeRole { user: request.name, role: request.role })
         };
@@ -135,19 +123,13 @@ impl Auth for Gateway {
         Ok(Response::new(AuthUserRevokeRoleResponse { header }))
     }
 
-    async fn role_add(
-        &self,
-        request: Request<AuthRoleAddRequest>,
-    ) -> Result<Response<AuthRoleAddResponse>, Status> {
+    async fn role_add(&self, request: Request<AuthRoleAddRequest>) -> Reply<AuthRoleAddResponse> {
         let change = |request: AuthRoleAddRequest| Ok(AuthChange::RoleAdd { name: request.name });
         let header = self.change(request, change).await?;
         Ok(Response::new(AuthRoleAddResponse { header }))
     }
 
-    async fn role_get(
-        &self,
-        request: Request<AuthRoleGetRequest>,
-    ) -> Result<Response<AuthRoleGetResponse>, Status> {
+    async fn role_get(&self, request: Request<AuthRoleGetRequest>) -> Reply<AuthRoleGetResponse> {
         let (answer, header) = self.ask(request, |request| AuthQuery::Role(request.role)).await?;
         let perm = answer.permissions.into_iter().map(told).collect();
         Ok(Response::new(AuthRoleGetResponse { header, perm }))
@@ -156,7 +138,7 @@ impl Auth for Gateway {
     async fn role_list(
         &self,
         request: Request<AuthRoleListRequest>,
-    ) -> Result<Response<AuthRoleListResponse>, Status> {
+    ) -> Reply<AuthRoleListResponse> {
         let (answer, header) = self.ask(request, |_| AuthQuery::Roles).await?;
         Ok(Response::new(AuthRoleListResponse { header, roles: answer.names }))
     }
@@ -164,7 +146,7 @@ impl Auth for Gateway {
     async fn role_delete(
         &self,
         request: Request<AuthRoleDeleteRequest>,
-    ) -> Result<Response<AuthRoleDeleteResponse>, Status> {
+    ) -> Reply<AuthRoleDeleteResponse> {
         let change =
             |request: AuthRoleDeleteRequest| Ok(AuthChange::RoleDelete { name: request.role });
         let header = self.change(request, change).await?;
@@ -174,7 +156,7 @@ impl Auth for Gateway {
     async fn role_grant_permission(
         &self,
         request: Request<AuthRoleGrantPermissionRequest>,
-    ) -> Result<Response<AuthRoleGrantPermissionResponse>, Status> {
+    ) -> Reply<AuthRoleGrantPermissionResponse> {
         let header = self.change(request, role_grant_permission).await?;
         Ok(Response::new(AuthRoleGrantPermissionResponse { header }))
     }
@@ -182,7 +164,7 @@ impl Auth for Gateway {
     async fn role_revoke_permission(
         &self,
         request: Request<AuthRoleRevokePermissionRequest>,
-    ) -> Result<Response<AuthRoleRevokePermissionResponse>, Status> {
+    ) -> Reply<AuthRoleRevokePermissionResponse> {
         let change = |request: AuthRoleRevokePermissionRequest| {
             let AuthRoleRevokePermissionRequest { role, key, range_end } = request;
             Ok(AuthChange::RoleRevokePermission { role, key, range_end })

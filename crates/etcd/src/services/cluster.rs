@@ -1,10 +1,10 @@
 //! The members.
 
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, async_trait};
 
 use crate::ControlError;
 use crate::errors::control;
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, Reply};
 use crate::proto::etcdserverpb::cluster_server::Cluster;
 use crate::proto::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
@@ -14,10 +14,7 @@ use crate::proto::etcdserverpb::{
 
 #[async_trait]
 impl Cluster for Gateway {
-    async fn member_list(
-        &self,
-        request: Request<MemberListRequest>,
-    ) -> Result<Response<MemberListResponse>, Status> {
+    async fn member_list(&self, request: Request<MemberListRequest>) -> Reply<MemberListResponse> {
         let call = self.admit(request).await?;
         call.user().await?;
         if call.request.linearizable {
@@ -27,10 +24,7 @@ impl Cluster for Gateway {
         Ok(Response::new(MemberListResponse { header, members: self.members() }))
     }
 
-    async fn member_add(
-        &self,
-        request: Request<MemberAddRequest>,
-    ) -> Result<Response<MemberAddResponse>, Status> {
+    async fn member_add(&self, request: Request<MemberAddRequest>) -> Reply<MemberAddResponse> {
         let call = self.admit(request).await?;
         call.root().await?;
         let address = address(&call.request.peer_ur_ls).map_err(control)?;
@@ -45,7 +39,7 @@ impl Cluster for Gateway {
     async fn member_remove(
         &self,
         request: Request<MemberRemoveRequest>,
-    ) -> Result<Response<MemberRemoveResponse>, Status> {
+    ) -> Reply<MemberRemoveResponse> {
         let call = self.admit(request).await?;
         call.root().await?;
         self.control.remove_member(call.request.id).await.map_err(control)?;
@@ -56,7 +50,7 @@ impl Cluster for Gateway {
     async fn member_update(
         &self,
         request: Request<MemberUpdateRequest>,
-    ) -> Result<Response<MemberUpdateResponse>, Status> {
+    ) -> Reply<MemberUpdateResponse> {
         let call = self.admit(request).await?;
         call.root().await?;
         let address = address(&call.request.peer_ur_ls).map_err(control)?;
@@ -68,7 +62,7 @@ impl Cluster for Gateway {
     async fn member_promote(
         &self,
         request: Request<MemberPromoteRequest>,
-    ) -> Result<Response<MemberPromoteResponse>, Status> {
+    ) -> Reply<MemberPromoteResponse> {
         let call = self.admit(request).await?;
         call.root().await?;
         self.control.promote_member(call.request.id).await.map_err(control)?;

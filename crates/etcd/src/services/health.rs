@@ -6,7 +6,7 @@ use futures::stream::{self, BoxStream, StreamExt};
 use tokio::time;
 use tonic::{Request, Response, Status, async_trait};
 
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, Reply};
 use crate::proto::health::health_check_response::ServingStatus;
 use crate::proto::health::health_server::Health;
 use crate::proto::health::{HealthCheckRequest, HealthCheckResponse};
@@ -16,20 +16,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[async_trait]
 impl Health for Gateway {
-    async fn check(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<HealthCheckResponse>, Status> {
+    async fn check(&self, request: Request<HealthCheckRequest>) -> Reply<HealthCheckResponse> {
         known(&request.into_inner())?;
         Ok(Response::new(HealthCheckResponse { status: self.serving().into() }))
     }
 
     type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
 
-    async fn watch(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(&self, request: Request<HealthCheckRequest>) -> Reply<Self::WatchStream> {
         known(&request.into_inner())?;
         let shutdown = self.shutdown.clone();
         let changes = stream::unfold((self.clone(), None), |(gateway, told)| async move {

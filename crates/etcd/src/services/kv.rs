@@ -6,7 +6,7 @@ use tonic::{Request, Response, Status, async_trait};
 
 use crate::convert;
 use crate::errors::status;
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, Reply};
 use crate::proto::etcdserverpb::kv_server::Kv;
 use crate::proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
@@ -16,10 +16,7 @@ use crate::services::range_stream::range_stream;
 
 #[async_trait]
 impl Kv for Gateway {
-    async fn range(
-        &self,
-        request: Request<RangeRequest>,
-    ) -> Result<Response<RangeResponse>, Status> {
+    async fn range(&self, request: Request<RangeRequest>) -> Reply<RangeResponse> {
         let call = self.admit(request).await?;
         let request = convert::range_request(call.request)?;
         let response = call.kv.range(request).await.map_err(status)?;
@@ -29,17 +26,14 @@ impl Kv for Gateway {
 
     type RangeStreamStream = BoxStream<'static, Result<RangeStreamResponse, Status>>;
 
-    async fn range_stream(
-        &self,
-        request: Request<RangeRequest>,
-    ) -> Result<Response<Self::RangeStreamStream>, Status> {
+    async fn range_stream(&self, request: Request<RangeRequest>) -> Reply<Self::RangeStreamStream> {
         let call = self.admit(request).await?;
         let request = convert::range_request(call.request)?;
         let permit = self.admission.range_stream()?;
         Ok(Response::new(range_stream(self.clone(), call.kv, request, permit)?))
     }
 
-    async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
+    async fn put(&self, request: Request<PutRequest>) -> Reply<PutResponse> {
         let call = self.admit(request).await?;
         let response = call.kv.put(convert::put_request(call.request)).await.map_err(status)?;
         let header = self.header(response.header);
@@ -49,7 +43,7 @@ impl Kv for Gateway {
     async fn delete_range(
         &self,
         request: Request<DeleteRangeRequest>,
-    ) -> Result<Response<DeleteRangeResponse>, Status> {
+    ) -> Reply<DeleteRangeResponse> {
         let call = self.admit(request).await?;
         let request = convert::delete_request(call.request);
         let response = call.kv.delete_range(request).await.map_err(status)?;
@@ -57,7 +51,7 @@ impl Kv for Gateway {
         Ok(Response::new(convert::delete_response(response, header)))
     }
 
-    async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
+    async fn txn(&self, request: Request<TxnRequest>) -> Reply<TxnResponse> {
         let call = self.admit(request).await?;
         let request = convert::txn_request(call.request)?;
         if request.operations() > self.options.txn_operations_max {
@@ -68,10 +62,7 @@ impl Kv for Gateway {
         Ok(Response::new(convert::txn_response(response, header)))
     }
 
-    async fn compact(
-        &self,
-        request: Request<CompactionRequest>,
-    ) -> Result<Response<CompactionResponse>, Status> {
+    async fn compact(&self, request: Request<CompactionRequest>) -> Reply<CompactionResponse> {
         let call = self.admit(request).await?;
         let request = convert::compact_request(call.request);
         let response = call.kv.compact(request).await.map_err(status)?;

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 use crate::errors::{self, status};
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, Reply};
 use crate::proto::etcdserverpb::lease_server::Lease;
 use crate::proto::etcdserverpb::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
@@ -22,10 +22,7 @@ const KEEP_ALIVES_IN_WORK_MAX: usize = 64;
 
 #[async_trait]
 impl Lease for Gateway {
-    async fn lease_grant(
-        &self,
-        request: Request<LeaseGrantRequest>,
-    ) -> Result<Response<LeaseGrantResponse>, Status> {
+    async fn lease_grant(&self, request: Request<LeaseGrantRequest>) -> Reply<LeaseGrantResponse> {
         let call = self.admit(request).await?;
         let request = kv::LeaseGrantRequest {
             id: kv::LeaseId(call.request.id),
@@ -43,7 +40,7 @@ impl Lease for Gateway {
     async fn lease_revoke(
         &self,
         request: Request<LeaseRevokeRequest>,
-    ) -> Result<Response<LeaseRevokeResponse>, Status> {
+    ) -> Reply<LeaseRevokeResponse> {
         let call = self.admit(request).await?;
         let response = call.kv.lease_revoke(kv::LeaseId(call.request.id)).await.map_err(status)?;
         Ok(Response::new(LeaseRevokeResponse { header: self.header(response.header) }))
@@ -54,7 +51,7 @@ impl Lease for Gateway {
     async fn lease_keep_alive(
         &self,
         request: Request<Streaming<LeaseKeepAliveRequest>>,
-    ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
+    ) -> Reply<Self::LeaseKeepAliveStream> {
         let stream = self.admit_stream(request).await?;
         let (gateway, kv) = (self.clone(), stream.kv);
         let shutdown = self.shutdown.clone();
@@ -70,7 +67,7 @@ impl Lease for Gateway {
     async fn lease_time_to_live(
         &self,
         request: Request<LeaseTimeToLiveRequest>,
-    ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
+    ) -> Reply<LeaseTimeToLiveResponse> {
         let call = self.admit(request).await?;
         let request = kv::LeaseTimeToLiveRequest {
             id: kv::LeaseId(call.request.id),
@@ -89,7 +86,7 @@ impl Lease for Gateway {
     async fn lease_leases(
         &self,
         request: Request<LeaseLeasesRequest>,
-    ) -> Result<Response<LeaseLeasesResponse>, Status> {
+    ) -> Reply<LeaseLeasesResponse> {
         let call = self.admit(request).await?;
         let response = call.kv.leases().await.map_err(status)?;
         let leases = response.leases.into_iter().map(|lease| LeaseStatus { id: lease.0 });

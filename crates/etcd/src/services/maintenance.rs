@@ -8,7 +8,7 @@ use tracing::debug;
 use super::snapshot;
 use crate::convert::{number, revision};
 use crate::errors::{self, control, status};
-use crate::gateway::{Gateway, identified, present, require};
+use crate::gateway::{Gateway, Reply, identified, present, require};
 use crate::proto::etcdserverpb::alarm_request::AlarmAction;
 use crate::proto::etcdserverpb::downgrade_request::DowngradeAction;
 use crate::proto::etcdserverpb::maintenance_server::Maintenance;
@@ -24,10 +24,7 @@ use crate::{AlarmKind, ControlError, version};
 impl Maintenance for Gateway {
     /// An alarm says how things are, and ends when they are better: raising or clearing one by hand
     /// changes nothing, and answers with those that there are.
-    async fn alarm(
-        &self,
-        request: Request<AlarmRequest>,
-    ) -> Result<Response<AlarmResponse>, Status> {
+    async fn alarm(&self, request: Request<AlarmRequest>) -> Reply<AlarmResponse> {
         let call = self.admit(request).await?;
         match call.request.action() {
             AlarmAction::Get => call.user().await?,
@@ -52,10 +49,7 @@ impl Maintenance for Gateway {
     }
 
     /// Answers whatever state this node is in, as its last resort for a diagnosis.
-    async fn status(
-        &self,
-        request: Request<StatusRequest>,
-    ) -> Result<Response<StatusResponse>, Status> {
+    async fn status(&self, request: Request<StatusRequest>) -> Reply<StatusResponse> {
         let kv = self.store(request.metadata(), request.extensions()).await?;
         let kv = identified(kv, request.metadata()).await.map_err(errors::status)?;
         require(&*kv, AuthQuery::IsUser).await?;
@@ -98,26 +92,20 @@ impl Maintenance for Gateway {
     }
 
     /// The table gives space back by itself.
-    async fn defragment(
-        &self,
-        request: Request<DefragmentRequest>,
-    ) -> Result<Response<DefragmentResponse>, Status> {
+    async fn defragment(&self, request: Request<DefragmentRequest>) -> Reply<DefragmentResponse> {
         let call = self.admit(request).await?;
         call.root().await?;
         Ok(Response::new(DefragmentResponse { header: self.cluster_header() }))
     }
 
-    async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
+    async fn hash(&self, request: Request<HashRequest>) -> Reply<HashResponse> {
         let call = self.admit(request).await?;
         call.root().await?;
         let hashed = call.kv.hash(HashScope::Everything).await.map_err(status)?;
         Ok(Response::new(HashResponse { header: self.header(hashed.header), hash: hashed.hash }))
     }
 
-    async fn hash_kv(
-        &self,
-        request: Request<HashKvRequest>,
-    ) -> Result<Response<HashKvResponse>, Status> {
+    async fn hash_kv(&self, request: Request<HashKvRequest>) -> Reply<HashKvResponse> {
         let call = self.admit(request).await?;
         call.root().await?;
         let scope = HashScope::History(revision(call.request.revision));
@@ -132,20 +120,14 @@ impl Maintenance for Gateway {
 
     type SnapshotStream = BoxStream<'static, Result<SnapshotResponse, Status>>;
 
-    async fn snapshot(
-        &self,
-        request: Request<SnapshotRequest>,
-    ) -> Result<Response<Self::SnapshotStream>, Status> {
+    async fn snapshot(&self, request: Request<SnapshotRequest>) -> Reply<Self::SnapshotStream> {
         let call = self.admit(request).await?;
         call.root().await?;
         Ok(Response::new(snapshot::stream(self, &*call.kv).await?))
     }
 
     /// Only the leader is asked; clients find it by [`status`](Self::status).
-    async fn move_leader(
-        &self,
-        request: Request<MoveLeaderRequest>,
-    ) -> Result<Response<MoveLeaderResponse>, Status> {
+    async fn move_leader(&self, request: Request<MoveLeaderRequest>) -> Reply<MoveLeaderResponse> {
         let call = self.admit(request).await?;
         call.root().await?;
         if self.cluster.leader() != Some(self.cluster.member_id()) {
@@ -156,10 +138,7 @@ impl Maintenance for Gateway {
     }
 
     /// Notes the wish of operators and tells it to them; nothing is stored differently for it.
-    async fn downgrade(
-        &self,
-        request: Request<DowngradeRequest>,
-    ) -> Result<Response<DowngradeResponse>, Status> {
+    async fn downgrade(&self, request: Request<DowngradeRequest>) -> Reply<DowngradeResponse> {
         let call = self.admit(request).await?;
         call.root().await?;
         let request = &call.request;

@@ -5,7 +5,7 @@ use onefold_kv::{KeyValue, LeaseId};
 use onefold_types::Revision;
 use prost::Message;
 
-use crate::convert::{number, revision};
+use crate::convert::{key_value, revision};
 use crate::proto::mvccpb;
 
 pub(super) const KEY: &[u8] = b"key";
@@ -108,14 +108,7 @@ pub(super) fn encode_record(kv: KeyValue, is_deletion: bool) -> Vec<u8> {
     let record = if is_deletion {
         mvccpb::KeyValue { key: kv.key, ..Default::default() }
     } else {
-        mvccpb::KeyValue {
-            key: kv.key,
-            create_revision: number(kv.create_revision.get()),
-            mod_revision: number(kv.mod_revision.get()),
-            version: number(kv.version),
-            value: kv.value,
-            lease: kv.lease.0,
-        }
+        key_value(kv)
     };
     record.encode_to_vec()
 }

@@ -21,7 +21,7 @@ mod session;
 use futures::stream::BoxStream;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, Reply};
 use crate::proto::etcdserverpb::watch_server::Watch;
 use crate::proto::etcdserverpb::{WatchRequest, WatchResponse};
 use session::Session;
@@ -30,10 +30,7 @@ use session::Session;
 impl Watch for Gateway {
     type WatchStream = BoxStream<'static, Result<WatchResponse, Status>>;
 
-    async fn watch(
-        &self,
-        request: Request<Streaming<WatchRequest>>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(&self, request: Request<Streaming<WatchRequest>>) -> Reply<Self::WatchStream> {
         let stream = self.admit_stream(request).await?;
         let (answers, queue) = answers::queue();
         let counted = self.metrics.watch_streams.count();

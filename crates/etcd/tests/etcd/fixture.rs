@@ -1,6 +1,5 @@
 //! One node that serves the API, and clients of it.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -21,12 +20,9 @@ use onefold_etcd::proto::v3lockpb::lock_client::LockClient;
 use onefold_etcd::{
     Alarm, ClusterView, Member, Options, PeerView, ServeError, StatusView, serve_with,
 };
-use onefold_kv::{Feed, KvError, KvOptions, KvStore, LocalKv};
-use onefold_log::{Log, LogOptions};
-use onefold_replica::{Formation, GroupSpec, Host, HostConfig};
-use onefold_table::MemoryTable;
-use onefold_transport::{Identity, IdentityCell, Peers};
-use onefold_types::{ClusterId, DurationHistogram, GroupId, NodeId};
+use onefold_kv::KvError;
+use onefold_kv::testing::Replica;
+use onefold_types::DurationHistogram;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -144,7 +140,7 @@ pub(crate) struct Node {
     store: Arc<Faulty>,
     shutdown: CancellationToken,
     server: JoinHandle<Result<(), ServeError>>,
-    host: Host,
+    replica: Replica,
     _folder: TempDir,
 }
 
@@ -155,8 +151,8 @@ impl Node {
 
     pub(crate) async fn start_with(options: Options) -> Self {
         let folder = tempfile::tempdir().expect("a folder for the test");
-        let (host, kv) = store(&folder).await;
-        let store = Arc::new(Faulty::new(kv));
+        let replica = Replica::alone(&folder.path().join("log")).await;
+        let store = Arc::new(Faulty::new(replica.kv.clone()));
         let view = Arc::new(TestView::default());
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("a bound listener has an address");
@@ -172,7 +168,7 @@ impl Node {
         );
         let server = tokio::spawn(server);
         let channel = connect(address).await;
-        Self { address, view, control, channel, store, shutdown, server, host, _folder: folder }
+        Self { address, view, control, channel, store, shutdown, server, replica, _folder: folder }
     }
 
     /// Makes the store answer this to everything.
@@ -191,7 +187,7 @@ impl Node {
         drop(self.channel);
         let ended = tokio::time::timeout(LONG, self.server).await.expect("serving ends");
         ended.expect("it does not panic").expect("it ends well");
-        self.host.shutdown().await;
+        self.replica.host.shutdown().await;
     }
 
     pub(crate) fn stopping(&self) {
@@ -268,29 +264,6 @@ impl Node {
 pub(crate) async fn connect(address: SocketAddr) -> Channel {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("a good address");
     endpoint.connect().await.expect("the node listens")
-}
-
-async fn store(folder: &TempDir) -> (Host, LocalKv) {
-    let node = NodeId(MEMBER);
-    let identity = Identity::node(ClusterId(CLUSTER), node);
-    let peers =
-        Peers::new(Arc::new(IdentityCell::new(identity)), onefold_transport::Limits::default());
-    let options = LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() };
-    let (log, recovered) = Log::open(&folder.path().join("log"), options).expect("a fresh log");
-    let feed = Feed::default();
-    let group = GroupSpec::new(
-        GroupId::KV,
-        Formation::Founders(BTreeSet::from([node])),
-        Box::new(KvStore::new(feed.clone())),
-    );
-    let table = Arc::new(MemoryTable::new());
-    let config = HostConfig::new(node);
-    let host = Host::start(config, log, recovered, table, peers.clone(), vec![group]);
-    let host = host.expect("a fresh folder is good");
-    let group = host.group(GroupId::KV).expect("it was just given");
-    let mut leadership = group.leadership();
-    leadership.wait_for(|leadership| leadership.is_self).await.expect("the host runs");
-    (host, LocalKv::start(group, feed, peers, KvOptions::default()))
 }
 
 pub(crate) fn bytes(text: &str) -> Bytes {

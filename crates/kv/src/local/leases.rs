@@ -2,23 +2,18 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
 use onefold_kv_core::leader::{Duty, Found};
 use onefold_kv_core::store::question::{Question, Status};
-use onefold_replica::Leadership;
 use onefold_table::SpaceView;
-use onefold_transport::{Class, Method};
-use onefold_types::{NodeId, Term};
-use tokio::time::{Instant, sleep};
+use onefold_transport::{LeaderSearch, Method};
+use onefold_types::Term;
+use tokio::time::Instant;
 
 use super::{LocalKv, propose};
 use crate::limits::REQUEST_TIMEOUT;
 use crate::remote::error_of_call;
 use crate::remote::methods::At;
 use crate::{Caller, KvError, LeaseId, LeaseKeepAliveResponse};
-
-/// Rest between two attempts to find the leader.
-const LEADER_RETRY: Duration = Duration::from_millis(20);
 
 impl LocalKv {
     /// Renews a lease in this node's book; it must lead.
@@ -93,43 +88,26 @@ impl LocalKv {
     {
         let until = Instant::now() + REQUEST_TIMEOUT;
         let mut last = KvError::Unavailable { reason: "no leader is known".to_owned() };
-        while Instant::now() < until {
-            let leadership = *self.inner.leadership.borrow();
-            if leadership.is_self {
+        let mut search = LeaderSearch::new(self.inner.leadership.clone(), until);
+        while search.next_attempt().await {
+            let Some(leader) = search.leader() else { continue };
+            if self.inner.leadership.borrow().is_self {
                 match here().await {
-                    Ok(answer) => return Ok(answer),
                     // It may have lost the leadership meanwhile, and another one has it.
                     Err(error) if error.is_worth_another_try() => last = error,
-                    Err(error) => return Err(error),
+                    answer => return answer,
                 }
-            } else if let Some(leader) = leadership.leader {
-                let caller = Caller::Trusted;
-                let request = At { group: self.group(), caller, request: id };
-                let left = until.saturating_duration_since(Instant::now());
-                let peers = &self.inner.peers;
-                let asked = peers.call::<M>(leader, Class::Call, &request, Bytes::new(), left);
-                tokio::select! {
-                    answer = asked => match answer {
-                        Ok((answer, _)) => return Ok(answer),
-                        Err(error) => last = error_of_call(error),
-                    },
-                    // One that stands still would hold what is asked for until it is too late.
-                    () = self.succeeded(leader) => continue,
+            } else {
+                let request = At { group: self.group(), caller: Caller::Trusted, request: id };
+                let asked = self.inner.peers.ask::<M>(leader, &request, search.time_left());
+                match search.unless_deposed(leader, asked).await {
+                    Some(Ok(answer)) => return Ok(answer),
+                    Some(Err(error)) => last = error_of_call(error),
+                    None => {}
                 }
             }
-            sleep(LEADER_RETRY).await;
         }
         Err(last)
-    }
-
-    /// Returns when another node than this one leads.
-    async fn succeeded(&self, leader: NodeId) {
-        let mut leadership = self.inner.leadership.clone();
-        let is_other = |now: &Leadership| now.leader.is_some_and(|other| other != leader);
-        if leadership.wait_for(is_other).await.is_err() {
-            // The group is gone; so is whoever would have told us.
-            std::future::pending::<()>().await;
-        }
     }
 }
 

@@ -1,14 +1,13 @@
 //! The client's side: any node that answers will do.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::{BufMut, Bytes, BytesMut};
-use onefold_transport::{Class, Method, Peers};
+use onefold_transport::{AnyNode, Attempts, Class, Method, Peers, Persistence, Sessions};
 use onefold_types::GroupId;
-use tokio::time::{Instant, sleep};
+use tokio::sync::Semaphore;
 
 use super::error_of_call;
 use super::methods::{
@@ -16,7 +15,6 @@ use super::methods::{
     LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, Once, Part, Poll, Put, Range,
     Status, Txn,
 };
-use super::session::Session;
 use super::watcher::PollWatcher;
 use crate::limits::{REQUEST_TIMEOUT, WATCH_WAIT_MAX};
 use crate::{
@@ -29,11 +27,8 @@ use crate::{
     WatchPoll, WatchRequest, Watcher,
 };
 
-/// Rest after every address has failed, doubled each round up to [`RETRY_MAX`].
-const RETRY_MIN: Duration = Duration::from_millis(20);
-
-/// Longest rest between two rounds over the addresses.
-const RETRY_MAX: Duration = Duration::from_millis(500);
+/// Commands of one client under way at once. A group remembers more answers of a session than that.
+const COMMANDS_MAX: usize = 256;
 
 /// How long one node may take for one attempt: a node that does not answer is worth another one's
 /// try within the request's time.
@@ -50,20 +45,18 @@ pub struct RemoteKv {
 }
 
 struct Inner {
-    peers: Peers,
+    nodes: AnyNode,
     group: GroupId,
-    addresses: Vec<String>,
-    /// The address that answered last.
-    current: AtomicUsize,
-    session: Session,
+    sessions: Sessions,
+    commands: Semaphore,
 }
 
 impl RemoteKv {
     /// Reaches the keyspace of `group` through the nodes at these peer addresses, `host:port`.
     pub fn new(peers: Peers, group: GroupId, addresses: Vec<String>) -> Self {
-        let current = AtomicUsize::new(0);
-        let session = Session::new();
-        let inner = Arc::new(Inner { peers, group, addresses, current, session });
+        let nodes = AnyNode::new(peers, addresses);
+        let (sessions, commands) = (Sessions::new(COMMANDS_MAX), Semaphore::new(COMMANDS_MAX));
+        let inner = Arc::new(Inner { nodes, group, sessions, commands });
         Self { inner, caller: Caller::Trusted }
     }
 
@@ -76,7 +69,7 @@ impl RemoteKv {
         At { group: self.inner.group, caller: self.caller.clone(), request }
     }
 
-    /// The same for what changes nothing: nobody has to look whether it did.
+    /// Calls for what changes nothing: nobody has to look whether it did.
     async fn read<M: Method>(&self, request: &M::Request) -> Result<M::Response, KvError> {
         self.call::<M>(request).await.map_err(|error| match error {
             KvError::TimedOut { reason } => KvError::Unavailable { reason },
@@ -94,39 +87,14 @@ impl RemoteKv {
         request: &M::Request,
         attempt: Duration,
     ) -> Result<M::Response, KvError> {
-        let until = Instant::now() + REQUEST_TIMEOUT.max(attempt);
-        let mut rest = RETRY_MIN;
-        let mut last = KvError::Unavailable { reason: "no address of a node is given".to_owned() };
-        loop {
-            for _ in 0..self.inner.addresses.len() {
-                let at = self.inner.current.load(Ordering::Relaxed) % self.inner.addresses.len();
-                let time = attempt.min(until.saturating_duration_since(Instant::now()));
-                if time.is_zero() {
-                    return Err(last);
-                }
-                let address = &self.inner.addresses[at];
-                let peers = &self.inner.peers;
-                let answer =
-                    peers.call_address::<M>(address, Class::Call, request, Bytes::new(), time);
-                let error = match answer.await {
-                    Ok((response, _)) => return Ok(response),
-                    Err(error) => error_of_call(error),
-                };
-                if !error.is_worth_another_try() {
-                    return Err(error);
-                }
-                last = error;
-                // Another call may have found a better one meanwhile.
-                let next = (at + 1) % self.inner.addresses.len();
-                let relaxed = Ordering::Relaxed;
-                let _ = self.inner.current.compare_exchange(at, next, relaxed, relaxed);
-            }
-            if self.inner.addresses.is_empty() || Instant::now() + rest >= until {
-                return Err(last);
-            }
-            sleep(rest).await;
-            rest = (2 * rest).min(RETRY_MAX);
-        }
+        let attempts = Attempts {
+            class: Class::Call,
+            timeout: attempt,
+            persistence: Persistence::Within(REQUEST_TIMEOUT.max(attempt)),
+            is_final: |error| !error_of_call(error.clone().into()).is_worth_another_try(),
+        };
+        let reply = self.inner.nodes.call::<M>(request, Bytes::new(), attempts).await;
+        Ok(reply.map_err(error_of_call)?.response)
     }
 
     /// Sends a command until it is answered, executed once.
@@ -134,8 +102,9 @@ impl RemoteKv {
     where
         M: Method<Request = Once<T>>,
     {
-        let number = self.inner.session.number().await;
-        let session = Some(number.tag());
+        let _room = self.inner.commands.acquire().await.expect("the semaphore is never closed");
+        let turn = self.inner.sessions.turn();
+        let session = Some(turn.tag());
         let (group, caller) = (self.inner.group, self.caller.clone());
         self.call::<M>(&Once { group, caller, session, request }).await
     }

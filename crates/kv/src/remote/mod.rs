@@ -6,7 +6,6 @@ mod keyspaces;
 pub(crate) mod methods;
 #[cfg(feature = "node")]
 mod serve;
-mod session;
 mod watcher;
 
 #[cfg(feature = "node")]

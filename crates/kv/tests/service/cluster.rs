@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use onefold_kv::testing::Replica;
 use onefold_kv::{
-    Event, EventKind, Feed, Keyspaces, Kv, KvOptions, KvStore, LocalKv, PutRequest, RangeRequest,
-    RemoteKv, Watcher, register,
+    Event, EventKind, Keyspaces, Kv, KvOptions, LocalKv, PutRequest, RangeRequest, RemoteKv,
+    Watcher, register,
 };
-use onefold_log::{Log, LogOptions};
-use onefold_replica::{Formation, Group, GroupSpec, Host, HostConfig};
-use onefold_table::MemoryTable;
+use onefold_replica::{Group, Host};
 use onefold_transport::{Identity, IdentityCell, Limits, Peers, Router, Server};
 use onefold_types::{ClusterId, GroupId, NodeId, Revision};
 use tempfile::TempDir;
@@ -63,11 +62,7 @@ impl Cluster {
     /// The address of a node that has no replica, and passes on what it is asked.
     pub(crate) async fn outsider(&self) -> String {
         let node = id(self.addresses.len());
-        let identity = Arc::new(IdentityCell::new(Identity::node(ClusterId(1), node)));
-        let peers = Peers::new(identity.clone(), Limits::default());
-        for (other, address) in self.addresses.iter().enumerate() {
-            peers.set_address(id(other), address.clone());
-        }
+        let (identity, peers) = self.peers_of(node);
         let keyspaces = Keyspaces::default();
         keyspaces.there(GroupId::KV, (0..self.addresses.len()).map(id).collect());
         let mut router = Router::default();
@@ -84,28 +79,22 @@ impl Cluster {
         RemoteKv::new(Peers::new(identity, Limits::default()), GroupId::KV, vec![address])
     }
 
-    fn run(&self, place: usize, server: Server) -> Node {
-        let node = id(place);
+    fn peers_of(&self, node: NodeId) -> (Arc<IdentityCell>, Peers) {
         let identity = Arc::new(IdentityCell::new(Identity::node(ClusterId(1), node)));
         let peers = Peers::new(identity.clone(), Limits::default());
         for (other, address) in self.addresses.iter().enumerate() {
             peers.set_address(id(other), address.clone());
         }
-        let options = LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() };
-        let (log, recovered) = Log::open(self.folders[place].path(), options).expect("a good log");
-        let feed = Feed::default();
-        let spec = GroupSpec::new(
-            GroupId::KV,
-            Formation::Founders((0..self.addresses.len()).map(id).collect()),
-            Box::new(KvStore::new(feed.clone())),
-        );
-        // A table in memory is lost with the process: a restart applies the whole log again.
-        let table = Arc::new(MemoryTable::new());
-        let config = HostConfig::new(node);
-        let host = Host::start(config, log, recovered, table, peers.clone(), vec![spec])
-            .expect("a good folder");
-        let group = host.group(GroupId::KV).expect("the node hosts the group");
-        let kv = LocalKv::start(group, feed, peers.clone(), self.options);
+        (identity, peers)
+    }
+
+    fn run(&self, place: usize, server: Server) -> Node {
+        let node = id(place);
+        let (identity, peers) = self.peers_of(node);
+        let founders = (0..self.addresses.len()).map(id).collect();
+        let folder = self.folders[place].path();
+        let Replica { host, kv } =
+            Replica::start(folder, node, founders, peers.clone(), self.options);
         let mut router = Router::default();
         host.register(&mut router);
         let keyspaces = Keyspaces::default();

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::error::MapReduceError;
 use super::limits::{
     INPUT_PATHS_MAX, REDUCE_TASKS_MAX, SHIPPED_BYTES_MAX, SPEC_BYTES_MAX, SPLIT_BYTES_MAX,
     TASK_TIMEOUT_DEFAULT,
 };
+use super::{Counters, JobId, JobStatus, JobSummary, MapReduceError, Phase, TaskCounts};
 
 /// The user's code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,6 +105,29 @@ impl JobSpec {
         match self.broken_rule() {
             None => Ok(()),
             Some(reason) => Err(MapReduceError::Invalid { reason }),
+        }
+    }
+
+    /// The status of a job that was just accepted.
+    pub(crate) fn first_status(&self, job: JobId, submitted: Timestamp) -> JobStatus {
+        JobStatus {
+            summary: JobSummary {
+                job,
+                name: self.name.clone(),
+                phase: Phase::Preparing,
+                maps: TaskCounts::default(),
+                reduces: TaskCounts::default(),
+                submitted,
+                started: None,
+                ended: None,
+            },
+            output: self.output.clone(),
+            input_bytes: 0,
+            counters: Counters::default(),
+            failed_attempts: 0,
+            failures: Vec::new(),
+            workers: 0,
+            error: None,
         }
     }
 

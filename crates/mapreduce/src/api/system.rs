@@ -5,9 +5,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use super::error::MapReduceError;
 use super::spec::JobSpec;
-use super::status::{AttemptLog, JobId, JobStatus, JobSummary, TaskName};
+use super::{AttemptLog, JobId, JobStatus, JobSummary, MapReduceError, TaskName};
 
 /// Which logs to show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -18,9 +18,7 @@ use super::records::{
     splits_prefix, state_key, token_key,
 };
 use crate::api::limits::{JOBS_ACTIVE_MAX, JOBS_KEPT_MAX};
-use crate::api::{
-    Counters, JobId, JobPage, JobSpec, JobStatus, JobSummary, MapReduceError, Phase, TaskCounts,
-};
+use crate::api::{JobId, JobPage, JobSpec, JobStatus, JobSummary, MapReduceError};
 use crate::input::MapInput;
 use crate::job::TaskRecord;
 
@@ -363,23 +361,5 @@ pub(super) fn put_end(status: &JobStatus) -> Vec<Operation> {
 }
 
 fn first_status(job: JobId, record: &SpecRecord) -> JobStatus {
-    JobStatus {
-        summary: JobSummary {
-            job,
-            name: record.spec.name.clone(),
-            phase: Phase::Preparing,
-            maps: TaskCounts::default(),
-            reduces: TaskCounts::default(),
-            submitted: record.submitted,
-            started: None,
-            ended: None,
-        },
-        output: record.spec.output.clone(),
-        input_bytes: 0,
-        counters: Counters::default(),
-        failed_attempts: 0,
-        failures: Vec::new(),
-        workers: 0,
-        error: None,
-    }
+    record.spec.first_status(job, record.submitted)
 }

@@ -2,21 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex};
 use std::thread::Scope;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
-use onefold_types::{NodeId, Timestamp};
+use onefold_types::NodeId;
 
 use super::files::DiskFiles;
 use super::find::splits;
 use super::output::{Output, Place};
-use crate::api::{
-    Counters, JobId, JobSpec, JobStatus, JobSummary, MapReduceError, Phase, TaskCounts, TaskKind,
-    TaskName,
-};
+use crate::api::{JobId, JobSpec, JobStatus, MapReduceError, Phase, TaskKind, TaskName};
 use crate::input::MapInput;
 use crate::job::{
     Action, AttemptId, AttemptName, AttemptReport, Heartbeat, Job, MapSource, Outcome, Report,
@@ -24,9 +21,10 @@ use crate::job::{
 };
 use crate::shuffle::{Run, Source, SourceBytes};
 use crate::task::{
-    Attempt, Log, Stop, TaskError, TaskInput, TaskLimits, carry_out, final_name, report_of,
+    Attempt, Running, TaskError, TaskInput, TaskLimits, carry_out, final_name, report_of,
     temporary_name,
 };
+use crate::timing::wall_clock;
 
 /// The one job of a local run.
 const JOB: JobId = JobId(1);
@@ -88,7 +86,10 @@ pub(super) fn run_with_limits(
     })?;
     let output = Output::create(place)?;
     let reduces = spec.reducers.unwrap_or_else(|| default_reduces(options.threads));
-    let status = first_status(&spec, &inputs);
+    let mut status = spec.first_status(JOB, wall_clock());
+    status.summary.started = Some(status.summary.submitted);
+    status.input_bytes = inputs.iter().map(MapInput::bytes).sum();
+    status.workers = 1;
     let run = LocalRun {
         files: DiskFiles { temporary: output.temporary() },
         spec: Arc::new(spec),
@@ -107,33 +108,6 @@ fn default_reduces(threads: usize) -> u32 {
     u32::try_from(threads.clamp(1, 64)).expect("it is clamped")
 }
 
-fn first_status(spec: &JobSpec, inputs: &[MapInput]) -> JobStatus {
-    JobStatus {
-        summary: JobSummary {
-            job: JOB,
-            name: spec.name.clone(),
-            phase: Phase::Preparing,
-            maps: TaskCounts::default(),
-            reduces: TaskCounts::default(),
-            submitted: now(),
-            started: Some(now()),
-            ended: None,
-        },
-        output: spec.output.clone(),
-        input_bytes: inputs.iter().map(MapInput::bytes).sum(),
-        counters: Counters::default(),
-        failed_attempts: 0,
-        failures: Vec::new(),
-        workers: 1,
-        error: None,
-    }
-}
-
-fn now() -> Timestamp {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
-}
-
 struct LocalRun {
     spec: Arc<JobSpec>,
     inputs: Vec<MapInput>,
@@ -144,13 +118,6 @@ struct LocalRun {
     output: Output,
     slots: usize,
     cancel: Arc<AtomicBool>,
-}
-
-/// An attempt under way, as the loop sees it.
-struct Running {
-    attempt: Arc<Attempt>,
-    activity: u64,
-    active: Instant,
 }
 
 impl LocalRun {
@@ -173,28 +140,28 @@ impl LocalRun {
                 let instructions = scheduler.heartbeat(&heartbeat);
                 for name in &instructions.stop {
                     if let Some(running) = running.get(name) {
-                        running.attempt.stop.stop();
+                        running.stop();
                     }
                 }
                 for work in instructions.start {
                     let name = work.name;
                     let attempt = Arc::new(self.attempt(name));
                     self.start(scope, attempt.clone(), work, reports.clone());
-                    running.insert(name, Running { attempt, activity: 0, active: Instant::now() });
+                    running.insert(name, Running::new(attempt));
                 }
                 if let Some(outcome) = self.act(&mut scheduler) {
                     break outcome;
                 }
-                update_status(&mut status, scheduler.job(JOB).expect("the job"));
+                scheduler.job(JOB).expect("the job").describe(&mut status);
                 progress(&status);
                 collect(&inbox, &mut finished);
             };
             for running in running.values() {
-                running.attempt.stop.stop();
+                running.stop();
             }
             outcome
         });
-        update_status(&mut status, scheduler.job(JOB).expect("the job"));
+        scheduler.job(JOB).expect("the job").describe(&mut status);
         self.end(&mut status, outcome);
         progress(&status);
         status
@@ -211,29 +178,17 @@ impl LocalRun {
             attempts.push(AttemptReport { name, report });
         }
         for (&name, running) in running {
-            running.watch(self.spec.task_timeout);
-            let permille = running.attempt.progress.load(Ordering::Relaxed) as u32;
-            attempts.push(AttemptReport { name, report: Report::Running { permille } });
+            running.watch();
+            attempts.push(AttemptReport { name, report: running.report() });
         }
         let slots = u32::try_from(self.slots).unwrap_or(u32::MAX);
         Heartbeat { worker: WORKER, slots, attempts, jobs: Vec::new() }
     }
 
     fn attempt(&self, name: AttemptName) -> Attempt {
-        Attempt {
-            job: name.job,
-            spec: self.spec.clone(),
-            task: name.task,
-            attempt: name.attempt,
-            maps: u32::try_from(self.inputs.len()).expect("the number of splits is bounded"),
-            reduces: self.reduces,
-            scratch: self.scratch.join(format!("{}-{}", name.task, name.attempt)),
-            limits: self.limits,
-            stop: Stop::default(),
-            progress: AtomicU64::new(0),
-            log: Mutex::new(Log::default()),
-            counters: Mutex::new(Counters::default()),
-        }
+        let maps = u32::try_from(self.inputs.len()).expect("the number of splits is bounded");
+        let scratch = self.scratch.join(format!("{}-{}", name.task, name.attempt));
+        Attempt::new(name, self.spec.clone(), maps, self.reduces, scratch, self.limits)
     }
 
     fn start<'scope, 'env: 'scope>(
@@ -322,7 +277,7 @@ impl LocalRun {
             Outcome::Failed { reason } => Err(reason),
             Outcome::Cancelled => {
                 status.summary.phase = Phase::Cancelled;
-                status.summary.ended = Some(now());
+                status.summary.ended = Some(wall_clock());
                 return;
             }
         };
@@ -333,29 +288,7 @@ impl LocalRun {
                 Phase::Failed
             }
         };
-        status.summary.ended = Some(now());
-    }
-}
-
-fn update_status(status: &mut JobStatus, job: &Job) {
-    status.summary.phase = job.phase();
-    status.summary.maps = job.counts(TaskKind::Map);
-    status.summary.reduces = job.counts(TaskKind::Reduce);
-    status.counters = job.counters().clone();
-    let (failed_attempts, failures) = job.failures();
-    status.failed_attempts = failed_attempts;
-    status.failures = failures.cloned().collect();
-}
-
-impl Running {
-    /// Stops the attempt when it has shown no sign of life for too long.
-    fn watch(&mut self, timeout: Duration) {
-        let activity = self.attempt.stop.activity();
-        if activity != self.activity {
-            (self.activity, self.active) = (activity, Instant::now());
-        } else if self.active.elapsed() >= timeout {
-            self.attempt.stop.time_out(timeout.as_secs());
-        }
+        status.summary.ended = Some(wall_clock());
     }
 }
 

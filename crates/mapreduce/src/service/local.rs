@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use futures::StreamExt;
 use onefold_files::FileSystem;
-use onefold_transport::{Class, Peers};
-use onefold_types::{NodeId, Timestamp};
+use onefold_transport::Peers;
+use onefold_types::NodeId;
 
 use super::methods::NodeLogsMethod;
 use crate::api::limits::LOGS_ANSWER_BYTES_MAX;
@@ -17,6 +16,7 @@ use crate::api::{
     AttemptLog, JobId, JobPage, JobSpec, JobStatus, LogRequest, MapReduce, MapReduceError,
 };
 use crate::coordinator::{OutputFolder, Store, find_files};
+use crate::timing::wall_clock;
 use crate::worker::Worker;
 
 /// How long a node may take to answer with its logs.
@@ -57,29 +57,16 @@ impl LocalMapReduce {
         } else if output.exists().await? {
             return Err(MapReduceError::OutputExists { path: spec.output.clone() });
         }
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now = Timestamp(u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
-        self.store.submit(&spec, token, now).await
+        self.store.submit(&spec, token, wall_clock()).await
     }
 
     async fn logs_of(&self, node: NodeId, request: LogRequest) -> Vec<AttemptLog> {
         if node == self.node {
             return self.worker.logs(request).await;
         }
-        let call = self.peers.call::<NodeLogsMethod>(
-            node,
-            Class::Call,
-            &request,
-            Bytes::new(),
-            LOGS_TIMEOUT,
-        );
-        match call.await {
-            Ok((logs, _)) => logs,
-            Err(error) => {
-                tracing::debug!(%node, %error, "no logs from this node");
-                Vec::new()
-            }
-        }
+        let logs = self.peers.ask::<NodeLogsMethod>(node, &request, LOGS_TIMEOUT).await;
+        logs.inspect_err(|error| tracing::debug!(%node, %error, "no logs from this node"))
+            .unwrap_or_default()
     }
 }
 

@@ -135,34 +135,20 @@ impl MapReduceNode {
             let worker = worker.clone();
             async move { Ok((worker.logs(request).await, Bytes::new())) }
         });
-        self.register_interface(router);
-    }
-
-    fn register_interface(&self, router: &mut Router) {
-        let local = self.local.clone();
-        router.call::<SubmitMethod, _, _>(move |_, request, _| {
-            let local = local.clone();
-            async move { answer(local.submit_as(request.spec, request.token).await) }
+        router.answer(SubmitMethod, &self.local, |local, request| async move {
+            local.submit_as(request.spec, request.token).await.map_err(to_remote)
         });
-        let local = self.local.clone();
-        router.call::<StatusMethod, _, _>(move |_, job, _| {
-            let local = local.clone();
-            async move { answer(local.status(job).await) }
+        router.answer(StatusMethod, &self.local, |local, job| async move {
+            local.status(job).await.map_err(to_remote)
         });
-        let local = self.local.clone();
-        router.call::<ListMethod, _, _>(move |_, before, _| {
-            let local = local.clone();
-            async move { answer(local.list(before).await) }
+        router.answer(ListMethod, &self.local, |local, before| async move {
+            local.list(before).await.map_err(to_remote)
         });
-        let local = self.local.clone();
-        router.call::<CancelMethod, _, _>(move |_, job, _| {
-            let local = local.clone();
-            async move { answer(local.cancel(job).await) }
+        router.answer(CancelMethod, &self.local, |local, job| async move {
+            local.cancel(job).await.map_err(to_remote)
         });
-        let local = self.local.clone();
-        router.call::<LogsMethod, _, _>(move |_, request, _| {
-            let local = local.clone();
-            async move { answer(local.logs(request).await) }
+        router.answer(LogsMethod, &self.local, |local, request| async move {
+            local.logs(request).await.map_err(to_remote)
         });
     }
 
@@ -172,8 +158,4 @@ impl MapReduceNode {
         self.tasks.close();
         self.tasks.wait().await;
     }
-}
-
-fn answer<T>(result: Result<T, MapReduceError>) -> Result<(T, Bytes), RemoteError> {
-    result.map(|response| (response, Bytes::new())).map_err(to_remote)
 }

@@ -1,12 +1,10 @@
 //! MapReduce as a client reaches it: any of some nodes will do.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use onefold_transport::{CallError, Class, Method, Peers};
-use tokio::time::{Instant, sleep};
+use onefold_transport::{AnyNode, Attempts, CallError, Class, Method, Peers, Persistence};
 
 use super::methods::{
     CancelMethod, ListMethod, LogsMethod, StatusMethod, SubmitMethod, SubmitRequest, from_remote,
@@ -15,67 +13,32 @@ use crate::api::{
     AttemptLog, JobId, JobPage, JobSpec, JobStatus, LogRequest, MapReduce, MapReduceError,
 };
 
-/// How long one node may take to answer.
-const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long the nodes are tried, one after the other.
-const PATIENCE: Duration = Duration::from_secs(20);
-
-/// Pause after all nodes were tried.
-const PAUSE: Duration = Duration::from_millis(200);
+/// How the nodes are tried, one after the other.
+const ATTEMPTS: Attempts = Attempts {
+    class: Class::Call,
+    timeout: Duration::from_secs(10),
+    persistence: Persistence::Within(Duration::from_secs(20)),
+    is_final: |error| !matches!(from_remote(error), MapReduceError::Unavailable { .. }),
+};
 
 /// A client's view of MapReduce. Every call may be made twice without harm, so each is tried again
 /// elsewhere when a node does not answer.
 pub struct RemoteMapReduce {
-    peers: Peers,
-    addresses: Vec<String>,
-    /// The address that answered last.
-    preferred: AtomicUsize,
+    nodes: AnyNode,
 }
 
 impl RemoteMapReduce {
     /// A client of the nodes at these addresses, `host:port` of their peer ports.
     pub fn new(peers: Peers, addresses: Vec<String>) -> Self {
-        Self { peers, addresses, preferred: AtomicUsize::new(0) }
+        Self { nodes: AnyNode::new(peers, addresses) }
     }
 
-    async fn call<M: Method>(&self, request: &M::Request) -> Result<M::Response, MapReduceError>
-    where
-        M::Request: Sync,
-    {
-        let deadline = Instant::now() + PATIENCE;
-        let count = self.addresses.len();
-        let mut last = MapReduceError::unavailable("no address of a node is given");
-        for turn in 0.. {
-            if count == 0 || Instant::now() >= deadline {
-                break;
-            }
-            let index = self.preferred.load(Ordering::Relaxed) % count;
-            let address = &self.addresses[index];
-            let call = self.peers.call_address::<M>(
-                address,
-                Class::Call,
-                request,
-                Bytes::new(),
-                CALL_TIMEOUT,
-            );
-            last = match call.await {
-                Ok((response, _)) => return Ok(response),
-                Err(CallError::Remote(error)) => {
-                    let error = from_remote(&error);
-                    if !matches!(error, MapReduceError::Unavailable { .. }) {
-                        return Err(error);
-                    }
-                    error
-                }
-                Err(error) => MapReduceError::unavailable(error),
-            };
-            self.preferred.store(index + 1, Ordering::Relaxed);
-            if turn % count == count - 1 {
-                sleep(PAUSE).await;
-            }
+    async fn call<M: Method>(&self, request: &M::Request) -> Result<M::Response, MapReduceError> {
+        match self.nodes.call::<M>(request, Bytes::new(), ATTEMPTS).await {
+            Ok(reply) => Ok(reply.response),
+            Err(CallError::Remote(error)) => Err(from_remote(&error)),
+            Err(error) => Err(MapReduceError::unavailable(error)),
         }
-        Err(last)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use super::log::Log;
 use super::stop::Stop;
@@ -11,7 +12,7 @@ use crate::api::limits::{
     RECORD_BYTES_MAX, SORT_BYTES_DEFAULT, USER_COUNTERS_MAX,
 };
 use crate::api::{Counters, JobId, JobSpec, TaskName};
-use crate::job::AttemptId;
+use crate::job::{AttemptId, AttemptName, Report};
 use crate::shuffle::CollectorLimits;
 
 /// Memory that one task may use for its data, and how many runs it reads at once.
@@ -77,6 +78,33 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
+    /// An attempt that has done nothing yet.
+    pub(crate) fn new(
+        name: AttemptName,
+        spec: Arc<JobSpec>,
+        maps: u32,
+        reduces: u32,
+        scratch: PathBuf,
+        limits: TaskLimits,
+    ) -> Self {
+        let AttemptName { job, task, attempt } = name;
+        let (stop, progress, log, counters) = Default::default();
+        Self {
+            job,
+            spec,
+            task,
+            attempt,
+            maps,
+            reduces,
+            scratch,
+            limits,
+            stop,
+            progress,
+            log,
+            counters,
+        }
+    }
+
     /// `job-000017-m-00003-5.1`.
     pub(crate) fn name(&self) -> String {
         format!("{}-{}-{}", self.job, self.task, self.attempt)
@@ -116,5 +144,37 @@ impl Attempt {
 
     pub(crate) fn lock_counters(&self) -> MutexGuard<'_, Counters> {
         self.counters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// An attempt under way, as whoever started it sees it.
+pub(crate) struct Running {
+    attempt: Arc<Attempt>,
+    activity: u64,
+    active: Instant,
+}
+
+impl Running {
+    pub(crate) fn new(attempt: Arc<Attempt>) -> Self {
+        Self { attempt, activity: 0, active: Instant::now() }
+    }
+
+    /// Stops the attempt when it has shown no sign of life for too long.
+    pub(crate) fn watch(&mut self) {
+        let (activity, timeout) = (self.attempt.stop.activity(), self.attempt.spec.task_timeout);
+        if activity != self.activity {
+            (self.activity, self.active) = (activity, Instant::now());
+        } else if self.active.elapsed() >= timeout {
+            self.attempt.stop.time_out(timeout.as_secs());
+        }
+    }
+
+    pub(crate) fn report(&self) -> Report {
+        let permille = self.attempt.progress.load(Ordering::Relaxed);
+        Report::Running { permille: u32::try_from(permille).unwrap_or(1000) }
+    }
+
+    pub(crate) fn stop(&self) {
+        self.attempt.stop.stop();
     }
 }

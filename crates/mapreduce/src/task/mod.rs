@@ -19,10 +19,9 @@ mod stop;
 #[cfg(test)]
 pub(crate) mod testing;
 
-pub(crate) use attempt::{Attempt, TaskLimits};
+pub(crate) use attempt::{Attempt, Running, TaskLimits};
 pub(crate) use error::TaskError;
 pub(crate) use files::{InputFile, OutputFile, Pieces, TaskFiles};
-pub(crate) use log::Log;
 pub(crate) use map::LineMapper;
 pub(crate) use outcome::{TaskInput, carry_out, report_of};
 pub(crate) use part::{Part, final_name, temporary_name};

@@ -2,16 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_files::FileSystem;
-use onefold_transport::{Class, Peers, RemoteError};
+use onefold_transport::{Peers, RemoteError};
 use onefold_types::NodeId;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -19,11 +17,11 @@ use super::attempts::Workshop;
 use super::folder::Folder;
 use super::serve::{FetchRequest, FetchResponse, read_piece};
 use crate::api::limits::LOGS_ANSWER_BYTES_MAX;
-use crate::api::{AttemptLog, Counters, JobId, JobSpec, LogRequest, MapReduceError};
+use crate::api::{AttemptLog, JobId, JobSpec, LogRequest, MapReduceError};
 use crate::coordinator::{Coordinator, HeartbeatReply, WorkOrder};
 use crate::job::{AttemptName, AttemptReport, Heartbeat, Report, WorkerId};
 use crate::service::HeartbeatMethod;
-use crate::task::{Attempt, Log, Stop, TaskLimits};
+use crate::task::{Attempt, Running, TaskLimits};
 use crate::timing::Timing;
 
 /// How long a heartbeat may take.
@@ -108,13 +106,6 @@ struct KnownJob {
     started: BTreeSet<AttemptName>,
 }
 
-/// An attempt under way.
-struct Running {
-    attempt: Arc<Attempt>,
-    activity: u64,
-    active: Instant,
-}
-
 struct Loop {
     workshop: Workshop,
     slots: u32,
@@ -142,14 +133,14 @@ impl Loop {
             while let Some(ended) = self.attempts.try_join_next() {
                 self.take_ended(ended);
             }
-            self.watch_attempts();
+            self.running.values_mut().for_each(Running::watch);
             tokio::select! {
                 () = stop.cancelled() => break,
                 () = self.beat() => {}
             }
         }
         for running in self.running.values() {
-            running.attempt.stop.stop();
+            running.stop();
         }
         while self.attempts.join_next().await.is_some() {}
     }
@@ -164,19 +155,6 @@ impl Loop {
         }
     }
 
-    /// Stops attempts that have shown no sign of life for too long.
-    fn watch_attempts(&mut self) {
-        for running in self.running.values_mut() {
-            let activity = running.attempt.stop.activity();
-            let timeout = running.attempt.spec.task_timeout;
-            if activity != running.activity {
-                (running.activity, running.active) = (activity, Instant::now());
-            } else if running.active.elapsed() >= timeout {
-                running.attempt.stop.time_out(timeout.as_secs());
-            }
-        }
-    }
-
     async fn beat(&mut self) {
         let Some(elected) = self.coordinator.leadership() else { return };
         let heartbeat = self.heartbeat();
@@ -184,20 +162,12 @@ impl Loop {
             let reply = self.coordinator.heartbeat(heartbeat);
             tokio::time::timeout(HEARTBEAT_TIMEOUT, reply).await.ok().flatten()
         } else {
-            let call = self.workshop.peers.call::<HeartbeatMethod>(
-                elected.node,
-                Class::Call,
-                &heartbeat,
-                Bytes::new(),
-                HEARTBEAT_TIMEOUT,
-            );
-            match call.await {
-                Ok((reply, _)) => Some(reply),
-                Err(error) => {
-                    tracing::debug!(%error, "the coordinator does not answer");
-                    None
-                }
-            }
+            let peers = &self.workshop.peers;
+            let reply =
+                peers.ask::<HeartbeatMethod>(elected.node, &heartbeat, HEARTBEAT_TIMEOUT).await;
+            reply
+                .inspect_err(|error| tracing::debug!(%error, "the coordinator does not answer"))
+                .ok()
         };
         if let Some(reply) = reply {
             self.follow(reply);
@@ -205,11 +175,8 @@ impl Loop {
     }
 
     fn heartbeat(&self) -> Heartbeat {
-        let running = self.running.iter().map(|(&name, running)| {
-            let permille = running.attempt.progress.load(Ordering::Relaxed);
-            let permille = u32::try_from(permille).unwrap_or(1000);
-            AttemptReport { name, report: Report::Running { permille } }
-        });
+        let running = self.running.iter();
+        let running = running.map(|(&name, it)| AttemptReport { name, report: it.report() });
         let over = self.over.iter();
         let over = over.map(|(&name, report)| AttemptReport { name, report: report.clone() });
         Heartbeat {
@@ -227,7 +194,7 @@ impl Loop {
         self.epoch = reply.epoch;
         for name in reply.stop {
             if let Some(running) = self.running.get(&name) {
-                running.attempt.stop.stop();
+                running.stop();
             }
         }
         for name in reply.forget {
@@ -246,7 +213,7 @@ impl Loop {
         let mut is_quiet = true;
         for (name, running) in &self.running {
             if name.job == job {
-                running.attempt.stop.stop();
+                running.stop();
                 is_quiet = false;
             }
         }
@@ -268,23 +235,10 @@ impl Loop {
         if !job.started.insert(name) {
             return;
         }
-        let attempt = Arc::new(Attempt {
-            job: name.job,
-            spec: job.spec.clone(),
-            task: name.task,
-            attempt: name.attempt,
-            maps,
-            reduces,
-            scratch: self.workshop.folder.scratch(name),
-            limits: self.limits,
-            stop: Stop::default(),
-            progress: AtomicU64::new(0),
-            log: Mutex::new(Log::default()),
-            counters: Mutex::new(Counters::default()),
-        });
+        let (spec, scratch) = (job.spec.clone(), self.workshop.folder.scratch(name));
+        let attempt = Arc::new(Attempt::new(name, spec, maps, reduces, scratch, self.limits));
         tracing::debug!(attempt = attempt.name(), "starting an attempt");
-        let running = Running { attempt: attempt.clone(), activity: 0, active: Instant::now() };
-        self.running.insert(name, running);
+        self.running.insert(name, Running::new(attempt.clone()));
         let workshop = self.workshop.clone();
         self.attempts.spawn(async move { (name, workshop.make(name, attempt, input).await) });
     }

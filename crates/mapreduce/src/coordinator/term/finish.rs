@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use super::{Done, RETRY_PAUSE, Term, wall_clock};
-use crate::api::{JobId, JobStatus, Phase, TaskKind};
+use super::{Done, RETRY_PAUSE, Term};
+use crate::api::{JobId, JobStatus, Phase};
 use crate::coordinator::output::remove_side_files;
 use crate::coordinator::store::FencedError;
 use crate::job::Outcome;
+use crate::timing::wall_clock;
 
 /// How long the workers have to stop writing before what they wrote is removed.
 const STOP_PATIENCE: Duration = Duration::from_millis(600);
@@ -41,15 +42,9 @@ impl Term {
         let active = self.jobs.get(&id)?;
         let job = self.scheduler.job(id)?;
         let mut status = active.status.clone();
-        status.summary.phase = job.phase();
-        status.summary.maps = job.counts(TaskKind::Map);
-        status.summary.reduces = job.counts(TaskKind::Reduce);
+        job.describe(&mut status);
         status.summary.started = Some(active.plan.started);
         status.input_bytes = active.plan.input_bytes;
-        status.counters = job.counters().clone();
-        let (failed_attempts, failures) = job.failures();
-        status.failed_attempts = failed_attempts;
-        status.failures = failures.cloned().collect();
         status.workers = u32::try_from(self.scheduler.workers_alive()).unwrap_or(u32::MAX);
         Some(status)
     }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_kv::{KvError, WatchPoll, WatchRequest};
-use onefold_types::{NodeId, Timestamp};
+use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -451,11 +451,4 @@ impl ActiveJob {
         let (maps, reduces) = (self.plan.maps, self.plan.reduces);
         WorkOrder { name: work.name, spec, maps, reduces, input }
     }
-}
-
-/// The time of the machine, for people.
-fn wall_clock() -> Timestamp {
-    use std::time::{SystemTime, UNIX_EPOCH};
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
 }

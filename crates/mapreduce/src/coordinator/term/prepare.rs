@@ -3,7 +3,7 @@
 
 use onefold_kv::Operation;
 
-use super::{Done, RETRY_PAUSE, wall_clock};
+use super::{Done, RETRY_PAUSE};
 use crate::api::{JobId, JobSpec, JobStatus, MapReduceError};
 use crate::coordinator::election::Context;
 use crate::coordinator::output::OutputFolder;
@@ -12,6 +12,7 @@ use crate::coordinator::records::PlanRecord;
 use crate::coordinator::store::{FencedError, put_plan, put_split};
 use crate::input::MapInput;
 use crate::job::TaskRecord;
+use crate::timing::wall_clock;
 
 /// Bytes of splits in one transaction.
 const BATCH_BYTES: usize = 512 << 10;

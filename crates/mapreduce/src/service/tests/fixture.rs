@@ -1,6 +1,6 @@
 //! The cluster. Each node has a runtime of its own: shutting that down is as sudden as a power cut.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -10,12 +10,10 @@ use bytes::Bytes;
 use futures::StreamExt;
 use onefold_files::testing::MemoryFiles;
 use onefold_files::{CreateOptions, FileSystem, FinishOptions, ListRequest};
-use onefold_kv::{Feed, Kv, KvOptions, KvStore, LocalKv, RangeRequest};
-use onefold_log::{Log, LogOptions};
-use onefold_replica::{Formation, GroupSpec, Host, HostConfig};
-use onefold_table::MemoryTable;
+use onefold_kv::testing::Replica;
+use onefold_kv::{Kv, LocalKv, RangeRequest};
 use onefold_transport::{Identity, IdentityCell, Limits, Peers, Router, Server};
-use onefold_types::{ClusterId, GroupId, NodeId};
+use onefold_types::{ClusterId, NodeId};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
@@ -37,7 +35,8 @@ pub(super) struct Cluster {
     pub(super) worker_timeout: Duration,
     nodes: BTreeMap<u64, TestNode>,
     addresses: BTreeMap<u64, String>,
-    host: Host,
+    /// Of the system keyspace, which lives on when nodes die.
+    replica: Replica,
 }
 
 struct TestNode {
@@ -59,17 +58,17 @@ impl Cluster {
 
     pub(super) async fn start_with(nodes: u64, worker_timeout: Duration) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
-        let (host, kv) = keyspace(&folder).await;
+        let replica = Replica::alone(&folder.path().join("log")).await;
         let files = MemoryFiles::with_hosts((1..=nodes).map(NodeId).collect());
         files.create_bucket("books").await.expect("a bucket");
         let mut cluster = Self {
             folder,
             files,
-            kv,
+            kv: replica.kv.clone(),
             worker_timeout,
             nodes: BTreeMap::new(),
             addresses: BTreeMap::new(),
-            host,
+            replica,
         };
         for id in 1..=nodes {
             let listener = std::net::TcpListener::bind((own_host(), 0)).expect("a free port");
@@ -218,7 +217,7 @@ impl Cluster {
 
     pub(super) async fn stop(mut self) {
         self.nodes.clear();
-        self.host.shutdown().await;
+        self.replica.host.shutdown().await;
     }
 }
 
@@ -229,29 +228,6 @@ fn own_host() -> Ipv4Addr {
     let [high, low] = NEXT.fetch_add(1, Ordering::Relaxed).to_be_bytes();
     let process = u8::try_from(std::process::id() % 250).expect("small");
     Ipv4Addr::new(127, 1 + process, high, low.max(1))
-}
-
-/// One replica of the system keyspace, which lives on when nodes die.
-async fn keyspace(folder: &TempDir) -> (Host, LocalKv) {
-    let node = NodeId(99);
-    let identity = Identity::node(CLUSTER, node);
-    let peers = Peers::new(Arc::new(IdentityCell::new(identity)), Limits::default());
-    let options = LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() };
-    let (log, recovered) = Log::open(&folder.path().join("log"), options).expect("a fresh log");
-    let feed = Feed::default();
-    let group = GroupSpec::new(
-        GroupId::SYSTEM,
-        Formation::Founders(BTreeSet::from([node])),
-        Box::new(KvStore::new(feed.clone())),
-    );
-    let table = Arc::new(MemoryTable::new());
-    let host =
-        Host::start(HostConfig::new(node), log, recovered, table, peers.clone(), vec![group]);
-    let host = host.expect("a fresh folder is good");
-    let group = host.group(GroupId::SYSTEM).expect("it was just given");
-    let mut leadership = group.leadership();
-    leadership.wait_for(|leadership| leadership.is_self).await.expect("the host runs");
-    (host, LocalKv::start(group, feed, peers, KvOptions::default()))
 }
 
 /// Small and fast.

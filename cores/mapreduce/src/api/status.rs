@@ -1,8 +1,12 @@
 //! What is known about a job.
 
-use std::collections::BTreeMap;
-use std::fmt;
-use std::str::FromStr;
+use alloc::borrow::ToOwned;
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+use core::str::FromStr;
 
 use onefold_types::{NodeId, Timestamp};
 use serde::{Deserialize, Serialize};

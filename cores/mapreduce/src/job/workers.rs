@@ -1,6 +1,7 @@
 //! Which workers are alive.
 
-use std::collections::BTreeMap;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
 use onefold_types::NodeId;
 

@@ -1,6 +1,6 @@
 //! Tasks that wait for a worker.
 
-use std::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use onefold_types::NodeId;
 

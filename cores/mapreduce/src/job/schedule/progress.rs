@@ -1,9 +1,20 @@
 //! How far the job is, for people.
 
 use super::{Job, Task};
-use crate::api::{AttemptFailure, Counters, Phase, TaskCounts, TaskKind};
+use crate::api::{AttemptFailure, Counters, JobStatus, Phase, TaskCounts, TaskKind};
 
 impl Job {
+    /// Enters into a status how far the job is.
+    pub fn describe(&self, status: &mut JobStatus) {
+        status.summary.phase = self.phase();
+        status.summary.maps = self.counts(TaskKind::Map);
+        status.summary.reduces = self.counts(TaskKind::Reduce);
+        status.counters = self.counters().clone();
+        let (failed_attempts, failures) = self.failures();
+        status.failed_attempts = failed_attempts;
+        status.failures = failures.cloned().collect();
+    }
+
     /// Where the job is, as long as it has not ended.
     pub(crate) fn phase(&self) -> Phase {
         match self.kind_to_run() {

@@ -4,7 +4,9 @@ mod failure;
 mod progress;
 mod straggler;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::string::String;
+use alloc::vec::Vec;
 
 use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
@@ -19,7 +21,7 @@ const DURATIONS_MAX: usize = 1000;
 
 /// What a worker tells about one of its attempts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Report {
+pub enum Report {
     /// It is under way.
     Running {
         /// Share of its input that was read, in thousandths.
@@ -61,16 +63,16 @@ pub(crate) struct Assignment {
 
 /// Where a reduce task finds the output of a map task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MapSource {
+pub struct MapSource {
     /// The attempt that made it.
-    pub(crate) attempt: AttemptId,
+    pub attempt: AttemptId,
     /// Where it is.
-    pub(crate) worker: WorkerId,
+    pub worker: WorkerId,
 }
 
 /// How a job ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub enum Outcome {
     /// All output has its final name.
     Succeeded,
     /// It cannot succeed.
@@ -84,7 +86,7 @@ pub(crate) enum Outcome {
 
 /// What the driver is to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
+pub enum Action {
     /// Make the record durable, then call [`Job::recorded`].
     Record(TaskRecord),
     /// Give the attempt's output file its final name, then call [`Job::committed`].
@@ -100,7 +102,7 @@ pub(crate) enum Action {
 
 /// One job.
 #[derive(Debug)]
-pub(crate) struct Job {
+pub struct Job {
     epoch: u64,
     now: u64,
     /// The nodes that hold each map task's input.
@@ -125,14 +127,14 @@ pub(crate) struct Job {
 impl Job {
     /// A job whose map tasks have their input on these hosts. `epoch` is the coordinator's; `records`
     /// is what an earlier coordinator put on record.
-    pub(crate) fn new(
+    pub fn new(
         epoch: u64,
         now: u64,
         hosts: Vec<Vec<NodeId>>,
         reduces: u32,
         records: Vec<TaskRecord>,
     ) -> Self {
-        let tasks = |count: usize| std::iter::repeat_with(Task::default).take(count).collect();
+        let tasks = |count: usize| core::iter::repeat_with(Task::default).take(count).collect();
         let mut job = Self {
             epoch,
             now,
@@ -307,7 +309,7 @@ impl Job {
     }
 
     /// Whether nothing more will happen.
-    pub(crate) fn is_ended(&self) -> bool {
+    pub fn is_ended(&self) -> bool {
         self.ended
     }
 
@@ -320,33 +322,33 @@ impl Job {
     }
 
     /// A record is durable.
-    pub(crate) fn recorded(&mut self, task: TaskName, attempt: AttemptId) {
+    pub fn recorded(&mut self, task: TaskName, attempt: AttemptId) {
         let has_output = self.has_output(task);
         let Some(done) = self.done_by(task, attempt) else { return };
-        if !std::mem::replace(&mut done.recorded, true) && has_output && !self.ended {
+        if !core::mem::replace(&mut done.recorded, true) && has_output && !self.ended {
             self.actions.push(Action::Commit { task, attempt });
         }
     }
 
     /// An output file has its final name.
-    pub(crate) fn committed(&mut self, task: TaskName, attempt: AttemptId) {
+    pub fn committed(&mut self, task: TaskName, attempt: AttemptId) {
         assert!(self.has_output(task), "{task} has no output file");
         let Some(done) = self.done_by(task, attempt) else { return };
         assert!(done.recorded, "{task} was committed before it was on record");
-        if !std::mem::replace(&mut done.committed, true) {
+        if !core::mem::replace(&mut done.committed, true) {
             self.outputs_committed += 1;
             self.end_if_complete();
         }
     }
 
     /// The user gives the job up.
-    pub(crate) fn cancel(&mut self) {
+    pub fn cancel(&mut self) {
         self.end(Outcome::Cancelled);
     }
 
     /// What the driver is to do, in this order.
     pub(crate) fn take_actions(&mut self) -> Vec<Action> {
-        std::mem::take(&mut self.actions)
+        core::mem::take(&mut self.actions)
     }
 
     fn task(&self, task: TaskName) -> Option<&Task> {

@@ -1,6 +1,6 @@
 //! Every bound of MapReduce that users or operators meet. Sizes carry their unit in their name.
 
-use std::time::Duration;
+use core::time::Duration;
 
 /// Most bytes that a split may aim at. Where a chunk ends near its end, it has up to half as many
 /// more; and the rest of its last line.

@@ -1,5 +1,7 @@
 //! Backup attempts for tasks that hold up the end (MapReduce paper, section 3.6).
 
+use alloc::vec::Vec;
+
 use super::{Job, WorkerId};
 use crate::api::TaskKind;
 

@@ -10,9 +10,6 @@
 //! A task becomes *done* by the first attempt that reports success (MapReduce paper, section 3.3).
 //! What is done is recorded durably; an output file is committed, by renaming it, only after its
 //! attempt is on record. So two attempts at a task, even under two coordinators, leave one result.
-//!
-//! What this room must never do: look at a clock, draw a random number, or do any I/O. Its driver is
-//! the coordinator.
 
 mod names;
 mod pending;
@@ -22,13 +19,11 @@ mod task;
 mod workers;
 
 #[cfg(test)]
-mod purity;
-#[cfg(test)]
 mod tests;
 #[cfg(test)]
 mod world;
 
-pub(crate) use names::{AttemptId, WorkerId};
-pub(crate) use schedule::{Action, Job, MapSource, Outcome, Report};
-pub(crate) use scheduler::{AttemptName, AttemptReport, Heartbeat, Instructions, Scheduler, Work};
-pub(crate) use task::TaskRecord;
+pub use names::{AttemptId, WorkerId};
+pub use schedule::{Action, Job, MapSource, Outcome, Report};
+pub use scheduler::{AttemptName, AttemptReport, Heartbeat, Instructions, Scheduler, Work};
+pub use task::TaskRecord;

@@ -1,6 +1,8 @@
 //! What can go wrong when jobs are submitted and asked about.
 
-use onefold_files::FilesError;
+use alloc::string::{String, ToString};
+
+use onefold_files_core::api::FilesError;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -72,15 +74,18 @@ pub enum MapReduceError {
 }
 
 impl MapReduceError {
-    pub(crate) fn invalid(reason: impl Into<String>) -> Self {
+    /// [`Invalid`](Self::Invalid) for this reason.
+    pub fn invalid(reason: impl Into<String>) -> Self {
         Self::Invalid { reason: reason.into() }
     }
 
-    pub(crate) fn internal(reason: impl ToString) -> Self {
+    /// [`Internal`](Self::Internal) for this reason.
+    pub fn internal(reason: impl ToString) -> Self {
         Self::Internal { reason: reason.to_string() }
     }
 
-    pub(crate) fn unavailable(reason: impl ToString) -> Self {
+    /// [`Unavailable`](Self::Unavailable) for this reason.
+    pub fn unavailable(reason: impl ToString) -> Self {
         Self::Unavailable { reason: reason.to_string() }
     }
 

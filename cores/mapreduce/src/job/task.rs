@@ -1,6 +1,6 @@
 //! One task: its attempts and its result.
 
-use std::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
@@ -10,15 +10,15 @@ use crate::api::{Counters, TaskName};
 
 /// The durable fact that an attempt is a task's result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct TaskRecord {
+pub struct TaskRecord {
     /// The task.
-    pub(crate) task: TaskName,
+    pub task: TaskName,
     /// The attempt.
-    pub(crate) attempt: AttemptId,
+    pub attempt: AttemptId,
     /// Where it ran; map output is there.
-    pub(crate) worker: WorkerId,
+    pub worker: WorkerId,
     /// What it counted.
-    pub(crate) counters: Counters,
+    pub counters: Counters,
 }
 
 /// An attempt under way.

@@ -1,5 +1,8 @@
 //! What failures lead to: another attempt, elsewhere or later, or the end of the job.
 
+use alloc::format;
+use alloc::string::{String, ToString};
+
 use super::{AttemptId, Job, Outcome, WorkerId};
 use crate::api::limits::{ATTEMPTS_FAILED_MAX, FAILURES_KEPT_MAX, FETCH_FAILURES_MAX};
 use crate::api::{AttemptFailure, TaskKind, TaskName};
@@ -12,7 +15,7 @@ const RETRY_DELAY_MS: u64 = 1000;
 
 impl Job {
     /// An output file is gone before it had its final name: the task is to be done again.
-    pub(crate) fn commit_failed(&mut self, task: TaskName, attempt: AttemptId, reason: String) {
+    pub fn commit_failed(&mut self, task: TaskName, attempt: AttemptId, reason: String) {
         let Some(done) = self.done_by(task, attempt) else { return };
         if done.committed {
             return;

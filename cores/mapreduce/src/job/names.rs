@@ -1,6 +1,6 @@
 //! Names of attempts and workers.
 
-use std::fmt;
+use core::fmt;
 
 use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
@@ -10,11 +10,11 @@ use serde::{Deserialize, Serialize};
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub(crate) struct AttemptId {
+pub struct AttemptId {
     /// The epoch of the coordinator that started it.
-    pub(crate) epoch: u64,
+    pub epoch: u64,
     /// The coordinator's number for it, among the attempts at the same task.
-    pub(crate) number: u32,
+    pub number: u32,
 }
 
 impl fmt::Display for AttemptId {
@@ -27,9 +27,9 @@ impl fmt::Display for AttemptId {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub(crate) struct WorkerId {
+pub struct WorkerId {
     /// The node.
-    pub(crate) node: NodeId,
+    pub node: NodeId,
     /// Drawn at random when the worker starts.
-    pub(crate) incarnation: u64,
+    pub incarnation: u64,
 }

@@ -4,7 +4,8 @@
 //! and the answer compares them with what the worker should have. So a heartbeat or an answer that
 //! is lost, late or doubled does no harm.
 
-use std::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
@@ -15,62 +16,62 @@ use crate::api::{JobId, TaskKind, TaskName};
 
 /// An attempt among all jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(crate) struct AttemptName {
+pub struct AttemptName {
     /// The job.
-    pub(crate) job: JobId,
+    pub job: JobId,
     /// The task.
-    pub(crate) task: TaskName,
+    pub task: TaskName,
     /// The attempt at it.
-    pub(crate) attempt: AttemptId,
+    pub attempt: AttemptId,
 }
 
 /// What a worker says about one of its attempts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct AttemptReport {
+pub struct AttemptReport {
     /// The attempt.
-    pub(crate) name: AttemptName,
+    pub name: AttemptName,
     /// How it stands.
-    pub(crate) report: Report,
+    pub report: Report,
 }
 
 /// All that a worker has to say.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Heartbeat {
+pub struct Heartbeat {
     /// Who.
-    pub(crate) worker: WorkerId,
+    pub worker: WorkerId,
     /// Attempts that it can work on at once.
-    pub(crate) slots: u32,
+    pub slots: u32,
     /// Its attempts: those under way, and those that are over and not settled.
-    pub(crate) attempts: Vec<AttemptReport>,
+    pub attempts: Vec<AttemptReport>,
     /// Jobs of which it keeps files.
-    pub(crate) jobs: Vec<JobId>,
+    pub jobs: Vec<JobId>,
 }
 
 /// Work that a worker does not know about yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Work {
+pub struct Work {
     /// The attempt to make.
-    pub(crate) name: AttemptName,
+    pub name: AttemptName,
     /// For a reduce task, where the output of each map task is.
-    pub(crate) sources: Vec<MapSource>,
+    pub sources: Vec<MapSource>,
 }
 
 /// What a worker is told.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Instructions {
+pub struct Instructions {
     /// Attempts to start.
-    pub(crate) start: Vec<Work>,
+    pub start: Vec<Work>,
     /// Attempts to stop.
-    pub(crate) stop: Vec<AttemptName>,
+    pub stop: Vec<AttemptName>,
     /// Attempts that are over and need not be mentioned again.
-    pub(crate) forget: Vec<AttemptName>,
+    pub forget: Vec<AttemptName>,
     /// Jobs that are over; their files are not needed any more.
-    pub(crate) ended: Vec<JobId>,
+    pub ended: Vec<JobId>,
 }
 
 /// The state of a coordinator.
 #[derive(Debug)]
-pub(crate) struct Scheduler {
+pub struct Scheduler {
     now: u64,
     /// Until then no work is given out, so that workers can first tell what they are working on.
     hold_until: u64,
@@ -80,7 +81,7 @@ pub(crate) struct Scheduler {
 
 impl Scheduler {
     /// A coordinator that begins at `now`, in milliseconds of any clock that never goes back.
-    pub(crate) fn new(now: u64, hold_ms: u64, worker_timeout_ms: u64) -> Self {
+    pub fn new(now: u64, hold_ms: u64, worker_timeout_ms: u64) -> Self {
         Self {
             now,
             hold_until: now + hold_ms,
@@ -90,7 +91,7 @@ impl Scheduler {
     }
 
     /// Takes a job. `record_workers` are those whose map output it counts on.
-    pub(crate) fn add_job(
+    pub fn add_job(
         &mut self,
         id: JobId,
         mut job: Job,
@@ -119,27 +120,27 @@ impl Scheduler {
     }
 
     /// Forgets a job, whose end is on record.
-    pub(crate) fn remove_job(&mut self, id: JobId) {
+    pub fn remove_job(&mut self, id: JobId) {
         self.jobs.remove(&id);
     }
 
     /// A job.
-    pub(crate) fn job(&self, id: JobId) -> Option<&Job> {
+    pub fn job(&self, id: JobId) -> Option<&Job> {
         self.jobs.get(&id)
     }
 
     /// A job, to tell it something.
-    pub(crate) fn job_mut(&mut self, id: JobId) -> Option<&mut Job> {
+    pub fn job_mut(&mut self, id: JobId) -> Option<&mut Job> {
         self.jobs.get_mut(&id)
     }
 
     /// Workers that are alive.
-    pub(crate) fn workers_alive(&self) -> usize {
+    pub fn workers_alive(&self) -> usize {
         self.workers.len()
     }
 
     /// Time passes.
-    pub(crate) fn tick(&mut self, now: u64) {
+    pub fn tick(&mut self, now: u64) {
         self.now = self.now.max(now);
         for worker in self.workers.tick(self.now) {
             for job in self.jobs.values_mut() {
@@ -152,7 +153,7 @@ impl Scheduler {
     }
 
     /// A worker gives a sign of life.
-    pub(crate) fn heartbeat(&mut self, heartbeat: &Heartbeat) -> Instructions {
+    pub fn heartbeat(&mut self, heartbeat: &Heartbeat) -> Instructions {
         let worker = heartbeat.worker;
         let change = self.workers.heard(worker, self.now);
         for job in self.jobs.values_mut() {
@@ -178,7 +179,7 @@ impl Scheduler {
     }
 
     /// What the driver is to do for each job.
-    pub(crate) fn take_actions(&mut self) -> Vec<(JobId, Action)> {
+    pub fn take_actions(&mut self) -> Vec<(JobId, Action)> {
         let jobs = self.jobs.iter_mut();
         jobs.flat_map(|(&id, job)| job.take_actions().into_iter().map(move |action| (id, action)))
             .collect()

@@ -1,0 +1,11 @@
+//! What is known about a job, its bounds, and what can go wrong.
+
+mod error;
+pub mod limits;
+mod status;
+
+pub use error::MapReduceError;
+pub use status::{
+    AttemptFailure, AttemptLog, Counters, JobId, JobStatus, JobSummary, Phase, TaskCounts,
+    TaskKind, TaskName,
+};

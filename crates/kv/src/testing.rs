@@ -1,0 +1,54 @@
+//! A real keyspace in this process, for tests of the store and of what stands on it.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use onefold_log::{Log, LogOptions};
+use onefold_replica::{Formation, GroupSpec, Host, HostConfig};
+use onefold_table::MemoryTable;
+use onefold_transport::{Identity, IdentityCell, Limits, Peers};
+use onefold_types::{ClusterId, GroupId, NodeId};
+
+use crate::{Feed, KvOptions, KvStore, LocalKv};
+
+/// A replica of [`GroupId::KV`] with its table in memory: a restart applies the whole log again.
+pub struct Replica {
+    /// What runs it.
+    pub host: Host,
+    /// The keyspace.
+    pub kv: LocalKv,
+}
+
+impl Replica {
+    /// Starts one of the founders, with its log in `folder`. Panics if that cannot be used.
+    pub fn start(
+        folder: &Path,
+        node: NodeId,
+        founders: BTreeSet<NodeId>,
+        peers: Peers,
+        options: KvOptions,
+    ) -> Self {
+        let small = LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() };
+        let (log, recovered) = Log::open(folder, small).expect("a good log");
+        let feed = Feed::default();
+        let store = Box::new(KvStore::new(feed.clone()));
+        let groups = vec![GroupSpec::new(GroupId::KV, Formation::Founders(founders), store)];
+        let table = Arc::new(MemoryTable::new());
+        let host = Host::start(HostConfig::new(node), log, recovered, table, peers.clone(), groups);
+        let host = host.expect("a good folder");
+        let group = host.group(GroupId::KV).expect("it was just given");
+        Self { host, kv: LocalKv::start(group, feed, peers, options) }
+    }
+
+    /// The only replica of its group, once it leads.
+    pub async fn alone(folder: &Path) -> Self {
+        let node = NodeId(1);
+        let identity = Arc::new(IdentityCell::new(Identity::node(ClusterId(1), node)));
+        let peers = Peers::new(identity, Limits::default());
+        let replica = Self::start(folder, node, [node].into(), peers, KvOptions::default());
+        let group = replica.host.group(GroupId::KV).expect("it was just given");
+        group.leadership().wait_for(|leadership| leadership.is_self).await.expect("the host runs");
+        replica
+    }
+}
