@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::{BufMut, Bytes, BytesMut};
 use onefold_transport::{AnyNode, Attempts, Class, Method, Peers, Persistence, Sessions};
-use onefold_types::GroupId;
+use onefold_types::{GroupId, Revision};
 use tokio::sync::Semaphore;
 
 use super::error_of_call;
@@ -125,7 +125,8 @@ impl RemoteKv {
         let mut is_cut = first.cut;
         let limit = request.limit;
         // Another replica may answer the next page: it must have the revision.
-        let revision = response.header.revision;
+        let is_present = request.revision == Revision::ZERO;
+        let revision = if is_present { response.header.revision } else { request.revision };
         let mut request = RangeRequest { revision, serializable: false, ..request };
         while is_cut {
             let Some(last) = response.kvs.last() else { break };

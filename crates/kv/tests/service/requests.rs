@@ -127,6 +127,11 @@ async fn a_range_larger_than_a_frame_reaches_a_client_whole() {
         ..RangeRequest::prefix("big/")
     };
     assert_eq!(kv.range(sorted).await, Err(KvError::AnswerTooLarge));
+
+    put(&kv, "big/23", "later").await;
+    let past = RangeRequest { revision: response.header.revision, ..RangeRequest::prefix("big/") };
+    let past = kv.range(past).await.expect("it is read");
+    assert_eq!(past.kvs[23].version, 1, "the last page is of the same revision as the first");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
