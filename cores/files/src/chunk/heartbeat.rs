@@ -116,3 +116,30 @@ impl Reporter {
         false
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chunk::Summary;
+
+    #[test]
+    fn pages_go_on_when_they_were_heard_and_begin_anew_for_another_leader() {
+        let found = (1..=REPORT_PAGE as u64 + 1).map(|chunk| (ChunkId(chunk), Summary::GONE));
+        let replicas = Replicas::<()>::new(NodeId(1), found);
+        let mut reporter = Reporter::default();
+        let mut beat = |answer: Option<u64>| {
+            let page = reporter.report(&replicas, 0, Vec::new()).page;
+            let is_due = answer.is_some_and(|term| reporter.heard(term));
+            (page.map(|page| (page.after, page.through)), is_due)
+        };
+        let border = Some(ChunkId(REPORT_PAGE as u64));
+        let (first, last) = (Some((None, border)), Some((border, None)));
+        assert_eq!(beat(None), (first, false));
+        assert_eq!(beat(Some(0)), (first, false));
+        assert_eq!(beat(Some(0)), (last, false));
+        (0..QUIET_HEARTBEATS).for_each(|_| assert_eq!(beat(Some(0)), (None, false)));
+        assert_eq!(beat(Some(0)), (first, false));
+        assert_eq!(beat(Some(1)), (last, true));
+        assert_eq!(beat(None), (first, false));
+    }
+}
