@@ -6,10 +6,12 @@
 //! ───────────────────────────────────────────────────────────────────────────────────────────
 //! remote/                  for clients: any node does the work
 //! local/                   on a node: write/ and read.rs between callers' bytes and chunks
-//! namespace/ · commands    what files there are and where their bytes lie: a Raft group (pure)
-//! master/                  its leader's work: place, seal, repair, collect (plan.rs is pure)
-//! chunk/                   replicas on each node's disk, appends, fences (replicas.rs is pure)
+//! commands.rs              to the Raft group that knows what files there are and where they lie
+//! master/                  its leader's work: place, seal, repair, collect
+//! chunk/                   replicas on each node's disk, appends, fences
 //! ```
+//!
+//! These are drivers: what they decide is in `onefold-files-core`.
 //!
 //! Without the feature `node` only what clients need is here: `api/` and `remote/`.
 //!
@@ -31,8 +33,6 @@ mod content;
 #[cfg(feature = "node")]
 mod host;
 #[cfg(feature = "node")]
-mod hosted;
-#[cfg(feature = "node")]
 mod local;
 #[cfg(feature = "node")]
 mod master;
@@ -42,6 +42,8 @@ mod remote;
 mod sessions;
 #[cfg(feature = "node")]
 pub mod testing;
+#[cfg(feature = "node")]
+mod versioned;
 #[cfg(feature = "node")]
 mod write;
 

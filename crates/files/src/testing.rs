@@ -20,8 +20,8 @@ use crate::api::{
     WriteTarget,
 };
 use crate::content::{Content, Extent, inline, pieces};
-use crate::hosted::Hosted;
 use crate::namespace::{Command, Counters, Query, Reply, Work, apply};
+use crate::versioned::Hosted;
 use crate::write::check_append;
 
 /// Where the namespace believes all chunks to be.

@@ -17,12 +17,12 @@ use crate::api::{
 };
 use crate::commands::{Commands, DEADLINE};
 use crate::content::class;
-use crate::hosted::Hosted;
 use crate::master::Leader;
 use crate::namespace::{Command, Content, FileRecord, Query, Reply, Work};
 use crate::read::{ChunkReader, Counts, LocalSource};
 use crate::remote::methods::{Append, AppendCall};
 use crate::sessions::Once;
+use crate::versioned::Hosted;
 use crate::write::{Appender, ChunkPool, HeldChunks, LocalWriter, check_append};
 
 /// The longest that a client waits for a change with one call: less than it waits for an answer.

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use super::LocalFiles;
 use crate::api::limits::APPEND_BYTES_MAX;
 use crate::api::{ErrorKind, FileInfo, FilePath, FilesError, NativeFiles};
-use crate::hosted::Hosted;
 use crate::namespace::{Command, Extent, FileRecord};
+use crate::versioned::Hosted;
 use crate::write::PieceWriter;
 
 /// How often a small file is written over that others change meanwhile.
