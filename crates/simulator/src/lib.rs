@@ -5,14 +5,19 @@
 //! that is found once can be replayed, traced and fixed. Nothing in here reads a clock, a file or a
 //! random source; only the binary draws a first seed from the time.
 //!
-//! [`raft`] runs one Raft group. [`cluster`] runs whole nodes with many groups, their logs, tables
-//! and key-value stores, and clients whose histories [`onefold_checker`] judges. [`files`] runs what
-//! writes files: chunkservers, writers, and the work of the namespace's leader. [`services`] runs a
-//! service on a pair of nodes. [`check`] leaves nothing to chance: it looks at every interleaving of a
+//! [`cluster`] runs whole nodes with many groups, their logs, tables and key-value stores, and clients
+//! whose histories [`onefold_checker`] judges; [`raft`] is that world with one bare group. [`files`] runs
+//! what writes files: chunkservers, writers, and the work of the namespace's leader. [`services`] runs
+//! a service on a pair of nodes. [`check`] leaves nothing to chance: it looks at every interleaving of a
 //! small group, to a stated depth.
 
+mod clock;
+mod counted;
+mod network;
+mod queue;
 mod random;
 mod seeded;
+mod totals;
 mod trace;
 mod violation;
 
@@ -23,6 +28,7 @@ pub mod raft;
 pub mod services;
 
 pub use random::Random;
-pub use seeded::{Failure, Report};
+pub use seeded::{Failure, Report, Simulation};
+pub use totals::Summary;
 pub use trace::Trace;
 pub use violation::Violation;

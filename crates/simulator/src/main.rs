@@ -7,12 +7,13 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use commands::{
     check::CheckArgs,
-    cluster::Clusters,
-    files::Files,
     raft::RaftArgs,
     seeds::{self, SeedArgs},
-    services::Services,
 };
+use onefold_simulator::{cluster, files, services};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Runs Onefold's real cores in a simulated world of faults.
 ///
@@ -80,9 +81,9 @@ fn main() -> ExitCode {
     match Cli::parse().world {
         World::Raft(args) => commands::raft::run(&args),
         World::Check(args) => commands::check::run(&args),
-        World::Cluster(args) => seeds::run::<Clusters>(&args),
-        World::Files(args) => seeds::run::<Files>(&args),
-        World::Services(args) => seeds::run::<Services>(&args),
+        World::Cluster(args) => seeds::run(&cluster::SIMULATION, &args, 1_000_000),
+        World::Files(args) => seeds::run(&files::SIMULATION, &args, 200_000),
+        World::Services(args) => seeds::run(&services::SIMULATION, &args, 200_000),
         World::Bugs { seeds, only } => commands::find_bugs(seeds, only.as_deref()),
     }
 }

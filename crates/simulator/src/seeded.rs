@@ -5,7 +5,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
 };
 
-use crate::violation::Violation;
+use crate::{trace::Trace, violation::Violation};
 
 /// A seed that held.
 #[derive(Clone, Debug)]
@@ -40,32 +40,56 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Runs a seed. An assertion of a core that fails is a violation like any other.
-pub(crate) fn guarded<T>(
-    world: &'static str,
-    seed: u64,
-    run: impl FnOnce() -> Result<T, Violation>,
-) -> Result<T, Box<Failure>> {
-    let outcome = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("without a message");
-        Err(Violation { invariant: "assertions of the cores", detail: text.to_owned() })
-    });
-    outcome.map_err(|violation| Box::new(Failure { world, seed, violation }))
+/// A world that seeds decide. A seed that holds gives an `R`.
+pub struct Simulation<R, Bug: 'static> {
+    /// The verb of the command line.
+    pub name: &'static str,
+    /// The bugs that it must find when they are put in.
+    pub bugs: &'static [Bug],
+    pub(crate) unguarded: fn(u64, Option<Bug>, Trace) -> Result<R, Violation>,
 }
 
-/// Runs a seed twice and compares the hashes of what happened.
-pub(crate) fn same_twice<Totals>(
-    world: &'static str,
-    seed: u64,
-    run: impl Fn() -> Result<Report<Totals>, Box<Failure>>,
-) -> Result<Report<Totals>, Box<Failure>> {
-    let (first, second) = (run()?, run()?);
-    let (one, other) = (first.trace_hash, second.trace_hash);
-    if one == other {
-        return Ok(first);
+impl<R, Bug: Copy> Simulation<R, Bug> {
+    /// Runs a seed, with a bug put in on purpose if one is named.
+    ///
+    /// # Errors
+    /// The first invariant that did not hold. An assertion of a core that failed counts as one.
+    pub fn run(&self, seed: u64, bug: Option<Bug>, trace: Trace) -> Result<R, Box<Failure>> {
+        let run = AssertUnwindSafe(|| (self.unguarded)(seed, bug, trace));
+        let outcome = catch_unwind(run).unwrap_or_else(|panic| {
+            let text = panic.downcast_ref::<String>().map(String::as_str);
+            let text =
+                text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("without a message");
+            Err(Violation { invariant: "assertions of the cores", detail: text.to_owned() })
+        });
+        outcome.map_err(|violation| Box::new(Failure { world: self.name, seed, violation }))
     }
-    let detail = format!("trace {one:016x}, then {other:016x}");
-    let violation = Violation { invariant: "the same seed gives the same run", detail };
-    Err(Box::new(Failure { world, seed, violation }))
+
+    /// After how many seeds, and by which invariant, a bug is found; `None` if not within so many.
+    pub fn find(&self, bug: Bug, seeds: u64) -> Option<(u64, &'static str)> {
+        (0..seeds).find_map(|seed| {
+            let failure = self.run(seed, Some(bug), Trace::hashed()).err()?;
+            // It must be the bug that was found.
+            self.run(seed, None, Trace::hashed()).ok()?;
+            Some((seed + 1, failure.violation.invariant))
+        })
+    }
+}
+
+impl<Totals, Bug: Copy> Simulation<Report<Totals>, Bug> {
+    /// Runs a seed twice and compares what happened.
+    ///
+    /// # Errors
+    /// The first invariant that did not hold, or that the two runs differ.
+    pub fn run_twice(&self, seed: u64) -> Result<Report<Totals>, Box<Failure>> {
+        let run = || self.run(seed, None, Trace::hashed());
+        let (first, second) = (run()?, run()?);
+        let (one, other) = (first.trace_hash, second.trace_hash);
+        if one == other {
+            return Ok(first);
+        }
+        let detail = format!("trace {one:016x}, then {other:016x}");
+        let violation = Violation { invariant: "the same seed gives the same run", detail };
+        Err(Box::new(Failure { world: self.name, seed, violation }))
+    }
 }

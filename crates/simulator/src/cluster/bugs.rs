@@ -1,13 +1,28 @@
 //! How bugs that are put in on purpose change what goes into the cores and comes out of them.
 
-use onefold_raft::{Body, Entry, Output, Payload, Raft, Restored, Role};
+use onefold_raft::{Body, Entry, Input, Output, Payload, Raft, Restored, Role};
 use onefold_types::{LogIndex, NodeId};
 
 use super::{sabotage::Sabotage, world::World};
 
 impl World {
+    /// Whether a core is not told this.
+    pub(super) fn is_withheld(&self, core: &Raft, input: &Input) -> bool {
+        match (self.sabotage, input) {
+            (Some(Sabotage::FrozenLeaseClock), Input::Now(_)) => core.role() == Role::Leader,
+            (Some(Sabotage::QuietIgnoresDown), Input::NodeDown(_) | Input::NodeUp(_)) => true,
+            _ => false,
+        }
+    }
+
     /// What a core asks for.
-    pub(super) fn sabotage_output(&mut self, id: NodeId, group: usize, output: &mut Output) {
+    pub(super) fn sabotage_output(
+        &mut self,
+        id: NodeId,
+        group: usize,
+        core: &Raft,
+        output: &mut Output,
+    ) {
         let Some(sabotage) = self.sabotage else { return };
         match sabotage {
             Sabotage::InflateAcknowledgement => {
@@ -18,7 +33,6 @@ impl World {
                 }
             }
             Sabotage::CommitEarlierTerm => {
-                let core = self.node(id).raft(group).expect("its output was taken");
                 let Some(counted) = counted_on_majority(core) else { return };
                 let followers = core.status().followers;
                 for (to, message) in &mut output.messages {

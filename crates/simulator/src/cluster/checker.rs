@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use onefold_raft::{Body, Entry, HardState, Membership, Message, Payload, Persist, Raft, Role};
+use onefold_raft::{
+    Body, Entry, HardState, Membership, Message, Payload, Persist, Raft, Role, SnapshotMark,
+};
 use onefold_types::{LogIndex, NodeId, Term};
 
 use super::disk::Stored;
@@ -63,6 +65,10 @@ pub(super) struct Checker {
     /// Every membership that anyone wrote, in the order of their indexes. The first is the one with
     /// which the group was formed.
     memberships: Vec<(LogIndex, Term, Membership)>,
+    /// The members from each committed index on that changed them.
+    in_force: BTreeMap<LogIndex, Membership>,
+    /// The members whose majority holds what is committed.
+    keepers: Membership,
     seen: BTreeMap<NodeId, Seen>,
     /// The last hard state that each node asked to persist.
     hard_states: BTreeMap<NodeId, HardState>,
@@ -86,6 +92,8 @@ impl Checker {
             votes: BTreeMap::new(),
             written: Vec::new(),
             committed: Vec::new(),
+            in_force: BTreeMap::from([(LogIndex::ZERO, formed.clone())]),
+            keepers: formed.clone(),
             memberships: vec![(LogIndex::ZERO, Term::ZERO, formed)],
             seen: BTreeMap::new(),
             hard_states: BTreeMap::new(),
@@ -247,16 +255,34 @@ impl Checker {
     /// What a leader commits outlives the crash of any minority, by the members that its log names;
     /// in a joint configuration of any minority of either set (§6).
     fn check_durable<'a>(
-        &self,
+        &mut self,
         id: NodeId,
         core: &Raft,
         durable: impl Iterator<Item = Durable<'a>>,
     ) -> Checked {
         let index = core.commit_index();
-        let Some(term) = self.committed_term(index) else { return Ok(()) };
         // Entries that it appended in this step are in force before anyone was asked to write them.
         let is_written = self.last_asked.get(&id).is_some_and(|last| *last >= core.last_index());
         let membership = if is_written { self.membership_of(core) } else { core.membership() };
+        self.check_held(index, membership, durable)?;
+        if index == self.committed_index() && *membership != self.keepers {
+            self.keepers = membership.clone();
+        }
+        Ok(())
+    }
+
+    /// What was committed outlives crashes.
+    pub(super) fn crashed<'a>(&self, durable: impl Iterator<Item = Durable<'a>>) -> Checked {
+        self.check_held(self.committed_index(), &self.keepers, durable)
+    }
+
+    fn check_held<'a>(
+        &self,
+        index: LogIndex,
+        membership: &Membership,
+        durable: impl Iterator<Item = Durable<'a>>,
+    ) -> Checked {
+        let Some(term) = self.committed_term(index) else { return Ok(()) };
         let holders: Vec<NodeId> = durable
             .filter(|node| node.stored.holds(index, term, node.installed))
             .map(|node| node.id)
@@ -266,10 +292,8 @@ impl Checker {
             let holds = voters.is_empty() || held > voters.len() / 2;
             ensure(holds, "committed entries are durable on a majority", || {
                 format!(
-                    "g{} n{id}: entry {index} of term {term} is durable on {holders:?} of \
-                     {voters:?} of {membership:?}, and its core has {:?}",
-                    self.group,
-                    core.membership()
+                    "g{}: entry {index}/{term} is durable on {holders:?} of {membership:?}",
+                    self.group
                 )
             })?;
         }
@@ -343,7 +367,7 @@ impl Checker {
         let vote = match message.body {
             Body::VoteResponse { granted: true } => Some(to),
             Body::RequestVote { .. } => Some(id),
-            Body::AppendAccepted { matched } => {
+            Body::AppendAccepted { matched } | Body::SnapshotInstalled { index: matched } => {
                 return self.check_acknowledged(core, node, term, matched);
             }
             _ => return Ok(()),
@@ -381,7 +405,7 @@ impl Checker {
     }
 
     /// State machine safety: no two nodes apply different entries at an index (§5.4.3).
-    pub(super) fn handed_out(&self, id: NodeId, entry: &Entry) -> Checked {
+    pub(super) fn handed_out(&mut self, id: NodeId, entry: &Entry) -> Checked {
         let committed = self.committed_at(entry.index);
         let holds = committed.is_some_and(|committed| {
             (committed.term, committed.hash) == (entry.term, hash_of(entry))
@@ -391,6 +415,63 @@ impl Checker {
                 "g{} n{id} is to apply {}/{}, but {committed:?}",
                 self.group, entry.index, entry.term
             )
+        })?;
+        match &entry.payload {
+            Payload::Membership(new) => self.check_membership_change(entry.index, new),
+            Payload::Empty | Payload::Command(_) => Ok(()),
+        }
+    }
+
+    /// Voters change only through joint configurations (§6).
+    fn check_membership_change(&mut self, index: LogIndex, new: &Membership) -> Checked {
+        if self.in_force.contains_key(&index) {
+            return Ok(());
+        }
+        let (_, old) = self.in_force.last_key_value().expect("the founders");
+        let holds = if old.is_joint() {
+            !new.is_joint() && new.voters == old.voters && new.learners == old.learners
+        } else if new.is_joint() {
+            new.outgoing == old.voters
+        } else {
+            new.voters == old.voters
+        };
+        ensure(holds, "voters change through joint configurations", || {
+            format!("{old:?} is followed at {index} by {new:?}")
+        })?;
+        self.in_force.insert(index, new.clone());
+        Ok(())
+    }
+
+    fn membership_at(&self, index: LogIndex) -> &Membership {
+        let (_, latest) = self.in_force.range(..=index).next_back().expect("the founders");
+        latest
+    }
+
+    /// A node that has applied its whole log uses the members that were committed.
+    pub(super) fn uses(&self, id: NodeId, core: &Raft) -> Checked {
+        let index = core.last_index();
+        if core.applied_index() < index || index == LogIndex::ZERO {
+            return Ok(());
+        }
+        let expected = self.membership_at(index);
+        ensure(core.membership() == expected, "members are those of the log", || {
+            format!("n{id} uses {:?} at {index}, not {expected:?}", core.membership())
         })
+    }
+
+    /// A read was confirmed: it sees everything that was committed anywhere when it was asked.
+    pub(super) fn read(&self, id: NodeId, floor: LogIndex, index: LogIndex) -> Checked {
+        ensure(index >= floor, "linearizable reads", || {
+            format!("n{id} reads at {index}, but {floor} was committed when the read was asked")
+        })
+    }
+
+    /// A node installed a snapshot.
+    pub(super) fn installed(&self, id: NodeId, mark: &SnapshotMark) -> Checked {
+        let (term, members) = (self.committed_term(mark.index), self.membership_at(mark.index));
+        let detail =
+            || format!("g{} n{id} installs {mark:?}, not {term:?} {members:?}", self.group);
+        ensure(term == Some(mark.term), "snapshots are committed states", detail)?;
+        ensure(*members == mark.membership, "snapshots name the members", detail)
     }
 }

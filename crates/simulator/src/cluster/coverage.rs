@@ -116,6 +116,36 @@ counted! {
     SnapshotWanted,
     /// Several inputs were stepped before the output was taken.
     Batched,
+    /// Proposals waited for the disk.
+    PutBack,
+    /// A pre-vote was refused.
+    PreVoteRejected,
+    /// A vote was refused.
+    VoteRejected,
+    /// A message of an older term was answered with the newer one.
+    TermOver,
+    /// A crash lost writes.
+    CrashLostWrites,
+    /// A crash kept some of the unfinished writes and lost others.
+    CrashKeptPrefix,
+    /// A process stood still.
+    Paused,
+    /// A change of the members was begun.
+    ChangeBegun,
+    /// A joint configuration only added voters.
+    VotersAdded,
+    /// A membership entry was truncated.
+    MembershipReverted,
+    /// A node that is no member asked for votes.
+    StrangerCampaigned,
+    /// A follower fell quiet.
+    FollowerQuiet,
+    /// A follower refused to fall quiet, or asked for a quiet leader.
+    Awake,
+    /// A state was given up.
+    StateLost,
+    /// A replica without a state led, to hand over.
+    LedWithoutState,
     /// A transaction was answered.
     TxnAnswered,
     /// A transaction had another one within.

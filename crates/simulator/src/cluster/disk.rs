@@ -14,7 +14,7 @@
 use std::collections::VecDeque;
 
 use onefold_raft::{Entry, HardState, Persist, PersistSequence, SnapshotMark};
-use onefold_replica::state::Logged;
+use onefold_replica_core::state::Logged;
 use onefold_types::{LogIndex, Term};
 
 use super::{clock::Micros, sabotage::Sabotage};
@@ -82,10 +82,16 @@ impl Disk {
         self.pending.len()
     }
 
+    /// Bytes of a group's entries in those.
+    pub(super) fn unsynced_bytes(&self, group: usize) -> usize {
+        let own = self.pending.iter().filter(|(of, _)| *of == group);
+        own.flat_map(|(_, persist)| &persist.entries).map(Entry::bytes).sum()
+    }
+
     /// The first `count` appends are durable. Gives the last one of each group.
     pub(super) fn synced(&mut self, count: usize) -> Vec<Option<PersistSequence>> {
         let mut last = vec![None; self.groups.len()];
-        for (group, persist) in self.pending.drain(..count).collect::<Vec<_>>() {
+        for (group, persist) in self.pending.drain(..count) {
             last[group] = Some(persist.sequence);
             self.groups[group].store(persist, self.sabotage);
         }
@@ -95,7 +101,10 @@ impl Disk {
     /// The process ends, and perhaps the power with it: some prefix of the unsynced appends made it.
     pub(super) fn crash(&mut self, random: &mut Random) -> CrashOutcome {
         let unsynced = self.pending.len();
-        let kept = random.within(0..=unsynced as u64) as usize;
+        if self.sabotage == Some(Sabotage::ReorderWrites) {
+            self.pending.retain(|_| random.chance(500));
+        }
+        let kept = random.within(0..=self.pending.len() as u64) as usize;
         self.synced(kept);
         self.pending.clear();
         self.is_syncing = false;
@@ -105,6 +114,7 @@ impl Disk {
             match self.sabotage {
                 Some(Sabotage::ForgetVote) => stored.hard_state.vote = None,
                 Some(Sabotage::ForgetHardState) => stored.hard_state = stored.previous_hard_state,
+                Some(Sabotage::WipeMember) => *stored = Stored::default(),
                 _ => {}
             }
         }

@@ -7,22 +7,12 @@ use std::sync::{
 
 use bytes::Bytes;
 use onefold_kv_core::store::KvStore;
-use onefold_raft::{Input, Role};
-use onefold_replica::{
-    Apply, StateMachine,
-    divergence::Finding,
-    state::{Checkpoint, StateHash},
-};
-use onefold_table::{SpaceView, TableError};
+use onefold_raft::Role;
+use onefold_replica_core::{Apply, StateMachine, state::StateHash};
+use onefold_table_core::{SpaceView, TableError};
 use onefold_types::{LogIndex, NodeId};
 
-use super::{
-    coverage::{Branch, FaultKind},
-    event::{Outcome, Packet},
-    sabotage::Sabotage,
-    transfers::{host_failed, wipe_generation},
-    world::World,
-};
+use super::{coverage::FaultKind, world::World};
 use crate::violation::{Checked, ensure};
 
 /// A key that no store uses: what a changed bit writes beside what it should.
@@ -118,71 +108,6 @@ impl World {
             None => {}
         }
         Ok(())
-    }
-
-    /// A replica has come to where all replicas tell each other their hashes.
-    pub(super) fn note_checkpoint(&mut self, id: NodeId, group: usize) -> Checked {
-        let hosted = self.hosted(id, group).expect("it has applied");
-        let checkpoint = Checkpoint { index: hosted.state.applied(), hash: hosted.state.hash() };
-        if hosted.raft.is_state_lost() || hosted.noted == checkpoint {
-            return Ok(());
-        }
-        hosted.noted = checkpoint;
-        let members = hosted.raft.membership().clone();
-        let findings = hosted.judge.own(checkpoint, &members);
-        for to in members.members() {
-            if to != id {
-                self.send(id, to, Packet::Checkpoint { group, checkpoint });
-            }
-        }
-        self.act_on(id, group, &findings)
-    }
-
-    /// Another replica told its hash.
-    pub(super) fn heard_checkpoint(
-        &mut self,
-        id: NodeId,
-        group: usize,
-        from: NodeId,
-        checkpoint: Checkpoint,
-    ) -> Checked {
-        let Some(hosted) = self.hosted(id, group) else { return Ok(()) };
-        let members = hosted.raft.membership().clone();
-        let findings = hosted.judge.heard(from, checkpoint, &members);
-        self.act_on(id, group, &findings)
-    }
-
-    fn act_on(&mut self, id: NodeId, group: usize, findings: &[Finding]) -> Checked {
-        for finding in findings {
-            self.tell(|| format!("n{id} g{group} finds {finding:?}"));
-            if matches!(finding, Finding::Diverged { .. })
-                && self.sabotage != Some(Sabotage::IgnoreDivergence)
-            {
-                self.coverage.hit(Branch::DivergenceFound);
-                return self.give_state_up(id, group);
-            }
-        }
-        Ok(())
-    }
-
-    /// Nothing is served from the state any more, until a snapshot is installed.
-    fn give_state_up(&mut self, id: NodeId, group: usize) -> Checked {
-        let hosted = self.hosted(id, group).expect("it compared");
-        hosted.applying.clear();
-        hosted.confirmed = None;
-        let behind = std::mem::take(&mut hosted.behind);
-        let waiting = hosted.forget_waiters(LogIndex(u64::MAX - 1));
-        let generations = hosted.state.generations().clone();
-        let replaced = hosted.state.discard().map_err(host_failed)?;
-        wipe_generation(&generations, replaced)?;
-        for reply in waiting {
-            self.reply(id, reply, Outcome::Unknown);
-        }
-        for (_, reading, _) in behind {
-            self.answer_client(reading.op, Outcome::Refused);
-        }
-        self.node_mut(id).is_changed[group] = false;
-        self.step(id, group, Input::StateLost).map(|_| ())
     }
 
     /// At the end: all replicas have the same hash, unless no majority could tell which is right.

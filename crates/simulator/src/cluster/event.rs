@@ -1,21 +1,21 @@
 //! What can happen next in the world, and what nodes say to each other.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use bytes::Bytes;
 use onefold_kv_core::{LeaseId, RangeRequest, TxnRequest};
 use onefold_raft::{Body, Message, SnapshotMark};
-use onefold_replica::{
-    SessionTag,
-    liveness::Beat,
-    state::{Checkpoint, Piece, Position},
+use onefold_replica_core::{
+    SessionTag, checkpoints,
+    frames::{self, FrameKind},
+    state::{Piece, Position},
 };
-use onefold_types::{LogIndex, NodeId, Revision, Term};
+use onefold_types::{GroupId, LogIndex, NodeId, Revision, Term};
 
 use super::{
-    clock::Micros,
     history::OpId,
     store::{desk::Own, watch::Told, words::Answered},
+    world::place_of,
 };
 
 /// Numbers the lives of a node: what was begun in an earlier one has no effect in the next.
@@ -33,7 +33,7 @@ pub(super) enum Event {
     /// A group's turn on its apply thread.
     Apply { node: NodeId, life: Life, group: usize },
     /// The table has synced what was applied then.
-    TableSynced { node: NodeId, life: Life, applied: Vec<LogIndex> },
+    TableSynced { node: NodeId, life: Life, applied: BTreeMap<GroupId, LogIndex> },
     /// A call of a snapshot transfer was not answered in time, or may be tried again.
     Transfer { node: NodeId, life: Life, group: usize, transfer: u64, attempt: u64 },
     /// A node starts.
@@ -68,6 +68,10 @@ pub(super) enum Event {
     Mend,
     /// The operator looks after the members.
     Operator,
+    /// Somebody asks something of a bare Raft group.
+    Prod,
+    /// A slow process has to wait for the processor.
+    Wait { node: NodeId },
     /// Something breaks.
     Fault,
 }
@@ -133,10 +137,8 @@ pub(super) enum Outcome {
 /// What a node sends to another.
 #[derive(Clone, Debug)]
 pub(super) enum Packet {
-    /// Messages of the cores, of all groups together.
-    Messages(Vec<(u8, Message)>),
-    /// A sign of life, and what the clock on the sender's wall shows.
-    Beat(Beat, Micros),
+    /// What consensus sends.
+    Frame(FrameKind, Bytes),
     /// A command for the leader.
     Propose { group: usize, op: OpId, tag: Option<SessionTag>, command: Bytes },
     /// Its answer, for the client that waits at the first node.
@@ -155,8 +157,6 @@ pub(super) enum Packet {
     SnapshotPiece { group: usize, transfer: u64, piece: Piece },
     /// Everything before this piece is there.
     SnapshotPieceTaken { group: usize, transfer: u64, pieces: u64 },
-    /// The hash of a replica.
-    Checkpoint { group: usize, checkpoint: Checkpoint },
 }
 
 impl Event {
@@ -169,7 +169,7 @@ impl Event {
             Self::Synced { node, appends, .. } => [3, node.0, number(*appends)],
             Self::Apply { node, group, .. } => [4, node.0, number(*group)],
             Self::TableSynced { node, applied, .. } => {
-                [5, node.0, applied.iter().map(|index| index.0).sum()]
+                [5, node.0, applied.values().map(|index| index.0).sum()]
             }
             Self::Transfer { node, transfer, attempt, .. } => [6, node.0 ^ transfer << 8, *attempt],
             Self::Start { node, life } => [7, node.0, u64::from(*life)],
@@ -181,6 +181,8 @@ impl Event {
             Self::Flap { from, to, left } => [13, from.0 << 8 | to.0, u64::from(*left)],
             Self::Mend => [14, 0, 0],
             Self::Operator => [15, 0, 0],
+            Self::Prod => [24, 0, 0],
+            Self::Wait { node } => [25, node.0, 0],
             Self::Fault => [16, 0, 0],
             Self::Attend { node, group, term, .. } => [17, node.0 << 8 | number(*group), term.0],
             Self::Own { node, group, command, .. } => {
@@ -205,12 +207,7 @@ impl Event {
 impl Packet {
     fn fingerprint(&self) -> u64 {
         match self {
-            Self::Messages(messages) => {
-                messages.iter().fold(messages.len() as u64, |sum, (group, message)| {
-                    sum.wrapping_mul(31) + message.term.0 * 8 + u64::from(*group)
-                })
-            }
-            Self::Beat(beat, _) => beat.count << 4,
+            Self::Frame(kind, frame) => (frame.len() as u64) << 2 | *kind as u64,
             Self::Propose { op, .. } | Self::Proposed { op, .. } => op.fingerprint(),
             Self::AskIndex { question, .. } | Self::Index { question, .. } => *question,
             Self::SnapshotBegin { transfer, .. }
@@ -218,7 +215,6 @@ impl Packet {
             | Self::SnapshotRefused { transfer, .. }
             | Self::SnapshotPieceTaken { transfer, .. } => *transfer,
             Self::SnapshotPiece { transfer, piece, .. } => *transfer ^ u64::from(piece.crc32c),
-            Self::Checkpoint { checkpoint, .. } => checkpoint.index.0,
         }
     }
 }
@@ -245,6 +241,8 @@ impl fmt::Display for Event {
             Self::Flap { from, to, .. } => write!(f, "the link n{from} -> n{to} flaps"),
             Self::Mend => f.write_str("all cuts are mended"),
             Self::Operator => f.write_str("operator"),
+            Self::Prod => f.write_str("client"),
+            Self::Wait { node } => write!(f, "n{node} may wait for the processor"),
             Self::Fault => f.write_str("fault"),
             Self::Attend { node, group, .. } => write!(f, "n{node} g{group} looks after its store"),
             Self::Own { node, group, own, .. } => write!(f, "n{node} g{group} proposes {own:?}"),
@@ -266,10 +264,14 @@ impl fmt::Display for Event {
 impl fmt::Display for Packet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Messages(messages) => {
-                for (place, (group, message)) in messages.iter().enumerate() {
+            Self::Frame(FrameKind::Beat, frame) => write!(f, "{:?}", frames::beat(frame)),
+            Self::Frame(FrameKind::Checkpoints, frame) => {
+                write!(f, "{:?}", checkpoints::read(frame))
+            }
+            Self::Frame(FrameKind::Messages, frame) => {
+                for (place, (group, message)) in frames::messages(frame).flatten().enumerate() {
                     let comma = if place == 0 { "" } else { "; " };
-                    write!(f, "{comma}g{group} {}", Short(message))?;
+                    write!(f, "{comma}g{} {}", place_of(group), Short(&message))?;
                 }
                 Ok(())
             }

@@ -1,6 +1,7 @@
 //! What breaks.
 
-use onefold_raft::{Body, Input, Membership, Message};
+use onefold_raft::{Body, Membership, Message};
+use onefold_replica_core::{frames::Frame, liveness::LivenessChange};
 use onefold_types::NodeId;
 
 use super::{
@@ -9,7 +10,7 @@ use super::{
     event::Event,
     plan::TICK,
     sabotage::Sabotage,
-    world::World,
+    world::{World, group_id},
 };
 use crate::violation::Checked;
 
@@ -44,6 +45,14 @@ impl World {
             (_, Some(leader)) if self.random.chance(500) => leader,
             _ => anyone,
         };
+        if let Some(prodding) = self.plan.prodding {
+            if self.random.chance(prodding.wrong_hints) {
+                self.mislead(&ids, anyone)?;
+            }
+            if self.random.chance(prodding.state_losses) {
+                self.lose_state(victim)?;
+            }
+        }
         if self.plan.divergence && self.random.chance(200) {
             self.change_state(anyone, group);
             return Ok(());
@@ -168,14 +177,18 @@ impl World {
         let Some(term) = self.node(id).raft(group).map(onefold_raft::Raft::term) else {
             return Ok(());
         };
-        // With leases such an order is a promise: the leader that gave it has given up its lease.
-        if from == id || self.plan.lease.is_some() {
+        if from == id {
             return Ok(());
         }
         self.faults.hit(FaultKind::Usurped);
         self.tell(|| format!("n{id} is made to stand for election in g{group}"));
-        let message = Message { term, body: Body::TimeoutNow };
-        self.step(id, group, Input::Message { from, message })?;
+        if self.plan.lease.is_some() {
+            // Then such a message is a promise: the leader that sent it has given up its lease.
+            return self.order(id, |consensus, world| consensus.campaign(world, group_id(group)));
+        }
+        let mut frame = Frame::default();
+        frame.push(group_id(group), &Message { term, body: Body::TimeoutNow });
+        self.process(id).arrived.frames.push((from, frame.take()));
         self.settle(id)
     }
 
@@ -186,22 +199,16 @@ impl World {
             return Ok(());
         }
         let is_up = self.node(other).process.is_some();
-        let (fault, input) = if is_up {
-            (FaultKind::FalseDown, Input::NodeDown(other))
+        let (fault, change) = if is_up {
+            (FaultKind::FalseDown, LivenessChange::Down(other))
         } else {
-            (FaultKind::FalseUp, Input::NodeUp(other))
+            (FaultKind::FalseUp, LivenessChange::Up(other))
         };
         self.faults.hit(fault);
         let until = self.now + self.random.within(100..=20_000) * MILLISECOND;
         self.node_mut(id).misled.push((other, until));
-        self.tell(|| format!("n{id} is told wrongly: {input:?}"));
-        for group in 0..self.plan.groups {
-            let core = self.node(id).raft(group);
-            if core.is_some_and(|core| core.membership().contains(other)) {
-                self.step(id, group, input.clone())?;
-            }
-        }
-        self.settle(id)
+        self.tell(|| format!("n{id} is told wrongly: {change:?}"));
+        self.order(id, |consensus, world| consensus.step_liveness(world, change))
     }
 
     /// A node was just elected: decides whether it lives to see its first commit.
@@ -217,12 +224,11 @@ impl World {
     /// splits so that the new voters can elect a leader on one side and the old ones on the other,
     /// if only they are counted separately. The leader, on the side of the new ones, may not live
     /// to see what becomes of it.
-    pub(super) fn ambush_change(&mut self, leader: NodeId, group: usize) {
+    pub(super) fn ambush_change(&mut self, leader: NodeId, group: usize, members: &Membership) {
         if self.plan.ambush == 0 || !self.random.chance(self.plan.ambush) {
             return;
         }
-        let core = self.node(leader).raft(group).expect("it leads");
-        let Some((new, old)) = sides_of_change(leader, core.membership()) else { return };
+        let Some((new, old)) = sides_of_change(leader, members) else { return };
         self.faults.hit(FaultKind::ChangeSplit);
         self.tell(|| {
             format!("the network splits in {new:?} and {old:?} along the change of g{group}")
@@ -296,6 +302,7 @@ impl World {
     fn pause(&mut self, id: NodeId) {
         let pause = self.random.within(200..=10_000) * MILLISECOND;
         self.faults.hit(FaultKind::Paused);
+        self.coverage.hit(Branch::Paused);
         self.tell(|| format!("n{id} is paused for {pause} us"));
         let until = self.now + pause;
         let now = self.now;
@@ -309,6 +316,9 @@ impl World {
             self.faults.hit(FaultKind::ClockDrifted);
             self.tell(|| format!("the clock of n{id} is fast by {drift} ppm"));
             self.node_mut(id).clock.drift(now, drift);
+            if self.plan.prodding.is_some() {
+                self.node_mut(id).tick = self.random.within(TICK * 7 / 10..=TICK * 13 / 10);
+            }
         } else {
             let offset = self.wall_offset();
             self.faults.hit(FaultKind::ClockJumped);
@@ -334,7 +344,9 @@ impl World {
             let life = self.node(id).life;
             self.schedule(down, Event::Start { node: id, life });
         }
-        Ok(())
+        self.checkers.iter().enumerate().try_for_each(|(group, checker)| {
+            checker.crashed(self.nodes.iter().map(|node| node.durable(group)))
+        })
     }
 
     /// The host cannot append and stops; somebody makes room.
@@ -358,6 +370,9 @@ impl World {
         let outcome = node.disk.crash(&mut self.random);
         let is_partial = self.sabotage == Some(Sabotage::ApplyTwice);
         let table_lost = node.table.crash(&mut self.random, is_partial);
+        if self.sabotage == Some(Sabotage::WipeMember) {
+            node.table = std::sync::Arc::default();
+        }
         let (kept, lost) = (outcome.kept, outcome.lost);
         self.tell(|| {
             format!(
@@ -367,6 +382,10 @@ impl World {
         });
         if lost > 0 {
             self.faults.hit(FaultKind::WritesLost);
+            self.coverage.hit(Branch::CrashLostWrites);
+        }
+        if lost > 0 && kept > 0 {
+            self.coverage.hit(Branch::CrashKeptPrefix);
         }
         if outcome.is_torn {
             self.faults.hit(FaultKind::WriteTorn);

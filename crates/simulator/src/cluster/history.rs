@@ -15,7 +15,7 @@ use onefold_kv_core::{
     OperationResponse, PutRequest, RangeRequest, TxnRequest,
     store::{Answer as Response, Change},
 };
-use onefold_replica::{ProposeError, SessionTag};
+use onefold_replica_core::{ProposeError, SessionTag};
 use onefold_types::LogIndex;
 
 use super::{

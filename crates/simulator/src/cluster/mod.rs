@@ -1,10 +1,13 @@
 //! A whole cluster: one to seven nodes, each with the real cores of up to three groups.
 //!
 //! ```text
-//!   clients ──▶ node ── raft::Raft ── replica::state::GroupState ── kv::KvStore      × groups
-//!                │       liveness      sessions, snapshots           over CrashTable
-//!                └── Disk: one log and one sync for all groups
+//!   clients ──▶ node ── Consensus ── Raft ── GroupState ── KvStore over CrashTable      × groups
+//!                          │
+//!                          └── Disk: one log and one sync for all groups
 //! ```
+//!
+//! `Consensus` is the one that serves. [`host`] brings it its inputs, and [`wiring`] takes its outputs to
+//! the parts below. [`crate::raft`] is the same world with another [`plan`].
 //!
 //! | part | what it may do |
 //! | --- | --- |
@@ -24,32 +27,40 @@
 //! stores go to the checkers that judge real clusters. At the end [`recovery`] demands that the healed
 //! cluster becomes whole.
 
+mod apply;
 mod bugs;
-pub(crate) mod checker;
+mod checker;
 mod client;
-pub(crate) mod clock;
-pub(crate) mod counted;
 mod coverage;
 mod disk;
 mod divergence;
-mod driver;
 mod event;
 mod faults;
 mod history;
-pub(crate) mod network;
+mod host;
 mod node;
+mod observer;
 mod operator;
 mod plan;
-pub(crate) mod queue;
+mod prodding;
 mod recovery;
+mod requests;
 mod run;
 mod sabotage;
+mod settling;
+mod slowness;
 mod store;
 mod table;
 mod time;
 mod transfers;
+mod wiring;
 mod world;
 
+use crate::{clock, counted, network, queue};
+
 pub use coverage::{Branch, Coverage, FaultKind, Faults};
-pub use run::{Totals, run, run_twice};
+pub(crate) use run::run_raft;
+pub use run::{SIMULATION, Totals, run, run_twice};
 pub use sabotage::Sabotage;
+pub use settling::{Election, Settled, Settling};
+pub use slowness::Slow;

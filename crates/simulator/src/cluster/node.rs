@@ -5,12 +5,13 @@ use std::{
     sync::{Arc, atomic::AtomicBool},
 };
 
-use onefold_raft::{Entry, Membership, Raft, ReadId, SnapshotMark};
-use onefold_replica::{
-    divergence::Judge,
-    liveness::Liveness,
+use onefold_raft::{Entry, Membership, Raft, SnapshotMark};
+use onefold_replica_core::{
+    Published,
+    consensus::{Arrived, Consensus, Report, Waiter},
+    metrics::NodeCounters,
     replicated_time::{Clocks, ReplicatedTime},
-    state::{Checkpoint, Export, GroupState, Position, Staging},
+    state::{Export, GroupState, Position, Staging},
 };
 use onefold_types::{LogIndex, NodeId, Term};
 
@@ -20,9 +21,11 @@ use super::{
     disk::Disk,
     event::{Freshness, Life, Query},
     history::OpId,
+    plan::TICK,
     sabotage::Sabotage,
     store::desk::{Desk, Own, PAUSE_UNNOTICED_MAX},
     table::CrashTable,
+    world::{World, group_id},
 };
 
 /// Whether a node is part of the cluster, and what became of it.
@@ -42,6 +45,8 @@ pub(super) struct Node {
     pub(super) standing: Standing,
     pub(super) life: Life,
     pub(super) clock: Clock,
+    /// Time between two of its ticks, by that clock.
+    pub(super) tick: Micros,
     pub(super) disk: Disk,
     pub(super) table: Arc<CrashTable>,
     /// With which members its groups are formed if its table knows none: nobody, if it joins.
@@ -52,6 +57,8 @@ pub(super) struct Node {
     /// state is another than that of the others.
     pub(super) flips: Vec<Arc<AtomicBool>>,
     pub(super) is_changed: Vec<bool>,
+    /// For each group, whether its state was given up and is not rebuilt.
+    pub(super) is_discarded: Vec<bool>,
     /// Nodes of which its groups were told wrongly, until a time.
     pub(super) misled: Vec<(NodeId, Micros)>,
     /// It does nothing before this time.
@@ -64,21 +71,25 @@ pub(super) struct Node {
 }
 
 /// What a node's process has in memory.
+#[derive(Default)]
 pub(super) struct Process {
-    pub(super) liveness: Liveness,
+    /// Lent out during a round.
+    pub(super) consensus: Option<Box<Consensus<World>>>,
+    pub(super) counters: Arc<NodeCounters>,
+    /// What waits for the next round.
+    pub(super) reports: Vec<Report>,
+    pub(super) arrived: Arrived<World>,
     /// What the others' clocks show.
     pub(super) clocks: Clocks,
-    pub(super) ticks: u64,
-    /// When the last tick was, in truth, and how many were scheduled.
-    pub(super) ticked_at: Micros,
+    /// In truth: the time between ticks, when the next is due, and when the process wakes for ticks.
+    pub(super) period: Micros,
+    pub(super) next_tick: Micros,
+    pub(super) wakes_at: Micros,
+    /// How often it was planned to wake.
     pub(super) turn: u64,
-    /// It sleeps from beat to beat, because all groups are quiet.
-    pub(super) is_asleep: bool,
     pub(super) groups: Vec<Hosted>,
-    /// Groups that were stepped since their output was taken, as bits.
-    pub(super) touched: u32,
-    /// A sync of the table is under way.
-    pub(super) is_syncing_table: bool,
+    /// The disk had no room for an append.
+    pub(super) is_out_of_room: bool,
     /// Commands that were sent on to a leader, and who waits for them.
     pub(super) forwarded: BTreeMap<OpId, Reply>,
     /// Commands of this node's own that were sent on.
@@ -95,6 +106,8 @@ pub(super) enum Reply {
     Node(NodeId, OpId),
     /// This node itself, of a group.
     Own(usize, Own),
+    /// Only the log is looked at.
+    Nobody,
 }
 
 /// Who waits to know what is committed.
@@ -104,6 +117,16 @@ pub(super) enum Asker {
     Read(Reading, Micros),
     /// A node that asks for the reads that wait there.
     Node(NodeId, u64),
+    /// Only the index is looked at.
+    Nobody,
+}
+
+/// The question what is committed.
+pub(super) struct Question {
+    pub(super) group: usize,
+    pub(super) asker: Asker,
+    /// What was committed anywhere when it was asked.
+    pub(super) floor: LogIndex,
 }
 
 /// A client's read.
@@ -116,18 +139,21 @@ pub(super) struct Reading {
 
 /// One group on a node.
 pub(super) struct Hosted {
-    pub(super) raft: Raft,
+    pub(super) published: Arc<Published>,
+    /// As consensus said last: who leads, and in which term if it is this node.
+    pub(super) leader: Option<NodeId>,
+    pub(super) leads: Option<Term>,
     pub(super) state: GroupState,
     pub(super) time: ReplicatedTime,
-    /// Proposals in the log of which it is not known yet whether they are committed.
-    pub(super) waiters: BTreeMap<(LogIndex, Term), Reply>,
     /// Proposals that are committed and not yet applied.
-    pub(super) answers: BTreeMap<LogIndex, Reply>,
+    pub(super) answers: VecDeque<Waiter<Reply>>,
     pub(super) applying: VecDeque<Entry>,
     /// A turn of the apply thread is scheduled.
     pub(super) is_applying: bool,
     pub(super) installing: Option<SnapshotMark>,
-    pub(super) reads: BTreeMap<ReadId, Asker>,
+    pub(super) is_discarding: bool,
+    /// Questions that consensus has not answered.
+    pub(super) reads: usize,
     pub(super) reads_asked: u64,
     /// Reads that wait for an answer of the leader.
     pub(super) questions: BTreeMap<u64, (Reading, Micros)>,
@@ -140,11 +166,6 @@ pub(super) struct Hosted {
     pub(super) is_staging_inherited: bool,
     /// By what names the export; one for each follower.
     pub(super) sending: BTreeMap<u64, Sending>,
-    /// The members that its driver watches.
-    pub(super) membership: Membership,
-    pub(super) judge: Judge,
-    /// The last checkpoint that others were told.
-    pub(super) noted: Checkpoint,
     /// What is kept beside the state, where the state is a whole store.
     pub(super) desk: Option<Desk>,
     /// The streams of watchers, by the watcher and the stream's number.
@@ -187,6 +208,8 @@ impl Node {
             installed: vec![LogIndex::ZERO; groups],
             flips: (0..groups).map(|_| Arc::default()).collect(),
             is_changed: vec![false; groups],
+            tick: TICK,
+            is_discarded: vec![false; groups],
             misled: Vec::new(),
             paused_until: 0,
             paused: 0,
@@ -232,7 +255,7 @@ impl Node {
     }
 
     pub(super) fn raft(&self, group: usize) -> Option<&Raft> {
-        self.process.as_ref().map(|process| &process.groups[group].raft)
+        self.process.as_ref()?.consensus.as_ref()?.raft(group_id(group))
     }
 
     /// What is durable here of a group.
@@ -243,26 +266,23 @@ impl Node {
 
 impl Hosted {
     pub(super) fn new(
-        id: NodeId,
-        raft: Raft,
         state: GroupState,
         time: ReplicatedTime,
         desk: Option<Desk>,
         staging: Option<Staging>,
     ) -> Self {
         Self {
-            membership: Membership::default(),
-            judge: Judge::new(id),
-            noted: Checkpoint::default(),
-            raft,
+            published: Arc::default(),
+            leader: None,
+            leads: None,
             state,
             time,
-            waiters: BTreeMap::new(),
-            answers: BTreeMap::new(),
+            answers: VecDeque::new(),
             applying: VecDeque::new(),
             is_applying: false,
             installing: None,
-            reads: BTreeMap::new(),
+            is_discarding: false,
+            reads: 0,
             reads_asked: 0,
             questions: BTreeMap::new(),
             behind: Vec::new(),

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use onefold_raft::{Input, Membership, MembershipChange, Role, Stepped};
+use onefold_raft::{Membership, MembershipChange, Role};
+use onefold_replica_core::consensus::ChangeStep;
 use onefold_types::NodeId;
 
 use super::{
@@ -11,7 +12,7 @@ use super::{
     event::Event,
     node::Standing,
     plan::NODES_MAX,
-    world::World,
+    world::{World, group_id},
 };
 use crate::violation::{Checked, Violation};
 
@@ -69,9 +70,29 @@ impl World {
         let members = self.membership(leader, group).members();
         let members: Vec<NodeId> = members.into_iter().collect();
         let to = self.random.pick(&members);
-        self.tell(|| format!("n{leader} is to hand g{group} to n{to}"));
-        self.step(leader, group, Input::TransferLeadership(to))?;
-        self.settle(leader)
+        self.hand_over(leader, group, to)
+    }
+
+    /// Asks a node to hand over leadership. It may refuse.
+    pub(super) fn hand_over(&mut self, id: NodeId, group: usize, to: NodeId) -> Checked {
+        self.tell(|| format!("n{id} is to hand g{group} to n{to}"));
+        self.order(id, |consensus, world| consensus.transfer(world, group_id(group), to).or(Ok(())))
+    }
+
+    /// Asks a node for other members, and says whether it began a change.
+    pub(super) fn ask_for(
+        &mut self,
+        id: NodeId,
+        group: usize,
+        change: MembershipChange,
+    ) -> Result<bool, Violation> {
+        self.tell(|| format!("n{id} g{group} is asked for {change:?}"));
+        let mut step = None;
+        self.order(id, |consensus, world| {
+            step = consensus.change_membership(world, group_id(group), change).ok();
+            Ok(())
+        })?;
+        Ok(matches!(step, Some(ChangeStep::Begun(_))))
     }
 
     pub(super) fn membership(&self, id: NodeId, group: usize) -> Membership {
@@ -174,10 +195,7 @@ impl World {
         if Some(asked) == self.leader(group) && self.is_committed_as_wanted(asked, group, change) {
             return Ok(true);
         }
-        if let Some(Stepped::Proposed { .. }) =
-            self.step(asked, group, Input::ChangeMembership(change.clone()))?
-        {
-            self.tell(|| format!("n{asked} g{group} begins {change:?}"));
+        if self.ask_for(asked, group, change.clone())? {
             self.plan_ambush(asked);
             if !change.learn.is_empty() {
                 self.coverage.hit(Branch::LearnerAdded);
@@ -187,7 +205,6 @@ impl World {
                 self.coverage.hit(Branch::VoterDemoted);
             }
         }
-        self.settle(asked)?;
         Ok(false)
     }
 
@@ -199,9 +216,10 @@ impl World {
         change: &MembershipChange,
     ) -> bool {
         let Some(hosted) = self.hosted(leader, group) else { return false };
-        let members = hosted.raft.membership().clone();
-        let is_committed = hosted.state.mark().membership == members
-            && hosted.raft.commit_index() == hosted.raft.applied_index();
+        let applied = hosted.state.mark().membership;
+        let core = self.node(leader).raft(group).expect("it leads");
+        let members = core.membership().clone();
+        let is_committed = applied == members && core.commit_index() == core.applied_index();
         let is_done = is_committed
             && !members.is_joint()
             && change.join.is_subset(&members.voters)
@@ -229,6 +247,7 @@ impl World {
     /// one such loss is not repaired, there must not be another.
     pub(super) fn may_lose(&self, id: NodeId) -> bool {
         if !self.operator.is_idle()
+            || self.plan.prodding.is_some()
             || self.is_damage_pending()
             || self.node(id).standing != Standing::Serving
         {

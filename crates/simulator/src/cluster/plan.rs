@@ -1,16 +1,27 @@
 //! How a seed's world is: drawn once, at its beginning.
 
 use onefold_raft::{Config, Lease};
+use onefold_replica_core::{HostConfig, Limits};
 use onefold_types::{GroupId, NodeId};
 
 use super::{
     clock::{MILLISECOND, Micros, SECOND},
+    prodding::Prodding,
+    slowness::{Slow, Slowness},
     store::plan::{StorePlan, Workload},
 };
 use crate::random::Random;
 
 /// Time between two ticks of a node with a perfect clock.
 pub(super) const TICK: Micros = 100 * MILLISECOND;
+
+const ELECTION_TICKS: u32 = 10;
+
+/// The shortest election timeout.
+pub(super) const ELECTION: Micros = TICK * ELECTION_TICKS as Micros;
+
+/// Bare groups in which something is slow for good, per mille.
+const SLOW_WORLDS: u64 = 200;
 
 /// Most nodes that run at once.
 pub(super) const NODES_MAX: usize = 7;
@@ -45,6 +56,8 @@ pub(super) struct Plan {
     pub(super) disk_delay_max: Micros,
     /// Zero: applied at once.
     pub(super) apply_delay_max: Micros,
+    /// How much longer a snapshot takes.
+    pub(super) install_delay_max: Micros,
     pub(super) table_sync_delay_max: Micros,
     pub(super) piece_bytes: usize,
     pub(super) piece_damage: u64,
@@ -66,9 +79,9 @@ pub(super) struct Plan {
     /// How long a client tries before it gives an operation up.
     pub(super) patience: Micros,
     /// Applied entries that start a compaction, and those that it keeps.
-    pub(super) compact_after_entries: u64,
-    pub(super) keep_entries: u64,
-    /// The driver steps more inputs before it takes the output.
+    compact_after_entries: usize,
+    keep_entries: usize,
+    /// What arrives waits for a later round.
     pub(super) deferred: u64,
     pub(super) drift_ppm_max: u64,
     /// Before this time no node hears what the clocks of others show.
@@ -83,7 +96,11 @@ pub(super) struct Plan {
     pub(super) divergence: bool,
     /// The minority that stays down for the first part of the recovery.
     pub(super) is_minority_lost: bool,
-    election_ticks: u32,
+    /// Takes the place of clients and operator, where the world is one bare Raft group.
+    pub(super) prodding: Option<Prodding>,
+    /// What stays slow when everything else is healed.
+    pub(super) slowness: Slowness,
+    unsynced_bytes_max: usize,
     patience_doublings_max: u32,
     pub(super) heartbeat_ticks: u32,
     inflight_messages_max: usize,
@@ -96,7 +113,7 @@ pub(super) struct Plan {
     promotion_lag_max: u64,
     pub(super) quiesce_after_ticks: Option<u32>,
     pub(super) lease: Option<Lease>,
-    has_ranks: bool,
+    rank_max: u64,
 }
 
 impl Plan {
@@ -171,7 +188,9 @@ impl Plan {
             checkpoint_every: random.pick(&[8, 64, 1024]),
             divergence: random.chance(250),
             is_minority_lost: random.chance(500),
-            election_ticks: 10,
+            prodding: None,
+            slowness: Slowness::none(),
+            install_delay_max: 0,
             patience_doublings_max: random.pick(&[0, 1, 4]),
             heartbeat_ticks: if is_calm {
                 random.pick(&[2, 3, 3])
@@ -192,7 +211,78 @@ impl Plan {
                 None
             },
             lease,
-            has_ranks: random.chance(300),
+            rank_max: if random.chance(300) { 2 } else { 0 },
+            unsynced_bytes_max: random.pick(&[500, 1 << 20, 1 << 20]),
+        }
+    }
+
+    /// Draws one bare Raft group, in a short and heavy storm.
+    pub(super) fn draw_raft(random: &mut Random) -> Self {
+        let mut calm_or = |max: u64| if random.chance(300) { 0 } else { random.within(0..=max) };
+        let (loss, duplication, straggler) = (calm_or(250), calm_or(150), calm_or(50));
+        let (transfer_cut, deferred, ambush) = (calm_or(500), calm_or(700), calm_or(700));
+        let prodding = Prodding {
+            wrong_hints: calm_or(200),
+            changes: calm_or(150),
+            pauses: calm_or(100),
+            state_losses: if random.chance(700) { 0 } else { random.within(0..=150) },
+            spares: random.pick(&[0, 0, 1, 2, 3]),
+            batch_max: random.within(1..=8),
+        };
+        let lease = random.chance(450).then(|| Lease {
+            micros: TICK * random.pick(&[3, 8, 15, 30]),
+            drift_ppm: random.pick(&[0, 1_000, 100_000, 400_000]),
+        });
+        let plan = Self {
+            prodding: Some(prodding),
+            founders: random.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 5]),
+            groups: 1,
+            workloads: vec![Workload::Registers],
+            clients: 0,
+            divergence: false,
+            duration: TICK * random.within(300..=1500),
+            loss,
+            duplication,
+            straggler,
+            transfer_cut,
+            deferred,
+            ambush,
+            delay_max: MILLISECOND * random.pick(&[5, 50, 150, 400]),
+            disk_delay_max: MILLISECOND * random.pick(&[1, 30, 150, 600]),
+            apply_delay_max: MILLISECOND * random.pick(&[0, 50, 500]),
+            install_delay_max: MILLISECOND * random.pick(&[50, 500, 3000]),
+            fault_interval: TICK * random.within(8..=80),
+            think_time: MILLISECOND * random.within(10..=300),
+            down_max: TICK * random.within(5..=120),
+            value_bytes_max: random.pick(&[8, 64, 512]),
+            compact_after_entries: random.pick(&[4, 15, 50, 200]),
+            keep_entries: random.pick(&[0, 1, 5, 50]),
+            checkpoint_every: 1024,
+            lease,
+            // Two rates that are within half the drift of the true one differ by less than the drift.
+            drift_ppm_max: lease.map_or(0, |lease| u64::from(lease.drift_ppm) / 2),
+            heartbeat_ticks: random.within(1..=4) as u32,
+            rank_max: random.pick(&[0, 0, 1, 3]),
+            quiesce_after_ticks: random.pick(&[None, Some(2), Some(6), Some(25)]),
+            promotion_lag_max: random.pick(&[0, 3, 1024]),
+            ..Self::draw(random)
+        };
+        let slow = if random.chance(SLOW_WORLDS) { random.pick(&Slow::ALL) } else { Slow::Nothing };
+        if slow == Slow::Nothing {
+            return plan;
+        }
+        // Whoever is slow has the settings of a real node, since how long things take is looked at there.
+        let Config { inflight_messages_max, inflight_bytes_max, append_bytes_max, .. } =
+            Config::new(NodeId(1), GroupId::KV, 0);
+        Self {
+            slowness: Slowness::draw(slow, plan.founders + prodding.spares, random),
+            patience_doublings_max: 4,
+            disk_stall_ticks: 10 * ELECTION_TICKS,
+            inflight_messages_max,
+            inflight_bytes_max,
+            append_bytes_max,
+            unsynced_bytes_max: 1 << 20,
+            ..plan
         }
     }
 
@@ -204,7 +294,7 @@ impl Plan {
     /// The settings of one node's core.
     pub(super) fn config(&self, id: NodeId, group: GroupId, seed: u64) -> Config {
         Config {
-            election_ticks: self.election_ticks,
+            election_ticks: ELECTION_TICKS,
             patience_doublings_max: self.patience_doublings_max,
             heartbeat_ticks: self.heartbeat_ticks,
             inflight_messages_max: self.inflight_messages_max,
@@ -214,7 +304,7 @@ impl Plan {
             unapplied_bytes_max: self.unapplied_bytes_max,
             reads_pending_max: 64,
             disk_stall_ticks: self.disk_stall_ticks,
-            election_rank: if self.has_ranks { ((id.0 + group.0) % 3) as u32 } else { 0 },
+            election_rank: ((id.0 + group.0) % (self.rank_max + 1)) as u32,
             promotion_lag_max: self.promotion_lag_max,
             quiesce_after_ticks: self.quiesce_after_ticks,
             lease: self.lease,
@@ -222,17 +312,36 @@ impl Plan {
         }
     }
 
-    /// After how many ticks without a beat a node is down.
-    pub(super) fn silence_ticks(&self) -> u32 {
-        self.election_ticks
+    /// The settings of one node's host.
+    pub(super) fn host(&self, id: NodeId) -> HostConfig {
+        let limits = Limits {
+            compact_after_entries: self.compact_after_entries.max(self.keep_entries + 1),
+            keep_entries: self.keep_entries,
+            unsynced_bytes_max: self.unsynced_bytes_max,
+            ..Limits::default()
+        };
+        HostConfig {
+            election_ticks: ELECTION_TICKS,
+            heartbeat_ticks: self.heartbeat_ticks,
+            limits,
+            ..HostConfig::new(id)
+        }
     }
 
     /// Time within which a healed cluster must be whole again: a generous multiple of what one
     /// election takes, and a few round trips for each entry and piece that a node may lack, because
     /// some worlds send them one by one.
     pub(super) fn recovery_time_max(&self, entries: u64) -> Micros {
-        let election = TICK * u64::from(self.election_ticks << self.patience_doublings_max);
-        election * 100 + entries * 400 * MILLISECOND
+        let (election, entry) = if self.prodding.is_some() {
+            let lease = self.lease.map_or(0, |lease| lease.micros);
+            (
+                ELECTION * (60 + 20 * self.rank_max) + 10 * lease,
+                40 * MILLISECOND + self.slowness.round_trip(),
+            )
+        } else {
+            (ELECTION * 100, 400 * MILLISECOND)
+        };
+        (election << self.patience_doublings_max) + entries * entry
     }
 
     /// The world at the end: nothing fails any more, and nothing takes long.
@@ -244,6 +353,7 @@ impl Plan {
         self.disk_delay_max = 5 * MILLISECOND;
         self.apply_delay_max = 0;
         self.table_sync_delay_max = MILLISECOND;
+        self.install_delay_max = 0;
         self.deferred = 0;
         self.ambush = 0;
         self.piece_damage = 0;

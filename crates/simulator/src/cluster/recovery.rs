@@ -27,12 +27,8 @@ impl World {
     /// at last. If the seed wants it so, a minority is then lost for a while, and the rest must go
     /// on without it.
     pub(super) fn recover(&mut self) -> Checked {
-        self.is_healed = true;
-        self.plan.heal();
-        self.network.heal();
-        self.start_all()?;
+        self.heal()?;
         self.schedule(SECOND, Event::Operator);
-        self.tell(|| "everything is healed, and all nodes run".into());
         self.probe();
         self.run_until_holds("a healed cluster becomes whole", Self::is_whole)?;
         self.run_until_holds("leases that nobody keeps alive end", Self::are_leases_over)?;
@@ -51,6 +47,15 @@ impl World {
         self.check_states()?;
         self.judge_stores()?;
         self.history.check_linearizable()
+    }
+
+    /// Ends all faults, and restarts what is down.
+    pub(super) fn heal(&mut self) -> Checked {
+        self.is_healed = true;
+        self.plan.heal();
+        self.network.heal();
+        self.tell(|| "everything is healed, and all nodes run".into());
+        self.start_all()
     }
 
     fn are_leases_over(&self) -> bool {
@@ -125,7 +130,11 @@ impl World {
         self.wake_clients();
     }
 
-    fn run_until_holds(&mut self, what: &'static str, holds: impl Fn(&Self) -> bool) -> Checked {
+    pub(super) fn run_until_holds(
+        &mut self,
+        what: &'static str,
+        holds: impl Fn(&Self) -> bool,
+    ) -> Checked {
         let cores = self.nodes.iter().flat_map(|node| (0..self.plan.groups).map(|g| node.raft(g)));
         let longest = cores.flatten().map(|core| core.last_index().0 + 1 - core.first_index().0);
         let longest = longest.max().unwrap_or(0);
@@ -142,7 +151,7 @@ impl World {
     }
 
     /// The members that each group has in the end, by its leader.
-    fn members(&self, group: usize) -> Option<(NodeId, Vec<NodeId>)> {
+    pub(super) fn members(&self, group: usize) -> Option<(NodeId, Vec<NodeId>)> {
         let leader = self.leader(group)?;
         let members = self.node(leader).raft(group)?.membership().members();
         Some((leader, members.into_iter().collect()))
@@ -164,11 +173,11 @@ impl World {
             && members.iter().all(|&member| {
                 self.node(member).process.as_ref().is_some_and(|process| {
                     let hosted = &process.groups[group];
-                    let core = &hosted.raft;
+                    let core = self.node(member).raft(group).expect("it runs");
                     (core.commit_index(), core.last_index()) == (last, last)
                         && core.applied_index() == last
                         && hosted.state.applied() == last
-                        && hosted.reads.is_empty()
+                        && hosted.reads == 0
                 })
             })
     }
@@ -249,7 +258,7 @@ impl World {
     }
 
     /// The state of everything, for whoever looks into a failure.
-    fn picture(&self) -> String {
+    pub(super) fn picture(&self) -> String {
         let mut lines = Vec::new();
         for node in &self.nodes {
             if node.standing != Standing::Serving && node.process.is_none() {
@@ -261,11 +270,12 @@ impl World {
             };
             for (group, hosted) in process.groups.iter().enumerate() {
                 let applied: LogIndex = hosted.state.applied();
-                let leads = if hosted.raft.role() == Role::Leader { "*" } else { " " };
+                let core = node.raft(group).expect("it runs");
+                let leads = if core.role() == Role::Leader { "*" } else { " " };
                 lines.push(format!(
                     "{leads} g{group} state {applied}, {} reads: {:?}",
-                    hosted.reads.len(),
-                    hosted.raft.status()
+                    hosted.reads,
+                    core.status()
                 ));
             }
         }

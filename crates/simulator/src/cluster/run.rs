@@ -7,92 +7,61 @@ use onefold_checker::Looked;
 use super::{
     clock::SECOND,
     coverage::{Coverage, Faults},
+    plan::Plan,
+    prodding::GROUP,
     sabotage::Sabotage,
     world::World,
 };
 use crate::{
-    seeded::{Failure, Report, guarded, same_twice},
+    raft,
+    seeded::{Failure, Report, Simulation},
+    totals::{Figure, totals},
     trace::Trace,
     violation::Violation,
 };
 
-/// The verb of the command line.
-const NAME: &str = "cluster";
+/// This world.
+pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
+    Simulation { name: "cluster", bugs: &Sabotage::ALL, unguarded: run_unguarded };
 
-/// What seeds did, one or many.
-#[derive(Clone, Debug, Default)]
-pub struct Totals {
-    /// How many seeds held.
-    pub seeds: u64,
-    /// Virtual time that passed.
-    pub simulated_seconds: u64,
-    /// Things that happened.
-    pub events: u64,
-    /// Entries committed, in all groups.
-    pub committed: u64,
-    /// Answers of the cluster that were compared with what they should be.
-    pub operations_checked: u64,
-    /// What the checkers of whole stores looked at.
-    pub looked: Looked,
-    /// Faults injected.
-    pub faults: Faults,
-    /// Rare branches taken.
-    pub coverage: Coverage,
+totals! {
+    seeds: u64 = "seeds",
+    simulated_seconds: u64 = "simulated seconds",
+    events: u64 = "events",
+    committed: u64 = "entries committed",
+    operations_checked: u64 = "operations checked",
+    looked: Looked = "things the checkers of whole stores looked at",
 }
 
-impl Totals {
-    /// Adds what other seeds did.
-    pub fn merge(&mut self, other: &Self) {
-        self.seeds += other.seeds;
-        self.simulated_seconds += other.simulated_seconds;
-        self.events += other.events;
-        self.committed += other.committed;
-        self.operations_checked += other.operations_checked;
-        self.looked.add(&other.looked);
-        self.faults.merge(&other.faults);
-        self.coverage.merge(&other.coverage);
+impl Figure for Looked {
+    fn add(&mut self, other: &Self) {
+        Self::add(self, other);
+    }
+
+    fn show(&self, _: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{:>12}  of them answered by whole stores", self.answered)?;
+        writeln!(f, "{:>12}  of whole stores refused", self.refused)?;
+        writeln!(f, "{:>12}  of whole stores with an unknown outcome", self.unknown)?;
+        writeln!(f, "{:>12}  revisions replayed", self.revisions)?;
+        writeln!(f, "{:>12}  events told to watchers", self.watch_events)?;
+        writeln!(f, "{:>12}  bookmarks told to watchers", self.watch_bookmarks)?;
+        writeln!(f, "{:>12}  streams of watchers", self.watch_streams)?;
+        writeln!(f, "{:>12}  leases that ended with keys", self.lease_ends)
     }
 }
 
-impl fmt::Display for Totals {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:>12}  seeds", self.seeds)?;
-        writeln!(f, "{:>12}  simulated seconds", self.simulated_seconds)?;
-        writeln!(f, "{:>12}  events", self.events)?;
-        writeln!(f, "{:>12}  entries committed", self.committed)?;
-        writeln!(f, "{:>12}  operations checked", self.operations_checked)?;
-        let looked = &self.looked;
-        writeln!(f, "{:>12}  of them answered by whole stores", looked.answered)?;
-        writeln!(f, "{:>12}  of whole stores refused", looked.refused)?;
-        writeln!(f, "{:>12}  of whole stores with an unknown outcome", looked.unknown)?;
-        writeln!(f, "{:>12}  revisions replayed", looked.revisions)?;
-        writeln!(f, "{:>12}  events told to watchers", looked.watch_events)?;
-        writeln!(f, "{:>12}  bookmarks told to watchers", looked.watch_bookmarks)?;
-        writeln!(f, "{:>12}  streams of watchers", looked.watch_streams)?;
-        writeln!(f, "{:>12}  leases that ended with keys", looked.lease_ends)?;
-        writeln!(f, "{:>12}  faults injected", self.faults.total())?;
-        write!(f, "\nfaults\n{}\nrare branches\n{}", self.faults, self.coverage)
-    }
-}
-
-/// Runs a seed, with a bug put in on purpose if one is named.
-///
-/// # Errors
-/// The first invariant that did not hold. An assertion of a core that failed counts as one.
+/// [`Simulation::run`] of this world.
 pub fn run(
     seed: u64,
     sabotage: Option<Sabotage>,
     trace: Trace,
 ) -> Result<Report<Totals>, Box<Failure>> {
-    guarded(NAME, seed, || run_unguarded(seed, sabotage, trace))
+    SIMULATION.run(seed, sabotage, trace)
 }
 
-/// Runs a seed twice and compares what happened.
-///
-/// # Errors
-/// The first invariant that did not hold, or that the two runs differ.
+/// [`Simulation::run_twice`] of this world.
 pub fn run_twice(seed: u64) -> Result<Report<Totals>, Box<Failure>> {
-    same_twice(NAME, seed, || run(seed, None, Trace::hashed()))
+    SIMULATION.run_twice(seed)
 }
 
 fn run_unguarded(
@@ -100,7 +69,7 @@ fn run_unguarded(
     sabotage: Option<Sabotage>,
     trace: Trace,
 ) -> Result<Report<Totals>, Violation> {
-    let mut world = World::new(seed, sabotage, trace)?;
+    let mut world = World::new(seed, Plan::draw, sabotage, trace)?;
     world.run_until(world.plan.duration)?;
     world.recover()?;
     let committed = world.checkers.iter().map(|checker| checker.committed_index().0).sum();
@@ -117,5 +86,24 @@ fn run_unguarded(
             faults: world.faults,
             coverage: world.coverage,
         },
+    })
+}
+
+/// The same world with one bare group.
+pub(crate) fn run_raft(
+    seed: u64,
+    sabotage: Option<Sabotage>,
+    trace: Trace,
+) -> Result<raft::Report, Violation> {
+    let mut world = World::new(seed, Plan::draw_raft, sabotage, trace)?;
+    world.run_until(world.plan.duration)?;
+    let settled = world.recover_bare()?;
+    Ok(raft::Report {
+        seed,
+        trace_hash: world.trace.hash(),
+        events: world.events,
+        committed: world.checkers[GROUP].committed_index().0,
+        coverage: raft::Coverage(world.coverage),
+        settled,
     })
 }

@@ -2,10 +2,13 @@
 
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
-use onefold_table::{
+use onefold_table_core::{
     Batch, KeyRange, MemoryTable, Operation, Order, Scan, Table, TableError, View,
 };
 
@@ -18,6 +21,8 @@ pub(super) struct CrashTable {
     pairs: MemoryTable,
     /// For each batch since the last sync, what takes it back.
     undo: Mutex<VecDeque<Batch>>,
+    /// As a bug on purpose: syncs do nothing.
+    pub(super) skips_syncs: AtomicBool,
 }
 
 impl CrashTable {
@@ -88,7 +93,9 @@ impl Table for CrashTable {
     }
 
     fn sync(&self) -> Result<(), TableError> {
-        self.undo().clear();
+        if !self.skips_syncs.load(Ordering::Relaxed) {
+            self.undo().clear();
+        }
         Ok(())
     }
 

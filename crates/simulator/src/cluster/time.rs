@@ -1,6 +1,6 @@
 //! What the groups take for the time, and a world that is switched off for hours.
 
-use onefold_replica::{replicated_time::ReplicatedTime, state::SessionBounds};
+use onefold_replica_core::{replicated_time::ReplicatedTime, state::SessionBounds};
 use onefold_types::{NodeId, Timestamp};
 
 use super::{
@@ -8,7 +8,7 @@ use super::{
     coverage::{Branch, FaultKind},
     event::Event,
     sabotage::Sabotage,
-    world::World,
+    world::{World, group_id},
 };
 
 /// Longer than a session lasts that nobody uses.
@@ -27,7 +27,7 @@ impl World {
         let (wall, monotonic) = (node.clock.wall(now), node.clock.monotonic(now));
         let process = node.process.as_mut()?;
         let hosted = &mut process.groups[group];
-        let voters = &hosted.raft.membership().voters;
+        let voters = &process.consensus.as_ref()?.raft(group_id(group))?.membership().voters;
         let reading = process.clocks.reading(id, voters, wall, monotonic);
         let stamped = hosted.time.stamp(reading, monotonic);
         if stamped.is_none() {

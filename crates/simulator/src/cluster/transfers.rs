@@ -1,25 +1,26 @@
 //! Snapshots on their way: in pieces, cut, resumed, staged and installed.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use bytes::Bytes;
-use onefold_raft::{Input, Restored, Role, SnapshotOutcome};
-use onefold_replica::{
+use onefold_raft::{Restored, SnapshotOutcome};
+use onefold_replica_core::{
     ReplicaError,
+    consensus::Report,
     state::{Generation, Generations, PieceError, Position, Staging},
 };
-use onefold_table::{Batch, KeyRange, Order, View};
+use onefold_table_core::{Batch, KeyRange, Order, View};
 use onefold_types::{LogIndex, NodeId};
 
 use super::{
     clock::{MILLISECOND, Micros, SECOND},
     coverage::{Branch, FaultKind},
-    event::{Event, Outcome, Packet},
+    event::{Event, Packet},
     node::Sending,
     sabotage::Sabotage,
-    world::World,
+    world::{World, group_id},
 };
-use crate::violation::{Checked, Violation, ensure};
+use crate::violation::{Checked, Violation};
 
 /// How long one call of a transfer may take.
 const CALL_TIMEOUT: Micros = 2 * SECOND;
@@ -40,11 +41,6 @@ impl World {
     /// The core of a leader wants a follower to get a snapshot.
     pub(super) fn begin_transfer(&mut self, id: NodeId, group: usize, to: NodeId) -> Checked {
         self.coverage.hit(Branch::SnapshotRequested);
-        let hosted = self.hosted(id, group).expect("its output was taken");
-        if hosted.sending.values().any(|sending| sending.to == to) {
-            // It was deposed and leads again: the end of that one answers for both.
-            return Ok(());
-        }
         let process = self.node_mut(id).process.as_mut().expect("its output was taken");
         process.transfers += 1;
         let transfer = process.transfers;
@@ -71,9 +67,18 @@ impl World {
         let Some(sending) = self.sending(id, group, transfer) else { return };
         sending.attempt += 1;
         let (attempt, to) = (sending.attempt, sending.to);
-        let mark = sending.export.mark().clone();
+        let mut mark = sending.export.mark().clone();
+        if self.sabotage == Some(Sabotage::MislabelSnapshot) {
+            mark.index = mark.index.next();
+        }
         self.send(id, to, Packet::SnapshotBegin { group, transfer, mark });
-        self.watch_call(id, group, transfer, attempt, CALL_TIMEOUT);
+        self.watch_call(
+            id,
+            group,
+            transfer,
+            attempt,
+            CALL_TIMEOUT + self.plan.slowness.round_trip(),
+        );
     }
 
     fn watch_call(&mut self, id: NodeId, group: usize, transfer: u64, attempt: u64, after: Micros) {
@@ -103,7 +108,7 @@ impl World {
         sending.failures += 1;
         let is_hopeless = sending.failures > FAILURES_MAX;
         let hosted = self.hosted(id, group).expect("it sends");
-        if is_hopeless || hosted.raft.role() != Role::Leader {
+        if is_hopeless || hosted.leads.is_none() {
             self.give_up_transfer(id, group, transfer);
         } else {
             self.begin_call(id, group, transfer);
@@ -129,7 +134,8 @@ impl World {
     ) -> Checked {
         let sending = self.hosted(id, group).expect("it sends").sending.remove(&transfer);
         let to = sending.expect("it is still there").to;
-        self.step(id, group, Input::SnapshotSent { to, outcome }).map(|_| ())
+        self.report(id, Report::SnapshotSent(group_id(group), to, outcome));
+        Ok(())
     }
 
     /// A packet of a transfer.
@@ -204,7 +210,13 @@ impl World {
         sending.attempt += 1;
         let (attempt, to) = (sending.attempt, sending.to);
         let (mut piece, _) = cut(sending, bytes_max)?;
-        self.watch_call(id, group, transfer, attempt, CALL_TIMEOUT);
+        self.watch_call(
+            id,
+            group,
+            transfer,
+            attempt,
+            CALL_TIMEOUT + self.plan.slowness.round_trip(),
+        );
         if is_cut {
             self.faults.hit(FaultKind::TransferCut);
             return Ok(());
@@ -263,7 +275,7 @@ impl World {
         id: NodeId,
         group: usize,
         transfer: u64,
-        piece: &onefold_replica::state::Piece,
+        piece: &onefold_replica_core::state::Piece,
     ) -> Result<Packet, Violation> {
         let hosted = self.hosted(id, group).expect("packets come to nodes that run");
         let Some(staging) = hosted.staging.as_mut().filter(|it| it.transfer() == transfer) else {
@@ -290,6 +302,8 @@ impl World {
         if self.hosted(id, group).is_none_or(|hosted| hosted.installing.is_none()) {
             return Ok(());
         }
+        let (table, forgets) =
+            (self.node(id).table.clone(), self.sabotage == Some(Sabotage::ForgetInstalled));
         let is_swept = self.random.chance(self.plan.transfer_cut / 4);
         let hosted = self.hosted(id, group).expect("it installs");
         let mark = hosted.installing.take().expect("it installs");
@@ -304,23 +318,26 @@ impl World {
                 self.faults.hit(FaultKind::StagingSwept);
             }
             self.coverage.hit(Branch::SnapshotMissing);
-            return self.step(id, group, Input::SnapshotMissing(mark)).map(|_| ());
+            self.report(id, Report::SnapshotMissing(group_id(group), mark));
+            return Ok(());
         };
         let generations = hosted.state.generations().clone();
         let transfer = staging.as_ref().map_or(0, Staging::transfer);
-        let was_diverged = hosted.judge.is_diverged();
-        let Some(replaced) = hosted.state.install(&staged).map_err(host_failed)? else {
+        table.skips_syncs.store(forgets, Ordering::Relaxed);
+        let replaced = hosted.state.install(&staged).map_err(host_failed)?;
+        table.skips_syncs.store(false, Ordering::Relaxed);
+        let Some(replaced) = replaced else {
             wipe(&generations, staging)?;
             self.coverage.hit(Branch::SnapshotMissing);
-            return self.step(id, group, Input::SnapshotMissing(mark)).map(|_| ());
+            self.report(id, Report::SnapshotMissing(group_id(group), mark));
+            return Ok(());
         };
-        hosted.judge.rebuilt();
         wipe_generation(&generations, replaced)?;
         let index = mark.index;
-        let forgotten = hosted.forget_waiters(index);
+        let hash = hosted.state.hash();
         self.tell(|| format!("n{id} g{group} installed a snapshot of {index}"));
         self.coverage.hit(Branch::SnapshotInstalled);
-        if was_diverged {
+        if std::mem::take(&mut self.node_mut(id).is_discarded[group]) {
             self.coverage.hit(Branch::DivergenceRebuilt);
         }
         let is_changed = self.changed_transfers.contains(&transfer);
@@ -329,23 +346,10 @@ impl World {
         self.time_applied(id, group);
         self.note_committed(id, group)?;
         self.node_mut(id).installed[group] = index;
-        self.check_installed(id, group, index)?;
+        self.checkers[group].installed(id, &mark)?;
         self.sabotage_installed(id, group);
-        for reply in forgotten {
-            self.reply(id, reply, Outcome::Unknown);
-        }
-        self.step(id, group, Input::SnapshotInstalled(mark))?;
+        self.report(id, Report::SnapshotInstalled(group_id(group), mark, hash));
         self.caught_up(id, group)
-    }
-
-    fn check_installed(&mut self, id: NodeId, group: usize, index: LogIndex) -> Checked {
-        let mark = self.hosted(id, group).expect("it installed").state.mark();
-        let committed = self.checkers[group].committed_term(index);
-        ensure(
-            mark.index == index && committed == Some(mark.term),
-            "snapshots are committed states",
-            || format!("g{group} n{id} installs {mark:?}, but {committed:?} was committed there"),
-        )
     }
 
     /// What a crash left of a snapshot that was staged.
@@ -406,7 +410,7 @@ impl World {
 fn cut(
     sending: &Sending,
     bytes_max: usize,
-) -> Result<(onefold_replica::state::Piece, Position), Violation> {
+) -> Result<(onefold_replica_core::state::Piece, Position), Violation> {
     let piece = sending.export.piece(&sending.position, bytes_max);
     piece.map_err(|error| host_failed(error.into()))
 }

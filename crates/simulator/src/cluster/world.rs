@@ -1,35 +1,26 @@
 //! The world of one seed: its clock, its events, its nodes.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::BTreeSet;
 
 use onefold_checker::Looked;
-use onefold_raft::{Input, Membership, Raft, Role};
-use onefold_replica::{
-    liveness::Liveness,
-    replicated_time::Clocks,
-    state::{Generations, GroupState},
-};
-use onefold_table::{Space, Table};
-use onefold_types::{GroupId, NodeId};
+use onefold_raft::{Membership, Role};
+use onefold_types::{GroupId, LogIndex, NodeId, Term};
 
 use super::{
     checker::Checker,
     client::Client,
     clock::{Clock, Micros},
-    coverage::{Branch, Coverage, FaultKind, Faults},
-    divergence::{Flipping, Hashes},
+    coverage::{Coverage, FaultKind, Faults},
+    divergence::Hashes,
     event::{Event, Packet},
     history::History,
     network::Network,
     node::{Hosted, Node, Process, Reply, Standing},
     operator::Operator,
-    plan::{Plan, TICK},
+    plan::Plan,
     queue::Queue,
     sabotage::Sabotage,
-    store::{desk::Desk, record::Account, watch::Watcher},
+    store::{record::Account, watch::Watcher},
 };
 use crate::{
     random::Random,
@@ -66,6 +57,12 @@ pub(super) struct World {
     pub(super) faults: Faults,
     pub(super) trace: Trace,
     pub(super) is_healed: bool,
+    /// The node whose round it is.
+    pub(super) stepping: NodeId,
+    /// The first violation within that round.
+    pub(super) violated: Option<Violation>,
+    /// Where a leader put the last command that it took.
+    pub(super) proposed: Option<(LogIndex, Term)>,
 }
 
 /// The group with a number of the world.
@@ -73,15 +70,21 @@ pub(super) fn group_id(group: usize) -> GroupId {
     GroupId(group as u64 + 1)
 }
 
+/// The other way round.
+pub(super) fn place_of(group: GroupId) -> usize {
+    group.0 as usize - 1
+}
+
 impl World {
     /// A cluster that has just been switched on.
     pub(super) fn new(
         seed: u64,
+        draw: fn(&mut Random) -> Plan,
         sabotage: Option<Sabotage>,
         trace: Trace,
     ) -> Result<Self, Violation> {
         let mut random = Random::new(seed);
-        let plan = Plan::draw(&mut random);
+        let plan = draw(&mut random);
         let founders = Membership::of_voters((1..=plan.founders).map(NodeId));
         let checkers = (0..plan.groups).map(|group| Checker::new(group, founders.clone()));
         let mut world = Self {
@@ -107,6 +110,9 @@ impl World {
             faults: Faults::default(),
             trace,
             is_healed: false,
+            stepping: NodeId(0),
+            violated: None,
+            proposed: None,
         };
         world.trace.show(|| format!("{:#?}", world.plan));
         for _ in 0..world.plan.founders {
@@ -115,7 +121,10 @@ impl World {
         }
         world.wake_clients();
         world.wake_watchers();
-        world.schedule(world.plan.change_interval, Event::Operator);
+        match world.plan.prodding {
+            Some(prodding) => world.begin_prodding(prodding)?,
+            None => world.schedule(world.plan.change_interval, Event::Operator),
+        }
         world.schedule(world.plan.fault_interval, Event::Fault);
         Ok(world)
     }
@@ -132,7 +141,9 @@ impl World {
 
     pub(super) fn drift(&mut self) -> i64 {
         let max = self.plan.drift_ppm_max;
-        self.random.within(0..=2 * max) as i64 - max as i64
+        // Leases are at risk at the extremes.
+        let any = self.random.within(0..=2 * max);
+        self.random.pick(&[0, any, 2 * max]) as i64 - max as i64
     }
 
     /// Wall clocks are up to some minutes wrong.
@@ -146,6 +157,11 @@ impl World {
 
     pub(super) fn node_mut(&mut self, id: NodeId) -> &mut Node {
         &mut self.nodes[id.0 as usize - 1]
+    }
+
+    /// The process of a node that is known to run.
+    pub(super) fn process(&mut self, id: NodeId) -> &mut Process {
+        self.node_mut(id).process.as_mut().expect("it runs")
     }
 
     /// A group on a node that runs.
@@ -180,7 +196,8 @@ impl World {
         while let Some((at, event)) = self.queue.next(end) {
             self.now = at;
             if let Some(until) = self.paused_until(&event) {
-                self.queue.schedule(until, event);
+                // A host takes what arrived before it looks at the clock.
+                self.queue.schedule(until + u64::from(matches!(event, Event::Tick { .. })), event);
                 continue;
             }
             self.events += 1;
@@ -215,11 +232,10 @@ impl World {
     fn happen(&mut self, event: Event) -> Checked {
         match event {
             Event::Tick { node, life, turn } if self.node(node).lives(life) => {
-                self.tick(node, turn)
+                if self.process(node).turn == turn { self.run_rounds(node) } else { Ok(()) }
             }
             Event::Deliver { from, to, packet } if self.node(to).process.is_some() => {
-                self.receive(to, from, *packet)?;
-                self.settle(to)
+                self.receive(to, from, *packet)
             }
             Event::Synced { node, life, appends } if self.node(node).lives(life) => {
                 self.synced(node, appends)?;
@@ -230,7 +246,7 @@ impl World {
                 self.settle(node)
             }
             Event::TableSynced { node, life, applied } if self.node(node).lives(life) => {
-                self.table_synced(node, &applied)?;
+                self.table_synced(node, applied);
                 self.settle(node)
             }
             Event::Transfer { node, life, group, transfer, attempt }
@@ -288,6 +304,11 @@ impl World {
                 self.network.heal();
                 Ok(())
             }
+            Event::Prod if !self.is_healed => self.prod(),
+            Event::Wait { node } => {
+                self.wait_for_processor(node);
+                Ok(())
+            }
             Event::Operator => self.operate(),
             Event::Fault if !self.is_healed => {
                 self.fault()?;
@@ -297,186 +318,6 @@ impl World {
             }
             _ => Ok(()),
         }
-    }
-
-    /// Ticks of a node: its driver looks at who is alive, and the groups that are awake count.
-    fn tick(&mut self, id: NodeId, turn: u64) -> Checked {
-        let process = self.node(id).process.as_ref().expect("it lives");
-        if process.turn != turn {
-            return Ok(());
-        }
-        let due = self.pass_ticks(id)?;
-        let heartbeat_ticks = u64::from(self.plan.heartbeat_ticks);
-        let process = self.node(id).process.as_ref().expect("it lives");
-        let (before, after) = (process.ticks - due, process.ticks);
-        self.correct_misled(id)?;
-        for group in 0..self.plan.groups {
-            let is_quiet = self.hosted(id, group).is_some_and(|hosted| hosted.raft.is_quiet());
-            if !is_quiet {
-                self.step(id, group, Input::Tick)?;
-            }
-        }
-        if before / heartbeat_ticks != after / heartbeat_ticks {
-            self.beat(id);
-        }
-        self.settle(id)?;
-        self.plan_tick(id);
-        Ok(())
-    }
-
-    /// The ticks since the last one pass, as many as the node's clock says.
-    fn pass_ticks(&mut self, id: NodeId) -> Result<u64, Violation> {
-        let now = self.now;
-        let node = self.node_mut(id);
-        let period = node.clock.truly(TICK);
-        let process = node.process.as_mut().expect("it lives");
-        let due = ((now - process.ticked_at + period / 2) / period).max(1);
-        process.ticked_at = now;
-        process.ticks += due;
-        // What a pause missed is not made up for.
-        let due_max = u64::from(self.plan.heartbeat_ticks);
-        let process = self.node_mut(id).process.as_mut().expect("it lives");
-        let changes = process.liveness.tick(due.min(due_max) as u32);
-        self.liveness_changed(id, &changes)?;
-        Ok(due)
-    }
-
-    /// The next tick; the one of the next beat if all groups are quiet.
-    fn plan_tick(&mut self, id: NodeId) {
-        let heartbeat_ticks = u64::from(self.plan.heartbeat_ticks);
-        let node = self.node_mut(id);
-        let period = node.clock.truly(TICK);
-        let life = node.life;
-        let Some(process) = node.process.as_mut() else { return };
-        process.is_asleep = process.groups.iter().all(|hosted| hosted.raft.is_quiet());
-        let ticks = match process.is_asleep {
-            true => heartbeat_ticks - process.ticks % heartbeat_ticks,
-            false => 1,
-        };
-        process.turn += 1;
-        let (at, turn) = (process.ticked_at + ticks * period, process.turn);
-        let at = at.max(self.now + 1);
-        self.schedule_at(at, Event::Tick { node: id, life, turn });
-    }
-
-    /// A group may have woken: then the node ticks again.
-    pub(super) fn wake_if_due(&mut self, id: NodeId) -> Checked {
-        let now = self.now;
-        let node = self.node_mut(id);
-        let period = node.clock.truly(TICK);
-        let Some(process) = node.process.as_mut() else { return Ok(()) };
-        if !process.is_asleep || process.groups.iter().all(|hosted| hosted.raft.is_quiet()) {
-            return Ok(());
-        }
-        // Those that passed in its sleep count for nobody but the liveness of others.
-        let slept = (now - process.ticked_at) / period;
-        process.ticked_at += slept * period;
-        process.ticks += slept;
-        let changes = process.liveness.tick(slept as u32);
-        self.plan_tick(id);
-        self.liveness_changed(id, &changes)
-    }
-
-    fn beat(&mut self, id: NodeId) {
-        let wall = self.node(id).clock.wall(self.now);
-        let Some(process) = self.node_mut(id).process.as_mut() else { return };
-        let watched: Vec<NodeId> = process.liveness.watched().collect();
-        if watched.is_empty() {
-            return;
-        }
-        let beat = process.liveness.beat();
-        for to in watched {
-            self.send(id, to, Packet::Beat(beat, wall));
-        }
-    }
-
-    /// Switches a node on with what its disk and its table have.
-    pub(super) fn start(&mut self, id: NodeId) -> Checked {
-        let node = self.node(id);
-        if node.process.is_some() || node.standing != Standing::Serving {
-            return Ok(());
-        }
-        if node.disk.is_damaged {
-            self.tell(|| format!("n{id} finds its log damaged and does not start"));
-            return self.lose_node(id);
-        }
-        let (process_number, first_tick) = (self.random.any(), self.random.within(1..=TICK));
-        let mut groups = Vec::new();
-        for group in 0..self.plan.groups {
-            groups.push(self.open(id, group)?);
-        }
-        let (now, silence) = (self.now, self.plan.silence_ticks());
-        let node = self.node_mut(id);
-        node.process = Some(Process {
-            liveness: Liveness::new(process_number, silence),
-            clocks: Clocks::default(),
-            ticks: 0,
-            ticked_at: now + first_tick,
-            turn: 0,
-            is_asleep: false,
-            touched: (1 << groups.len()) - 1,
-            groups,
-            is_syncing_table: false,
-            forwarded: BTreeMap::new(),
-            own_sent: 0,
-            transfers: process_number,
-        });
-        node.end_pause(now);
-        let life = node.life;
-        self.schedule(first_tick, Event::Tick { node: id, life, turn: 0 });
-        for group in 0..self.plan.groups {
-            let membership = self.hosted(id, group).expect("it runs").raft.membership();
-            if membership.voters.len() == 1 && membership.voters.contains(&id) {
-                self.step(id, group, Input::Campaign)?;
-            }
-        }
-        self.carry_out(id)?;
-        self.beat(id);
-        Ok(())
-    }
-
-    fn open(&mut self, id: NodeId, group: usize) -> Result<Hosted, Violation> {
-        let failed = |what: String| Violation {
-            invariant: "what is durable can be restored",
-            detail: format!("g{group} n{id}: {what}"),
-        };
-        let seed = self.random.any();
-        let node = self.node(id);
-        let table: Arc<dyn Table> = node.table.clone();
-        let space = Space::new(table.clone(), group_id(group));
-        let generations = Generations::open(group_id(group), space, &node.formed);
-        let generations = Arc::new(generations.map_err(|error| failed(error.to_string()))?);
-        let desk = self.plan.is_store(group).then(|| Desk::new(self.plan.store.ring_revisions_max));
-        let machine = self.store(id, group, desk.as_ref());
-        let state = GroupState::open_bounded(generations.clone(), machine, self.session_bounds());
-        let state = state.map_err(|error| failed(error.to_string()))?;
-        let logged = node.disk.recovered(group);
-        let log_mark = logged.as_ref().and_then(|logged| logged.snapshot.clone());
-        let mut restored = state.restored(logged).map_err(|error| failed(error.to_string()))?;
-        table.sync().map_err(|error| failed(error.to_string()))?;
-        let hard_state = node.disk.groups[group].hard_state;
-        self.count_entries_applied_again(&restored, log_mark.map(|mark| mark.index));
-        self.sabotage_restored(&mut restored);
-        let config = self.plan.config(id, group_id(group), seed);
-        let raft = Raft::new(config, restored).map_err(|error| failed(error.to_string()))?;
-        self.checkers[group].started(id, &raft, hard_state);
-        let staging = self.interrupted_staging(&generations, state.applied());
-        let staging = staging.map_err(|error| failed(error.to_string()))?;
-        let time = self.time_read(id, state.time());
-        Ok(Hosted::new(id, raft, state, time, desk, staging))
-    }
-
-    fn store(
-        &self,
-        id: NodeId,
-        group: usize,
-        desk: Option<&Desk>,
-    ) -> Box<dyn onefold_replica::StateMachine> {
-        let store = desk.map_or_else(
-            || onefold_kv_core::store::KvStore::new(()),
-            |desk| desk.attendant.store(),
-        );
-        Box::new(Flipping::new(store, self.node(id).flips[group].clone()))
     }
 
     /// Hands a packet to the network.
@@ -508,6 +349,7 @@ impl World {
                 self.faults.hit(FaultKind::PacketDelayed);
                 delay *= 20;
             }
+            delay += self.plan.slowness.under_way(from, to, &mut self.random);
             let arrival = self.network.arrival(from, to, self.now + delay);
             let packet = if copy == 0 { packet.take() } else { packet.clone() };
             let packet = Box::new(packet.expect("the last copy takes it"));
@@ -522,15 +364,5 @@ impl World {
             Some((core.term(), node.id))
         });
         leaders.max().map(|(_, id)| id)
-    }
-
-    /// Takes what the cores of a node want to be done, at once or with a later event, as a driver
-    /// does that batches.
-    pub(super) fn settle(&mut self, id: NodeId) -> Checked {
-        if self.plan.deferred > 0 && self.random.chance(self.plan.deferred) {
-            self.coverage.hit(Branch::Batched);
-            return Ok(());
-        }
-        self.carry_out(id)
     }
 }

@@ -1,11 +1,8 @@
 //! The worlds that the command line runs.
 
 pub(crate) mod check;
-pub(crate) mod cluster;
-pub(crate) mod files;
 pub(crate) mod raft;
 pub(crate) mod seeds;
-pub(crate) mod services;
 
 use std::{
     fmt,
@@ -14,21 +11,23 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use onefold_simulator::{cluster, files, services};
+
 /// Time between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Puts the known bugs, or the one with a name, into the worlds that they belong to.
 pub(crate) fn find_bugs(seeds: u64, only: Option<&str>) -> ExitCode {
     let found = [
-        seeds::find_bugs::<cluster::Clusters>(seeds, only),
-        seeds::find_bugs::<files::Files>(seeds, only),
-        seeds::find_bugs::<services::Services>(seeds, only),
+        seeds::find_bugs(&cluster::SIMULATION, seeds, only),
+        seeds::find_bugs(&files::SIMULATION, seeds, only),
+        seeds::find_bugs(&services::SIMULATION, seeds, only),
     ];
     if found.iter().all(|(wanted, _)| *wanted == 0) {
         let known = [
-            seeds::names::<cluster::Clusters>(),
-            seeds::names::<files::Files>(),
-            seeds::names::<services::Services>(),
+            seeds::names(&cluster::SIMULATION),
+            seeds::names(&files::SIMULATION),
+            seeds::names(&services::SIMULATION),
         ];
         say(format_args!("there is no such bug; these are known: {}", known.concat().join(", ")));
         return ExitCode::from(2);

@@ -1,9 +1,9 @@
-//! Running a world seed by seed: what `onefold-sim cluster` and `onefold-sim files` have in common.
+//! Running a world seed by seed.
 
 use std::{fmt, panic, process::ExitCode, time::Instant};
 
 use clap::Args;
-use onefold_simulator::Trace;
+use onefold_simulator::{Failure, Report, Simulation, Summary, Trace};
 
 use super::{PROGRESS_INTERVAL, say, seed_from_clock};
 
@@ -33,59 +33,39 @@ pub(crate) struct SeedArgs {
     twice: bool,
 }
 
-/// A world that seeds decide.
-pub(crate) trait World {
-    /// The verb of the command line.
-    const NAME: &'static str;
-    /// With less simulated time than this, a rare branch may be missed by chance.
-    const SECONDS_FOR_COVERAGE: u64;
-    /// What seeds did.
-    type Totals: Default + fmt::Display;
-    /// A seed that did not hold.
-    type Failure: fmt::Display;
-    /// A bug that can be put in.
-    type Bug: Copy + fmt::Debug + 'static;
-    /// All of them.
-    const BUGS: &'static [Self::Bug];
-
-    /// Runs a seed; answers what it did, and the hash of its trace.
-    fn run(
-        seed: u64,
-        bug: Option<Self::Bug>,
-        trace: Trace,
-    ) -> Result<(Self::Totals, u64), Self::Failure>;
-    /// Runs a seed twice and compares.
-    fn run_twice(seed: u64) -> Result<(Self::Totals, u64), Self::Failure>;
-    /// Adds what another seed did.
-    fn merge(totals: &mut Self::Totals, other: &Self::Totals);
-    /// Virtual time that passed.
-    fn simulated_seconds(totals: &Self::Totals) -> u64;
-    /// Branches and faults that never came.
-    fn missed(totals: &Self::Totals) -> Vec<&'static str>;
-    /// What was violated.
-    fn invariant(failure: &Self::Failure) -> &'static str;
-}
-
-/// Runs the seeds that are asked for.
-pub(crate) fn run<W: World>(args: &SeedArgs) -> ExitCode {
+/// Runs the seeds that are asked for. In less simulated time than `seconds_for_coverage`, a rare
+/// branch may be missed by chance.
+pub(crate) fn run<T: Summary, Bug: Copy>(
+    world: &Simulation<Report<T>, Bug>,
+    args: &SeedArgs,
+    seconds_for_coverage: u64,
+) -> ExitCode {
     // A failed assertion is printed with the command that replays it.
     panic::set_hook(Box::new(|_| {}));
     match args.seed {
-        Some(seed) => run_one::<W>(seed, args),
-        None => run_many::<W>(args),
+        Some(seed) => run_one(world, seed, args),
+        None => run_many(world, args, seconds_for_coverage),
     }
 }
 
-fn run_seed<W: World>(seed: u64, args: &SeedArgs) -> Result<(W::Totals, u64), W::Failure> {
+fn run_seed<T: Summary, Bug: Copy>(
+    world: &Simulation<Report<T>, Bug>,
+    seed: u64,
+    args: &SeedArgs,
+) -> Result<Report<T>, Box<Failure>> {
     if args.twice {
-        return W::run_twice(seed);
+        return world.run_twice(seed);
     }
-    W::run(seed, None, if args.trace { Trace::printed() } else { Trace::hashed() })
+    world.run(seed, None, if args.trace { Trace::printed() } else { Trace::hashed() })
 }
 
-fn run_one<W: World>(seed: u64, args: &SeedArgs) -> ExitCode {
-    match run_seed::<W>(seed, args) {
-        Ok((totals, trace_hash)) => {
+fn run_one<T: Summary, Bug: Copy>(
+    world: &Simulation<Report<T>, Bug>,
+    seed: u64,
+    args: &SeedArgs,
+) -> ExitCode {
+    match run_seed(world, seed, args) {
+        Ok(Report { totals, trace_hash, .. }) => {
             say(format_args!("{totals}"));
             say(format_args!("seed {seed} holds, trace {trace_hash:016x}"));
             ExitCode::SUCCESS
@@ -97,19 +77,23 @@ fn run_one<W: World>(seed: u64, args: &SeedArgs) -> ExitCode {
     }
 }
 
-fn run_many<W: World>(args: &SeedArgs) -> ExitCode {
+fn run_many<T: Summary, Bug: Copy>(
+    world: &Simulation<Report<T>, Bug>,
+    args: &SeedArgs,
+    seconds_for_coverage: u64,
+) -> ExitCode {
     let start = args.start.unwrap_or_else(seed_from_clock);
     let seeds = args.seeds.unwrap_or(if args.simulated_seconds.is_some() { u64::MAX } else { 100 });
     let seconds = args.simulated_seconds.unwrap_or(u64::MAX);
-    say(format_args!("{}: seeds from {start}", W::NAME));
+    say(format_args!("{}: seeds from {start}", world.name));
     let began = Instant::now();
     let mut shown = began;
-    let (mut totals, mut run, mut failures) = (W::Totals::default(), 0_u64, 0_u64);
-    while run < seeds && W::simulated_seconds(&totals) < seconds {
+    let (mut totals, mut run, mut failures) = (T::default(), 0_u64, 0_u64);
+    while run < seeds && totals.simulated_seconds() < seconds {
         let seed = start.wrapping_add(run);
         run += 1;
-        match run_seed::<W>(seed, args) {
-            Ok((more, _)) => W::merge(&mut totals, &more),
+        match run_seed(world, seed, args) {
+            Ok(report) => totals.add(&report.totals),
             Err(failure) => {
                 failures += 1;
                 say(format_args!("VIOLATED  {failure}"));
@@ -119,17 +103,17 @@ fn run_many<W: World>(args: &SeedArgs) -> ExitCode {
             shown = Instant::now();
             say(format_args!(
                 "{run} seeds, {} simulated seconds, {failures} violated, {:.0} s",
-                W::simulated_seconds(&totals),
+                totals.simulated_seconds(),
                 began.elapsed().as_secs_f64()
             ));
         }
     }
     say(format_args!("\n{totals}"));
-    let (missed, seconds) = (W::missed(&totals), W::simulated_seconds(&totals));
+    let (missed, seconds) = (totals.missed(), totals.simulated_seconds());
     for name in &missed {
         say(format_args!("never: {name}"));
     }
-    let is_long = seconds >= W::SECONDS_FOR_COVERAGE;
+    let is_long = seconds >= seconds_for_coverage;
     let passed = began.elapsed().as_secs_f64();
     say(format_args!(
         "{run} seeds from {start}, {seconds} simulated seconds, {failures} violated, {passed:.1} s, \
@@ -141,26 +125,24 @@ fn run_many<W: World>(args: &SeedArgs) -> ExitCode {
 }
 
 /// The names of a world's bugs.
-pub(crate) fn names<W: World>() -> Vec<String> {
-    W::BUGS.iter().map(|bug| format!("{bug:?}")).collect()
+pub(crate) fn names<R, Bug: Copy + fmt::Debug>(world: &Simulation<R, Bug>) -> Vec<String> {
+    world.bugs.iter().map(|bug| format!("{bug:?}")).collect()
 }
 
 /// Puts in one bug after the other, or only the one with a name, and counts the seeds until it is
 /// found. Answers how many there were, and how many were missed.
-pub(crate) fn find_bugs<W: World>(seeds: u64, only: Option<&str>) -> (usize, usize) {
+pub(crate) fn find_bugs<R, Bug: Copy + fmt::Debug>(
+    world: &Simulation<R, Bug>,
+    seeds: u64,
+    only: Option<&str>,
+) -> (usize, usize) {
     panic::set_hook(Box::new(|_| {}));
-    let is_wanted = |bug: &&W::Bug| only.is_none_or(|only| format!("{bug:?}") == only);
-    let wanted: Vec<&W::Bug> = W::BUGS.iter().filter(is_wanted).collect();
+    let is_wanted = |bug: &&Bug| only.is_none_or(|only| format!("{bug:?}") == only);
+    let wanted: Vec<&Bug> = world.bugs.iter().filter(is_wanted).collect();
     let mut missed = 0;
     for &&bug in &wanted {
-        let found = (0..seeds).find_map(|seed| {
-            let failure = W::run(seed, Some(bug), Trace::hashed()).err()?;
-            // It must be the bug that was found.
-            W::run(seed, None, Trace::hashed()).ok()?;
-            Some((seed + 1, W::invariant(&failure)))
-        });
         let name = format!("{bug:?}");
-        match found {
+        match world.find(bug, seeds) {
             Some((seeds, invariant)) => say(format_args!("{name:<28} {seeds:>5}  {invariant}")),
             None => {
                 missed += 1;

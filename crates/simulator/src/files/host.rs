@@ -11,7 +11,7 @@ use onefold_files_core::{
     namespace::{Command, Reply},
     write::Allocator,
 };
-use onefold_table::SpaceView;
+use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
 
 use super::{

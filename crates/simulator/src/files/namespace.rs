@@ -18,11 +18,11 @@ use onefold_files_core::{
     namespace::{ChunkRecord, Command, Namespace, Query, Reply, decode_answer},
 };
 use onefold_raft::{Entry, Membership, Payload};
-use onefold_replica::{
+use onefold_replica_core::{
     Apply, ProposeError, SessionTag, StateMachine,
     state::{Generations, GroupState, seal_command},
 };
-use onefold_table::{MemoryTable, Space, SpaceView, TableError};
+use onefold_table_core::{MemoryTable, Space, SpaceView, TableError};
 use onefold_types::{ChunkId, GroupId, NodeId, SessionId, Term, Timestamp};
 
 use super::{

@@ -9,8 +9,8 @@ use onefold_files_core::{
     read::ChunkReader,
     write::{ChunkPool, HeldChunks},
 };
-use onefold_replica::SessionTag;
-use onefold_table::SpaceView;
+use onefold_replica_core::SessionTag;
+use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, NodeId};
 
 use super::{

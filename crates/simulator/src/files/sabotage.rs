@@ -7,54 +7,36 @@ use onefold_files_core::{chunk::HeartbeatRequest, namespace::Command};
 
 use super::world::{Process, World};
 
-/// One deliberate bug.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sabotage {
-    /// Appends are reported durable when they are only in the cache.
-    AckBeforeSync,
-    /// A sync that failed is tried again, and the kernel has nothing more to write.
-    SyncRetried,
-    /// An append is acknowledged before the secondaries have it.
-    AckBeforeSecondaries,
-    /// A replica answers a fence and goes on as before.
-    UnfencedPrimary,
-    /// A primary goes on for ever without hearing from the leader.
-    LeaseIgnored,
-    /// A chunk is sealed at the longest of its replicas.
-    SealAtLongest,
-    /// A chunk is sealed on replicas that lack what a file refers to.
-    SealBelowCommitted,
-    /// A chunk is sealed with the replicas that answered, and a silent one keeps counting.
-    SilentReplicaKept,
-    /// A replica that comes back is taken up without a look at what it has.
-    StaleReplicaTaken,
-    /// Chunks are collected although a writer has bytes in them.
-    CollectedWhileHeld,
-    /// Copies are made without a look at checksums.
-    CopyUnverified,
-    /// Readers get what is on disk, whatever its checksum.
-    ReadUnverified,
-    /// Commands go into the log without their session.
-    NoDedupe,
-}
-
-impl Sabotage {
-    /// All of them.
-    pub const ALL: [Self; 13] = [
-        Self::AckBeforeSync,
-        Self::SyncRetried,
-        Self::AckBeforeSecondaries,
-        Self::UnfencedPrimary,
-        Self::LeaseIgnored,
-        Self::SealAtLongest,
-        Self::SealBelowCommitted,
-        Self::SilentReplicaKept,
-        Self::StaleReplicaTaken,
-        Self::CollectedWhileHeld,
-        Self::CopyUnverified,
-        Self::ReadUnverified,
-        Self::NoDedupe,
-    ];
+crate::counted::listed! {
+    /// One deliberate bug.
+    pub enum Sabotage {
+        /// Appends are reported durable when they are only in the cache.
+        AckBeforeSync,
+        /// A sync that failed is tried again, and the kernel has nothing more to write.
+        SyncRetried,
+        /// An append is acknowledged before the secondaries have it.
+        AckBeforeSecondaries,
+        /// A replica answers a fence and goes on as before.
+        UnfencedPrimary,
+        /// A primary goes on for ever without hearing from the leader.
+        LeaseIgnored,
+        /// A chunk is sealed at the longest of its replicas.
+        SealAtLongest,
+        /// A chunk is sealed on replicas that lack what a file refers to.
+        SealBelowCommitted,
+        /// A chunk is sealed with the replicas that answered, and a silent one keeps counting.
+        SilentReplicaKept,
+        /// A replica that comes back is taken up without a look at what it has.
+        StaleReplicaTaken,
+        /// Chunks are collected although a writer has bytes in them.
+        CollectedWhileHeld,
+        /// Copies are made without a look at checksums.
+        CopyUnverified,
+        /// Readers get what is on disk, whatever its checksum.
+        ReadUnverified,
+        /// Commands go into the log without their session.
+        NoDedupe,
+    }
 }
 
 impl World {

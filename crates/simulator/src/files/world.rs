@@ -1,7 +1,6 @@
 //! The world of one seed: its clock, its events, its nodes, and what passes between them.
 
 use std::{
-    collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, TryLockError},
     time::Duration,
 };
@@ -23,17 +22,13 @@ use super::{
     sabotage::Sabotage,
     tasks::{Life, Owner, Tasks, Work},
 };
+pub(super) use crate::clock::{MILLISECOND, Micros, SECOND};
 use crate::{
+    queue::Queue,
     random::Random,
     trace::Trace,
     violation::{Checked, Violation, ensure},
 };
-
-/// Virtual time in microseconds since the beginning of the world.
-pub(super) type Micros = u64;
-
-pub(super) const MILLISECOND: Micros = 1000;
-pub(super) const SECOND: Micros = 1_000_000;
 
 pub(super) fn micros(time: Duration) -> Micros {
     time.as_micros() as Micros
@@ -61,9 +56,7 @@ pub(super) struct World {
     pub(super) sabotage: Option<Sabotage>,
     pub(super) random: Random,
     pub(super) now: Micros,
-    /// By time, then by the order of scheduling.
-    queue: BTreeMap<(Micros, u64), Event>,
-    scheduled: u64,
+    queue: Queue<Event>,
     pub(super) events: u64,
     /// The node with number i + 1 is at position i.
     pub(super) nodes: Vec<Node>,
@@ -116,8 +109,7 @@ impl World {
             sabotage,
             random,
             now: 0,
-            queue: BTreeMap::new(),
-            scheduled: 0,
+            queue: Queue::default(),
             events: 0,
             nodes,
             network: Network::default(),
@@ -181,12 +173,7 @@ impl World {
         name: &'static str,
         act: impl FnOnce(&Shared) + Send + 'static,
     ) {
-        self.put(self.now + delay, Event { owner, name, act: Box::new(act) });
-    }
-
-    fn put(&mut self, at: Micros, event: Event) {
-        self.scheduled += 1;
-        self.queue.insert((at, self.scheduled), event);
+        self.queue.schedule(self.now + delay, Event { owner, name, act: Box::new(act) });
     }
 
     /// Begins a task of a process, unless that has ended.
@@ -227,12 +214,7 @@ impl World {
     /// The next event, if it is not after `end`.
     fn next(&mut self, end: Micros) -> Option<Event> {
         loop {
-            let entry = self.queue.first_entry()?;
-            let (at, order) = *entry.key();
-            if at > end {
-                return None;
-            }
-            let event = entry.remove();
+            let (at, event) = self.queue.next(end)?;
             self.now = at;
             if let Some((id, life)) = event.owner {
                 let node = self.node(id);
@@ -242,12 +224,12 @@ impl World {
                 }
                 let until = node.paused_until;
                 if until > at {
-                    self.put(until, event);
+                    self.queue.schedule(until, event);
                     continue;
                 }
             }
             self.events += 1;
-            self.trace.add(&(at, event.name, order));
+            self.trace.add(&(at, event.name, event.owner));
             return Some(event);
         }
     }

@@ -17,7 +17,7 @@ use super::{
     world::World,
 };
 use crate::{
-    cluster::clock::{MILLISECOND, Micros},
+    clock::{MILLISECOND, Micros},
     random::Random,
     violation::{Checked, Violation, ensure},
 };

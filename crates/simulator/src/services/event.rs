@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use onefold_pair::{Base, ChannelId, Inbound, Installed, Mark, Message, Reply, View};
-use onefold_replica::liveness::Beat;
+use onefold_replica_core::liveness::Beat;
 use onefold_types::NodeId;
 
 use super::store::{Call, Told};

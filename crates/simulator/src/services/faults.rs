@@ -10,7 +10,7 @@ use super::{
     world::World,
 };
 use crate::{
-    cluster::clock::{MILLISECOND, SECOND},
+    clock::{MILLISECOND, SECOND},
     violation::Checked,
 };
 

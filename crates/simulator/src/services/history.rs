@@ -14,7 +14,7 @@ use onefold_pair::{Digest, Mark, Position};
 
 use super::program::{Act, Answer, TOTAL};
 use crate::{
-    cluster::clock::Micros,
+    clock::Micros,
     trace::Fnv,
     violation::{Checked, Violation, ensure},
 };

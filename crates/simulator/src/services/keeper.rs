@@ -19,7 +19,7 @@ use super::{
     world::World,
 };
 use crate::{
-    cluster::clock::MILLISECOND,
+    clock::MILLISECOND,
     violation::{Checked, Violation},
 };
 

@@ -14,7 +14,7 @@ use onefold_types::NodeId;
 
 use super::{coverage::Branch, event::Asked, program::Shelf, sabotage::Sabotage, world::World};
 use crate::{
-    cluster::clock::{MILLISECOND, Micros},
+    clock::{MILLISECOND, Micros},
     violation::{Checked, Violation},
 };
 

@@ -39,8 +39,8 @@ mod sabotage;
 mod store;
 mod world;
 
-use crate::cluster::{counted, network};
+use crate::{counted, network};
 
 pub use coverage::{Branch, Coverage, FaultKind, Faults};
-pub use run::{Totals, run, run_twice};
+pub use run::{SIMULATION, Totals, run, run_twice};
 pub use sabotage::Sabotage;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use onefold_pair::View;
-use onefold_replica::liveness::Liveness;
+use onefold_replica_core::liveness::Liveness;
 use onefold_types::NodeId;
 
 use super::{event::Process, keeper::Keeper, member::Member, store::Call};
-use crate::cluster::clock::{Clock, Micros};
+use crate::clock::{Clock, Micros};
 
 /// Ticks without a beat after which a node is down.
 const SILENCE_TICKS: u32 = 20;

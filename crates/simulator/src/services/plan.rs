@@ -3,7 +3,7 @@
 use onefold_pair::Mode;
 
 use crate::{
-    cluster::clock::{MILLISECOND, Micros, SECOND},
+    clock::{MILLISECOND, Micros, SECOND},
     random::Random,
 };
 

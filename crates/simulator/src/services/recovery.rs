@@ -11,7 +11,7 @@ use super::{
     world::{TICK, World},
 };
 use crate::{
-    cluster::clock::{MILLISECOND, Micros, SECOND},
+    clock::{MILLISECOND, Micros, SECOND},
     violation::{Checked, ensure},
 };
 

@@ -1,92 +1,44 @@
 //! Runs one seed from the first event to the proof that the service became whole again.
 
-use std::fmt;
-
 use super::{
     coverage::{Branch, Coverage, Faults},
     sabotage::Sabotage,
     world::World,
 };
 use crate::{
-    cluster::clock::SECOND,
-    seeded::{Failure, Report, guarded, same_twice},
+    clock::SECOND,
+    seeded::{Failure, Report, Simulation},
+    totals::totals,
     trace::Trace,
     violation::Violation,
 };
 
-/// The verb of the command line.
-const NAME: &str = "services";
+/// This world.
+pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
+    Simulation { name: "services", bugs: &Sabotage::ALL, unguarded: run_unguarded };
 
-/// What seeds did, one or many.
-#[derive(Clone, Debug, Default)]
-pub struct Totals {
-    /// How many seeds held.
-    pub seeds: u64,
-    /// Virtual time that passed.
-    pub simulated_seconds: u64,
-    /// Things that happened.
-    pub events: u64,
-    /// Requests of clients.
-    pub requests: u64,
-    /// Answers that were looked at.
-    pub answers: u64,
-    /// Replicas that were made.
-    pub replicas: u64,
-    /// Orders that were carried out.
-    pub orders: u64,
-    /// Faults injected.
-    pub faults: Faults,
-    /// Rare branches taken.
-    pub coverage: Coverage,
+totals! {
+    seeds: u64 = "seeds",
+    simulated_seconds: u64 = "simulated seconds",
+    events: u64 = "events",
+    requests: u64 = "requests",
+    answers: u64 = "answers checked",
+    replicas: u64 = "replicas made",
+    orders: u64 = "orders carried out",
 }
 
-impl Totals {
-    /// Adds what other seeds did.
-    pub fn merge(&mut self, other: &Self) {
-        self.seeds += other.seeds;
-        self.simulated_seconds += other.simulated_seconds;
-        self.events += other.events;
-        self.requests += other.requests;
-        self.answers += other.answers;
-        self.replicas += other.replicas;
-        self.orders += other.orders;
-        self.faults.merge(&other.faults);
-        self.coverage.merge(&other.coverage);
-    }
-}
-
-impl fmt::Display for Totals {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:>12}  seeds", self.seeds)?;
-        writeln!(f, "{:>12}  simulated seconds", self.simulated_seconds)?;
-        writeln!(f, "{:>12}  events", self.events)?;
-        writeln!(f, "{:>12}  requests", self.requests)?;
-        writeln!(f, "{:>12}  answers checked", self.answers)?;
-        writeln!(f, "{:>12}  replicas made", self.replicas)?;
-        writeln!(f, "{:>12}  orders carried out", self.orders)?;
-        writeln!(f, "{:>12}  faults injected", self.faults.total())?;
-        write!(f, "\nfaults\n{}\nrare branches\n{}", self.faults, self.coverage)
-    }
-}
-
-/// Runs a seed, with a bug put in on purpose if one is named.
-///
-/// # Errors
-/// The first invariant that did not hold. An assertion of the core that failed counts as one.
+/// [`Simulation::run`] of this world.
 pub fn run(
     seed: u64,
     sabotage: Option<Sabotage>,
     trace: Trace,
 ) -> Result<Report<Totals>, Box<Failure>> {
-    guarded(NAME, seed, || run_unguarded(seed, sabotage, trace))
+    SIMULATION.run(seed, sabotage, trace)
 }
 
-/// Runs a seed twice and compares what happened.
-///
-/// # Errors
-/// The first invariant that did not hold, or that the two runs differ.
+/// [`Simulation::run_twice`] of this world.
 pub fn run_twice(seed: u64) -> Result<Report<Totals>, Box<Failure>> {
-    same_twice(NAME, seed, || run(seed, None, Trace::hashed()))
+    SIMULATION.run_twice(seed)
 }
 
 fn run_unguarded(

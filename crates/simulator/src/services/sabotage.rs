@@ -3,43 +3,28 @@
 //! They are made by the simulated drivers, the store and the program, which change what goes into the real
 //! core and comes out of it; the core stays as it is.
 
-/// One deliberate bug.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sabotage {
-    /// Answers leave before the backup has said that it holds what caused them.
-    AnswerBeforeAck,
-    /// A primary does not care when it last heard from the store.
-    ContactUnchecked,
-    /// Who begins a service anew answers at once.
-    SilenceBroken,
-    /// An image of the program lacks what it has beside its memory.
-    GlobalsForgotten,
-    /// A state that was installed lacks the answers by key.
-    AnswersForgotten,
-    /// The store replaces a view whatever it was.
-    TestSkipped,
-    /// A node becomes the backup before it has what was released.
-    JoinedTooEarly,
-    /// What a program did before it failed stays.
-    FaultNotUndone,
-    /// A new primary reads the durable log without fencing it.
-    Unfenced,
-    /// An order is carried out as often as it is asked for.
-    OrdersUnguarded,
-}
-
-impl Sabotage {
-    /// All of them.
-    pub const ALL: [Self; 10] = [
-        Self::AnswerBeforeAck,
-        Self::ContactUnchecked,
-        Self::SilenceBroken,
-        Self::GlobalsForgotten,
-        Self::AnswersForgotten,
-        Self::TestSkipped,
-        Self::JoinedTooEarly,
-        Self::FaultNotUndone,
-        Self::Unfenced,
-        Self::OrdersUnguarded,
-    ];
+crate::counted::listed! {
+    /// One deliberate bug.
+    pub enum Sabotage {
+        /// Answers leave before the backup has said that it holds what caused them.
+        AnswerBeforeAck,
+        /// A primary does not care when it last heard from the store.
+        ContactUnchecked,
+        /// Who begins a service anew answers at once.
+        SilenceBroken,
+        /// An image of the program lacks what it has beside its memory.
+        GlobalsForgotten,
+        /// A state that was installed lacks the answers by key.
+        AnswersForgotten,
+        /// The store replaces a view whatever it was.
+        TestSkipped,
+        /// A node becomes the backup before it has what was released.
+        JoinedTooEarly,
+        /// What a program did before it failed stays.
+        FaultNotUndone,
+        /// A new primary reads the durable log without fencing it.
+        Unfenced,
+        /// An order is carried out as often as it is asked for.
+        OrdersUnguarded,
+    }
 }

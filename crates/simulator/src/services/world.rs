@@ -1,6 +1,6 @@
 //! The world of one seed: its clock, its events, its nodes, and what passes between them.
 
-use onefold_replica::liveness::LivenessChange;
+use onefold_replica_core::liveness::LivenessChange;
 use onefold_types::NodeId;
 
 use super::{
@@ -16,10 +16,8 @@ use super::{
     store::{Call, Store},
 };
 use crate::{
-    cluster::{
-        clock::{Clock, MILLISECOND, Micros},
-        queue::Queue,
-    },
+    clock::{Clock, MILLISECOND, Micros},
+    queue::Queue,
     random::Random,
     trace::Trace,
     violation::Checked,

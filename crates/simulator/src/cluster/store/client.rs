@@ -1,7 +1,7 @@
 //! What clients of a whole store ask for.
 
 use onefold_checker::history::{Action, Answer, Compare, Span};
-use onefold_replica::SessionTag;
+use onefold_replica_core::SessionTag;
 use onefold_types::{NodeId, Revision};
 
 use super::{

@@ -11,7 +11,6 @@ use onefold_kv_core::{
         question::{Leases, Status},
     },
 };
-use onefold_raft::Role;
 use onefold_types::{NodeId, Term};
 
 use super::{
@@ -136,7 +135,7 @@ impl World {
         let life = self.node(id).life;
         let forgets = self.sabotage == Some(Sabotage::WatchForgetsAtElection);
         let Some(hosted) = self.hosted(id, group) else { return };
-        let leads = (hosted.raft.role() == Role::Leader).then(|| hosted.raft.term());
+        let leads = hosted.leads;
         let Some(desk) = hosted.desk.as_mut() else { return };
         if desk.leads == leads {
             return;

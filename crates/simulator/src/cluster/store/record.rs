@@ -13,7 +13,7 @@ use onefold_kv_core::{
     HashScope,
     store::question::{self, Question, Status},
 };
-use onefold_table::View;
+use onefold_table_core::View;
 use onefold_types::{NodeId, Revision};
 
 use super::{

@@ -224,7 +224,7 @@ impl World {
             self.tell_watcher(watcher, stream, None);
             return Ok(());
         };
-        if hosted.raft.is_state_lost() {
+        if hosted.published.is_state_lost() {
             self.tell_watcher(watcher, stream, None);
             return Ok(());
         }
@@ -285,7 +285,7 @@ impl World {
     fn tell_all_news(&mut self, id: NodeId, group: usize, watcher: usize, stream: u64) {
         loop {
             let Some(hosted) = self.hosted(id, group) else { return };
-            let is_state_lost = hosted.raft.is_state_lost();
+            let is_state_lost = hosted.published.is_state_lost();
             let view = hosted.state.view();
             let Some(watching) = hosted.watches.get_mut(&(watcher, stream)) else { return };
             let heard = watching.next(&view);

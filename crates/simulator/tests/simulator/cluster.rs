@@ -2,29 +2,18 @@
 
 use onefold_simulator::{
     Trace,
-    cluster::{self, Totals},
+    cluster::{self, Sabotage},
 };
 
-mod seeds;
+use crate::seeds;
 
 /// Seeds that the ordinary test run draws; `ONEFOLD_SIM_CLUSTER_SEEDS` overrides it.
 const SEEDS: u64 = 20;
 
-fn run_all(seeds: impl Iterator<Item = u64>) -> Totals {
-    let mut totals = Totals::default();
-    for seed in seeds {
-        match cluster::run_twice(seed) {
-            Ok(report) => totals.merge(&report.totals),
-            Err(failure) => panic!("{failure}"),
-        }
-    }
-    totals
-}
-
 #[test]
 fn random_seeds_hold_and_repeat() {
     let seeds = seeds::random("cluster", "ONEFOLD_SIM_CLUSTER_SEEDS", SEEDS);
-    println!("{}", run_all(seeds));
+    seeds::run_all(&cluster::SIMULATION, seeds);
 }
 
 /// The same seeds in every run, so that a change which breaks them is seen at once. What they reach
@@ -32,8 +21,7 @@ fn random_seeds_hold_and_repeat() {
 #[test]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
     use cluster::Branch;
-    let totals = run_all(0..40);
-    println!("{totals}");
+    let totals = seeds::run_all(&cluster::SIMULATION, 0..40);
     let expected = [
         Branch::TwoLeaders,
         Branch::LogTruncated,
@@ -64,4 +52,23 @@ fn different_seeds_are_different_runs() {
         report.trace_hash
     };
     assert_ne!(hash(0), hash(1));
+}
+
+/// Within so many seeds each of the quick ones must be found.
+const SEEDS_TO_FIND_A_BUG: u64 = 100;
+
+/// Those that take more seeds than the ordinary test run has time for.
+const RARE: [Sabotage; 7] = [
+    Sabotage::ForgetInstalled,
+    Sabotage::IgnoreTruncation,
+    Sabotage::FrozenLeaseClock,
+    Sabotage::RenewedUnasked,
+    Sabotage::NoteClearedElsewhere,
+    Sabotage::DeposedEndsLeases,
+    Sabotage::LeaseEndsInPieces,
+];
+
+#[test]
+fn every_common_bug_put_in_on_purpose_is_found() {
+    seeds::find_bugs(&cluster::SIMULATION, &RARE, SEEDS_TO_FIND_A_BUG);
 }

@@ -3,10 +3,12 @@
 use std::{collections::BTreeMap, fmt};
 
 use onefold_raft::Raft;
-use onefold_types::{LogIndex, NodeId, Term};
+use onefold_types::Term;
 
 use super::{
+    node::Node,
     plan::{ELECTION, TICK},
+    prodding::GROUP,
     slowness::Slow,
     world::World,
 };
@@ -83,8 +85,33 @@ fn spread(all: impl Iterator<Item = f64> + Clone) -> String {
 }
 
 impl World {
-    /// Watches elections in a healed world.
-    pub(super) fn settle(&mut self) -> Result<Settled, Violation> {
+    /// Ends all faults of a bare group. It must elect a leader and commit a new command on every member
+    /// in a bounded time, and answer every read.
+    pub(super) fn recover_bare(&mut self) -> Result<Settled, Violation> {
+        for node in &mut self.nodes {
+            node.tick = TICK;
+            node.clock.drift(self.now, 0);
+        }
+        self.heal()?;
+        let settled = self.watch_elections()?;
+        self.serve()?;
+        let index = self.checkers[GROUP].committed_index();
+        self.run_until_holds("a healed group recovers", |world| {
+            let Some((_, members)) = world.members(GROUP) else { return false };
+            let has_it = |node: &Node| {
+                node.process.as_ref().is_some_and(|process| {
+                    let hosted = &process.groups[GROUP];
+                    hosted.reads == 0
+                        && (hosted.state.applied() >= index || !members.contains(&node.id))
+                })
+            };
+            world.nodes.iter().all(has_it)
+        })?;
+        self.checkers[GROUP].crashed(self.nodes.iter().map(|node| node.durable(GROUP)))?;
+        Ok(settled)
+    }
+
+    fn watch_elections(&mut self) -> Result<Settled, Violation> {
         let slow = self.plan.slowness.what;
         let first = self.serve()?;
         let mut settled = Settled { slow, first, needless_terms: 0, after_crash: None };
@@ -103,16 +130,14 @@ impl World {
         ensure(settled.needless_terms <= NEEDLESS_TERMS_MAX, "a leader that serves stays", || {
             format!("{} terms began while nothing failed", settled.needless_terms)
         })?;
-        let Some(leader) = self.leader() else { return Ok(settled) };
-        let members = self.nodes[&leader].core.as_ref().map(Raft::membership);
+        let Some(leader) = self.leader(GROUP) else { return Ok(settled) };
+        let members = self.node(leader).raft(GROUP).map(Raft::membership);
         if members.is_some_and(|it| !it.is_joint() && it.voters.len() > 2) {
             self.plan.down_max = LOOK * ELECTION;
             self.crash(leader)?;
             self.run_until(self.now + ELECTION)?;
-            self.tell_down(leader)?;
             settled.after_crash = Some(self.serve()?);
             self.start(leader)?;
-            self.tell_the_truth()?;
         }
         Ok(settled)
     }
@@ -120,38 +145,35 @@ impl World {
     /// Runs until a command is committed that was proposed after this moment.
     fn serve(&mut self) -> Result<Election, Violation> {
         let (began, term) = (self.now, self.latest_term());
-        let limit = self.plan.election_time_max();
-        let mut proposal: Option<(LogIndex, Term)> = None;
+        let limit = self.plan.recovery_time_max(0) / 2;
+        self.proposed = None;
         while self.now < began + limit {
-            let outcome = proposal.and_then(|(index, _)| self.checker.committed_term(index));
+            let proposal = self.proposed;
+            let outcome =
+                proposal.and_then(|(index, _)| self.checkers[GROUP].committed_term(index));
             if let Some((_, term_proposed)) = proposal
                 && outcome == Some(term_proposed)
             {
                 let terms = self.latest_term().0 - term.0;
                 return Ok(Election { hundredths: (self.now - began) * 100 / ELECTION, terms });
             }
-            let is_lost = proposal.is_some_and(|(_, term)| self.leader_term() != Some(term));
+            let leader = self.leader(GROUP);
+            let leads = leader.and_then(|id| self.node(id).raft(GROUP)).map(Raft::term);
+            let is_lost = proposal.is_some_and(|(_, term)| leads != Some(term));
             if proposal.is_none() || outcome.is_some() || is_lost {
-                let asked = self.leader().unwrap_or(self.random.pick(&self.running()));
-                proposal = self.propose(asked)?;
+                let asked = leader.unwrap_or(self.random.pick(&self.serving()));
+                self.proposed = None;
+                self.propose_some(asked)?;
             }
             self.run_until(self.now + TICK)?;
         }
-        let cores = self.nodes.values().filter_map(|node| node.core.as_ref());
-        let status: Vec<_> = cores.map(|core| format!("{:?}", core.status())).collect();
-        let timeouts = limit / ELECTION;
-        ensure(false, "elections settle", || {
-            format!("no leader served within {timeouts} election timeouts:\n{}", status.join("\n"))
-        })?;
-        unreachable!("it was not ensured")
-    }
-
-    fn running(&self) -> Vec<NodeId> {
-        self.nodes.values().filter(|node| node.core.is_some()).map(|node| node.id).collect()
+        let detail =
+            format!("not within {} election timeouts:\n{}", limit / ELECTION, self.picture());
+        Err(Violation { invariant: "elections settle", detail })
     }
 
     fn latest_term(&self) -> Term {
-        let cores = self.nodes.values().filter_map(|node| node.core.as_ref());
+        let cores = self.nodes.iter().filter_map(|node| node.raft(GROUP));
         cores.map(Raft::term).max().unwrap_or_default()
     }
 }

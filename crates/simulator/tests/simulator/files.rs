@@ -1,35 +1,23 @@
 //! Random and fixed seeds of the write path of files, each run twice.
 
-use onefold_simulator::files::{self, Branch, Totals};
+use onefold_simulator::files::{self, Branch};
 
-mod seeds;
+use crate::seeds;
 
 /// Seeds that the ordinary test run draws; `ONEFOLD_SIM_FILES_SEEDS` overrides it.
 const SEEDS: u64 = 60;
 
-fn run_all(seeds: impl Iterator<Item = u64>) -> Totals {
-    let mut totals = Totals::default();
-    for seed in seeds {
-        match files::run_twice(seed) {
-            Ok(report) => totals.merge(&report.totals),
-            Err(failure) => panic!("{failure}"),
-        }
-    }
-    totals
-}
-
 #[test]
 fn random_seeds_hold_and_repeat() {
     let seeds = seeds::random("files", "ONEFOLD_SIM_FILES_SEEDS", SEEDS);
-    println!("{}", run_all(seeds));
+    seeds::run_all(&files::SIMULATION, seeds);
 }
 
 /// The same seeds in every run, so that a change which breaks them is seen at once. What they reach
 /// says that the world still looks where it should.
 #[test]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
-    let totals = run_all(0..20);
-    println!("{totals}");
+    let totals = seeds::run_all(&files::SIMULATION, 0..20);
     let expected = [
         Branch::AppendedElsewhere,
         Branch::FencedInTheMiddle,
@@ -49,4 +37,12 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
     let missed = expected.into_iter().filter(|&branch| totals.coverage.count(branch) == 0);
     let missed: Vec<_> = missed.map(Branch::name).collect();
     assert!(missed.is_empty(), "never: {missed:?}");
+}
+
+/// Within so many seeds each must be found.
+const SEEDS_TO_FIND_A_BUG: u64 = 200;
+
+#[test]
+fn every_bug_put_in_on_purpose_is_found() {
+    seeds::find_bugs(&files::SIMULATION, &[], SEEDS_TO_FIND_A_BUG);
 }

@@ -5,7 +5,7 @@ use onefold_simulator::{
     raft::{self, Coverage},
 };
 
-mod seeds;
+use crate::seeds;
 
 /// Seeds that the ordinary test run draws; `ONEFOLD_SIM_SEEDS` overrides it.
 const SEEDS: u64 = 1000;
@@ -51,4 +51,12 @@ fn the_same_seed_gives_the_same_run() {
         assert_eq!(hash(seed), hash(seed), "seed {seed}");
         assert_ne!(hash(seed), hash(seed + 1), "different seeds are different runs");
     }
+}
+
+/// Within so many seeds each bug must be found.
+const SEEDS_TO_FIND_A_BUG: u64 = 2000;
+
+#[test]
+fn every_bug_put_in_on_purpose_is_found() {
+    seeds::find_bugs(&raft::SIMULATION, &[], SEEDS_TO_FIND_A_BUG);
 }

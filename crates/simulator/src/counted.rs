@@ -18,7 +18,7 @@ macro_rules! counted {
 
             /// For people.
             pub fn name(self) -> &'static str {
-                match self { $(Self::$name => super::counted::label($doc),)* }
+                match self { $(Self::$name => $crate::counted::label($doc),)* }
             }
         }
 
@@ -72,7 +72,21 @@ macro_rules! counted {
     };
 }
 
-pub(crate) use counted;
+/// An enumeration that knows all its variants.
+macro_rules! listed {
+    ($(#[$about:meta])* pub enum $kind:ident { $($(#[$doc:meta])* $name:ident,)* }) => {
+        $(#[$about])*
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum $kind { $($(#[$doc])* $name,)* }
+
+        impl $kind {
+            /// All of them.
+            pub const ALL: [Self; [$(Self::$name),*].len()] = [$(Self::$name),*];
+        }
+    };
+}
+
+pub(crate) use {counted, listed};
 
 /// The first line of a variant's documentation, as a label: without the full stop.
 pub(crate) fn label(doc: &'static str) -> &'static str {

@@ -1,0 +1,144 @@
+//! One bare Raft group in the [world of clusters](crate::cluster): one to five founders, and up to three
+//! nodes that may join, in a short and heavy storm.
+//!
+//! There is no store and no careful operator. Beside the faults of any cluster:
+//!
+//! | part | what it may do |
+//! | --- | --- |
+//! | clients | propose, read, transfer leadership, call elections, ask for any members, or pause until the group is silent; on any node |
+//! | node | lose its state; tick faster or slower than others; run on after it was removed, and come back |
+//! | slowness | make links, processes or disks, all or one, take up to several election timeouts, for good |
+//! | clocks | run at rates up to the whole drift that leases allow for |
+//!
+//! At the end everything is healed, and the group must elect a leader that stays, and commit on every
+//! member within a bounded time.
+
+use std::fmt;
+
+pub use crate::cluster::{Branch, Election, Sabotage, Settled, Settling, Slow};
+use crate::{Failure, Simulation, Trace, cluster};
+
+/// The world of a bare group.
+pub const SIMULATION: Simulation<Report, Sabotage> = Simulation {
+    name: "raft",
+    bugs: &[
+        Sabotage::AckBeforeSync,
+        Sabotage::ForgetHardState,
+        Sabotage::ForgetVote,
+        Sabotage::CutDurableTail,
+        Sabotage::IgnoreTruncation,
+        Sabotage::ReorderWrites,
+        Sabotage::StaleRead,
+        Sabotage::MislabelSnapshot,
+        Sabotage::ForgetInstalled,
+        Sabotage::InflateAcknowledgement,
+        Sabotage::WipeMember,
+        Sabotage::FrozenLeaseClock,
+    ],
+    unguarded: cluster::run_raft,
+};
+
+/// What the seeds must reach.
+const BRANCHES: &[(Branch, &str)] = &[
+    (Branch::Elected, "leader elected"),
+    (Branch::PreVoteRejected, "pre-vote rejected"),
+    (Branch::VoteRejected, "vote rejected"),
+    (Branch::SplitVote, "election without a winner"),
+    (Branch::TwoLeaders, "stale leader beside a new one"),
+    (Branch::SteppedDown, "leader stepped down by check-quorum"),
+    (Branch::TermOver, "older term refused"),
+    (Branch::FastBacktrack, "fast backtrack over a term"),
+    (Branch::LogTruncated, "log truncated"),
+    (Branch::Compacted, "log compacted"),
+    (Branch::SnapshotRequested, "snapshot requested"),
+    (Branch::SnapshotInstalled, "snapshot installed"),
+    (Branch::SnapshotFailed, "snapshot delivery failed"),
+    (Branch::SnapshotMissing, "staged snapshot missing"),
+    (Branch::StateAheadOfLog, "restart with a snapshot ahead of the log"),
+    (Branch::CrashLostWrites, "crash lost unpersisted writes"),
+    (Branch::CrashKeptPrefix, "crash kept a prefix of unpersisted writes"),
+    (Branch::AppliedAgain, "entries applied again after a restart"),
+    (Branch::AllDown, "whole group down"),
+    (Branch::ReadConfirmed, "read confirmed"),
+    (Branch::ReadFailed, "read failed with its leader"),
+    (Branch::Overloaded, "proposal refused as overloaded"),
+    (Branch::Transferring, "proposal refused during a transfer"),
+    (Branch::TimeoutNow, "leadership handed over"),
+    (Branch::ProposalLost, "uncommitted proposal overwritten"),
+    (Branch::ChangeBegun, "membership change begun"),
+    (Branch::ChangeRefused, "membership change refused during another"),
+    (Branch::JointEntered, "joint configuration committed"),
+    (Branch::VotersAdded, "learners promoted"),
+    (Branch::RemovedLeader, "leader left the voters"),
+    (Branch::MembershipReverted, "uncommitted membership reverted"),
+    (Branch::StrangerCampaigned, "removed server asked for votes"),
+    (Branch::FellQuiet, "leader fell silent"),
+    (Branch::FollowerQuiet, "follower fell silent"),
+    (Branch::Awake, "silence refused or questioned"),
+    (Branch::WokeByDown, "woken by a hint"),
+    (Branch::LeaseRead, "lease read"),
+    (Branch::StateLost, "state lost"),
+    (Branch::SnapshotWanted, "snapshot wanted for a lost state"),
+    (Branch::LedWithoutState, "led without a state"),
+    (Branch::DivergenceRebuilt, "lost state rebuilt"),
+    (Branch::Paused, "process paused"),
+    (Branch::Batched, "inputs batched"),
+];
+
+/// How often each branch was taken.
+#[derive(Clone, Debug, Default)]
+pub struct Coverage(pub(crate) cluster::Coverage);
+
+impl Coverage {
+    /// Adds what another run did.
+    pub fn merge(&mut self, other: &Self) {
+        self.0.merge(&other.0);
+    }
+
+    /// How often the branch was taken.
+    pub fn count(&self, branch: Branch) -> u64 {
+        self.0.count(branch)
+    }
+
+    /// The branches of a bare group that were never taken.
+    pub fn missed(&self) -> Vec<Branch> {
+        BRANCHES
+            .iter()
+            .map(|(branch, _)| *branch)
+            .filter(|&branch| self.count(branch) == 0)
+            .collect()
+    }
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        BRANCHES
+            .iter()
+            .try_for_each(|&(branch, name)| writeln!(f, "{:>12}  {name}", self.count(branch)))
+    }
+}
+
+/// A seed that held.
+#[derive(Clone, Debug)]
+pub struct Report {
+    /// The seed.
+    pub seed: u64,
+    /// The hash of everything that happened.
+    pub trace_hash: u64,
+    /// How many events that was.
+    pub events: u64,
+    /// How many entries were committed.
+    pub committed: u64,
+    /// The rare branches that it took.
+    pub coverage: Coverage,
+    /// How its elections ended.
+    pub settled: Settled,
+}
+
+/// Runs a seed, with a bug put in on purpose if one is named.
+///
+/// # Errors
+/// The first invariant that did not hold. An assertion of the core that failed counts as one.
+pub fn run(seed: u64, sabotage: Option<Sabotage>, trace: Trace) -> Result<Report, Box<Failure>> {
+    SIMULATION.run(seed, sabotage, trace)
+}

@@ -1,0 +1,46 @@
+//! Seeds for the tests of all worlds.
+
+use std::{fmt::Debug, ops::Range, time::SystemTime};
+
+use onefold_simulator::{Report, Simulation, Summary};
+
+/// Seeds from the clock, as many as the variable says or else `count`.
+pub(crate) fn random(world: &str, variable: &str, count: u64) -> Range<u64> {
+    let count = match std::env::var(variable) {
+        Ok(text) => text.parse().unwrap_or_else(|_| panic!("{variable} is a number of seeds")),
+        Err(_) => count,
+    };
+    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let start = since.as_micros() as u64;
+    println!("{world}: {count} seeds from {start}");
+    start..start + count
+}
+
+/// Runs each seed twice. All must hold.
+pub(crate) fn run_all<T: Summary, Bug: Copy>(
+    world: &Simulation<Report<T>, Bug>,
+    seeds: Range<u64>,
+) -> T {
+    let mut totals = T::default();
+    for seed in seeds {
+        totals.add(&world.run_twice(seed).unwrap_or_else(|failure| panic!("{failure}")).totals);
+    }
+    println!("{totals}");
+    totals
+}
+
+/// Puts in one bug after the other, but for the rare ones. Each must be found within so many seeds.
+pub(crate) fn find_bugs<R, Bug: Copy + Debug + PartialEq>(
+    world: &Simulation<R, Bug>,
+    rare: &[Bug],
+    seeds: u64,
+) {
+    let is_missed = |bug: &&Bug| {
+        let finding = world.find(**bug, seeds);
+        println!("{bug:?}: {finding:?}");
+        finding.is_none()
+    };
+    let missed: Vec<_> =
+        world.bugs.iter().filter(|bug| !rare.contains(bug)).filter(is_missed).collect();
+    assert!(missed.is_empty(), "not found in {seeds} seeds: {missed:?}");
+}
