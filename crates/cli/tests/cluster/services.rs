@@ -147,7 +147,7 @@ fn what_a_program_read_of_the_cluster_comes_back_from_an_increment_and_a_large_r
     cluster.must(&["kv", "put", "colour", "green"]);
     let service = Service::deploy(&mut cluster, "reader", &[READER, "--mode", "durable"]);
     assert_eq!(service.ask(1, ""), "blank");
-    cluster.wait_for("its order", |it| it.run(&["kv", "get", "seen"]).stdout.starts_with(b"green"));
+    cluster.wait_for("its order", |it| it.run(&["kv", "get", "seen"]).stdout.ends_with(b"green\n"));
     cluster.wait_for("an increment", |cluster| {
         assert_eq!(Service { cluster, name: "reader" }.ask(2, ""), "green");
         files(cluster).contains("+00000000")
