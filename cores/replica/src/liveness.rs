@@ -15,14 +15,11 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use onefold_types::NodeId;
+use onefold_types::{AdaptiveTimeout, NodeId};
 use serde::{Deserialize, Serialize};
 
 /// How often the time may be doubled after which a node is down.
 const DOUBLINGS_MAX: u32 = 4;
-
-/// How many times the first of those times beats must have been on time before it is halved again.
-const CALM_SILENCES: u64 = 60;
 
 /// The sign of life that a node sends to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -75,25 +72,20 @@ struct Peer {
     /// nothing.
     replaced: Option<Beat>,
     is_down: bool,
-    /// How often the time was doubled after which it is down.
-    doublings: u32,
-    /// Since when its beats have been on time: never later than a quarter of that.
+    /// After how long a silence it is down.
+    timeout: AdaptiveTimeout,
+    /// Since when its beats have been on time.
     calm_since: u64,
 }
 
 impl Peer {
-    fn silence_ticks_max(&self, silence_ticks: u32) -> u64 {
-        u64::from(silence_ticks) << self.doublings
-    }
-
-    /// It beats, after so many ticks.
-    fn note_silence(&mut self, silent: u64, silence_ticks: u32, now: u64) {
-        if 4 * silent >= self.silence_ticks_max(silence_ticks) {
+    /// It beats.
+    fn note_silence(&mut self, now: u64) {
+        if !self.timeout.is_calm(now - self.heard_at) {
             self.calm_since = now;
-        } else if self.doublings > 0
-            && now - self.calm_since >= CALM_SILENCES * u64::from(silence_ticks)
+        } else if self.timeout.doublings() > 0 && now - self.calm_since >= self.timeout.calm_ticks()
         {
-            self.doublings -= 1;
+            self.timeout.halve();
             self.calm_since = now;
         }
     }
@@ -118,7 +110,7 @@ impl Liveness {
             beat: None,
             replaced: None,
             is_down: false,
-            doublings: 0,
+            timeout: AdaptiveTimeout::new(self.silence_ticks, DOUBLINGS_MAX),
             calm_since: self.now,
         };
         for node in nodes {
@@ -161,10 +153,10 @@ impl Liveness {
                 }
             }
             // It was alive all the while.
-            Some(_) if peer.is_down => peer.doublings = (peer.doublings + 1).min(DOUBLINGS_MAX),
+            Some(_) if peer.is_down => peer.timeout.double(),
             Some(_) | None => {}
         }
-        peer.note_silence(self.now - peer.heard_at, self.silence_ticks, self.now);
+        peer.note_silence(self.now);
         peer.beat = Some(beat);
         peer.heard_at = self.now;
         if core::mem::take(&mut peer.is_down) {
@@ -179,7 +171,7 @@ impl Liveness {
         let mut changes = Vec::new();
         for (&node, peer) in &mut self.peers {
             let silent = self.now - peer.heard_at;
-            if !peer.is_down && silent >= peer.silence_ticks_max(self.silence_ticks) {
+            if !peer.is_down && silent >= u64::from(peer.timeout.ticks()) {
                 peer.is_down = true;
                 changes.push(LivenessChange::Down(node));
             }
@@ -260,7 +252,8 @@ mod tests {
         let taken_for_dead = (0..100).filter(|_| late(&mut liveness, longest - 1)).count();
         assert_eq!(taken_for_dead, DOUBLINGS_MAX as usize);
         assert!(late(&mut liveness, longest), "a bound there is");
-        for _ in 0..CALM_SILENCES * u64::from(DOUBLINGS_MAX + 1) * 4 {
+        let calm_silences = AdaptiveTimeout::new(1, 0).calm_ticks();
+        for _ in 0..calm_silences * u64::from(DOUBLINGS_MAX + 1) * 4 {
             assert!(!late(&mut liveness, SILENCE_TICKS / 4));
         }
         assert!(late(&mut liveness, SILENCE_TICKS), "as at the beginning");

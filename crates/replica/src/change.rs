@@ -18,9 +18,13 @@ use tokio::time::{Instant, timeout_at};
 use crate::ChangeError;
 use crate::cell::GroupCell;
 use crate::inbox::Event;
-use crate::leader::{GivenUp, PAUSE_MAX, PAUSE_MIN, Search};
+use crate::leader::{GivenUp, Search};
 use crate::shared::{Shared, Unanswered};
 use crate::wire::{self, ChangeMembershipRequest, milliseconds};
+
+/// Pause before a leader looks again whether a change is done; doubled up to the longest.
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Changes the members, wherever the leader is.
 ///
@@ -50,7 +54,9 @@ pub(crate) async fn anywhere(
             there(shared, cell, &change, leader, until).await
         };
         match outcome {
-            Err(ChangeError::NotLeader { leader, .. }) => search.redirect(leader),
+            Err(ChangeError::NotLeader { leader: hint, .. }) => {
+                search.leader.redirect(leader, hint)
+            }
             Err(
                 error @ (ChangeError::NoLeader { .. }
                 | ChangeError::Busy { .. }

@@ -1,34 +1,20 @@
-//! The leader, wherever it is: whom to ask next, when, and for how long.
+//! The search for the leader of a group that this node hosts.
 
-use std::time::Duration;
-
+use onefold_transport::LeaderSearch;
 use onefold_types::{GroupId, NodeId};
-use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use crate::cell::GroupCell;
 use crate::shared::Shared;
 use crate::wire::milliseconds;
-use crate::{ChangeError, Leadership, ProposeError, ReadError};
+use crate::{ChangeError, ProposeError, ReadError};
 
-/// Pause before another attempt when there is no news; doubled up to the longest.
-pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(5);
-pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(100);
-
-/// One request's search for the leader of a group.
+/// A [`LeaderSearch`] that also ends with the group or the node.
 pub(crate) struct Search<'a> {
     shared: &'a Shared,
     cell: &'a GroupCell,
-    leadership: watch::Receiver<Leadership>,
     began: Instant,
-    until: Instant,
-    pause: Duration,
-    attempts: usize,
-    /// Who was asked last, and who was known to lead then.
-    asked: Option<NodeId>,
-    known: Option<NodeId>,
-    /// Whom that one named instead.
-    hint: Option<NodeId>,
+    pub(crate) leader: LeaderSearch,
 }
 
 /// Why a search is over.
@@ -45,50 +31,25 @@ impl<'a> Search<'a> {
         began: Instant,
         until: Instant,
     ) -> Self {
-        let leadership = cell.leadership.subscribe();
-        let (asked, known, hint) = (None, None, None);
-        Self {
-            shared,
-            cell,
-            leadership,
-            began,
-            until,
-            pause: PAUSE_MIN,
-            attempts: 0,
-            asked,
-            known,
-            hint,
-        }
+        Self { shared, cell, began, leader: LeaderSearch::new(cell.leadership.subscribe(), until) }
     }
 
     /// Whom to ask: who was named, who is known to lead, or each member in turn if this node is none.
-    /// Only the first attempt and one that follows a hint come without a pause.
     pub(crate) async fn next(&mut self) -> Result<NodeId, GivenUp> {
-        if self.attempts > 0 {
-            self.wait().await?;
-        }
         loop {
-            self.known = self.leadership.borrow_and_update().leader;
-            let leader = self.hint.take().or(self.known);
-            self.asked = leader.or_else(|| self.cell.another_member(self.attempts));
-            if let Some(asked) = self.asked {
-                self.attempts += 1;
-                return Ok(asked);
+            let attempts = self.leader.attempts();
+            if attempts > 0 {
+                self.check_served()?;
             }
-            self.wait().await?;
+            if !self.leader.next_attempt().await {
+                let waited_ms = milliseconds(self.began.elapsed());
+                return Err(GivenUp::NoLeader { group: self.cell.id, waited_ms });
+            }
+            if let Some(node) = self.leader.leader().or_else(|| self.cell.another_member(attempts))
+            {
+                return Ok(node);
+            }
         }
-    }
-
-    /// Who was asked does not lead, and may know who does.
-    pub(crate) fn redirect(&mut self, to: Option<NodeId>) {
-        self.hint = to.filter(|_| to != self.asked && to != self.known);
-    }
-
-    /// Returns when another node leads than the one that was asked.
-    pub(crate) async fn replaced(&mut self) {
-        let is_other = |now: &Leadership| now.leader.is_some() && now.leader != self.asked;
-        // The sender is in the cell.
-        let _ = self.leadership.wait_for(is_other).await;
     }
 
     /// Whether this node still serves the group.
@@ -97,21 +58,6 @@ impl<'a> Search<'a> {
             return Err(GivenUp::NotHosted { group: self.cell.id });
         }
         self.shared.inbox.closed().map_or(Ok(()), |reason| Err(GivenUp::Stopped { reason }))
-    }
-
-    async fn wait(&mut self) -> Result<(), GivenUp> {
-        self.check_served()?;
-        if self.hint.is_none() {
-            let wake = (Instant::now() + self.pause).min(self.until);
-            // Woken by news of the leader, or to look again.
-            let _ = timeout_at(wake, self.leadership.changed()).await;
-            self.pause = (2 * self.pause).min(PAUSE_MAX);
-        }
-        if Instant::now() >= self.until {
-            let waited_ms = milliseconds(self.began.elapsed());
-            return Err(GivenUp::NoLeader { group: self.cell.id, waited_ms });
-        }
-        Ok(())
     }
 }
 

@@ -35,19 +35,21 @@ pub(crate) async fn anywhere(
         let leader = search.next().await.map_err(|why| doubt.take().unwrap_or(why.into()))?;
         let outcome = if leader == cell.node {
             here(shared, cell, &command, until).await
+        } else if has_session {
+            // The one that was asked may be gone; with a session it does no harm to ask another.
+            let answer = forward(shared, cell, leader, &command, until);
+            search.leader.unless_deposed(leader, answer).await.unwrap_or_else(|| {
+                let reason = format!("node {leader} lost leadership before it answered");
+                Err(ProposeError::Unknown { group: cell.id, reason })
+            })
         } else {
-            tokio::select! {
-                answer = forward(shared, cell, leader, &command, until) => answer,
-                // The one that was asked may be gone; with a session it does no harm to ask another.
-                () = search.replaced(), if has_session => {
-                    let reason = format!("node {leader} lost leadership before it answered");
-                    Err(ProposeError::Unknown { group: cell.id, reason })
-                }
-            }
+            forward(shared, cell, leader, &command, until).await
         };
         match outcome {
             Err(error @ ProposeError::Unknown { .. }) if has_session => doubt = Some(error),
-            Err(ProposeError::NotLeader { leader, .. }) => search.redirect(leader),
+            Err(ProposeError::NotLeader { leader: hint, .. }) => {
+                search.leader.redirect(leader, hint)
+            }
             // Another node or moment may take it.
             Err(ProposeError::NoLeader { .. } | ProposeError::NotHosted { .. }) => {}
             Err(error) if error.is_not_executed() => return Err(doubt.unwrap_or(error)),
