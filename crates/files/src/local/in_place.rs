@@ -23,6 +23,7 @@ impl LocalFiles {
         bytes: &Bytes,
     ) -> Result<FileInfo, FilesError> {
         let mut refused = None;
+        let unnamed = self.unnamed();
         for _ in 0..ATTEMPTS_MAX {
             let FileRecord { info, content, .. } = self.find(path.bucket(), path.key()).await?;
             let end = offset as usize + bytes.len();
@@ -30,13 +31,9 @@ impl LocalFiles {
             let extents = self.store([bytes, behind].concat().into()).await?;
             let (bucket, key) = (path.bucket().to_owned(), path.key().to_owned());
             let etag = Some(info.etag);
-            // Each attempt is a command of its own: a client's name for it would bring back the first
-            // refusal.
-            match self
-                .unnamed()
-                .change(Command::WriteAt { bucket, key, offset, extents, etag })
-                .await
-            {
+            // Under the client's name for it, another attempt would bring back the first refusal.
+            let files = if refused.is_none() { self } else { &unnamed };
+            match files.change(Command::WriteAt { bucket, key, offset, extents, etag }).await {
                 Err(error) if error.kind() == ErrorKind::PreconditionFailed => {
                     refused = Some(error);
                 }
