@@ -7,7 +7,8 @@
 //! remote/                  for clients: any node does the work
 //! local/                   on a node: write/ and read.rs between callers' bytes and chunks
 //! commands.rs              to the Raft group that knows what files there are and where they lie
-//! master/                  its leader's work: place, seal, repair, collect
+//! master.rs                the way to its leader, which places, seals, repairs and collects
+//! host.rs                  the core's exits: clock, calls, commands
 //! chunk/                   replicas on each node's disk, appends, fences
 //! ```
 //!
