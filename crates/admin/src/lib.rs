@@ -4,11 +4,16 @@
 //! Only the types and the numbers of the calls are here; `onefold-node` answers them and
 //! `onefold-client` makes them.
 
+mod access;
 mod cluster;
 mod keys;
 mod services;
 mod status;
 
+pub use access::{
+    AddUser, Claim, Claimant, InviteNode, ListUsers, Redeem, RemoveUser, TOKEN_LIFETIME_MAX, User,
+    redeem,
+};
 pub use cluster::{
     AddNode, CreateKeyspace, DeleteKeyspace, DrainNode, FindKeyspace, GetClusterStatus,
     GetKeyspaceUsage, GetMembers, GetNodeStatus, ListKeyspaces, ListNodes, RemoveNode, ScrubFiles,

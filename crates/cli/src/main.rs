@@ -22,6 +22,7 @@ mod node;
 mod output;
 mod reach;
 mod s3;
+mod security;
 mod service;
 mod settings;
 mod start;
@@ -76,6 +77,11 @@ struct Global {
     )]
     endpoint: Vec<String>,
 
+    /// The login for an encrypted cluster, which also says where that is; or `none` [default:
+    /// ~/.config/onefold/login.pem, if it is there].
+    #[arg(long, global = true, env = "ONEFOLD_LOGIN", value_name = "FILE")]
+    login: Option<std::path::PathBuf>,
+
     /// How tables are printed: table or json. For `mr run` also the folder to write.
     #[arg(long, global = true, env = "ONEFOLD_OUTPUT", value_name = "FORMAT")]
     output: Vec<Output>,
@@ -89,6 +95,10 @@ struct Global {
     #[arg(skip)]
     is_endpoint_typed: bool,
 
+    /// Whether it was given in any way.
+    #[arg(skip)]
+    is_endpoint_given: bool,
+
     /// The cluster, once it was found.
     #[arg(skip)]
     reached: OnceLock<Client>,
@@ -97,7 +107,11 @@ struct Global {
 impl Global {
     /// A client of the cluster that is meant.
     async fn client(&self) -> anyhow::Result<Client> {
-        let asked = Asked { addresses: &self.endpoint, is_typed: self.is_endpoint_typed };
+        let given = self.is_endpoint_given.then_some(&self.endpoint[..]);
+        let login = security::login::find(self.login.as_deref(), given)?;
+        let of_login = login.as_ref().map(|it| &it.addresses[..]).filter(|it| !it.is_empty());
+        let addresses = given.or(of_login).unwrap_or(&self.endpoint);
+        let asked = Asked { addresses, is_typed: self.is_endpoint_typed, login: login.as_ref() };
         let client = asked.client().await?;
         Ok(self.reached.get_or_init(|| client).clone())
     }
@@ -127,12 +141,17 @@ enum Command {
     /// Run a local cluster of separate node processes.
     Dev(dev::DevArgs),
     /// Run one node of a cluster.
-    Start(start::StartArgs),
+    Start(Box<start::StartArgs>),
     /// Show the cluster's nodes, groups and files at a glance.
     Status,
     /// List, add, drain and remove nodes.
     #[command(subcommand)]
     Node(node::NodeCommand),
+    /// Turn a token into a login for an encrypted cluster.
+    Login(security::login::LoginArgs),
+    /// Add, list and remove who can log in.
+    #[command(subcommand)]
+    User(security::users::UserCommand),
     /// Read and write the key-value store.
     Kv(kv::KvArgs),
     /// Work with files; a path is /BUCKET/KEY.
@@ -208,6 +227,9 @@ fn parse(mut arguments: Vec<std::ffi::OsString>) -> anyhow::Result<Cli> {
         Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit());
     cli.global.is_endpoint_typed =
         matches.value_source("endpoint") == Some(ValueSource::CommandLine);
+    cli.global.is_endpoint_given = matches.value_source("endpoint")
+        != Some(ValueSource::DefaultValue)
+        || file.sets("endpoint");
     Ok(cli)
 }
 
@@ -227,9 +249,15 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
     match command {
         Command::Demo(arguments) => return demo::run(arguments).await,
         Command::Dev(arguments) => dev::run(arguments, global.format()).await?,
-        Command::Start(arguments) => start::run(arguments).await?,
+        Command::Start(arguments) => start::run(*arguments).await?,
         Command::Status => return status::run(&global.client().await?, global.format()).await,
         Command::Node(command) => node::run(command, global).await?,
+        Command::Login(arguments) => {
+            security::login::run(arguments, global.login.as_deref(), global.format()).await?
+        }
+        Command::User(command) => {
+            security::users::run(command, &global.client().await?, global.format()).await?
+        }
         Command::Kv(command) => {
             return kv::run(command, &global.client().await?, global.format()).await;
         }

@@ -7,11 +7,13 @@ use anyhow::{Context, bail};
 use clap::Subcommand;
 use onefold_admin::{NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat, group_name};
 use onefold_client::Client;
-use onefold_node::{Repair, RepairOptions, repair};
+use onefold_node::{Repair, RepairOptions, repair_as};
+use onefold_tls::{Connector, Protocol};
 use onefold_types::NodeId;
 
 use crate::Global;
 use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_rows};
+use crate::security::{TokenArgs, login};
 
 /// How often a node that goes is looked at.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -28,6 +30,8 @@ pub enum NodeCommand {
         #[arg(long)]
         all: bool,
     },
+    /// Print a token with which one more node joins an encrypted cluster.
+    Invite(TokenArgs),
     /// Reserve a number for a new node, and print how to start it.
     ///
     /// A node can join without this, by `onefold start --join`. With it the number is known before,
@@ -89,6 +93,10 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
             nodes.retain(|node| all || node.state != NodeState::Removed);
             list(&nodes, format)
         }
+        NodeCommand::Invite(token) => {
+            let text = global.client().await?.invite_node(token.valid_for).await?;
+            token.print(format, &text, "onefold start --data-dir DIR --listen HOST:7000")
+        }
         NodeCommand::Add { address, replace } => {
             add(&global.client().await?, address, replace, format).await
         }
@@ -115,7 +123,10 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
         }
         // The folder names the other nodes, and its own, which `--endpoint` may mean, does not run.
         NodeCommand::Repair { data_dir, renew, force } => {
-            let repaired = repair(&data_dir, RepairOptions { renew, force }).await?;
+            let named =
+                global.login.as_deref().map_or(Ok(None), |it| login::find(Some(it), None))?;
+            let login = named.map(|it| Connector::new(Protocol::Peer, &it.keys)).transpose()?;
+            let repaired = repair_as(login, &data_dir, RepairOptions { renew, force }).await?;
             tell_repair(format, &data_dir, &repaired)
         }
     }
@@ -187,6 +198,9 @@ async fn add(
                 invitation.node, invitation.cluster
             );
             println!("    {command}\n");
+            if client.keys().is_some() {
+                println!("it also needs a --token from `onefold node invite`, or its certificate");
+            }
             if let Some(node) = replaces {
                 println!("node {node} goes once the new node has taken its place");
             }
@@ -241,9 +255,9 @@ enum Goal {
 }
 
 /// The nodes but one, at the addresses where they reach each other.
-fn all_but(node: NodeId, nodes: &[NodeInfo]) -> Option<Client> {
+fn all_but(client: &Client, node: NodeId, nodes: &[NodeInfo]) -> Option<Client> {
     let others = nodes.iter().filter(|info| info.up && info.node != node);
-    Client::new(others.map(|info| info.address.clone()).collect()).ok()
+    client.at(None, others.map(|info| info.address.clone()).collect()).ok()
 }
 
 /// Waits until the node is where it should come to, and shows what is left to do.
@@ -261,7 +275,7 @@ async fn wait(client: &Client, node: NodeId, goal: Goal) -> anyhow::Result<()> {
         match answer {
             Ok(nodes) => {
                 answered = Instant::now();
-                others = others.or_else(|| all_but(node, &nodes));
+                others = others.or_else(|| all_but(client, node, &nodes));
                 let info = nodes.into_iter().find(|info| info.node == node);
                 let info = info.with_context(|| format!("node {node} is not listed any more"))?;
                 let Some(left) = left(&info, goal)? else { break };

@@ -7,7 +7,8 @@ mod silence;
 use std::time::{Duration, Instant};
 
 use anyhow::bail;
-use onefold_client::{CallError, Client, ClientError, Members, RemoteCode};
+use onefold_client::{CallError, Client, ClientError, Login, Members, RemoteCode};
+use onefold_transport::Refusal;
 
 use memory::Memory;
 pub use silence::explain;
@@ -34,12 +35,17 @@ pub struct Asked<'a> {
     /// Whether they were typed with this command: then no others are asked. What stands in the
     /// environment or a file was said once, and maybe long ago.
     pub is_typed: bool,
+    /// For an encrypted cluster.
+    pub login: Option<&'a Login>,
 }
 
 impl Asked<'_> {
     /// A client of the cluster.
     pub async fn client(&self) -> anyhow::Result<Client> {
-        let client = Client::new(self.addresses.to_vec())?;
+        let mut client = Client::new(self.addresses.to_vec())?;
+        if let Some(login) = self.login {
+            client = client.with_login(login)?;
+        }
         let memory = Memory::of_user();
         let known = if self.is_typed { None } else { memory.find(self.addresses) };
         let give_up = Instant::now() + PATIENCE;
@@ -52,6 +58,13 @@ impl Asked<'_> {
                 {
                     return Ok(client);
                 }
+                Err(ClientError::Call(
+                    error @ (CallError::Refused { reason: Refusal::Untrusted(_), .. }
+                    | CallError::Remote(onefold_transport::RemoteError {
+                        code: RemoteCode::Denied,
+                        ..
+                    })),
+                )) => return Err(error.into()),
                 Err(error) if Instant::now() > give_up => {
                     bail!("{}", self.explain(&error, &memory));
                 }
@@ -65,7 +78,9 @@ impl Asked<'_> {
     /// What to do when no node answers.
     fn explain(&self, error: &ClientError, memory: &Memory) -> String {
         let mut text = format!("no cluster answers: {error}");
-        if !self.is_typed {
+        if self.login.is_some() {
+            text.push_str("; for a cluster that is not encrypted, give --login none");
+        } else if !self.is_typed {
             text.push_str(
                 "; start one here with `onefold dev`, or name a node with --endpoint or \
                  ONEFOLD_ENDPOINT",
@@ -83,7 +98,7 @@ async fn first(named: &Client, known: Option<Members>) -> Result<(Client, Member
     let mut asking = std::pin::pin!(named.members());
     let Some(known) = known else { return Ok((named.clone(), asking.await?)) };
     // None but nodes of that cluster are let answer.
-    let others = Client::of_cluster(known.cluster, known.addresses)?;
+    let others = named.at(Some(known.cluster), known.addresses)?;
     match tokio::time::timeout(HEAD_START, &mut asking).await {
         Ok(Err(error)) if !matches!(error, ClientError::Call(CallError::Remote(_))) => {
             let members = others.members().await.map_err(|_| error)?;

@@ -101,6 +101,11 @@ impl FileSettings {
         Ok(found)
     }
 
+    /// Whether the file sets the flag of this name.
+    pub fn sets(&self, id: &str) -> bool {
+        self.settings.iter().any(|setting| setting.id == id)
+    }
+
     /// Takes up what a table says about its command, then goes on with the table of the verb that was
     /// typed. The command comes last, after those that it is below.
     fn walk(

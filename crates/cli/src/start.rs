@@ -2,20 +2,22 @@
 
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::Args;
 use onefold_files::FilesConfig;
-use onefold_node::{NodeConfig, NodeEvent};
+use onefold_node::{Encryption, EtcdOptions, NodeConfig, NodeEvent, SecurityConfig};
 use onefold_types::{LOCATION_NAME_CHARACTERS_MAX, Location};
 use tokio::io::AsyncReadExt;
 use tokio_util::sync::CancellationToken;
 
 use crate::engine::LazyEngine;
 use crate::etcd_options::EtcdArgs;
+use crate::security::flags::SecurityArgs;
+use crate::security::login;
 use crate::store_options::StoreArgs;
 use crate::waiting::StopSignals;
 
@@ -24,8 +26,9 @@ const COPY_RATE_MIN: u64 = 1 << 20;
 
 /// Run one node of a cluster, until Ctrl-C or SIGTERM.
 ///
-/// Nodes that are started for the first time with the same list of addresses form a cluster. After
-/// that the data folder alone says which cluster the node belongs to.
+/// Beyond loopback a cluster is encrypted: the first node founds it, and each other one joins with a
+/// --token. Else nodes that are started with the same --join list form one. After that the data folder
+/// alone says which cluster the node belongs to.
 #[derive(Args)]
 pub struct StartArgs {
     /// Where the node keeps its data; one folder for each node.
@@ -62,6 +65,19 @@ pub struct StartArgs {
     /// Where etcd clients connect [default: the host of --listen, port 2379].
     #[arg(long, env = "ONEFOLD_ETCD_LISTEN", value_name = "HOST:PORT")]
     etcd_listen: Option<String>,
+
+    /// The same as etcd takes it: one URL.
+    #[arg(
+        long,
+        env = "ONEFOLD_LISTEN_CLIENT_URLS",
+        value_name = "URL",
+        conflicts_with = "etcd_listen"
+    )]
+    listen_client_urls: Option<String>,
+
+    /// The URL that etcd clients are told in the list of members.
+    #[arg(long, env = "ONEFOLD_ADVERTISE_CLIENT_URLS", value_name = "URL")]
+    advertise_client_urls: Option<String>,
 
     /// Where S3 clients connect [default: the host of --listen, port 9000].
     #[arg(long, env = "ONEFOLD_S3_LISTEN", value_name = "HOST:PORT")]
@@ -113,10 +129,6 @@ pub struct StartArgs {
     #[arg(long, env = "ONEFOLD_KEYSPACE_PORT_OFFSET", default_value_t = 0, value_name = "N")]
     keyspace_port_offset: u16,
 
-    /// Listen beyond loopback although nothing is encrypted or authenticated between nodes.
-    #[arg(long, env = "ONEFOLD_ALLOW_PLAINTEXT")]
-    allow_plaintext: bool,
-
     /// Don't create a first S3 access key when the cluster is formed.
     #[arg(long, env = "ONEFOLD_NO_INITIAL_S3_KEY")]
     no_initial_s3_key: bool,
@@ -128,6 +140,9 @@ pub struct StartArgs {
     /// Stop when standard input is closed.
     #[arg(long, hide = true)]
     stop_with_stdin: bool,
+
+    #[command(flatten)]
+    security: SecurityArgs,
 }
 
 /// Runs the verb.
@@ -139,6 +154,7 @@ pub async fn run(arguments: StartArgs) -> anyhow::Result<()> {
         let mut out = std::io::stdout().lock();
         let said = match event {
             NodeEvent::Ready { node, cluster } => {
+                tell_of_login(&SecurityConfig::admin_login(&arguments.data_dir));
                 writeln!(out, "node {node} of cluster {cluster} is ready")
             }
             NodeEvent::FirstS3Key { access_key, secret_key } => writeln!(
@@ -155,11 +171,42 @@ pub async fn run(arguments: StartArgs) -> anyhow::Result<()> {
     Ok(())
 }
 
+fn tell_of_login(login: &Path) {
+    if login::offer(login) {
+        tracing::info!(
+            "the node is encrypted; commands of this user log in with {}",
+            login.display()
+        );
+    } else if login.exists() {
+        tracing::info!("the node is encrypted; give commands --login {}", login.display());
+    }
+}
+
 fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
     let listen = &arguments.listen;
     let (host, _) = split(listen).context("--listen")?;
     let or_port = |given: &Option<String>, port: u16| {
         given.clone().unwrap_or_else(|| format!("{host}:{port}"))
+    };
+    let urls = [&arguments.listen_client_urls, &arguments.advertise_client_urls];
+    let [etcd_listen, etcd_advertise] =
+        urls.map(|url| url.as_deref().map(address_of_url).transpose());
+    let etcd_listen = or_port(&etcd_listen?.or(arguments.etcd_listen.clone()), 2379);
+    let (s3_listen, http_listen) =
+        (or_port(&arguments.s3_listen, 9000), or_port(&arguments.http_listen, 8080));
+    let mut is_exposed = !is_loopback(host);
+    for (flag, address) in [
+        ("--etcd-listen", &etcd_listen),
+        ("--s3-listen", &s3_listen),
+        ("--http-listen", &http_listen),
+    ] {
+        is_exposed |= !is_loopback(split(address).context(flag)?.0);
+    }
+    let security = arguments.security.config(is_exposed)?;
+    urls.into_iter().flatten().try_for_each(|url| check_scheme(url, &security))?;
+    let join = match &security.encryption {
+        Encryption::Invited(token) => [&token.addresses[..], &arguments.join].concat(),
+        _ => arguments.join.clone(),
     };
     let config = NodeConfig {
         data_dir: arguments.data_dir.clone(),
@@ -173,12 +220,17 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         copy_bytes_per_second: arguments.copy_bytes_per_second,
         lease_reads: arguments.lease_reads,
         undelete_grace: Duration::from_secs(3600 * u64::from(arguments.undelete_hours)),
-        join: arguments.join.clone(),
-        etcd_listen: or_port(&arguments.etcd_listen, 2379),
-        etcd: arguments.etcd.options(),
-        s3_listen: or_port(&arguments.s3_listen, 9000),
+        join,
+        security,
+        etcd_listen,
+        etcd_advertise: etcd_advertise?,
+        etcd: EtcdOptions {
+            certificates_name_users: arguments.security.certificates_name_users(),
+            ..arguments.etcd.options()
+        },
+        s3_listen,
         s3_domain: arguments.s3_domain.clone(),
-        http_listen: or_port(&arguments.http_listen, 8080),
+        http_listen,
         kv: arguments.store.options()?,
         keyspace_port_offset: arguments.keyspace_port_offset,
         create_initial_s3_key: !arguments.no_initial_s3_key,
@@ -197,21 +249,6 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
             "--s3-domain {domain} is not a domain; give a name like s3.example.com, without a port"
         );
     }
-    let listeners = [
-        ("--listen", &config.listen),
-        ("--etcd-listen", &config.etcd_listen),
-        ("--s3-listen", &config.s3_listen),
-        ("--http-listen", &config.http_listen),
-    ];
-    for (flag, address) in listeners {
-        let (host, _) = split(address).context(flag)?;
-        ensure!(
-            arguments.allow_plaintext || is_loopback(host),
-            "{flag} {address} is reachable from other machines, and connections are neither \
-             encrypted nor authenticated between nodes; use it in a trusted network only, with \
-             --allow-plaintext"
-        );
-    }
     for address in arguments.join.iter().chain([&config.advertise]) {
         split(address).context("--join and --advertise")?;
     }
@@ -222,6 +259,32 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         config.advertise
     );
     Ok(config)
+}
+
+fn address_of_url(url: &str) -> anyhow::Result<String> {
+    let address = url.split_once("://").map(|(_, address)| address.trim_end_matches('/'));
+    let address = address.filter(|it| !it.contains([',', '/']) && split(it).is_ok());
+    Ok(address
+        .with_context(|| {
+            format!(
+                "{url:?} is not one URL; write https://HOST:PORT, with 0.0.0.0 to listen everywhere"
+            )
+        })?
+        .to_owned())
+}
+
+/// A URL does not decide about encryption, and must not seem to.
+fn check_scheme(url: &str, security: &SecurityConfig) -> anyhow::Result<()> {
+    let is_plain = matches!(security.encryption, Encryption::Off)
+        && security.etcd.is_none()
+        && !security.etcd_auto_tls;
+    let (scheme, how) = if is_plain {
+        ("http://", "not encrypted without --cert-file, --auto-tls or --tls")
+    } else {
+        ("https://", "encrypted")
+    };
+    ensure!(url.starts_with(scheme), "the etcd API is {how}, so {url} has to begin with {scheme}");
+    Ok(())
 }
 
 fn place_name(text: &str) -> anyhow::Result<String> {
@@ -245,7 +308,8 @@ fn split(address: &str) -> anyhow::Result<(&str, u16)> {
     parsed.with_context(|| format!("{address:?} is no address; write it as HOST:PORT"))
 }
 
-fn is_loopback(host: &str) -> bool {
+/// Whether a host is this machine, and reached by no other.
+pub fn is_loopback(host: &str) -> bool {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     bare == "localhost" || bare.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }

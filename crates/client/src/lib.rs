@@ -28,17 +28,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::{
-    AddNode, ClusterStatus, CreateAccountKey, CreateKeyspace, CreateS3Key, DeleteKeyspace,
+    AddNode, AddUser, ClusterStatus, CreateAccountKey, CreateKeyspace, CreateS3Key, DeleteKeyspace,
     DeployService, DrainNode, FindKeyspace, GetClusterStatus, GetMembers, GetServiceLog,
-    Invitation, KeyspaceInfo, LimitsChange, ListKeyspaces, ListNodes, ListS3Accounts, ListS3Keys,
-    ListServices, MoveService, NewAccountKey, NewKeyspace, NewNode, NewS3Key, NewService,
-    NodeDrain, NodeInfo, NodeRemoval, RemoveNode, RemoveS3Key, RemoveService, S3Account, S3Key,
-    S3KeyName, ScrubFiles, ServiceInfo, ServiceLine, SetKeyspace, SetObjectOwnership,
-    UpgradeService,
+    Invitation, InviteNode, KeyspaceInfo, LimitsChange, ListKeyspaces, ListNodes, ListS3Accounts,
+    ListS3Keys, ListServices, ListUsers, MoveService, NewAccountKey, NewKeyspace, NewNode,
+    NewS3Key, NewService, NodeDrain, NodeInfo, NodeRemoval, RemoveNode, RemoveS3Key, RemoveService,
+    RemoveUser, S3Account, S3Key, S3KeyName, ScrubFiles, ServiceInfo, ServiceLine, SetKeyspace,
+    SetObjectOwnership, UpgradeService, User,
 };
 use onefold_files::{NativeFiles, RemoteFiles};
 use onefold_kv::{Kv, RemoteKv};
 use onefold_mapreduce::{MapReduce, RemoteMapReduce};
+use onefold_tls::{Connector, Keys, Protocol};
 use onefold_transport::{
     AnyNode, Attempts, Class, Identity, IdentityCell, Limits, Method, Peers, Persistence,
 };
@@ -50,6 +51,7 @@ pub use onefold_admin::Members;
 pub use onefold_files as files;
 pub use onefold_kv as kv;
 pub use onefold_mapreduce as mapreduce;
+pub use onefold_tls::{Login, Role, TlsError};
 pub use onefold_transport::{CallError, RemoteCode};
 pub use onefold_types as types;
 
@@ -83,6 +85,8 @@ pub enum ClientError {
 #[derive(Clone)]
 pub struct Client {
     nodes: AnyNode,
+    identity: Identity,
+    tls: Option<(Keys, Connector)>,
 }
 
 impl Client {
@@ -92,7 +96,7 @@ impl Client {
     /// # Errors
     /// When there is no address, or one is not `HOST:PORT`.
     pub fn new(addresses: Vec<String>) -> Result<Self, ClientError> {
-        Self::with_identity(addresses, Identity::CLIENT)
+        Self::with_identity(addresses, Identity::CLIENT, None)
     }
 
     /// A client of this cluster and no other: a node of another one that listens at one of the addresses
@@ -101,7 +105,42 @@ impl Client {
     /// # Errors
     /// As [`new`](Self::new).
     pub fn of_cluster(cluster: ClusterId, addresses: Vec<String>) -> Result<Self, ClientError> {
-        Self::with_identity(addresses, Identity { cluster: Some(cluster), node: None })
+        Self::with_identity(addresses, Identity { cluster: Some(cluster), node: None }, None)
+    }
+
+    /// The same client for an encrypted cluster.
+    ///
+    /// ```no_run
+    /// # use onefold_client::{Client, Login};
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// let login = Login::read("login.pem")?;
+    /// let client = Client::new(login.addresses.clone())?.with_login(&login)?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// When the login's authority cannot be used.
+    pub fn with_login(&self, login: &Login) -> Result<Self, TlsError> {
+        let tls = (login.keys.clone(), Connector::new(Protocol::Peer, &login.keys)?);
+        let client = Self::with_identity(self.addresses().to_vec(), self.identity, Some(tls));
+        Ok(client.expect("the addresses were good before"))
+    }
+
+    /// The keys of its login.
+    pub fn keys(&self) -> Option<&Keys> {
+        self.tls.as_ref().map(|(keys, _)| keys)
+    }
+
+    /// A client with the same login that asks these nodes, and with `cluster` only if they are of that one.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new).
+    pub fn at(
+        &self,
+        cluster: Option<ClusterId>,
+        addresses: Vec<String>,
+    ) -> Result<Self, ClientError> {
+        Self::with_identity(addresses, Identity { cluster, node: None }, self.tls.clone())
     }
 
     /// Finds the cluster that has a node at one of these addresses, and knows all its nodes from then
@@ -127,7 +166,7 @@ impl Client {
         addresses.extend_from_slice(&members.addresses);
         let mut seen = BTreeSet::new();
         addresses.retain(|address| seen.insert(address.clone()));
-        Self::of_cluster(members.cluster, addresses)
+        self.at(Some(members.cluster), addresses)
     }
 
     /// The addresses of the nodes that are asked.
@@ -135,7 +174,11 @@ impl Client {
         self.nodes.addresses()
     }
 
-    fn with_identity(addresses: Vec<String>, identity: Identity) -> Result<Self, ClientError> {
+    fn with_identity(
+        addresses: Vec<String>,
+        identity: Identity,
+        tls: Option<(Keys, Connector)>,
+    ) -> Result<Self, ClientError> {
         if addresses.is_empty() {
             return Err(ClientError::NoAddress);
         }
@@ -145,13 +188,14 @@ impl Client {
                 return Err(ClientError::BadAddress(address.clone()));
             }
         }
-        let identity = Arc::new(IdentityCell::new(identity));
+        let connector = tls.as_ref().map(|(_, connector)| connector.clone());
+        let cell = Arc::new(IdentityCell::new(identity).dialling(connector));
         let mut limits = Limits::default();
         if addresses.len() > 1 {
             // Another node answers sooner than one that stands still.
             limits.handshake_timeout = HANDSHAKE_TIMEOUT;
         }
-        Ok(Self { nodes: AnyNode::new(Peers::new(identity, limits), addresses) })
+        Ok(Self { nodes: AnyNode::new(Peers::new(cell, limits), addresses), identity, tls })
     }
 
     /// The default keyspace of the key-value store.
@@ -208,6 +252,38 @@ impl Client {
     /// When the cluster refuses it or cannot decide, or no node answers.
     pub async fn add_node(&self, node: NewNode) -> Result<Invitation, ClientError> {
         self.ask::<AddNode>(&node).await
+    }
+
+    /// A token with which one node joins, valid for so long and at most a week.
+    ///
+    /// # Errors
+    /// When the cluster has no authority of its own or refuses it, or no node answers.
+    pub async fn invite_node(&self, valid_for: Duration) -> Result<String, ClientError> {
+        self.ask::<InviteNode>(&valid_for).await
+    }
+
+    /// Adds a user unless there is that one, and answers such a token for one login.
+    ///
+    /// # Errors
+    /// When the cluster has no authority of its own or refuses it, or no node answers.
+    pub async fn add_user(&self, user: User, valid_for: Duration) -> Result<String, ClientError> {
+        self.ask::<AddUser>(&(user, valid_for)).await
+    }
+
+    /// The users, by name.
+    ///
+    /// # Errors
+    /// When the cluster has no authority of its own or refuses it, or no node answers.
+    pub async fn users(&self) -> Result<Vec<User>, ClientError> {
+        self.ask::<ListUsers>(&()).await
+    }
+
+    /// Removes a user, whose logins stop working; says whether there was one.
+    ///
+    /// # Errors
+    /// When the cluster has no authority of its own or refuses it, or no node answers.
+    pub async fn remove_user(&self, name: &str) -> Result<bool, ClientError> {
+        self.ask::<RemoveUser>(&name.to_owned()).await
     }
 
     /// Begins to remove a node; [`nodes`](Self::nodes) tells when it is removed.

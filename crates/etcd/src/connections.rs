@@ -1,18 +1,19 @@
 //! Accepting connections, up to a bound.
 
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::{Stream, stream};
+use onefold_tls::Listener;
 use onefold_types::Seldom;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time;
-use tonic::transport::server::{Connected, TcpConnectInfo};
+use tonic::transport::server::Connected;
 use tracing::warn;
 
 use crate::authority::{self, AuthorityRepair};
@@ -28,7 +29,7 @@ static FULL: Seldom = Seldom::new();
 /// The connections that come in on `listener`, without end. Those without `room` are closed as soon
 /// as they are made.
 pub(crate) fn accept(
-    listener: TcpListener,
+    listener: Listener,
     room: Arc<Semaphore>,
     metrics: Arc<Metrics>,
 ) -> impl Stream<Item = io::Result<Connection>> {
@@ -38,10 +39,10 @@ pub(crate) fn accept(
     })
 }
 
-async fn next(listener: &TcpListener, room: &Arc<Semaphore>, metrics: &Arc<Metrics>) -> Connection {
+async fn next(listener: &Listener, room: &Arc<Semaphore>, metrics: &Arc<Metrics>) -> Connection {
     loop {
-        let stream = match listener.accept().await {
-            Ok((stream, _)) => stream,
+        let (stream, address) = match listener.accept().await {
+            Ok(accepted) => accepted,
             Err(error) => {
                 if NOT_ACCEPTED.is_due() {
                     warn!(%error, "cannot accept a connection of the etcd API; trying again");
@@ -60,27 +61,40 @@ async fn next(listener: &TcpListener, room: &Arc<Semaphore>, metrics: &Arc<Metri
             }
             continue;
         };
-        // Answers leave at once. Where this fails the client is gone already.
-        if stream.set_nodelay(true).is_ok() {
-            let (authority, metrics) = (AuthorityRepair::new(), Arc::clone(metrics));
-            return Connection { stream, authority, metrics, _permit: permit };
-        }
+        let name = stream.subject().map(|subject| subject.name.as_str().into());
+        let (authority, metrics) = (AuthorityRepair::new(), Arc::clone(metrics));
+        return Connection {
+            stream,
+            client: Client { address, name },
+            authority,
+            metrics,
+            _permit: permit,
+        };
     }
+}
+
+/// Who is at the other end. Each call has it among its extensions.
+#[derive(Clone)]
+pub(crate) struct Client {
+    pub(crate) address: SocketAddr,
+    /// The common name of its verified certificate.
+    pub(crate) name: Option<Arc<str>>,
 }
 
 /// A connection, counted while it is open, as are its bytes.
 pub(crate) struct Connection {
-    stream: TcpStream,
+    stream: onefold_tls::Stream,
+    client: Client,
     authority: AuthorityRepair,
     metrics: Arc<Metrics>,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Connected for Connection {
-    type ConnectInfo = TcpConnectInfo;
+    type ConnectInfo = Client;
 
-    fn connect_info(&self) -> TcpConnectInfo {
-        self.stream.connect_info()
+    fn connect_info(&self) -> Client {
+        self.client.clone()
     }
 }
 
@@ -144,6 +158,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
 
     use tokio::io::AsyncReadExt;
+    use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
 
@@ -151,6 +166,7 @@ mod tests {
     async fn a_connection_without_room_is_closed_and_the_next_has_room_again() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
+        let listener = listener.into();
         let (room, metrics) = (Arc::new(Semaphore::new(1)), Arc::new(Metrics::default()));
         let mut first = TcpStream::connect(address).await.unwrap();
         let served = next(&listener, &room, &metrics).await;

@@ -11,6 +11,7 @@ use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
 use crate::admission::{Admission, Permit};
+use crate::connections::Client;
 use crate::convert::number;
 use crate::metrics::Metrics;
 use crate::proto::etcdserverpb::ResponseHeader;
@@ -97,9 +98,9 @@ impl Gateway {
         &self,
         request: Request<T>,
     ) -> Result<Admitted<T>, Status> {
-        let client = request.remote_addr();
+        let client = request.extensions().get::<Client>().map(|client| client.address);
         let (metadata, extensions, request) = request.into_parts();
-        let kv = self.enter(&metadata, &extensions).await?;
+        let kv = self.enter(&metadata, &extensions)?;
         let kv = identified(kv, &metadata).await.map_err(errors::status)?;
         self.count(client, request, kv)
     }
@@ -109,9 +110,9 @@ impl Gateway {
         &self,
         request: Request<T>,
     ) -> Result<Admitted<T>, Status> {
-        let client = request.remote_addr();
+        let client = request.extensions().get::<Client>().map(|client| client.address);
         let (metadata, extensions, request) = request.into_parts();
-        let kv = self.enter(&metadata, &extensions).await?;
+        let kv = self.enter(&metadata, &extensions)?;
         self.count(client, request, kv)
     }
 
@@ -125,7 +126,7 @@ impl Gateway {
         request: Request<Streaming<T>>,
     ) -> Result<AdmittedStream<T>, Status> {
         let (metadata, extensions, requests) = request.into_parts();
-        let kv = self.store(&metadata, &extensions).await?;
+        let kv = self.store(&extensions);
         let kv = match identified(kv.clone(), &metadata).await {
             Err(KvError::Auth(_)) => kv.on_behalf_of(nobody()),
             result => result.map_err(errors::status)?,
@@ -135,7 +136,7 @@ impl Gateway {
 
     /// The one door for every call: what is known of it beside its message decides whether it comes
     /// in and which store serves it.
-    async fn enter(
+    fn enter(
         &self,
         metadata: &MetadataMap,
         connection: &Extensions,
@@ -143,17 +144,20 @@ impl Gateway {
         if requires_leader(metadata) && self.cluster.leader().is_none() {
             return Err(errors::no_leader());
         }
-        self.store(metadata, connection).await
+        Ok(self.store(connection))
     }
 
     /// The store that serves a call, for those that are let in whatever state this node is in; so
-    /// far for a caller who does not say who it is.
-    pub(crate) async fn store(
-        &self,
-        _metadata: &MetadataMap,
-        _connection: &Extensions,
-    ) -> Result<Arc<dyn Kv>, Status> {
-        Ok(self.kv.clone())
+    /// far for whom the connection's certificate names, or for a caller who does not say who it is.
+    pub(crate) fn store(&self, connection: &Extensions) -> Arc<dyn Kv> {
+        let name = connection.get::<Client>().and_then(|client| client.name.as_deref());
+        match name.filter(|_| self.options.certificates_name_users) {
+            // A certificate does not end with a password.
+            Some(name) => self
+                .kv
+                .on_behalf_of(Caller::User(Proof { name: name.to_owned(), revision: 0 }).let_in()),
+            None => self.kv.clone(),
+        }
     }
 
     fn count<T: Message>(

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use onefold_kv::Kv;
 use onefold_kv::limits::{REQUEST_BYTES_MAX, TXN_OPERATIONS_MAX};
+use onefold_tls::Listener;
 use thiserror::Error;
 use tokio::net::TcpListener;
 use tokio::time;
@@ -77,6 +78,9 @@ pub struct Options {
     pub request_bytes_max: usize,
     /// Most operations in a transaction. Etcd's `--max-txn-ops`.
     pub txn_operations_max: usize,
+    /// Whether a call without a token is that of the user whom the client's certificate names. Etcd's
+    /// `--client-cert-auth`.
+    pub certificates_name_users: bool,
 }
 
 impl Options {
@@ -94,6 +98,7 @@ impl Default for Options {
             scratch_dir: std::env::temp_dir(),
             request_bytes_max: REQUEST_BYTES_MAX,
             txn_operations_max: TXN_OPERATIONS_MAX,
+            certificates_name_users: false,
         }
     }
 }
@@ -152,12 +157,13 @@ pub async fn serve_with(
 /// # Errors
 /// When the listener or the server fails.
 pub async fn serve_keyspace(
-    listener: TcpListener,
+    listener: impl Into<Listener>,
     keyspace: Arc<Keyspace>,
     others: Arc<dyn Directory>,
     shutdown: CancellationToken,
 ) -> Result<(), ServeError> {
-    let address = listener.local_addr()?;
+    let listener = listener.into();
+    let address = listener.socket().local_addr()?;
     let metrics = Arc::clone(&keyspace.served().gateway.metrics);
     let room = Arc::clone(&keyspace.room().connections);
     let served = router(keyspace, others).serve_with_incoming_shutdown(

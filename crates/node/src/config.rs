@@ -17,6 +17,7 @@ use onefold_types::{ClusterId, Location, NodeId};
 
 use crate::folder::FolderError;
 use crate::formation::FormationError;
+use crate::security::{SecurityConfig, SecurityError};
 
 /// What a node has to know.
 #[derive(Clone, Debug)]
@@ -43,6 +44,10 @@ pub struct NodeConfig {
     pub join: Vec<String>,
     /// Where etcd clients connect.
     pub etcd_listen: String,
+    /// Where they are told to connect, if that is elsewhere.
+    pub etcd_advertise: Option<String>,
+    /// How the ports are encrypted.
+    pub security: SecurityConfig,
     /// What was chosen for the key-value store.
     pub kv: KvOptions,
     /// What was chosen for etcd clients.
@@ -90,6 +95,9 @@ pub enum NodeError {
     /// The cluster.
     #[error(transparent)]
     Formation(#[from] FormationError),
+    /// Its keys.
+    #[error(transparent)]
+    Security(#[from] SecurityError),
     /// The peer port.
     #[error(transparent)]
     Serve(#[from] ServeError),

@@ -13,6 +13,7 @@
 //! | --- | --- |
 //! | `process` | putting the parts together, and taking them apart in the right order |
 //! | `joining` | becoming a node of a cluster |
+//! | `security` | whom it believes, and how it proves who it is |
 //! | `registry` | who is in the cluster |
 //! | `placement` | who is where: the members and the leader of each group |
 //! | `following` | learning both, and doing this node's part of it |
@@ -32,6 +33,7 @@ mod node;
 mod placement;
 mod process;
 mod registry;
+mod security;
 
 /// Directives for the process's log filter: a library below the S3 gateway logs every request that a
 /// client gets wrong as an error of its own, and the one below the table each of its larger merges.
@@ -41,6 +43,8 @@ pub const QUIET_DIRECTIVES: [&str; 2] =
 pub use onefold_etcd::Options as EtcdOptions;
 
 pub use config::{NodeConfig, NodeError, NodeEvent};
-pub use folder::mending::{Repair, RepairOptions, repair};
+pub use folder::mending::{Repair, RepairOptions, repair, repair_as};
 pub use joining::formation;
+pub use process::listening::client_address;
 pub use process::run;
+pub use security::{Encryption, SecurityConfig, SecurityError};

@@ -29,6 +29,7 @@ use crate::following::records::Followed;
 use crate::joining::formation::Introduction;
 use crate::placement::moves::Moves;
 use crate::process::open_files::OpenFiles;
+use crate::security::Security;
 
 /// A member of a cluster with its parts open.
 pub(crate) struct Node {
@@ -45,6 +46,7 @@ pub(crate) struct Node {
     pub(crate) table: Arc<dyn Table>,
     pub(crate) host: Host,
 
+    pub(crate) security: Security,
     pub(crate) peers: Peers,
     pub(crate) identity: Arc<IdentityCell>,
     pub(crate) introduction: Introduction,

@@ -85,11 +85,29 @@ pub trait Credentials: Send + Sync {
     }
 }
 
+/// How a client is connected.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Peer {
+    pub(crate) address: IpAddr,
+    pub(crate) is_encrypted: bool,
+}
+
+impl Peer {
+    pub(crate) fn plain(address: IpAddr) -> Self {
+        Self { address, is_encrypted: false }
+    }
+
+    /// That of the URLs that it is told.
+    pub(crate) fn scheme(&self) -> &'static str {
+        if self.is_encrypted { "https" } else { "http" }
+    }
+}
+
 /// The credentials as one connection's signature checks see them.
 #[derive(Clone)]
 pub(crate) struct ConnectionAuth {
     credentials: Arc<dyn Credentials>,
-    peer: IpAddr,
+    peer: Peer,
     /// The key that was looked up last, with its policy: that of the request at hand, since a connection
     /// has one at a time.
     found: Arc<Mutex<Option<Found>>>,
@@ -102,12 +120,12 @@ struct Found {
 }
 
 impl ConnectionAuth {
-    pub(crate) fn new(credentials: Arc<dyn Credentials>, peer: IpAddr) -> Self {
-        Self { credentials, peer: peer.to_canonical(), found: Arc::default() }
+    pub(crate) fn new(credentials: Arc<dyn Credentials>, peer: Peer) -> Self {
+        Self { credentials, peer, found: Arc::default() }
     }
 
-    /// The client's address.
-    pub(crate) fn peer(&self) -> IpAddr {
+    /// How the client is connected.
+    pub(crate) fn peer(&self) -> Peer {
         self.peer
     }
 
@@ -143,7 +161,7 @@ impl S3Auth for ConnectionAuth {
         let found = self.credentials.secret(access_key).await;
         let secret =
             found.map_err(|error| s3_error!(ServiceUnavailable, "{error}"))?.ok_or_else(unknown)?;
-        if secret.loopback_only && !self.peer.is_loopback() {
+        if secret.loopback_only && !self.peer.address.to_canonical().is_loopback() {
             return Err(s3_error!(
                 AccessDenied,
                 "this access key works only on the machine of the node itself; \
@@ -181,8 +199,10 @@ mod tests {
     #[tokio::test]
     async fn a_key_for_loopback_works_only_there() {
         let works = async |peer: &str, loopback_only: bool| {
-            let auth =
-                ConnectionAuth::new(Arc::new(OneKey { loopback_only }), peer.parse().unwrap());
+            let auth = ConnectionAuth::new(
+                Arc::new(OneKey { loopback_only }),
+                Peer::plain(peer.parse().unwrap()),
+            );
             auth.get_secret_key("key").await.is_ok()
         };
         for peer in ["127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1"] {

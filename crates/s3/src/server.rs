@@ -9,11 +9,11 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use onefold_files::{VersionedFiles, validate_bucket_name};
+use onefold_tls::{Listener, Stream};
 use onefold_types::Seldom;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::S3ServiceBuilder;
 use s3s::validation::NameValidation;
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +22,7 @@ use crate::access::Access;
 use crate::addressing::Addressing;
 use crate::admission::Admission;
 use crate::config::Config;
-use crate::credentials::{ConnectionAuth, Credentials};
+use crate::credentials::{ConnectionAuth, Credentials, Peer};
 use crate::front::{Front, Shared};
 use crate::gateway::Gateway;
 use crate::relaxed::Relaxed;
@@ -40,12 +40,13 @@ static NOT_ACCEPTED: Seldom = Seldom::new();
 /// Serves S3 until `shutdown` is cancelled and the open requests are answered, or
 /// [`Config::shutdown_grace`] is over.
 pub async fn serve(
-    listener: TcpListener,
+    listener: impl Into<Listener>,
     files: Arc<dyn VersionedFiles>,
     credentials: Arc<dyn Credentials>,
     config: Config,
     shutdown: CancellationToken,
 ) {
+    let listener = listener.into();
     let places = Arc::new(Semaphore::new(config.connections_max));
     let grace = config.shutdown_grace;
     let listening = Arc::new(Listening::new(files, credentials, config));
@@ -71,9 +72,9 @@ pub async fn serve(
 }
 
 async fn accept(
-    listener: &TcpListener,
+    listener: &Listener,
     places: &Arc<Semaphore>,
-) -> Option<(TcpStream, SocketAddr, OwnedSemaphorePermit)> {
+) -> Option<(Stream, SocketAddr, OwnedSemaphorePermit)> {
     let place = Arc::clone(places).acquire_owned().await.ok()?;
     match listener.accept().await {
         Ok((stream, peer)) => Some((stream, peer, place)),
@@ -122,8 +123,8 @@ impl Listening {
     }
 
     /// The service as this peer sees it: some keys work only on the node's own machine.
-    fn front(&self, peer: SocketAddr) -> Front {
-        let auth = ConnectionAuth::new(Arc::clone(&self.credentials), peer.ip());
+    fn front(&self, peer: Peer) -> Front {
+        let auth = ConnectionAuth::new(Arc::clone(&self.credentials), peer);
         let library = || {
             let mut builder = S3ServiceBuilder::new(self.gateway.clone());
             builder.set_config(Arc::clone(&self.library_config) as Arc<_>);
@@ -144,14 +145,15 @@ impl Listening {
         Front { service: service.build(), auth, shared: Arc::clone(&self.shared) }
     }
 
-    async fn connection(&self, stream: TcpStream, peer: SocketAddr, shutdown: CancellationToken) {
-        if let Err(error) = stream.set_nodelay(true) {
-            tracing::debug!(%error, %peer, "TCP_NODELAY was refused");
-        }
+    async fn connection(&self, stream: Stream, peer: SocketAddr, shutdown: CancellationToken) {
+        let client = Peer { address: peer.ip(), is_encrypted: stream.is_encrypted() };
         let config = &self.shared.config;
         let io = TokioIo::new(StallGuard::new(stream, config.response_stall_timeout));
-        let front = self.front(peer);
-        let service = service_fn(move |request| front.clone().handle(request));
+        let front = self.front(client);
+        let service = service_fn(move |mut request: hyper::Request<_>| {
+            request.extensions_mut().insert(client);
+            front.clone().handle(request)
+        });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(config.header_timeout)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use onefold_admin::ServiceEndpoint;
+use onefold_tls::{Acceptor, Listener};
 use onefold_types::NodeId;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
@@ -16,7 +17,7 @@ use crate::keeper::Keeper;
 use crate::road::Road;
 
 /// Where a node listens for the clients of services.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Listening {
     /// The host to listen on.
     pub host: String,
@@ -24,6 +25,8 @@ pub struct Listening {
     pub advertised: String,
     /// What this node adds to a service's port.
     pub offset: u16,
+    /// How the ports are encrypted, if they are.
+    pub acceptor: Option<Acceptor>,
 }
 
 impl Listening {
@@ -110,6 +113,7 @@ impl Ports {
     fn serve(&self, name: &str, known: &Known, listener: TcpListener) -> Port {
         let road = Road { keeper: Arc::clone(&self.keeper), service: name.to_owned() };
         let (stop, protocol) = (CancellationToken::new(), known.deployment.protocol);
+        let listener = Listener::new(listener, self.listening.acceptor.clone());
         let serving = self.front.clone().serve(listener, Arc::new(road), protocol, stop.clone());
         Port::Open { token: known.deployment.token, stop, serving: tokio::spawn(serving) }
     }

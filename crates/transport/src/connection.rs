@@ -7,7 +7,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
@@ -15,8 +14,8 @@ use crate::complaints::SharedComplaints;
 use crate::frame::{DecodeError, Frame, HEADER_BYTES, Header, Kind};
 use crate::link::Context;
 use crate::wire::{
-    Activity, End, FrameReader, OutQueue, Outgoing, WeakOutQueue, lock, out_queue, watch_silence,
-    write_frames,
+    Activity, End, FrameReader, OutQueue, Outgoing, ReadHalf, WeakOutQueue, WriteHalf, lock,
+    out_queue, watch_silence, write_frames,
 };
 use crate::{
     CallError, Class, Identity, Limits, MethodId, NodeTraffic, RemoteError, TransportStatus,
@@ -91,8 +90,8 @@ pub(crate) struct Established {
     pub(crate) peer: SocketAddr,
     pub(crate) class: Class,
     pub(crate) identity: Identity,
-    pub(crate) reader: FrameReader<OwnedReadHalf>,
-    pub(crate) writer: OwnedWriteHalf,
+    pub(crate) reader: FrameReader<ReadHalf>,
+    pub(crate) writer: WriteHalf,
     pub(crate) activity: Arc<Activity>,
     pub(crate) traffic: Option<Arc<NodeTraffic>>,
 }
@@ -317,7 +316,7 @@ async fn drive(
     let mut unused = UnusedWatch::new(&shared, &limits);
     let end = tokio::select! {
         end = read_answers(&mut socket.reader, &shared, &signs) => end,
-        end = write_frames(&socket.writer, &mut queue, &socket.activity, &status, |outgoing| {
+        end = write_frames(&mut socket.writer, &mut queue, &socket.activity, &status, |outgoing| {
             shared.wanted(outgoing)
         }) => end,
         end = watch_silence(&socket.activity, &limits, |tick| {
@@ -355,7 +354,7 @@ async fn drive(
 }
 
 async fn read_answers(
-    reader: &mut FrameReader<OwnedReadHalf>,
+    reader: &mut FrameReader<ReadHalf>,
     shared: &Shared,
     signs: &WeakOutQueue,
 ) -> End {
@@ -367,7 +366,7 @@ async fn read_answers(
 }
 
 async fn read_answer(
-    reader: &mut FrameReader<OwnedReadHalf>,
+    reader: &mut FrameReader<ReadHalf>,
     shared: &Shared,
     signs: &WeakOutQueue,
 ) -> Result<(), End> {

@@ -88,11 +88,14 @@ pub enum Refusal {
     /// A reason that this version does not know.
     #[error("the node there refused the connection for a reason unknown to this version ({0})")]
     Unknown(String),
+    /// One side has not proved who it is, for this reason.
+    #[error("{0}")]
+    Untrusted(String),
 }
 
 impl Refusal {
     /// Every [`kind`](Self::kind).
-    pub const KINDS: [&'static str; 7] = [
+    pub const KINDS: [&'static str; 8] = [
         "other_cluster",
         "wrong_node",
         "duplicate_node",
@@ -100,6 +103,7 @@ impl Refusal {
         "other_version",
         "removed_node",
         "unknown",
+        "untrusted",
     ];
 
     /// A short name of the rule, for metrics.
@@ -112,12 +116,20 @@ impl Refusal {
             Self::OtherVersion { .. } => 4,
             Self::Removed { .. } => 5,
             Self::Unknown(_) => 6,
+            Self::Untrusted(_) => 7,
         }]
     }
 
     /// Whether it is part of life while nodes are started for the first time.
     pub(crate) const fn is_of_a_start(&self) -> bool {
         matches!(self, Self::WrongNode { actual: None, .. })
+    }
+
+    /// One of the two acts as a node without the certificate for that.
+    pub(crate) fn no_node(which: &str) -> Self {
+        Self::Untrusted(format!(
+            "the process {which} has no node's certificate, with O=onefold:node"
+        ))
     }
 
     /// The refusal that a dialler concludes from a listener's frame of another version.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
+use onefold_tls::{Acceptor, Connector};
 use onefold_types::{ClusterId, NodeId};
 use tokio::sync::watch;
 
@@ -39,6 +40,8 @@ pub struct IdentityCell {
     current: watch::Sender<Known>,
     process: u64,
     mistaken_for: Mutex<Option<(ClusterId, NodeId)>>,
+    pub(crate) connector: Option<Connector>,
+    pub(crate) acceptor: Option<Acceptor>,
 }
 
 /// Who this process is, and whom it knows to be no member any more.
@@ -54,7 +57,19 @@ impl IdentityCell {
     pub fn new(identity: Identity) -> Self {
         let known = Known { identity, removed: BTreeSet::new() };
         let (current, process) = (watch::Sender::new(known), rand::random());
-        Self { current, process, mistaken_for: Mutex::default() }
+        Self { current, process, mistaken_for: Mutex::default(), connector: None, acceptor: None }
+    }
+
+    /// The same for a process that encrypts the connections that it opens, if there is a connector.
+    #[must_use]
+    pub fn dialling(self, connector: Option<Connector>) -> Self {
+        Self { connector, ..self }
+    }
+
+    /// The same for a process whose port is encrypted, if there is an acceptor.
+    #[must_use]
+    pub fn accepting(self, acceptor: Option<Acceptor>) -> Self {
+        Self { acceptor, ..self }
     }
 
     /// The identity now.

@@ -1,4 +1,4 @@
-//! Framed messages and calls between Onefold processes, over TCP on a node's peer port.
+//! Framed messages and calls between Onefold processes, over TCP or TLS on a node's peer port.
 //!
 //! ```text
 //!   Peers ── Link (node, class) ── Connection ═══ TCP ═══ session ── Router ── handler
@@ -54,6 +54,7 @@ mod complaints;
 mod connection;
 mod error;
 mod frame;
+mod guard;
 mod hello;
 mod identity;
 mod limits;
@@ -71,6 +72,7 @@ mod wire;
 
 pub use complaints::Complaints;
 pub use error::{CallError, RemoteCode, RemoteError, ServeError};
+pub use guard::{Guard, Visitor, Witness};
 pub use hello::Refusal;
 pub use identity::{Identity, IdentityCell};
 pub use limits::Limits;

@@ -19,7 +19,9 @@ use crate::frame::{
 use crate::hello::{self, HELLO_BYTES_MAX, Hello, Refusal};
 use crate::peers::Routes;
 use crate::wire::{Activity, End, FrameReader, Outgoing, lock};
-use crate::{CallError, Class, IdentityCell, Limits, MethodId, NodeTraffic, TransportStatus};
+use crate::{
+    CallError, Class, IdentityCell, Limits, MethodId, NodeTraffic, TransportStatus, Visitor,
+};
 
 /// What all links of a process share.
 pub(crate) struct Context {
@@ -72,7 +74,10 @@ enum ConnectError {
 
 impl From<io::Error> for ConnectError {
     fn from(error: io::Error) -> Self {
-        Self::Unreachable { kind: error.kind(), message: error.to_string() }
+        match onefold_tls::explain(&error) {
+            Some(reason) => Self::Refused(Refusal::Untrusted(reason)),
+            None => Self::Unreachable { kind: error.kind(), message: error.to_string() },
+        }
     }
 }
 
@@ -310,11 +315,19 @@ impl Link {
             class: self.class,
         };
         let peer = stream.peer_addr()?;
+        let stream = match &self.context.identity.connector {
+            Some(connector) => connector.connect(&self.address, stream).await?,
+            None => stream.into(),
+        };
+        if Visitor::at(&stream, peer).is_some() {
+            return Err(ConnectError::Refused(Refusal::no_node("there")));
+        }
         let activity = Arc::new(Activity::default());
         let status = Arc::clone(&self.context.status);
-        let (reader, mut writer) = stream.into_split();
+        let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX, Arc::clone(&activity), status);
         writer.write_all(&hello_frame(Kind::Hello, &hello).prefix).await?;
+        writer.flush().await?;
 
         let theirs = read_welcome(&mut reader).await?;
         hello::check(&self.context.identity, &theirs, self.expected, true)

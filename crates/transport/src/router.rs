@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use onefold_types::NodeId;
 
-use crate::{Method, MethodId, RemoteCode, RemoteError};
+use crate::{Guard, Method, MethodId, RemoteCode, RemoteError, Visitor, Witness};
 
 /// Who made a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +29,7 @@ pub(crate) type OneWayHandler = Arc<dyn Fn(NodeId, Bytes) + Send + Sync>;
 
 /// What answers one method's calls.
 pub(crate) struct CallHandler {
+    name: &'static str,
     handle: Box<Handle>,
     /// The largest of the responses lately, which fades with each smaller one.
     response_bytes: AtomicUsize,
@@ -57,6 +58,7 @@ impl CallHandler {
 pub struct Router {
     calls: BTreeMap<MethodId, Arc<CallHandler>>,
     one_ways: BTreeMap<MethodId, OneWayHandler>,
+    guard: Option<Arc<dyn Guard>>,
 }
 
 impl Router {
@@ -98,8 +100,8 @@ impl Router {
         self.insert(M::ID, M::NAME, handle);
     }
 
-    fn insert(&mut self, method: MethodId, name: &str, handle: Box<Handle>) {
-        let handler = CallHandler { handle, response_bytes: AtomicUsize::new(0) };
+    fn insert(&mut self, method: MethodId, name: &'static str, handle: Box<Handle>) {
+        let handler = CallHandler { name, handle, response_bytes: AtomicUsize::new(0) };
         let before = self.calls.insert(method, Arc::new(handler));
         assert!(before.is_none(), "method {method} ({name}) has two handlers");
     }
@@ -179,6 +181,27 @@ impl Router {
     ) {
         let before = self.one_ways.insert(method, Arc::new(handler));
         assert!(before.is_none(), "one-way message {method} has two handlers");
+    }
+
+    /// Has `guard` decide about visitors. Without one, an encrypted port answers only nodes.
+    pub fn set_guard(&mut self, guard: Arc<dyn Guard>) {
+        self.guard = Some(guard);
+    }
+
+    pub(crate) fn admit(
+        &self,
+        visitor: Option<&Visitor>,
+        method: MethodId,
+        handler: &CallHandler,
+        request: &[u8],
+    ) -> Result<Option<Witness>, RemoteError> {
+        match (visitor, &self.guard) {
+            (None, _) => Ok(None),
+            (Some(visitor), Some(guard)) => guard.admit(visitor, method, handler.name, request),
+            (Some(_), None) => {
+                Err(RemoteError::new(RemoteCode::Denied, "only nodes are answered here"))
+            }
+        }
     }
 
     pub(crate) fn call_handler(&self, method: MethodId) -> Option<&Arc<CallHandler>> {

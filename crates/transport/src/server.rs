@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_tls::{Listener, Stream};
 use tokio::io::AsyncWriteExt;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -19,13 +19,17 @@ use crate::hello::{self, HELLO_BYTES_MAX, Hello, Refusal};
 use crate::link::hello_frame;
 use crate::registry::{Registered, Registry};
 use crate::session::{self, Accepted};
-use crate::wire::{Activity, End, FrameReader};
-use crate::{IdentityCell, Limits, Router, ServeError, TransportStatus};
+use crate::wire::{Activity, End, FrameReader, ReadHalf, WriteHalf};
+use crate::{IdentityCell, Limits, Router, ServeError, TransportStatus, Visitor};
 
 /// Connections beyond [`Limits::connections_max`] that are being told so; more are just closed.
 const REFUSALS_MAX: usize = 64;
 /// How long a refused peer may take to read why.
 const REFUSAL_LINGER: Duration = Duration::from_secs(1);
+/// Connections without a certificate that gives a role. They take no place of the others.
+const STRANGERS_MAX: usize = 64;
+/// How long one of them may stay: it has only a token to show.
+const STRANGER_STAY: Duration = Duration::from_secs(15);
 /// Pause after the system could not accept a connection (no file descriptors, no memory).
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -93,7 +97,12 @@ impl Server {
             status: self.status,
             shutdown,
         });
-        accept_until_shutdown(&self.listener, &shared).await;
+        let hint = "that node is encrypted; commands need `onefold login` or --login, and nodes a \
+                    --token from `onefold node invite`";
+        let hint = hello_frame(Kind::Refusal, &Refusal::Untrusted(hint.to_owned())).prefix;
+        let listener =
+            Listener::new(self.listener, shared.identity.acceptor.clone()).with_hint(&hint);
+        accept_until_shutdown(&listener, &shared).await;
     }
 }
 
@@ -112,9 +121,10 @@ pub(crate) struct Shared {
     shutdown: CancellationToken,
 }
 
-async fn accept_until_shutdown(listener: &TcpListener, shared: &Arc<Shared>) {
+async fn accept_until_shutdown(listener: &Listener, shared: &Arc<Shared>) {
     let connections = Arc::new(Semaphore::new(shared.limits.connections_max));
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
+    let strangers = Arc::new(Semaphore::new(STRANGERS_MAX));
     let mut tasks = JoinSet::new();
     loop {
         let (stream, address) = tokio::select! {
@@ -135,7 +145,13 @@ async fn accept_until_shutdown(listener: &TcpListener, shared: &Arc<Shared>) {
             },
         };
         let shared = Arc::clone(shared);
-        if let Ok(permit) = Arc::clone(&connections).try_acquire_owned() {
+        if Visitor::at(&stream, address).is_some_and(|visitor| visitor.role().is_none()) {
+            let Ok(permit) = Arc::clone(&strangers).try_acquire_owned() else { continue };
+            tasks.spawn(async move {
+                let _ = timeout(STRANGER_STAY, attend(stream, address, &shared, None)).await;
+                drop(permit);
+            });
+        } else if let Ok(permit) = Arc::clone(&connections).try_acquire_owned() {
             tasks.spawn(async move {
                 attend(stream, address, &shared, None).await;
                 drop(permit);
@@ -163,7 +179,7 @@ fn note_panic(ended: Result<(), tokio::task::JoinError>, status: &TransportStatu
 
 /// The whole life of one connection. `refusal` is given when it must not stay in any case.
 async fn attend(
-    stream: TcpStream,
+    stream: Stream,
     address: SocketAddr,
     shared: &Arc<Shared>,
     refusal: Option<Refusal>,
@@ -191,7 +207,7 @@ async fn attend(
 }
 
 async fn greet_and_serve(
-    stream: TcpStream,
+    stream: Stream,
     address: SocketAddr,
     shared: &Arc<Shared>,
     refusal: Option<Refusal>,
@@ -209,15 +225,15 @@ async fn greet_and_serve(
 
 /// The listener's half of the handshake.
 async fn greet(
-    stream: TcpStream,
+    stream: Stream,
     address: SocketAddr,
     shared: &Arc<Shared>,
     refusal: Option<Refusal>,
 ) -> Result<Accepted, End> {
-    stream.set_nodelay(true)?;
+    let visitor = Visitor::at(&stream, address);
     let activity = Arc::new(Activity::default());
     let status = Arc::clone(&shared.status);
-    let (reader, mut writer) = stream.into_split();
+    let (reader, mut writer) = tokio::io::split(stream);
     let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX, Arc::clone(&activity), status);
 
     let identity = shared.identity.get();
@@ -225,6 +241,9 @@ async fn greet(
     let verdict = match read_hello(&mut reader).await {
         Ok(hello) => match refusal {
             Some(refusal) => Err(refusal),
+            None if visitor.is_some() && (hello.node.is_some() || hello.expected.is_some()) => {
+                Err(Refusal::no_node("that connected"))
+            }
             None => hello::check(&shared.identity, &hello, hello.expected, false).map(|()| hello),
         },
         Err(End::Malformed(DecodeError::Version(dialler))) => {
@@ -244,11 +263,14 @@ async fn greet(
     let welcome =
         Hello { cluster: identity.cluster, node: identity.node, process, ..hello.clone() };
     writer.write_all(&hello_frame(Kind::Hello, &welcome).prefix).await?;
-    reader.set_payload_max(PAYLOAD_BYTES_MAX);
-    Ok(Accepted { address, hello, reader, writer, activity, registered })
+    writer.flush().await?;
+    if visitor.as_ref().is_none_or(Visitor::moves_data) {
+        reader.set_payload_max(PAYLOAD_BYTES_MAX);
+    }
+    Ok(Accepted { address, hello, visitor, reader, writer, activity, registered })
 }
 
-async fn read_hello(reader: &mut FrameReader<OwnedReadHalf>) -> Result<Hello, End> {
+async fn read_hello(reader: &mut FrameReader<ReadHalf>) -> Result<Hello, End> {
     let header = reader.header().await?;
     if header.kind != Kind::Hello {
         return Err(DecodeError::Unexpected(header.kind).into());
@@ -274,8 +296,8 @@ impl Shared {
         &self,
         refusal: Refusal,
         address: SocketAddr,
-        mut reader: FrameReader<OwnedReadHalf>,
-        mut writer: OwnedWriteHalf,
+        mut reader: FrameReader<ReadHalf>,
+        mut writer: WriteHalf,
     ) -> End {
         self.status.handshakes_refused_total.increment(refusal.kind());
         if refusal.is_of_a_start() {

@@ -9,7 +9,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{AbortHandle, Abortable};
-use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::frame::{DecodeError, Frame, HEADER_BYTES, Header, Kind, head_after_header};
@@ -18,17 +17,18 @@ use crate::registry::Registered;
 use crate::router::CallHandler;
 use crate::server::Shared;
 use crate::wire::{
-    Activity, End, FrameReader, OutQueue, Outgoing, Share, Tally, lock, out_queue, watch_silence,
-    write_frames,
+    Activity, End, FrameReader, OutQueue, Outgoing, ReadHalf, Share, Tally, WriteHalf, lock,
+    out_queue, watch_silence, write_frames,
 };
-use crate::{Caller, NodeTraffic, RemoteCode, RemoteError, TransportStatus};
+use crate::{Caller, NodeTraffic, RemoteCode, RemoteError, TransportStatus, Visitor, Witness};
 
 /// A connection whose handshake succeeded.
 pub(crate) struct Accepted {
     pub(crate) address: SocketAddr,
     pub(crate) hello: Hello,
-    pub(crate) reader: FrameReader<OwnedReadHalf>,
-    pub(crate) writer: tokio::net::tcp::OwnedWriteHalf,
+    pub(crate) visitor: Option<Visitor>,
+    pub(crate) reader: FrameReader<ReadHalf>,
+    pub(crate) writer: WriteHalf,
     pub(crate) activity: Arc<Activity>,
     /// The connection's place among those of its node, held for as long as it lasts.
     pub(crate) registered: Option<Registered>,
@@ -36,9 +36,12 @@ pub(crate) struct Accepted {
 
 /// Serves the connection until it ends; then drops the handlers that still run.
 pub(crate) async fn serve(accepted: Accepted, server: &Shared) -> End {
-    let Accepted { address, hello, reader, writer, activity, registered } = accepted;
+    let Accepted { address, hello, visitor, reader, mut writer, activity, registered } = accepted;
     let status = &server.status;
-    let (queue, mut receiver) = out_queue(server.limits.queued_bytes_max);
+    let is_small = visitor.as_ref().is_some_and(|visitor| !visitor.moves_data());
+    let queued_bytes_max =
+        if is_small { hello::HELLO_BYTES_MAX } else { server.limits.queued_bytes_max };
+    let (queue, mut receiver) = out_queue(queued_bytes_max);
     let traffic = hello.node.map(|node| status.nodes.with(node));
     let count_sent = |outgoing: &Outgoing| {
         if let Some(traffic) = &traffic {
@@ -52,6 +55,7 @@ pub(crate) async fn serve(accepted: Accepted, server: &Shared) -> End {
         caller: Caller { node: hello.node, address },
         running: Running::new(Arc::clone(status)),
         hello,
+        visitor,
         reader,
         queue,
         responses: Arc::default(),
@@ -62,7 +66,7 @@ pub(crate) async fn serve(accepted: Accepted, server: &Shared) -> End {
     let hello = session.hello.clone();
     tokio::select! {
         end = session.read_requests() => end,
-        end = write_frames(&writer, &mut receiver, &activity, status, count_sent) => end,
+        end = write_frames(&mut writer, &mut receiver, &activity, status, count_sent) => end,
         end = watch_silence(&activity, &server.limits, |_| Ok(())) => end,
         end = until_refused(server, &hello) => end,
     }
@@ -95,8 +99,9 @@ struct Session<'a> {
     /// Counts for the node at the other end.
     traffic: Option<Arc<NodeTraffic>>,
     caller: Caller,
+    visitor: Option<Visitor>,
     hello: Hello,
-    reader: FrameReader<OwnedReadHalf>,
+    reader: FrameReader<ReadHalf>,
     queue: OutQueue,
     /// Bytes of responses that wait to be written.
     responses: Arc<Tally>,
@@ -181,14 +186,22 @@ impl Session<'_> {
             return Ok(());
         };
         let (head, body) = self.reader.payload(&header).await?;
-        self.start(header, handler, head, body, admitted);
+        match self.server.router.admit(self.visitor.as_ref(), header.method, &handler, &head) {
+            Ok(witness) => self.start(header, handler, head, body, admitted, witness),
+            Err(error) => {
+                drop(admitted);
+                self.push(error_frame(id, error)).await;
+            }
+        }
         Ok(())
     }
 
     /// The request's shares of the server's bounds, before a byte of its payload is read.
     fn admit(&self, header: &Header, expected_bytes: usize) -> Option<Admitted> {
         let Shared { limits, status, handlers, handler_bytes, .. } = self.server;
-        if self.running.len() >= self.hello.class.calls_in_flight_max() {
+        let is_stranger = self.visitor.as_ref().is_some_and(|visitor| visitor.role().is_none());
+        let calls_max = if is_stranger { 1 } else { self.hello.class.calls_in_flight_max() };
+        if self.running.len() >= calls_max {
             return None;
         }
         let response_bytes = status.response_bytes.get() + expected_bytes as u64;
@@ -209,6 +222,7 @@ impl Session<'_> {
         head: Bytes,
         body: Bytes,
         admitted: Admitted,
+        witness: Option<Witness>,
     ) {
         let caller = self.caller;
         let (queue, responses) = (self.queue.clone(), Arc::clone(&self.responses));
@@ -223,6 +237,9 @@ impl Session<'_> {
                     "the handler panicked; the node's log says where",
                 ))
             });
+            if let Some(witness) = witness {
+                witness(answer.as_ref().err());
+            }
             let frame = answer_frame(header.request, answer);
             handler.answered(frame.len());
             let Admitted { expected, _permits } = admitted;

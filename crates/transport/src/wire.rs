@@ -16,6 +16,9 @@ pub(crate) use reader::FrameReader;
 pub(crate) use silence::{Activity, watch_silence};
 pub(crate) use writer::{OutQueue, Outgoing, Share, Tally, WeakOutQueue, out_queue, write_frames};
 
+pub(crate) type ReadHalf = tokio::io::ReadHalf<onefold_tls::Stream>;
+pub(crate) type WriteHalf = tokio::io::WriteHalf<onefold_tls::Stream>;
+
 /// Why a connection ended.
 #[derive(Debug, Error)]
 pub(crate) enum End {

@@ -72,7 +72,7 @@ pub async fn health(client: &Client, format: Format) -> anyhow::Result<ExitCode>
     let mut checks = Vec::new();
     for node in client.status().await?.nodes {
         let began = Instant::now();
-        let one = Client::new(vec![node.address.clone()])?;
+        let one = client.at(None, vec![node.address.clone()])?;
         let nothing = RangeRequest { count_only: true, ..RangeRequest::key(&[0][..]) };
         let error = one.kv().range(nothing).await.err().map(|error| error.to_string());
         let took_ms = began.elapsed().as_millis();

@@ -39,11 +39,16 @@ fn a_cluster_that_is_not_there_is_said_so() {
 }
 
 #[test]
-fn listening_beyond_loopback_needs_consent() {
+fn founders_of_an_encrypted_cluster_are_told_of_tokens() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let data_dir = folder.path().join("node");
     let data_dir = data_dir.to_str().expect("plain");
-    let line = error_line(&run(&["start", "--data-dir", data_dir, "--listen", "0.0.0.0:7000"]), 1);
+    let flags = "--listen 127.0.0.1:0 --etcd-listen 127.0.0.1:0 --s3-listen 127.0.0.1:0 \
+                 --http-listen 0.0.0.0:0 --join 127.0.0.1:1";
+    let arguments: Vec<_> =
+        ["start", "--data-dir", data_dir].into_iter().chain(flags.split(' ')).collect();
+    let line = error_line(&run(&arguments), 1);
+    assert!(line.contains("onefold node invite"), "{line}");
     assert!(line.contains("--allow-plaintext"), "{line}");
 }
 

@@ -197,6 +197,7 @@ pub fn onefold() -> Command {
     }
     // What it remembers is not for the person who runs the tests.
     command.env("NO_COLOR", "1").env("XDG_CACHE_HOME", env!("CARGO_TARGET_TMPDIR"));
+    command.env("XDG_CONFIG_HOME", "/dev/null");
     command
 }
 

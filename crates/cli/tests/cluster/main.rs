@@ -8,6 +8,7 @@ mod bad_input;
 mod demo;
 mod dev;
 mod disk;
+mod encrypted;
 mod etcd_clients;
 mod etcd_programs;
 mod etcdctl;

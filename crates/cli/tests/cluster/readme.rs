@@ -14,10 +14,15 @@ pub fn block<'a>(page: &'a str, line: &str) -> &'a str {
 
 /// Runs commands as a reader would who has the program installed and this cluster in `/tmp/onefold`.
 pub fn bash(cluster: &LocalCluster, folder: &Path, commands: &str) -> Output {
-    let program = Path::new(env!("CARGO_BIN_EXE_onefold")).parent().expect("it is in a folder");
-    let path = format!("{}:{}", program.display(), std::env::var("PATH").expect("there is one"));
     let commands =
         commands.replace("/tmp/onefold", cluster.data_dir().to_str().expect("a plain path"));
+    shell(folder, &commands).env("ONEFOLD_ENDPOINT", &cluster.nodes[0].peer).output().expect("bash")
+}
+
+/// A shell that finds the program, and stops at the first command that fails.
+pub fn shell(folder: &Path, commands: &str) -> Command {
+    let program = Path::new(env!("CARGO_BIN_EXE_onefold")).parent().expect("it is in a folder");
+    let path = format!("{}:{}", program.display(), std::env::var("PATH").expect("there is one"));
     let mut bash = Command::new("bash");
     for (name, value) in onefold().get_envs() {
         match value {
@@ -25,10 +30,10 @@ pub fn bash(cluster: &LocalCluster, folder: &Path, commands: &str) -> Output {
             None => bash.env_remove(name),
         };
     }
-    bash.args(["-euo", "pipefail", "-c", &commands]).current_dir(folder).env("PATH", &path);
+    bash.args(["-euo", "pipefail", "-c", commands]).current_dir(folder).env("PATH", &path);
     // Programs that a reader builds are where the page says.
     bash.env_remove("CARGO_TARGET_DIR");
-    bash.env("ONEFOLD_ENDPOINT", &cluster.nodes[0].peer).output().expect("bash")
+    bash
 }
 
 /// What commands print that must succeed.

@@ -29,13 +29,13 @@ use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::Request as Call;
 use tonic::service::Routes;
-use tonic::transport::server::TcpConnectInfo;
 
 use super::frames::{Messages, frame};
 use super::paths::PATHS;
 use super::refusal;
 use super::values::Values;
 use crate::admission::Admission;
+use crate::connections::Client;
 use crate::errors;
 use crate::gateway::Gateway;
 use crate::metrics::CountCalls;
@@ -107,8 +107,7 @@ impl Json {
     async fn unary(&self, method: &MethodDescriptor, request: Request) -> Result<Response, Status> {
         let (head, body) = request.into_parts();
         let message = {
-            let info = head.extensions.get::<TcpConnectInfo>();
-            let client = info.and_then(TcpConnectInfo::remote_addr);
+            let client = head.extensions.get::<Client>().map(|client| client.address);
             let _permit = self.admission.request(client, self.announced(&head.headers))?;
             let text = read(body, self.body_bytes_max).await?;
             decode(method.input(), &text)?

@@ -84,10 +84,13 @@ impl Gateway {
     }
 }
 
-/// The address in a member's URLs. A member has one, and it is reached without TLS.
+/// The address in a member's URLs. A member has one; whether it is encrypted is the cluster's matter.
 fn address(urls: &[String]) -> Result<String, ControlError> {
     let [url] = urls else { return Err(ControlError::BadAddress) };
-    let address = url.strip_prefix("http://").ok_or(ControlError::BadAddress)?;
+    let address = url
+        .strip_prefix("http://")
+        .or(url.strip_prefix("https://"))
+        .ok_or(ControlError::BadAddress)?;
     let (host, port) = address.rsplit_once(':').ok_or(ControlError::BadAddress)?;
     let is_plain = !host.is_empty() && !host.contains(['/', '@', '?', '#', ' ']);
     match port.parse::<u16>() {
@@ -105,11 +108,11 @@ mod tests {
         let read =
             |urls: &[&str]| address(&urls.iter().map(ToString::to_string).collect::<Vec<_>>());
         assert_eq!(read(&["http://10.0.0.1:2380"]).as_deref(), Ok("10.0.0.1:2380"));
-        assert_eq!(read(&["http://[::1]:2380"]).as_deref(), Ok("[::1]:2380"));
+        assert_eq!(read(&["https://[::1]:2380"]).as_deref(), Ok("[::1]:2380"));
         for bad in [
             &[][..],
             &["http://a:1", "http://b:1"],
-            &["https://a:1"],
+            &["unix://a:1"],
             &["a:1"],
             &["http://a"],
             &["http://:1"],

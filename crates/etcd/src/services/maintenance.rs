@@ -50,7 +50,7 @@ impl Maintenance for Gateway {
 
     /// Answers whatever state this node is in, as its last resort for a diagnosis.
     async fn status(&self, request: Request<StatusRequest>) -> Reply<StatusResponse> {
-        let kv = self.store(request.metadata(), request.extensions()).await?;
+        let kv = self.store(request.extensions());
         let kv = identified(kv, request.metadata()).await.map_err(errors::status)?;
         require(&*kv, AuthQuery::IsUser).await?;
         let replica = self.cluster.status();

@@ -19,8 +19,9 @@ use hyper::service::Service;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use onefold_admin::{GroupReport, NodeStatus, group_name};
+use onefold_tls::{Acceptor, Listener, Stream};
 use onefold_types::Seldom;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -54,6 +55,7 @@ impl HttpPort {
     /// When the system gives no thread.
     pub(crate) fn open(
         listener: TcpListener,
+        acceptor: Option<Acceptor>,
         life: Life,
         connections_max: usize,
     ) -> io::Result<Self> {
@@ -69,7 +71,8 @@ impl HttpPort {
                 match TcpListener::from_std(listener) {
                     Ok(listener) => {
                         let service = TowerToHyperService::new(router(life));
-                        serve(&listener, service, connections_max, &until).await;
+                        serve(&Listener::new(listener, acceptor), service, connections_max, &until)
+                            .await;
                     }
                     Err(error) => tracing::error!(%error, "the HTTP port cannot be served"),
                 }
@@ -103,7 +106,7 @@ fn router(life: Life) -> Router {
 
 /// Serves HTTP/1 until `shutdown` is cancelled and what was asked is answered.
 pub(crate) async fn serve<S>(
-    listener: &TcpListener,
+    listener: &Listener,
     service: S,
     connections_max: usize,
     shutdown: &CancellationToken,
@@ -133,7 +136,7 @@ pub(crate) async fn serve<S>(
     while connections.join_next().await.is_some() {}
 }
 
-async fn connection<S>(stream: TcpStream, service: S, shutdown: CancellationToken)
+async fn connection<S>(stream: Stream, service: S, shutdown: CancellationToken)
 where
     S: Service<Request<Incoming>, Response = Response, Error: Into<BoxError>>,
 {

@@ -23,6 +23,7 @@ pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8"
 pub(crate) struct Reading {
     pub(crate) node: NodeId,
     pub(crate) uptime_s: u64,
+    pub(crate) certificate_expiry_s: Option<u64>,
     pub(crate) log: LogStatus,
     pub(crate) table_bytes: u64,
     pub(crate) host: HostMetrics,
@@ -48,6 +49,10 @@ pub(crate) fn render(reading: &Reading) -> String {
     page.add("onefold_node_uptime_seconds", uptime, &[], reading.uptime_s);
     let table_bytes = "Bytes of the ordered table on the disk.";
     page.add("onefold_table_size_bytes", table_bytes, &[], reading.table_bytes);
+    if let Some(expiry) = reading.certificate_expiry_s {
+        let help = "When the first of the certificates in use ends, since 1970.";
+        page.add("onefold_node_certificate_expiry_seconds", help, &[], expiry);
+    }
     log(&mut page, &reading.log);
     if let Some(inbound) = &reading.inbound {
         transport(&mut page, inbound, "inbound");
@@ -417,6 +422,7 @@ mod tests {
         };
         Reading {
             node: NodeId(1),
+            certificate_expiry_s: Some(1),
             uptime_s: 5,
             log: LogStatus { bytes: 4096, is_poisoned: true, ..LogStatus::default() },
             table_bytes: 2,

@@ -123,6 +123,7 @@ pub(crate) fn reading(node: &Node) -> Reading {
     Reading {
         node: node.id,
         uptime_s: node.started.elapsed().as_secs(),
+        certificate_expiry_s: node.security.ports.expiry(),
         log: node.log.status(),
         table_bytes: node.table.size_bytes(),
         host: node.host.metrics(),

@@ -5,6 +5,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use onefold_admin::ClientPort;
 use onefold_etcd::{Keyspace, NoOther};
+use onefold_tls::{Acceptor, Listener};
 use onefold_types::GroupId;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -36,14 +37,15 @@ enum Port {
 pub(crate) struct Ports {
     ports: BTreeMap<GroupId, Port>,
     shown: ShownPorts,
+    acceptor: Option<Acceptor>,
 }
 
 /// What others see of the ports.
 pub(crate) type ShownPorts = Arc<RwLock<Vec<ClientPort>>>;
 
 impl Ports {
-    pub(crate) fn new(shown: ShownPorts) -> Self {
-        Self { ports: BTreeMap::new(), shown }
+    pub(crate) fn new(shown: ShownPorts, acceptor: Option<Acceptor>) -> Self {
+        Self { ports: BTreeMap::new(), shown, acceptor }
     }
 
     /// Opens and closes ports, until they are those that are wanted.
@@ -55,6 +57,7 @@ impl Ports {
             }
             let port = match TcpListener::bind(&wanted.address).await {
                 Ok(listener) => {
+                    let listener = Listener::new(listener, self.acceptor.clone());
                     let keyspace = Arc::clone(&wanted.keyspace);
                     open(group, wanted, |stop| {
                         onefold_etcd::serve_keyspace(listener, keyspace, Arc::new(NoOther), stop)

@@ -93,9 +93,11 @@ fn members_of_cluster(node: &Node) -> Vec<Member> {
     let told = |record: &NodeRecord| match record.state {
         // One that has not come yet has no name, as in etcd.
         NodeState::Invited => {
-            Member { name: String::new(), ..member(record, None, record.is_learner) }
+            Member { name: String::new(), ..member(node, record, None, record.is_learner) }
         }
-        _ => member(record, node.addresses.of_default(record.id), !voters.contains(&record.id)),
+        _ => {
+            member(node, record, node.addresses.of_default(record.id), !voters.contains(&record.id))
+        }
     };
     let registry = node.registry.get();
     registry.having(|state| state == NodeState::Invited || state.is_staying()).map(told).collect()
@@ -112,18 +114,26 @@ fn members_of_keyspace(node: &Node, group: GroupId) -> Vec<Member> {
             Some(port) => node.addresses.of_keyspace(record.id, port),
             None => node.addresses.of_default(record.id),
         };
-        member(record, address, !keyspace.members.contains(&record.id))
+        member(node, record, address, !keyspace.members.contains(&record.id))
     };
     node.registry.get().members().map(told).collect()
 }
 
-fn member(record: &NodeRecord, clients_at: Option<String>, is_learner: bool) -> Member {
-    let url = |address: &String| format!("http://{address}");
+fn member(
+    node: &Node,
+    record: &NodeRecord,
+    clients_at: Option<String>,
+    is_learner: bool,
+) -> Member {
+    let ports = &node.security.ports;
+    let url = |tls: &Option<_>, address: &String| {
+        format!("{}://{address}", if tls.is_some() { "https" } else { "http" })
+    };
     Member {
         id: record.id.get(),
         name: format!("node{}", record.id),
-        peer_urls: vec![url(&record.address)],
-        client_urls: clients_at.iter().map(url).collect(),
+        peer_urls: vec![url(&ports.peer, &record.address)],
+        client_urls: clients_at.iter().map(|address| url(&ports.etcd, address)).collect(),
         is_learner,
     }
 }

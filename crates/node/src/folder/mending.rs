@@ -19,6 +19,7 @@ use onefold_log::{Log, LogOptions, Recovered};
 use onefold_node_core::placement::{COMMON_GROUPS, GroupView, views};
 use onefold_node_core::registry::Formed;
 use onefold_table::{FjallTable, KeyRange, Order, TableOptions, View};
+use onefold_tls::Connector;
 use onefold_transport::{Class, Identity, IdentityCell, Limits, Peers};
 use onefold_types::{GroupId, NodeId};
 use tokio::time::Instant;
@@ -26,6 +27,7 @@ use tokio::time::Instant;
 use crate::config::NodeError;
 use crate::folder::Folder;
 use crate::process::blocking;
+use crate::security::connector_of_folder;
 
 /// How long others may take to be whole: they may be starting, too.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(20);
@@ -148,6 +150,18 @@ pub struct RepairOptions {
 /// # Errors
 /// When the folder cannot be used, or the others do not have what would be given up.
 pub async fn repair(data_dir: &Path, options: RepairOptions) -> Result<Repair, NodeError> {
+    repair_as(None, data_dir, options).await
+}
+
+/// The same with a login, for a cluster whose certificates somebody else makes.
+///
+/// # Errors
+/// As [`repair`].
+pub async fn repair_as(
+    login: Option<Connector>,
+    data_dir: &Path,
+    options: RepairOptions,
+) -> Result<Repair, NodeError> {
     let path = data_dir.to_owned();
     let mut folder = blocking(move || Folder::open(&path)).await?;
     let Some(formed) = folder.formed().cloned() else { return Ok(Repair::Whole) };
@@ -158,9 +172,11 @@ pub async fn repair(data_dir: &Path, options: RepairOptions) -> Result<Repair, N
         Err(error) => return Err(error),
     };
     let own = folder.node().unwrap_or_default();
-    let others = others_without(own, &formed, options.force).await.map_err(|reason| {
-        NodeError::NotRepaired { path: data_dir.to_owned(), damage: damage.clone(), reason }
-    })?;
+    let connector = connector_of_folder(&folder)?.or(login);
+    let others =
+        others_without(connector, own, &formed, options.force).await.map_err(|reason| {
+            NodeError::NotRepaired { path: data_dir.to_owned(), damage: damage.clone(), reason }
+        })?;
     let aside = folder.renew(others)?;
     Ok(Repair::Renewed { damage, former: own, aside })
 }
@@ -193,11 +209,15 @@ async fn look_at_table(mut folder: Folder) -> Result<Repair, NodeError> {
 
 /// The addresses of the members beside this node, if they can do without what it had.
 async fn others_without(
+    connector: Option<Connector>,
     own: NodeId,
     formed: &Formed,
     force: bool,
 ) -> Result<BTreeSet<String>, String> {
-    let peers = Peers::new(IdentityCell::new(Identity::CLIENT).into(), Limits::default());
+    let peers = Peers::new(
+        IdentityCell::new(Identity::CLIENT).dialling(connector).into(),
+        Limits::default(),
+    );
     let look = || async {
         let status = cluster_status(own, formed, &peers).await;
         let status = status.ok_or("no other member of its cluster answers")?;

@@ -58,7 +58,10 @@ impl ClientAddresses {
     /// long as the future is polled.
     pub(crate) async fn follow(&self, node: &Node) {
         let (key, config) = (format!("{PREFIX}{}", node.id), &node.config);
-        let etcd = client_address(&config.advertise, &config.etcd_listen);
+        let etcd = config
+            .etcd_advertise
+            .clone()
+            .unwrap_or_else(|| client_address(&config.advertise, &config.etcd_listen));
         let own = ClientAddress { etcd, port_offset: config.keyspace_port_offset }.text();
         loop {
             if let Err(error) = self.follow_once(&node.system, &key, &own).await {

@@ -52,7 +52,7 @@ pub(crate) async fn obey(node: Arc<Node>, stop: CancellationToken) {
         replicas: stored.map(|kv| (kv.group(), kv)).collect(),
         there: BTreeMap::new(),
         served: BTreeMap::new(),
-        ports: Ports::new(node.ports.clone()),
+        ports: Ports::new(node.ports.clone(), node.security.ports.etcd.clone()),
         reports: Reports::default(),
         node,
     };

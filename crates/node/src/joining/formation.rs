@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use onefold_node_core::registry::{Formed, Member};
 use onefold_transport::{
-    CallError, Class, IdentityCell, Limits, Peers, RemoteCode, Router, methods,
+    CallError, Class, IdentityCell, Limits, Peers, Refusal, RemoteCode, Router, methods,
 };
 use onefold_types::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -335,6 +335,14 @@ fn next(own: &ProbeAnswer, answers: &Answers) -> Result<Next, FormationError> {
         return Ok(Next::Ask(members.into_iter().map(|(address, _)| address).collect()));
     }
     if !own.founders.contains(&own.address) {
+        for (peer, answer) in answers {
+            if let Err(CallError::Refused { reason: Refusal::Untrusted(reason), .. }) = answer {
+                return Err(FormationError::NotAdmitted {
+                    peer: peer.clone(),
+                    reason: reason.clone(),
+                });
+            }
+        }
         let reason = |(address, answer): (&String, &Result<ProbeAnswer, CallError>)| match answer {
             Ok(_) => format!("{address} is not in a cluster yet"),
             Err(error) => error.to_string(),

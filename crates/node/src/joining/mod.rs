@@ -22,6 +22,7 @@ use crate::joining::formation::{Introduction, form};
 use crate::process::life::{Life, Phase};
 use crate::process::listening::listen_for_peers;
 use crate::process::open_files::OpenFiles;
+use crate::security::Security;
 
 /// A member of a cluster before its parts are opened.
 pub(crate) struct Joined {
@@ -31,16 +32,21 @@ pub(crate) struct Joined {
     pub(crate) peers: Peers,
     pub(crate) identity: Arc<IdentityCell>,
     pub(crate) introduction: Introduction,
+    pub(crate) security: Security,
 }
 
 /// Makes the folder a member of a cluster unless it is one, and this process its node.
 pub(crate) async fn join(
     config: &NodeConfig,
     mut folder: Folder,
+    security: Security,
     open_files: OpenFiles,
     life: &Life,
 ) -> Result<Joined, NodeError> {
-    let identity = Arc::new(IdentityCell::new(identity_of(&folder)));
+    let identity = IdentityCell::new(identity_of(&folder))
+        .dialling(security.ports.connector.clone())
+        .accepting(security.ports.peer.clone());
+    let identity = Arc::new(identity);
     let peers = Peers::with_routes(Arc::clone(&identity), Limits::default(), config.routes.clone());
     let introduction = Introduction::new(&folder, &config.advertise, &config.join);
     let formed = match folder.formed().cloned() {
@@ -56,7 +62,7 @@ pub(crate) async fn join(
         peers.set_address(member.id, member.address.clone());
     }
     let id = folder.node().expect("a formed folder is a member");
-    Ok(Joined { id, folder, formed, peers, identity, introduction })
+    Ok(Joined { id, folder, formed, peers, identity, introduction, security })
 }
 
 fn identity_of(folder: &Folder) -> Identity {

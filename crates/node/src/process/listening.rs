@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use onefold_tls::Listener;
 use onefold_transport::{Limits, ServeError, Server};
 use tokio::net::TcpListener;
 
@@ -15,19 +16,10 @@ const NETWORK_PATIENCE: Duration = Duration::from_secs(10);
 /// Pause between two attempts to listen there.
 const NETWORK_PAUSE: Duration = Duration::from_millis(250);
 
-/// The ports of the gateways, taken before anything else happens.
+/// The ports of the gateways.
 pub(crate) struct Listeners {
-    pub(crate) etcd: TcpListener,
-    pub(crate) s3: TcpListener,
-}
-
-impl Listeners {
-    pub(crate) async fn bind(config: &NodeConfig) -> Result<Self, NodeError> {
-        Ok(Self {
-            etcd: listen(&config.etcd_listen, "etcd clients").await?,
-            s3: listen(&config.s3_listen, "S3 clients").await?,
-        })
-    }
+    pub(crate) etcd: Listener,
+    pub(crate) s3: Listener,
 }
 
 pub(crate) async fn listen_for_peers(
@@ -70,7 +62,7 @@ pub(crate) fn host_of(address: &str) -> String {
 
 /// Where clients of another machine connect: a gateway that listens everywhere is found at the
 /// host that the peers use.
-pub(crate) fn client_address(advertise: &str, listen: &str) -> String {
+pub fn client_address(advertise: &str, listen: &str) -> String {
     let everywhere = listen.parse::<SocketAddr>().is_ok_and(|a| a.ip().is_unspecified());
     match (advertise.rsplit_once(':'), listen.rsplit_once(':')) {
         (Some((host, _)), Some((_, port))) if everywhere => format!("{host}:{port}"),

@@ -16,6 +16,7 @@ use futures::FutureExt;
 use onefold_admin::S3Key;
 use onefold_node_core::catalog::DEFAULT_NAME;
 use onefold_replica::{GroupStatus, HostError};
+use onefold_tls::Listener;
 use onefold_transport::Router;
 use onefold_types::GroupId;
 use tokio_util::sync::CancellationToken;
@@ -30,6 +31,7 @@ use crate::process::life::{Life, Phase};
 use crate::process::listening::{Listeners, listen, listen_for_peers};
 use crate::process::open_files::OpenFiles;
 use crate::process::tasks::Tasks;
+use crate::security::{self, Security};
 use crate::{admin, following, joining, placement, registry};
 
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -48,13 +50,22 @@ pub async fn run(
     let folder = blocking(move || Folder::open(&data_dir)).await?;
     // Ports first: one that is taken is the commonest mistake, and cheap to find.
     drop(listen(&config.listen, "other nodes").await?);
-    let listeners = Listeners::bind(&config).await?;
+    let etcd = listen(&config.etcd_listen, "etcd clients").await?;
+    let s3 = listen(&config.s3_listen, "S3 clients").await?;
     let http = listen(&config.http_listen, "HTTP").await?;
+    let security = shutdown.run_until_cancelled(Security::open(&config, &folder)).await;
+    let Some(security) = security.transpose()? else { return Ok(()) };
+    let ports = &security.ports;
+    let listeners = Listeners {
+        etcd: Listener::new(etcd, ports.etcd.clone()),
+        s3: Listener::new(s3, ports.https.clone()),
+    };
     let life = Life::new(Phase::Opening("reading the data folder"));
-    let http = HttpPort::open(http, life.clone(), open_files.http).map_err(|error| {
-        NodeError::Ended { part: "the HTTP port", reason: format!(": {error}") }
-    })?;
-    let outcome = live(&config, folder, listeners, open_files, &life, &shutdown, notify).await;
+    let http = HttpPort::open(http, ports.https.clone(), life.clone(), open_files.http).map_err(
+        |error| NodeError::Ended { part: "the HTTP port", reason: format!(": {error}") },
+    )?;
+    let outcome =
+        live(&config, (folder, security), listeners, open_files, &life, &shutdown, notify).await;
     http.close().await;
     outcome
 }
@@ -62,7 +73,7 @@ pub async fn run(
 /// The life of a node between the opening and the closing of its HTTP port.
 async fn live(
     config: &NodeConfig,
-    folder: Folder,
+    (folder, security): (Folder, Security),
     listeners: Listeners,
     open_files: OpenFiles,
     life: &Life,
@@ -70,7 +81,7 @@ async fn live(
     notify: impl Fn(NodeEvent),
 ) -> Result<(), NodeError> {
     let opening = async {
-        let joined = joining::join(config, folder, open_files, life).await?;
+        let joined = joining::join(config, folder, security, open_files, life).await?;
         let server = listen_for_peers(config, open_files).await?;
         tracing::info!(
             "listens at {} for nodes and `onefold`, at {} for etcd clients, at {} for S3 clients, at {} \
@@ -88,6 +99,11 @@ async fn live(
         () = reception::receive(&listeners.etcd, &listeners.s3, life, shutdown) => return Ok(()),
     };
     let (mut tasks, stop_hearing) = (Tasks::new(&node), CancellationToken::new());
+    if node.security.has_authority() {
+        // So that the first clients are known. The task tries again.
+        drop(security::read_users(&node).await);
+        tasks.endless("following the users", async |node| security::follow_users(&node).await);
+    }
     let (identity, router) = (Arc::clone(&node.identity), router(&node, &tasks, life));
     let mut peer_port = tokio::spawn(server.serve(identity, router, stop_hearing.clone()));
     serve_clients(&node, listeners, &mut tasks);
@@ -149,6 +165,7 @@ fn router(node: &Arc<Node>, tasks: &Tasks, life: &Life) -> Router {
     placement::controller::register(node, &mut router);
     following::registry::register(node, &mut router);
     admin::register(node, &mut router);
+    security::register(node, &mut router);
     tasks.register(life, &mut router);
     router
 }

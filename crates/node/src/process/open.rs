@@ -62,7 +62,7 @@ impl Node {
         let mapreduce = start_mapreduce(&joined, &system, &files).await?;
         let services = services::start(config, &host, &joined.peers, &system, &kv, &files);
 
-        let Joined { id, folder, formed, peers, identity, introduction } = joined;
+        let Joined { id, folder, formed, peers, identity, introduction, security } = joined;
         Ok(Self {
             id,
             cluster: formed.cluster,
@@ -82,6 +82,7 @@ impl Node {
             identity,
             introduction,
             inbound,
+            security,
             system,
             kv,
             stores,

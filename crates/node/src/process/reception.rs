@@ -11,8 +11,8 @@ use axum::http::{Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
+use onefold_tls::Listener;
 use serde_json::json;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::life::{Life, Phase};
@@ -34,8 +34,8 @@ struct NotYet;
 
 /// Answers at both ports until `shutdown`.
 pub(crate) async fn receive(
-    etcd: &TcpListener,
-    s3: &TcpListener,
+    etcd: &Listener,
+    s3: &Listener,
     life: &Life,
     shutdown: &CancellationToken,
 ) {

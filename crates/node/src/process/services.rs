@@ -91,6 +91,7 @@ pub(super) async fn serve(node: &Node, services: &ServicesNode, until: Cancellat
         host: host_of(&config.etcd_listen),
         advertised: host_of(&client_address(&config.advertise, &config.etcd_listen)),
         offset: config.keyspace_port_offset,
+        acceptor: node.security.ports.https.clone(),
     };
     let limits = front::Limits { connections_max, ..front::Limits::default() };
     services.serve(listening, Front::new(limits), until).await;

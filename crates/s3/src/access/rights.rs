@@ -5,7 +5,6 @@
 //! more: that its owner lets the key's account in, by the bucket's policy or by a list. Whoever has no key
 //! needs only that.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +15,7 @@ use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::query::pairs;
 use crate::acl::{Account, Grants, Ownership, Permission};
+use crate::credentials::Peer;
 use crate::errors::from_files;
 use crate::gateway::convert::now;
 use crate::gateway::versions::from_read;
@@ -37,7 +37,7 @@ pub(crate) struct Requester {
 /// What is known of a request before anybody looks at what it wants.
 pub(crate) struct Request<'a> {
     pub(crate) requester: Requester,
-    pub(crate) peer: IpAddr,
+    pub(crate) peer: Peer,
     pub(crate) headers: &'a HeaderMap,
     pub(crate) uri: &'a Uri,
 }

@@ -112,7 +112,8 @@ impl Forms<'_> {
         let host = head.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
         let base = head.uri.path().trim_end_matches('/');
         let path = format!("{base}/{}", percent_encode(key));
-        let reply = Reply::new(&fields, format!("http://{host}{path}"), bucket);
+        let reply =
+            Reply::new(&fields, format!("{}://{host}{path}", self.auth.peer().scheme()), bucket);
         let mut put = Request::new(Body::http_body_unsync(FormFile::new(file, sizes, fault)));
         *put.method_mut() = Method::PUT;
         *put.uri_mut() = path.parse().map_err(|_| s3_error!(InvalidURI))?;

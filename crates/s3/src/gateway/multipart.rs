@@ -22,6 +22,7 @@ use crate::checksums::{
     ALGORITHM_HEADER, Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, bad_digest, combine,
 };
 use crate::conditions::write_condition;
+use crate::credentials::Peer;
 use crate::errors::from_files;
 use crate::parts::{PartChecksums, PartSizes};
 use crate::tags;
@@ -120,12 +121,13 @@ pub(super) async fn complete_multipart_upload(
     gateway: &Gateway,
     request: S3Request<CompleteMultipartUploadInput>,
 ) -> S3Result<S3Response<CompleteMultipartUploadOutput>> {
-    let S3Request { input, headers, uri, .. } = request;
+    let S3Request { input, headers, uri, extensions, .. } = request;
     let condition = write_condition(&headers)?;
     let named = input.multipart_upload.and_then(|upload| upload.parts).unwrap_or_default();
     let parts = named_parts(&named)?;
     let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let location = format!("http://{host}{}", uri.path());
+    let scheme = extensions.get().map_or("http", Peer::scheme);
+    let location = format!("{scheme}://{host}{}", uri.path());
     let target =
         Target { bucket: &input.bucket, key: &input.key, upload: &input.upload_id, location };
     let (checksum, kept) = match gateway.uploaded(&target).await {

@@ -222,7 +222,7 @@ mod tests {
         let headers = hyper::HeaderMap::new();
         let now = Time(1_700_000_000_000);
         let requester = Requester { access_key: Some("anna".to_owned()), ..Requester::default() };
-        let peer = "10.1.2.3".parse().unwrap();
+        let peer = crate::credentials::Peer::plain("10.1.2.3".parse().unwrap());
         let owner = crate::acl::Account::default();
         let facts = Facts::new(&requester, owner, peer, now, &headers, query.into());
         Condition::parse(operator, key, &values).unwrap().holds(&facts)

@@ -10,6 +10,7 @@ use onefold_types::Timestamp;
 use super::seconds;
 use crate::access::Requester;
 use crate::acl::Account;
+use crate::credentials::Peer;
 
 /// One request, as far as policies look at it.
 #[derive(Clone, Debug)]
@@ -19,7 +20,7 @@ pub(crate) struct Facts {
     /// Whose the bucket is.
     owner: Account,
     auth_type: Option<&'static str>,
-    peer: IpAddr,
+    peer: Peer,
     now: Timestamp,
     headers: HeaderMap,
     /// Decoded.
@@ -30,14 +31,14 @@ impl Facts {
     pub(crate) fn new(
         requester: &Requester,
         owner: Account,
-        peer: IpAddr,
+        peer: Peer,
         now: Timestamp,
         headers: &HeaderMap,
         query: Vec<(String, String)>,
     ) -> Self {
         let Requester { access_key, account, auth_type, .. } = requester.clone();
         let requester = access_key.map(|key| (account.unwrap_or_default(), key));
-        let (peer, headers) = (peer.to_canonical(), headers.clone());
+        let headers = headers.clone();
         Self { requester, owner, auth_type, peer, now, headers, query }
     }
 
@@ -45,7 +46,7 @@ impl Facts {
     pub(super) fn of_key(access_key: Option<&str>) -> Self {
         let access_key = access_key.map(str::to_owned);
         let requester = Requester { access_key, ..Requester::default() };
-        let (owner, peer) = (Account::default(), IpAddr::V4(Ipv4Addr::LOCALHOST));
+        let (owner, peer) = (Account::default(), Peer::plain(IpAddr::V4(Ipv4Addr::LOCALHOST)));
         Self::new(&requester, owner, peer, Timestamp(0), &HeaderMap::new(), Vec::new())
     }
 
@@ -73,8 +74,9 @@ impl Facts {
     pub(super) fn value(&self, key: &str) -> Option<Option<String>> {
         let (account, user) = self.requester().unzip();
         Some(match key {
-            "aws:sourceip" => Some(self.peer.to_string()),
-            "aws:securetransport" | "aws:viaawsservice" => Some("false".to_owned()),
+            "aws:sourceip" => Some(self.peer.address.to_canonical().to_string()),
+            "aws:securetransport" => Some(self.peer.is_encrypted.to_string()),
+            "aws:viaawsservice" => Some("false".to_owned()),
             "aws:currenttime" | "aws:epochtime" => Some(seconds(self.now).to_string()),
             "aws:username" | "aws:userid" => user.map(str::to_owned),
             "aws:principalarn" => {

@@ -24,11 +24,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use onefold_pair::{ChannelId, ChannelKind, Inbound, Reply};
+use onefold_tls::{Listener, Stream as Connection};
 use onefold_types::Seldom;
 use onefold_types::share::{Pool, Share};
 use rustix::net::sockopt;
 use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -88,12 +89,13 @@ impl Front {
     /// to [`Limits::shutdown_time`].
     pub async fn serve(
         self,
-        listener: TcpListener,
+        listener: impl Into<Listener>,
         passage: Arc<dyn Passage>,
         protocol: Protocol,
         shutdown: CancellationToken,
     ) {
-        watch_for_dead_machines(&listener);
+        let listener = listener.into();
+        watch_for_dead_machines(listener.socket());
         let (places, refused) = (self.0.connections.share(), self.0.refused.share());
         let port = Arc::new(Port { bytes: self.0.bytes.share(), front: self, protocol });
         let crowded: Arc<dyn Passage> = Arc::new(Crowded);
@@ -148,12 +150,9 @@ impl Port {
     async fn connection(
         &self,
         passage: &dyn Passage,
-        client: TcpStream,
+        client: Connection,
         shutdown: &CancellationToken,
     ) {
-        if let Err(error) = client.set_nodelay(true) {
-            tracing::debug!(%error, "TCP_NODELAY was refused");
-        }
         if self.protocol == Protocol::Http {
             return http::serve(self, passage, client, bytes::Bytes::new(), shutdown).await;
         }
@@ -194,12 +193,12 @@ async fn close(passage: &dyn Passage, channel: Option<ChannelId>) {
 
 /// Ends a connection so that the client gets all that was written: closing it while there are bytes that
 /// nobody read would take them back.
-async fn part(mut client: TcpStream) {
+async fn part(mut client: Connection) {
     let parted = async {
         client.shutdown().await?;
         loop {
-            client.readable().await?;
-            match client.try_read(&mut [0; 4096]) {
+            client.socket().readable().await?;
+            match client.socket().try_read(&mut [0; 4096]) {
                 Ok(0) => return Ok(()),
                 Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
                 _ => {}

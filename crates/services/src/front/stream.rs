@@ -12,8 +12,9 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use onefold_pair::{ChannelId, ChannelKind, Inbound, Reply};
+use onefold_tls::Stream as Connection;
 use onefold_types::share::Taken;
-use tokio::net::TcpStream;
+use tokio::io::AsyncWrite;
 use tokio::time::{Instant, Sleep, sleep};
 use tokio_util::io::{poll_read_buf, poll_write_buf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
@@ -33,7 +34,7 @@ pub(super) enum Ended {
     Over,
     /// Its client speaks HTTP.
     Http {
-        client: TcpStream,
+        client: Connection,
         /// What it sent already.
         first: Bytes,
         /// The channel that was opened while it was silent.
@@ -72,7 +73,7 @@ enum Event {
 pub(super) struct Stream<'a> {
     port: &'a Port,
     passage: &'a dyn Passage,
-    client: TcpStream,
+    client: Connection,
     channel: ChannelId,
     may_be_http: bool,
     /// Messages that the service was given.
@@ -107,7 +108,7 @@ pub(super) struct Stream<'a> {
 }
 
 impl<'a> Stream<'a> {
-    pub(super) fn new(port: &'a Port, passage: &'a dyn Passage, client: TcpStream) -> Self {
+    pub(super) fn new(port: &'a Port, passage: &'a dyn Passage, client: Connection) -> Self {
         let now = Instant::now();
         Self {
             port,
@@ -148,7 +149,7 @@ impl<'a> Stream<'a> {
             Fate::Broken(reason) => {
                 tracing::debug!(reason, "a client's connection to a service was broken off");
                 // It ends with an error, as if the service's machine had: not all was said.
-                drop(client.set_zero_linger());
+                drop(client.socket().set_zero_linger());
                 drop(client);
                 close(passage, opened).await;
             }
@@ -383,6 +384,10 @@ impl<'a> Stream<'a> {
             if let Poll::Ready(outcome) = poll_write_buf(client, context, &mut self.output) {
                 return Poll::Ready(Event::Written(outcome));
             }
+        } else if !self.is_gone
+            && let Poll::Ready(Err(error)) = Pin::new(&mut self.client).poll_flush(context)
+        {
+            return Poll::Ready(Event::Written(Err(error)));
         }
         let wants_input = !self.is_input_over && !self.is_ended;
         if wants_input

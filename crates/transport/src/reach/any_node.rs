@@ -41,7 +41,7 @@ pub struct Attempts {
     pub timeout: Duration,
     /// When it is given up.
     pub persistence: Persistence,
-    /// Whether every node would answer this error, so that no other is asked.
+    /// Whether every node would answer this error, so that no other is asked. A denial always is.
     pub is_final: fn(&RemoteError) -> bool,
 }
 
@@ -170,7 +170,9 @@ impl<'a> Tour<'a> {
 
     /// Turns to the next node, after a pause if all have failed, or gives the call up.
     async fn go_on(&mut self, error: CallError) -> Result<(), CallError> {
-        if matches!(&error, CallError::Remote(remote) if (self.attempts.is_final)(remote)) {
+        if error.remote_code() == Some(RemoteCode::Denied)
+            || matches!(&error, CallError::Remote(remote) if (self.attempts.is_final)(remote))
+        {
             return Err(error);
         }
         let earlier = self.error.take().filter(|earlier| doubt(earlier) > doubt(&error));

@@ -2,13 +2,16 @@
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, IoSlice};
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 
 use bytes::{Buf, Bytes};
-use tokio::net::tcp::OwnedWriteHalf;
+use futures::poll;
+use tokio::io::AsyncWriteExt;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::{Activity, End};
+use super::{Activity, End, WriteHalf};
 use crate::frame::Frame;
 use crate::{Counter, TransportStatus};
 
@@ -155,7 +158,7 @@ impl Drop for Share {
 /// Writes what is queued until the queue has no more senders. `wanted` may drop a frame at the last
 /// moment.
 pub(crate) async fn write_frames(
-    stream: &OwnedWriteHalf,
+    stream: &mut WriteHalf,
     queue: &mut mpsc::UnboundedReceiver<Outgoing>,
     activity: &Activity,
     status: &TransportStatus,
@@ -179,6 +182,18 @@ pub(crate) async fn write_frames(
         batch.clear();
     }
     End::Released
+}
+
+/// A write that ends after it had to wait shows that the other side takes bytes.
+async fn draining<T>(write: impl Future<Output = T>, activity: &Activity) -> T {
+    // Only a full socket may make it wait, not the runtime.
+    let mut write = pin!(tokio::task::unconstrained(write));
+    if let Poll::Ready(outcome) = poll!(&mut write) {
+        return outcome;
+    }
+    let outcome = write.await;
+    activity.drained();
+    outcome
 }
 
 /// Frames that leave together.
@@ -215,31 +230,19 @@ impl Batch {
         self.bytes = 0;
     }
 
-    async fn write(&mut self, stream: &OwnedWriteHalf, activity: &Activity) -> Result<(), End> {
-        let mut was_full = false;
+    async fn write(&mut self, stream: &mut WriteHalf, activity: &Activity) -> Result<(), End> {
         while !self.slices.is_empty() {
             let mut io_slices = [IoSlice::new(&[]); 2 * BATCH_FRAMES_MAX];
             for (io_slice, slice) in io_slices.iter_mut().zip(&self.slices) {
                 *io_slice = IoSlice::new(slice);
             }
             let used = self.slices.len().min(io_slices.len());
-            match stream.try_write_vectored(&io_slices[..used]) {
-                Ok(0) => return Err(std::io::Error::from(ErrorKind::WriteZero).into()),
-                Ok(written) => {
-                    if was_full {
-                        activity.drained();
-                    }
-                    was_full = false;
-                    self.advance(written);
-                }
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    was_full = true;
-                    stream.writable().await?;
-                }
-                Err(error) => return Err(error.into()),
+            match draining(stream.write_vectored(&io_slices[..used]), activity).await? {
+                0 => return Err(std::io::Error::from(ErrorKind::WriteZero).into()),
+                written => self.advance(written),
             }
         }
-        Ok(())
+        Ok(draining(stream.flush(), activity).await?)
     }
 
     /// Drops what was written.

@@ -2,6 +2,7 @@
 
 mod calls;
 mod common;
+mod encrypted;
 mod fuzz_frames;
 mod handshake;
 mod hostile;

@@ -12,7 +12,7 @@ use onefold_kv::Kv;
 use serde::Serialize;
 use tokio::io::AsyncWriteExt;
 
-use super::endpoint::{EtcdEndpoint, MESSAGE_BYTES_MAX, told};
+use super::endpoint::{EtcdEndpoint, MESSAGE_BYTES_MAX, TlsArgs, told};
 use super::import::{self, Revisions};
 use crate::output::{Format, Progress, Unit, bytes, print_json};
 
@@ -27,6 +27,8 @@ pub enum SnapshotCommand {
         /// The user, where users are asked for.
         #[arg(long, value_name = "NAME:PASSWORD", env = "ONEFOLD_KV_USER", hide_env_values = true)]
         user: Option<String>,
+        #[command(flatten)]
+        tls: TlsArgs,
     },
     /// Check a file and show what is in it.
     Status {
@@ -51,8 +53,10 @@ pub async fn run(
     format: Format,
 ) -> anyhow::Result<()> {
     match command {
-        SnapshotCommand::Save { file, user } => {
-            let source = EtcdEndpoint::of_cluster(client, keyspace, user.as_deref()).await?;
+        SnapshotCommand::Save { file, user, tls } => {
+            let source =
+                EtcdEndpoint::of_cluster(client, tls.connector()?, keyspace, user.as_deref())
+                    .await?;
             save(&source, &file).await?;
             status(file, format).await
         }

@@ -25,6 +25,7 @@ use onefold_kv::Kv;
 
 use self::source::{Source, SourceError};
 use self::target::Target;
+use crate::kv::etcd::endpoint::TlsArgs;
 
 /// Rest before the source is asked again after it failed.
 const RETRY: Duration = Duration::from_secs(1);
@@ -50,6 +51,8 @@ pub struct MirrorArgs {
     /// The user at the source, where users are asked for.
     #[arg(long, value_name = "NAME:PASSWORD", env = "ONEFOLD_ETCD_USER", hide_env_values = true)]
     user: Option<String>,
+    #[command(flatten)]
+    tls: TlsArgs,
 }
 
 /// Mirrors until Ctrl-C, or once.
@@ -89,8 +92,13 @@ async fn pass(
     target: &mut Target,
     has_worked: &mut bool,
 ) -> anyhow::Result<()> {
-    let source =
-        Source::connect(&arguments.from, arguments.user.as_deref(), prefix.clone()).await?;
+    let source = Source::connect(
+        &arguments.from,
+        arguments.tls.connector()?,
+        arguments.user.as_deref(),
+        prefix.clone(),
+    )
+    .await?;
     if target.expect_source(source.header())? {
         eprintln!("the source is not as far as it was, as after a restore: copying what differs");
         target.lose_track().await?;

@@ -10,6 +10,7 @@ use onefold_etcd::proto::etcdserverpb::{
 };
 use onefold_etcd::proto::mvccpb::KeyValue;
 use onefold_kv::KeySpan;
+use onefold_tls::Connector;
 use thiserror::Error;
 use tonic::{Code, Status, Streaming};
 
@@ -62,10 +63,11 @@ pub struct Pages<'s> {
 impl Source {
     pub async fn connect(
         addresses: &[String],
+        tls: Option<Connector>,
         user: Option<&str>,
         prefix: Bytes,
     ) -> anyhow::Result<Self> {
-        let endpoint = match EtcdEndpoint::connect(addresses, user).await {
+        let endpoint = match EtcdEndpoint::connect(addresses, tls, user).await {
             Ok(endpoint) => endpoint,
             Err(error) => return Err(SourceError(format!("{error:#}")).into()),
         };

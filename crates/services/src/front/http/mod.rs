@@ -13,7 +13,7 @@ use bytes::Bytes;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
+use onefold_tls::Stream as Connection;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
@@ -26,7 +26,7 @@ use socket::Socket;
 pub(super) async fn serve(
     port: &Port,
     passage: &dyn Passage,
-    client: TcpStream,
+    client: Connection,
     first: Bytes,
     shutdown: &CancellationToken,
 ) {
@@ -48,7 +48,7 @@ async fn converse(
     client: Socket<'_>,
     written: &AtomicU64,
     shutdown: &CancellationToken,
-) -> Option<TcpStream> {
+) -> Option<Connection> {
     let mut connection = http1::Builder::new()
         .header_read_timeout(None)
         .max_header_size(Limits::HEAD_BYTES_MAX)

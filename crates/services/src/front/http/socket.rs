@@ -7,14 +7,14 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use onefold_tls::Stream;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
 /// A stream that gives first what was read from it before, and whose writes fail once the client took no
 /// byte for a while: who stops reading an answer must not hold its bytes forever.
 pub(super) struct Socket<'a> {
-    stream: TcpStream,
+    stream: Stream,
     first: Bytes,
     stall_time: Duration,
     /// How often the client took bytes.
@@ -25,7 +25,7 @@ pub(super) struct Socket<'a> {
 
 impl<'a> Socket<'a> {
     pub(super) fn new(
-        stream: TcpStream,
+        stream: Stream,
         first: Bytes,
         stall_time: Duration,
         written: &'a AtomicU64,
@@ -33,7 +33,7 @@ impl<'a> Socket<'a> {
         Self { stream, first, stall_time, written, stalled: None }
     }
 
-    pub(super) fn into_stream(self) -> TcpStream {
+    pub(super) fn into_stream(self) -> Stream {
         self.stream
     }
 
@@ -94,10 +94,12 @@ impl AsyncWrite for Socket<'_> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+        let outcome = Pin::new(&mut self.stream).poll_flush(context);
+        if outcome.is_pending() { self.watch(context, outcome) } else { outcome }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+        let outcome = Pin::new(&mut self.stream).poll_shutdown(context);
+        if outcome.is_pending() { self.watch(context, outcome) } else { outcome }
     }
 }

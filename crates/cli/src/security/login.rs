@@ -1,0 +1,105 @@
+//! `onefold login`, and which login a command uses.
+
+use std::io::{IsTerminal, Read};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use onefold_admin::{Claimant, redeem};
+use onefold_tls::{Login, NewKey, Token, write_public};
+
+use crate::output::{Format, print_outcome};
+use crate::start::is_loopback;
+
+/// As `--login`: connect in plain text.
+const NONE: &str = "none";
+const TOKEN_BYTES_MAX: u64 = 8 << 10;
+
+/// The flags.
+#[derive(clap::Args)]
+pub struct LoginArgs {
+    /// What `onefold user add` printed. Better left out, and given on standard input or in the variable:
+    /// other users of this machine see a command line.
+    #[arg(long, env = "ONEFOLD_TOKEN", hide_env_values = true)]
+    token: Option<String>,
+}
+
+/// Runs the verb; `named` is where the login shall be.
+pub async fn run(arguments: LoginArgs, named: Option<&Path>, format: Format) -> anyhow::Result<()> {
+    let path = named.map(Path::to_owned).or_else(usual_path).filter(|path| path != Path::new(NONE));
+    let path =
+        std::path::absolute(path.context("say with --login where the login shall be kept")?)?;
+    let token: Token = arguments.token.map_or_else(read_token, Ok)?.parse()?;
+    // Before the token is used up.
+    let folder =
+        path.parent().filter(|_| !path.is_dir()).context("--login is a folder; name a file")?;
+    std::fs::create_dir_all(folder)
+        .and_then(|()| tempfile::tempfile_in(folder))
+        .with_context(|| format!("cannot write in {}; choose another --login", folder.display()))?;
+
+    let key = NewKey::generate()?;
+    let certificates = redeem(&token, Claimant::User(key.public().to_vec())).await?;
+    Login::write(&path, &token.addresses, &(certificates + &key.secret_pem()))?;
+    let keys = Login::read(&path)?.keys;
+// etcdctl takes no file of authorities that has a key in it.
+write_public(&path.with_extension("ca.pem"), &keys.trusted_pem())?;
+let subject = keys.subject().context("the certificate names nobody")?;
+    let text = format!("logged in as {}; the login is {}", subject.name, path.display());
+    let login = path.display().to_string();
+    print_outcome(
+        format,
+        &serde_json::json!({ "user": subject.name, "role": subject.role, "login": login }),
+        &text,
+    )
+}
+
+fn read_token() -> std::io::Result<String> {
+    let (input, mut line, mut bytes) = (std::io::stdin(), String::new(), Vec::new());
+    if input.is_terminal() {
+        eprint!("token: ");
+        input.read_line(&mut line)?;
+        return Ok(line);
+    }
+    input.take(TOKEN_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+fn usual_path() -> Option<PathBuf> {
+    let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
+    let folder = absolute("XDG_CONFIG_HOME").or_else(|| Some(absolute("HOME")?.join(".config")))?;
+    Some(folder.join("onefold/login.pem"))
+}
+
+/// The login for a command: the named one, else the usual one. That is left out only for `endpoints` on
+/// this machine at ports that it does not name, which are those of some `onefold dev`.
+pub fn find(named: Option<&Path>, endpoints: Option<&[String]>) -> anyhow::Result<Option<Login>> {
+    if let Some(path) = named {
+        return Ok((path != Path::new(NONE)).then(|| Login::read(path)).transpose()?);
+    }
+    let Some(path) = usual_path().filter(|path| path.exists()) else { return Ok(None) };
+    let login = Login::read(path);
+    let is_other = |endpoint: &String| {
+        let mut known = login.iter().flat_map(|login| &login.addresses);
+        endpoint.rsplit_once(':').is_some_and(|(host, port)| {
+            is_loopback(host) && !known.any(|address| address.rsplit(':').next() == Some(port))
+        })
+    };
+    if endpoints.is_some_and(|all| all.iter().all(is_other)) {
+        return Ok(None);
+    }
+    Ok(Some(login?))
+}
+
+/// Makes a node's own login the usual one, unless there is one. A link, since the node renews it.
+pub fn offer(login: &Path) -> bool {
+    let link = || {
+        let (usual, login) = (usual_path()?, login.canonicalize().ok()?);
+        if !usual.exists() {
+            std::fs::create_dir_all(usual.parent()?).ok()?;
+            // It may lead to a data folder that is gone.
+            drop(std::fs::remove_file(&usual));
+            std::os::unix::fs::symlink(&login, &usual).ok()?;
+        }
+        Some(usual.canonicalize().ok()? == login)
+    };
+    link().unwrap_or_default()
+}

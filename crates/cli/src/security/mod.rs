@@ -1,0 +1,38 @@
+//! Encryption as people meet it: a node's flags, logins, users and tokens.
+
+pub mod flags;
+pub mod login;
+pub mod users;
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use onefold_admin::TOKEN_LIFETIME_MAX;
+
+use crate::output::{Format, print_outcome};
+use crate::store_options::time;
+
+/// The flag of the verbs that make tokens.
+#[derive(clap::Args)]
+pub struct TokenArgs {
+    /// How long the token can be used, such as 90s or 24h; at most a week.
+    #[arg(long, default_value = "1h", value_name = "TIME", value_parser = token_lifetime)]
+    pub valid_for: Duration,
+}
+
+fn token_lifetime(text: &str) -> anyhow::Result<Duration> {
+    let lifetime = time(text)?;
+    ensure!((Duration::from_secs(1)..=TOKEN_LIFETIME_MAX).contains(&lifetime), "give 1s to 168h");
+    Ok(lifetime)
+}
+
+impl TokenArgs {
+    /// Prints the token alone, for scripts, and beside it how it is used.
+    pub fn print(&self, format: Format, token: &str, usage: &str) -> anyhow::Result<()> {
+        let seconds = self.valid_for.as_secs();
+        if format == Format::Table {
+            eprintln!("good once, for {seconds} s; with it in ONEFOLD_TOKEN, run `{usage}`");
+        }
+        print_outcome(format, &serde_json::json!({ "token": token, "valid_for_s": seconds }), token)
+    }
+}

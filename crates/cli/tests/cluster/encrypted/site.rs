@@ -1,0 +1,121 @@
+//! Nodes that are started by hand, and the shell of whoever starts them.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use tempfile::TempDir;
+
+use crate::local_cluster::{PATIENCE, free_base_port};
+use crate::readme::shell;
+
+/// Node 1 has the folder `n1`, the log `n1.log`, and `$PEER1`, `$ETCD1`, `$S31` and `$HTTP1`.
+pub struct Site {
+    folder: TempDir,
+    pub base_port: u16,
+    nodes: BTreeMap<u16, Child>,
+}
+
+impl Site {
+    pub fn new() -> Self {
+        Self {
+            folder: tempfile::tempdir().expect("a folder"),
+            base_port: free_base_port(),
+            nodes: BTreeMap::new(),
+        }
+    }
+
+    /// Three nodes with the cluster's own authority; their tokens stay in `token2` and `token3`.
+    pub fn of_three(flags: &str) -> Self {
+        let mut site = Self::new();
+        site.start(1, &format!("--tls {flags}"));
+        site.until("grep 'is ready' n1.log");
+        for node in [2, 3] {
+            site.must(&format!("onefold node invite >token{node}"));
+            site.start(node, &format!("--token $(<token{node}) {flags}"));
+        }
+        site.until("[ $(onefold node list | grep -c active) = 3 ]");
+        site
+    }
+
+    pub fn start_command(node: u16, flags: &str) -> String {
+        format!(
+            "exec onefold start --data-dir n{node} --listen $PEER{node} --etcd-listen $ETCD{node} \
+             --s3-listen $S3{node} --http-listen $HTTP{node} --keyspace-port-offset {node} {flags}"
+        )
+    }
+
+    pub fn start(&mut self, node: u16, flags: &str) {
+        self.kill(node);
+        let log = File::create(self.folder.path().join(format!("n{node}.log"))).expect("a log");
+        let mut command =
+            self.command(&(Self::start_command(node, flags) + " --stop-with-stdin 2>&1"));
+        self.nodes
+            .insert(node, command.stdin(Stdio::piped()).stdout(log).spawn().expect("it starts"));
+    }
+
+    pub fn kill(&mut self, node: u16) {
+        if let Some(mut child) = self.nodes.remove(&node) {
+            drop(child.kill());
+            drop(child.wait());
+        }
+    }
+
+    fn command(&self, commands: &str) -> Command {
+        let mut command = shell(self.folder.path(), commands);
+        command
+            .env("XDG_CONFIG_HOME", self.folder.path())
+            .env("XDG_CACHE_HOME", self.folder.path());
+        for node in 1..=4 {
+            for (name, port) in
+                ["PEER", "ETCD", "S3", "HTTP"].iter().zip(self.base_port + 10 * node..)
+            {
+                command.env(format!("{name}{node}"), format!("127.0.0.1:{port}"));
+            }
+        }
+        command
+    }
+
+    fn run(&self, commands: &str) -> Result<String, String> {
+        let output = self.command(commands).output().expect("bash");
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        if output.status.success() {
+            Ok(text(&output.stdout))
+        } else {
+            Err(text(&output.stderr) + &text(&output.stdout))
+        }
+    }
+
+    #[track_caller]
+    pub fn must(&self, commands: &str) -> String {
+        self.run(commands).expect(commands)
+    }
+
+    #[track_caller]
+    pub fn refuses(&self, commands: &str, words: &str) {
+        let said = self.run(commands).expect_err(commands);
+        assert!(said.contains(words), "{commands}: {said}");
+    }
+
+    #[track_caller]
+    pub fn until(&self, commands: &str) {
+        let give_up = Instant::now() + PATIENCE;
+        while let Err(said) = self.run(commands) {
+            assert!(Instant::now() < give_up, "{commands}: {said}");
+            std::thread::sleep(Duration::from_millis(200));
+        }
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        for node in 1..=4 {
+            self.kill(node);
+            // Shown only if the test fails.
+            if let Ok(log) = fs::read_to_string(self.folder.path().join(format!("n{node}.log"))) {
+                eprintln!("node {node}:\n{log}");
+            }
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! How a node comes by its cluster's authority.
+
+use std::path::Path;
+use std::time::Duration;
+
+use onefold_admin::{Claimant, redeem};
+use onefold_tls::{
+    Authority, Connector, Keys, Protocol, Role, Subject, TlsError, Token, write_public,
+    write_secret,
+};
+use onefold_transport::{CallError, Refusal, RemoteCode};
+
+use super::{Encryption, SecurityConfig, SecurityError};
+use crate::config::NodeConfig;
+use crate::folder::Folder;
+
+const SECRET_FILE: &str = "tls/authority.pem";
+const PUBLIC_FILE: &str = "tls/ca.pem";
+/// Keeps a node from speaking plain text after its keys or flags were lost.
+const MARK_FILE: &str = "encrypted";
+
+/// The authority, if the cluster has its own.
+pub(super) async fn obtain(
+    config: &NodeConfig,
+    folder: &Folder,
+) -> Result<Option<Authority>, SecurityError> {
+    let (path, encryption) = (folder.part(SECRET_FILE), &config.security.encryption);
+    let mark = || ensure_file(&folder.part(MARK_FILE), "This node speaks TLS only.\n");
+    let is_new = folder.formed().is_none() && !folder.is_log_begun();
+    let has_others = config.join.iter().chain(folder.rejoins()).any(|it| *it != config.advertise);
+    let authority = match encryption {
+        Encryption::Brought(files) => {
+            if files.read()?.subject().and_then(|it| it.role) != Some(Role::Node) {
+                return Err(SecurityError::NoNode);
+            }
+            mark()?;
+            return Ok(None);
+        }
+        _ if path.exists() => Authority::read(&path)?,
+        Encryption::Invited(token) => ask(token).await?,
+        _ if folder.part(MARK_FILE).exists() => return Err(SecurityError::Lost(path)),
+        Encryption::Off => return Ok(None),
+        _ if is_new && has_others => return Err(SecurityError::Uninvited),
+        Encryption::Needed if !is_new => return Err(SecurityError::Plain),
+        Encryption::Needed | Encryption::Asked => Authority::generate()?,
+    };
+    if matches!(encryption, Encryption::Invited(token) if !token.is_of(&authority)) {
+        return Err(SecurityError::OtherCluster);
+    }
+    if !path.exists() {
+        write_secret(&path, &authority.secret_pem())?;
+    }
+    mark()?;
+    ensure_file(&folder.part(PUBLIC_FILE), &authority.public_pem())?;
+    Ok(Some(authority))
+}
+
+/// Writes only what is not there: a node has to start on a full disk.
+fn ensure_file(path: &Path, text: &str) -> Result<(), TlsError> {
+    if std::fs::read(path).is_ok_and(|found| found == text.as_bytes()) {
+        Ok(())
+    } else {
+        write_public(path, text)
+    }
+}
+
+/// Waits for as long as the cluster does not answer.
+async fn ask(token: &Token) -> Result<Authority, SecurityError> {
+    let number = rand::random();
+    loop {
+        match redeem(token, Claimant::Node(number)).await {
+            Ok(pem) => return Ok(Authority::from_pem(&pem)?),
+            Err(error) if is_final(&error) => return Err(SecurityError::Refused(error)),
+            Err(error) => tracing::info!("not let in yet: {error}"),
+        }
+    }
+}
+
+fn is_final(error: &CallError) -> bool {
+    error.remote_code() == Some(RemoteCode::Denied)
+        || matches!(error, CallError::Refused { reason: Refusal::Untrusted(_), .. })
+}
+
+/// How the cluster of a node that does not run is looked at, if its folder has the authority.
+pub(crate) fn connector_of_folder(folder: &Folder) -> Result<Option<Connector>, SecurityError> {
+    let path = folder.part(SECRET_FILE);
+    if !path.exists() {
+        return Ok(None);
+    }
+    let (subject, lifetime) =
+        (Subject::new("repair", Role::Operator), Duration::from_secs(2 * 24 * 3600));
+    let keys = Keys::from_pem(&Authority::read(&path)?.issue(&subject, &[], lifetime)?)?;
+    Ok(Some(Connector::new(Protocol::Peer, &keys)?))
+}
+
+/// Deletes what would let the machine of a removed node back in.
+pub(crate) fn forget(data_dir: &Path) {
+    for path in [data_dir.join(SECRET_FILE), SecurityConfig::admin_login(data_dir)] {
+        if let Err(error) = std::fs::remove_file(&path)
+            && path.exists()
+        {
+            tracing::warn!("delete {}, which is a key to the cluster: {error}", path.display());
+        }
+    }
+}

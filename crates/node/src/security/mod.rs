@@ -1,0 +1,88 @@
+//! Whom a node believes, and how it proves who it is.
+//!
+//! ```text
+//! config      what was chosen, and what can be wrong with that
+//! authority   how the node comes by its cluster's authority
+//! ports       the keys of each port, kept fresh
+//! tokens      letting one node or login in
+//! users       whose logins count
+//! rights      who may connect where, and call what
+//! audit       who did what, and who was refused
+//! ```
+
+mod audit;
+mod authority;
+mod config;
+mod ports;
+mod rights;
+mod tokens;
+mod users;
+
+use std::sync::Arc;
+
+use onefold_kv::KvError;
+use onefold_tls::Authority;
+use onefold_transport::{RemoteCode, RemoteError, Router};
+
+use crate::config::NodeConfig;
+use crate::folder::Folder;
+use crate::node::Node;
+use ports::Ports;
+use rights::Rights;
+
+pub(crate) use authority::{connector_of_folder, forget};
+pub use config::{Encryption, SecurityConfig, SecurityError};
+pub(crate) use users::{follow as follow_users, read as read_users};
+
+/// What a node's jobs need of all this.
+pub(crate) struct Security {
+    pub(crate) ports: Ports,
+    /// None in a plain cluster, and in one whose certificates somebody else makes.
+    authority: Option<Arc<Authority>>,
+    rights: Arc<Rights>,
+}
+
+impl Security {
+    /// Finds or makes the node's keys. With a token it may wait for the cluster.
+    pub(crate) async fn open(config: &NodeConfig, folder: &Folder) -> Result<Self, SecurityError> {
+        let rights = Arc::new(Rights {
+            users: Default::default(),
+            audit: audit::Audit::start(&config.data_dir),
+        });
+        // Before a token is used up.
+        config.security.check_files()?;
+        let authority = authority::obtain(config, folder).await?.map(Arc::new);
+        let ports = Ports::open(config, authority.clone(), rights.clone())?;
+        Ok(Self { ports, authority, rights })
+    }
+
+    /// Whether the cluster makes its own certificates.
+    pub(crate) fn has_authority(&self) -> bool {
+        self.authority.is_some()
+    }
+
+    fn authority(&self) -> Result<&Authority, RemoteError> {
+        self.authority.as_deref().ok_or_else(|| {
+            let text = match self.ports.peer {
+                Some(_) => "this cluster makes no certificates; get one from the authority in its --peer-trusted-ca-file",
+                None => "this cluster is not encrypted, so it has neither tokens nor users; nodes join with --join",
+            };
+            RemoteError::new(RemoteCode::Invalid, text)
+        })
+    }
+}
+
+/// Enters the methods into the node's router, and guards all of them.
+pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
+    router.set_guard(node.security.rights.clone());
+    tokens::register(node, router);
+    users::register(node, router);
+}
+
+fn unavailable(error: KvError) -> RemoteError {
+    RemoteError::new(RemoteCode::Unavailable, error.to_string())
+}
+
+fn json(record: &impl serde::Serialize) -> Vec<u8> {
+    serde_json::to_vec(record).expect("plain data always serializes")
+}

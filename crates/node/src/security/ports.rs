@@ -1,0 +1,228 @@
+//! The keys of each port: renewed before they end, and read again when their files change.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, SystemTime};
+
+use onefold_tls::{
+    Acceptor, Authority, Connector, Doorkeeper, KeyFiles, Keys, Login, Protocol, Role, Subject,
+    TlsError,
+};
+
+use super::{Encryption, SecurityConfig};
+use crate::config::NodeConfig;
+use crate::process::listening::host_of;
+
+/// How often files and the clock are looked at.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How each kind of port is encrypted, if it is.
+pub(crate) struct Ports {
+    pub(crate) peer: Option<Acceptor>,
+    /// Towards other nodes.
+    pub(crate) connector: Option<Connector>,
+    pub(crate) etcd: Option<Acceptor>,
+    /// S3, HTTP and services.
+    pub(crate) https: Option<Acceptor>,
+    expiries: Vec<Arc<AtomicI64>>,
+    /// Its drop ends the renewals.
+    _renewing: mpsc::Sender<()>,
+}
+
+impl Ports {
+    pub(super) fn open(
+        config: &NodeConfig,
+        authority: Option<Arc<Authority>>,
+        keeper: Arc<dyn Doorkeeper>,
+    ) -> Result<Self, TlsError> {
+        let chosen = &config.security;
+        let files = |files: &KeyFiles| Supply::new(Source::Files(files.clone()));
+        let own = |authority, login| Supply::new(Source::Own(Own::new(config, authority, login)));
+        let mut node = match (&chosen.encryption, authority) {
+            (Encryption::Brought(brought), _) => Some(files(brought)?),
+            (_, Some(authority)) => {
+                Some(own(authority, Some(SecurityConfig::admin_login(&config.data_dir)))?)
+            }
+            (_, None) => None,
+        };
+        let mut https = chosen.https.as_ref().map(files).transpose()?;
+        let mut etcd = chosen.etcd.as_ref().map(files).transpose()?;
+        let is_auto = etcd.is_none() && chosen.etcd_auto_tls;
+        if is_auto && node.is_none() {
+            etcd = Some(own(Arc::new(Authority::generate()?), None)?);
+        }
+        let serve = |supply: Option<&mut Supply>, protocol, asks_clients| {
+            supply.map(|it| it.acceptor(protocol, asks_clients, keeper.clone())).transpose()
+        };
+        let (_renewing, ended) = mpsc::channel();
+        let ports = Self {
+            peer: serve(node.as_mut(), Protocol::Peer, true)?,
+            connector: node.as_mut().map(Supply::connector).transpose()?,
+            etcd: serve(etcd.as_mut().or(node.as_mut()), Protocol::Grpc, !is_auto)?,
+            https: serve(https.as_mut().or(node.as_mut()), Protocol::Web, false)?,
+            expiries: [&node, &etcd, &https]
+                .into_iter()
+                .flatten()
+                .map(|it| it.expiry.clone())
+                .collect(),
+            _renewing,
+        };
+        let mut supplies: Vec<_> = [node, etcd, https].into_iter().flatten().collect();
+        std::thread::Builder::new().name("onefold-keys".to_owned()).spawn(move || {
+            while !supplies.is_empty()
+                && ended.recv_timeout(LOOK_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout)
+            {
+                supplies.iter_mut().for_each(Supply::look);
+            }
+        })?;
+        Ok(ports)
+    }
+
+    /// When the first of the certificates in use ends, in seconds since 1970.
+    pub(crate) fn expiry(&self) -> Option<u64> {
+        self.expiries.iter().map(|it| it.load(Ordering::Relaxed)).min()?.try_into().ok()
+    }
+}
+
+/// Keys, where the next come from, and who uses them.
+struct Supply {
+    source: Source,
+    keys: Keys,
+    expiry: Arc<AtomicI64>,
+    takers: Vec<Taker>,
+    /// What was last said to be wrong.
+    problem: Option<String>,
+}
+
+type Taker = Box<dyn Fn(&Keys) -> Result<(), TlsError> + Send>;
+
+enum Source {
+    Files(KeyFiles),
+    Own(Own),
+}
+
+impl Source {
+    fn keys(&mut self) -> Result<Keys, TlsError> {
+        match self {
+            Self::Files(files) => files.read(),
+            Self::Own(own) => own.issue(),
+        }
+    }
+}
+
+impl Supply {
+    fn new(mut source: Source) -> Result<Self, TlsError> {
+        let keys = source.keys()?;
+        let expiry = Arc::new(AtomicI64::new(keys.expiry().unwrap_or_default()));
+        Ok(Self { source, keys, expiry, takers: Vec::new(), problem: None })
+    }
+
+    fn acceptor(
+        &mut self,
+        protocol: Protocol,
+        asks_clients: bool,
+        keeper: Arc<dyn Doorkeeper>,
+    ) -> Result<Acceptor, TlsError> {
+        let fit = move |keys: &Keys| {
+            if asks_clients { keys.clone() } else { keys.clone().without_trust() }
+        };
+        let acceptor = Acceptor::new(protocol, &fit(&self.keys), keeper)?;
+        let taker = acceptor.clone();
+        self.takers.push(Box::new(move |keys| taker.replace(&fit(keys))));
+        Ok(acceptor)
+    }
+
+    fn connector(&mut self) -> Result<Connector, TlsError> {
+        let connector = Connector::new(Protocol::Peer, &self.keys)?;
+        let taker = connector.clone();
+        self.takers.push(Box::new(move |keys| taker.replace(keys)));
+        Ok(connector)
+    }
+
+    fn look(&mut self) {
+        let problem = self.renew().err().map(|error| error.to_string());
+        if let Some(news) = problem.as_ref().filter(|_| problem != self.problem) {
+            tracing::warn!("the former certificate stays in use: {news}");
+        }
+        self.problem = problem;
+    }
+
+    fn renew(&mut self) -> Result<(), TlsError> {
+        if matches!(&self.source, Source::Own(own) if !own.is_due()) {
+            return Ok(());
+        }
+        let keys = self.source.keys()?;
+        if keys != self.keys {
+            self.takers.iter().try_for_each(|take| take(&keys))?;
+            self.expiry.store(keys.expiry().unwrap_or_default(), Ordering::Relaxed);
+            tracing::info!(name = keys.subject().map(|it| it.name), "new certificates are in use");
+            self.keys = keys;
+        }
+        Ok(())
+    }
+}
+
+/// What a node makes for itself. Its own key never reaches a disk.
+struct Own {
+    authority: Arc<Authority>,
+    hosts: Vec<String>,
+    lifetime: Duration,
+    issued_at: SystemTime,
+    /// Where an administrator's login is kept, which names `address`.
+    login: Option<PathBuf>,
+    address: String,
+}
+
+impl Own {
+    fn new(config: &NodeConfig, authority: Arc<Authority>, login: Option<PathBuf>) -> Self {
+        let (lifetime, address) = (config.security.certificate_lifetime, config.advertise.clone());
+        Self {
+            authority,
+            hosts: hosts(config),
+            lifetime,
+            issued_at: SystemTime::UNIX_EPOCH,
+            login,
+            address,
+        }
+    }
+
+    /// Also when the clock was set back.
+    fn is_due(&self) -> bool {
+        !self.issued_at.elapsed().is_ok_and(|age| age < self.lifetime / 3)
+    }
+
+    fn issue(&mut self) -> Result<Keys, TlsError> {
+        let Self { authority, hosts, lifetime, address, .. } = &*self;
+        let node = authority.issue(&Subject::new("onefold node", Role::Node), hosts, *lifetime)?;
+        if let Some(path) = &self.login {
+            let root = authority.issue(&Subject::new("root", Role::Admin), &[], *lifetime)?;
+            if let Err(error) = Login::write(path, std::slice::from_ref(address), &root) {
+                tracing::warn!("the administrator's login is not renewed: {error}");
+            }
+        }
+        self.issued_at = SystemTime::now();
+        Keys::from_pem(&node)
+    }
+}
+
+/// All that clients may call this node.
+fn hosts(config: &NodeConfig) -> Vec<String> {
+    let addresses = [
+        &config.advertise,
+        &config.listen,
+        &config.etcd_listen,
+        &config.s3_listen,
+        &config.http_listen,
+    ];
+    let addresses = addresses.into_iter().chain(&config.etcd_advertise);
+    let mut hosts: BTreeSet<_> =
+        addresses.map(|it| host_of(it).trim_matches(['[', ']']).to_owned()).collect();
+    hosts.retain(|host| !host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()));
+    hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
+    hosts.extend(config.s3_domain.iter().flat_map(|it| [it.clone(), format!("*.{it}")]));
+    hosts.extend(config.security.names.iter().cloned());
+    hosts.into_iter().collect()
+}

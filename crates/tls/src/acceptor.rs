@@ -1,0 +1,149 @@
+//! The server's half of a handshake.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fmt, io};
+
+use parking_lot::RwLock;
+use rustls::ServerConfig;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsAcceptor;
+
+use crate::keys::PROVIDER;
+use crate::stream::buffered;
+use crate::verifiers::Vetted;
+use crate::{Keys, Protocol, Stream, Subject, TlsError, explain};
+
+/// The first byte of every TLS connection.
+const HANDSHAKE: u8 = 0x16;
+
+/// Most bytes that are read of a client who was refused.
+const REFUSED_BYTES_MAX: u64 = 64 << 10;
+
+/// Decides about clients whose certificates are good, and hears of those who are refused.
+pub trait Doorkeeper: fmt::Debug + Send + Sync {
+    /// The pass of somebody who may connect.
+    fn admit(&self, protocol: Protocol, subject: &Subject) -> Option<Pass>;
+
+    /// A handshake at that port failed.
+    fn refused(&self, client: SocketAddr, port: u16, reason: &str);
+}
+
+/// Keeps connections usable until it, or a clone of it, is revoked.
+#[derive(Clone, Debug, Default)]
+pub struct Pass(Arc<AtomicBool>);
+
+impl Pass {
+    /// Fails every further read and write of its connections.
+    pub fn revoke(&self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn check(&self) -> io::Result<()> {
+        if self.0.load(Ordering::Relaxed) {
+            Err(io::ErrorKind::PermissionDenied.into())
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// How a port is encrypted. Clones share their keys.
+#[derive(Clone)]
+pub struct Acceptor {
+    config: Arc<RwLock<Arc<ServerConfig>>>,
+    protocol: Protocol,
+    keeper: Arc<dyn Doorkeeper>,
+}
+
+impl Acceptor {
+    /// A server with these keys.
+    ///
+    /// # Errors
+    /// When they have no certificate, or an authority cannot be used.
+    pub fn new(
+        protocol: Protocol,
+        keys: &Keys,
+        keeper: Arc<dyn Doorkeeper>,
+    ) -> Result<Self, TlsError> {
+        Ok(Self { config: Arc::new(config(protocol, keys, &keeper)?.into()), protocol, keeper })
+    }
+
+    /// Uses other keys for the connections to come.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new); the former keys stay then.
+    pub fn replace(&self, keys: &Keys) -> Result<(), TlsError> {
+        *self.config.write() = config(self.protocol, keys, &self.keeper)?;
+        Ok(())
+    }
+
+    /// Takes as long as the client likes. One that speaks no TLS is sent `hint`.
+    pub(crate) async fn accept(&self, socket: TcpStream, hint: &[u8]) -> Option<Stream> {
+        let (client, port) = (socket.peer_addr().ok()?, socket.local_addr().ok()?.port());
+        let mut first = [0];
+        socket.peek(&mut first).await.ok().filter(|count| *count > 0)?;
+        if first != [HANDSHAKE] {
+            self.keeper.refused(client, port, "it does not speak TLS");
+            part(socket, hint).await;
+            return None;
+        }
+        let acceptor = TlsAcceptor::from(self.config.read().clone());
+        match acceptor.accept(buffered(socket)).into_fallible().await {
+            Ok(tls) => {
+                Stream::encrypted(tls.into()).with_pass(|it| self.keeper.admit(self.protocol, it))
+            }
+            Err((error, socket)) => {
+                self.keeper.refused(client, port, &explain(&error)?);
+                part(socket, &[]).await;
+                None
+            }
+        }
+    }
+}
+
+/// Closing with unread bytes would reset the connection, and take the reason along.
+async fn part(mut socket: impl AsyncRead + AsyncWrite + Unpin, last_words: &[u8]) {
+    if socket.write_all(last_words).await.is_ok() && socket.shutdown().await.is_ok() {
+        drop(tokio::io::copy(&mut socket.take(REFUSED_BYTES_MAX), &mut tokio::io::sink()).await);
+    }
+}
+
+fn config(
+    protocol: Protocol,
+    keys: &Keys,
+    keeper: &Arc<dyn Doorkeeper>,
+) -> Result<Arc<ServerConfig>, TlsError> {
+    let builder = ServerConfig::builder_with_provider(PROVIDER.clone())
+        .with_protocol_versions(protocol.versions())?;
+    let roots = keys.roots()?;
+    let builder = if roots.is_empty() || protocol == Protocol::Web {
+        builder.with_no_client_auth()
+    } else {
+        let chains = WebPkiClientVerifier::builder_with_provider(roots.into(), PROVIDER.clone());
+        let chains = chains.build().expect("there are roots, and no revocation lists");
+        builder.with_client_cert_verifier(Arc::new(Vetted {
+            chains,
+            protocol,
+            keeper: keeper.clone(),
+        }))
+    };
+    let mut config =
+        builder.with_cert_resolver(keys.own().ok_or(TlsError::Missing("certificate"))?);
+    config.alpn_protocols = protocol.alpn();
+    if protocol != Protocol::Web {
+        // A resumed session would outlive the client's certificate.
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+    }
+    Ok(Arc::new(config))
+}
+
+impl fmt::Debug for Acceptor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Acceptor").field(&self.protocol).finish()
+    }
+}

@@ -1,0 +1,167 @@
+//! A cluster's own certificate authority.
+
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use rcgen::{
+    BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    KeyUsagePurpose, PublicKeyData, SignatureAlgorithm,
+};
+use rustls::pki_types::CertificateDer;
+use sha2::{Digest, Sha256};
+
+use crate::keys::{certificates, certified, private_key};
+use crate::{Subject, TlsError, file};
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(30 * 365);
+/// Certificates begin so long ago, for clocks that are behind.
+const BACKDATED: Duration = DAY.saturating_mul(2);
+
+/// A certificate with the key that signs others.
+pub struct Authority {
+    certificate: CertificateDer<'static>,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+impl Authority {
+    /// One that nobody trusts yet.
+    ///
+    /// # Errors
+    /// When the system gives no random numbers.
+    pub fn generate() -> Result<Self, TlsError> {
+        let key = KeyPair::generate()?;
+        let params = authority_params(format!("Onefold authority {:016x}", rand::random::<u64>()));
+        let certificate = params.self_signed(&key)?.der().clone();
+        Ok(Self { certificate, issuer: Issuer::new(params, key) })
+    }
+
+    /// Reads what [`secret_pem`](Self::secret_pem) gave.
+    ///
+    /// # Errors
+    /// When it is anything else.
+    pub fn from_pem(text: &str) -> Result<Self, TlsError> {
+        let key = private_key(text)?;
+        let pair = KeyPair::try_from(&key)?;
+        let certificate = certified(certificates(text)?, key)?.cert[0].clone();
+        let name = Subject::of(&certificate).ok_or(TlsError::Missing("certificate"))?.name;
+        Ok(Self { certificate, issuer: Issuer::new(authority_params(name), pair) })
+    }
+
+    /// The same from a file.
+    ///
+    /// # Errors
+    /// Also when it cannot be read, or is open to others.
+    pub fn read(path: &Path) -> Result<Self, TlsError> {
+        file::read(path, Self::from_pem)
+    }
+
+    /// The certificate, for whoever shall trust it.
+    pub fn public_pem(&self) -> String {
+        pem("CERTIFICATE", &self.certificate)
+    }
+
+    /// The certificate and the key.
+    pub fn secret_pem(&self) -> String {
+        self.public_pem() + &pem("PRIVATE KEY", self.issuer.key().serialized_der())
+    }
+
+    pub(crate) fn fingerprint(&self) -> [u8; 32] {
+        Sha256::digest(&self.certificate).into()
+    }
+
+    /// A certificate for the public half of a [`NewKey`], followed by the authority's. With `hosts` it is
+    /// also that of a server at these names and addresses.
+    ///
+    /// # Errors
+    /// When a host is none.
+    pub fn sign(
+        &self,
+        public_key: &[u8],
+        subject: &Subject,
+        hosts: &[String],
+        lifetime: Duration,
+    ) -> Result<String, TlsError> {
+        let mut params = params(subject, lifetime);
+        params.subject_alt_names = CertificateParams::new(hosts)?.subject_alt_names;
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.use_authority_key_identifier_extension = true;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        if !hosts.is_empty() {
+            params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+        }
+        let certificate = params.signed_by(&PublicKey(public_key), &self.issuer)?;
+        Ok(pem("CERTIFICATE", certificate.der()) + &self.public_pem())
+    }
+
+    /// The same with a new key after it, as [`Keys::from_pem`](crate::Keys::from_pem) reads it.
+    ///
+    /// # Errors
+    /// As [`sign`](Self::sign).
+    pub fn issue(
+        &self,
+        subject: &Subject,
+        hosts: &[String],
+        lifetime: Duration,
+    ) -> Result<String, TlsError> {
+        let key = NewKey::generate()?;
+        Ok(self.sign(key.public(), subject, hosts, lifetime)? + &key.secret_pem())
+    }
+}
+
+/// An ECDSA P-256 key that has no certificate yet.
+pub struct NewKey(KeyPair);
+
+impl NewKey {
+    /// Draws one.
+    ///
+    /// # Errors
+    /// When the system gives no random numbers.
+    pub fn generate() -> Result<Self, TlsError> {
+        Ok(Self(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?))
+    }
+
+    /// The half that an authority signs.
+    pub fn public(&self) -> &[u8] {
+        self.0.public_key_raw()
+    }
+
+    /// The half that stays here.
+    pub fn secret_pem(&self) -> String {
+        pem("PRIVATE KEY", self.0.serialized_der())
+    }
+}
+
+struct PublicKey<'a>(&'a [u8]);
+
+impl PublicKeyData for PublicKey<'_> {
+    fn der_bytes(&self) -> &[u8] {
+        self.0
+    }
+
+    fn algorithm(&self) -> &'static SignatureAlgorithm {
+        &rcgen::PKCS_ECDSA_P256_SHA256
+    }
+}
+
+fn params(subject: &Subject, lifetime: Duration) -> CertificateParams {
+    let (mut params, now) = (CertificateParams::default(), SystemTime::now());
+    params.distinguished_name = subject.distinguished_name();
+    params.not_before = (now - BACKDATED).into();
+    params.not_after = (now + lifetime.min(AUTHORITY_LIFETIME)).into();
+    params
+}
+
+fn authority_params(name: String) -> CertificateParams {
+    let mut params = params(&Subject { name, role: None, user: None }, AUTHORITY_LIFETIME);
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    params
+}
+
+pub(crate) fn pem(label: &str, der: &[u8]) -> String {
+    let lines: Vec<_> = der.chunks(48).map(|line| BASE64_STANDARD.encode(line)).collect();
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
+}

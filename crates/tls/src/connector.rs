@@ -1,0 +1,94 @@
+//! The client's half of a handshake.
+
+use std::sync::Arc;
+use std::{fmt, io};
+
+use parking_lot::RwLock;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ConfigBuilder, WantsVerifier};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use crate::keys::PROVIDER;
+use crate::stream::buffered;
+use crate::verifiers::Pinned;
+use crate::{Keys, Protocol, Stream, TlsError, Token};
+
+/// How connections to others are encrypted. Clones share their keys.
+#[derive(Clone)]
+pub struct Connector {
+    config: Arc<RwLock<Arc<ClientConfig>>>,
+    protocol: Protocol,
+}
+
+impl Connector {
+    /// A client with these keys.
+    ///
+    /// # Errors
+    /// When an authority cannot be used.
+    pub fn new(protocol: Protocol, keys: &Keys) -> Result<Self, TlsError> {
+        Ok(Self { config: Arc::new(config(protocol, keys)?.into()), protocol })
+    }
+
+    /// A client without a certificate, which believes only nodes of the token's cluster.
+    pub fn invited(token: &Token) -> Self {
+        let (protocol, pinned) = (Protocol::Peer, Arc::new(Pinned(token.authority)));
+        let config = builder(protocol)
+            .dangerous()
+            .with_custom_certificate_verifier(pinned)
+            .with_no_client_auth();
+        Self { config: Arc::new(Arc::new(config).into()), protocol }
+    }
+
+    /// Uses other keys for the connections to come.
+    ///
+    /// # Errors
+    /// As [`new`](Self::new); the former keys stay then.
+    pub fn replace(&self, keys: &Keys) -> Result<(), TlsError> {
+        *self.config.write() = config(self.protocol, keys)?;
+        Ok(())
+    }
+
+    /// Encrypts a connection to the server that is known as `address`, `HOST:PORT`. Has no timeout.
+    ///
+    /// # Errors
+    /// See [`explain`](crate::explain). A server's refusal of this client may come only with the first read.
+    pub async fn connect(&self, address: &str, socket: TcpStream) -> io::Result<Stream> {
+        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
+            .map_err(io::Error::other)?;
+        let connector = TlsConnector::from(self.config.read().clone());
+        match connector.connect(name, buffered(socket)).await {
+            Ok(tls) => Ok(Stream::encrypted(tls.into())),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(io::Error::new(
+                error.kind(),
+                "it hung up at the TLS handshake, so it may not be encrypted",
+            )),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+fn builder(protocol: Protocol) -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    ClientConfig::builder_with_provider(PROVIDER.clone())
+        .with_protocol_versions(protocol.versions())
+        .expect("the provider has cipher suites for each version")
+}
+
+fn config(protocol: Protocol, keys: &Keys) -> Result<Arc<ClientConfig>, TlsError> {
+    let builder = builder(protocol).with_root_certificates(keys.roots()?);
+    let mut config = match keys.own() {
+        Some(own) => builder.with_client_cert_resolver(own),
+        None => builder.with_no_client_auth(),
+    };
+    config.alpn_protocols = protocol.alpn();
+    // Only servers fall back to HTTP/1.1.
+    config.alpn_protocols.truncate(1);
+    Ok(Arc::new(config))
+}
+
+impl fmt::Debug for Connector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Connector").field(&self.protocol).finish()
+    }
+}

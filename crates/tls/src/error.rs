@@ -1,0 +1,105 @@
+//! What can be wrong with keys, and with a handshake.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use rustls::{AlertDescription as Alert, CertificateError as Certificate, Error};
+
+/// Why keys cannot be had or used.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    /// Something is wrong with a file.
+    #[error("{}: {source}", path.display())]
+    File {
+        /// Which one.
+        path: PathBuf,
+        /// What.
+        source: Box<TlsError>,
+    },
+    /// It cannot be read or written.
+    #[error("{0}; check the path, its permissions, and that the disk has room")]
+    Io(#[from] io::Error),
+    /// A private key is not private.
+    #[error("it holds a private key and is open to others (mode {0:04o}); run `chmod 600` on it")]
+    Exposed(u32),
+    /// It is cut off, or something else.
+    #[error("no whole {0} in PEM form is in it; is it the right file, and completely written?")]
+    Missing(&'static str),
+    /// Certificate and key are not a pair.
+    #[error("the certificate does not belong to the key; give the two that were made together")]
+    Mismatch,
+    /// The certificate has expired, or is not valid yet.
+    #[error(
+        "the certificate is valid from {from} to {until}, not now; get a new one, or set this machine's clock"
+    )]
+    NotNow {
+        /// Its first moment.
+        from: String,
+        /// Its last moment.
+        until: String,
+    },
+    /// The text is no token.
+    #[error(
+        "this is no whole token; copy all that `onefold node invite` or `onefold user add` printed"
+    )]
+    Token,
+    /// The library does not take it.
+    #[error(
+        "TLS cannot use it ({0}); use X.509 version 3, with ECDSA P-256 or P-384, Ed25519 or RSA"
+    )]
+    Unusable(#[from] Error),
+    /// The library does not make it.
+    #[error("no certificate can be made: {0}")]
+    Issue(#[from] rcgen::Error),
+}
+
+impl TlsError {
+    pub(crate) fn at(self, path: &Path) -> Self {
+        Self::File { path: path.to_owned(), source: Box::new(self) }
+    }
+}
+
+/// Why TLS ended a connection, and what to do; nothing if it ended for another reason.
+pub fn explain(error: &io::Error) -> Option<String> {
+    let error: &Error = error.get_ref()?.downcast_ref()?;
+    let text = match error {
+        Error::InvalidCertificate(problem) => match problem {
+            Certificate::UnknownIssuer | Certificate::BadSignature | Certificate::Other(_) => {
+                "its certificate is self-signed, or of an authority that is not trusted here; does it \
+                 belong to another cluster?"
+            }
+            Certificate::Expired | Certificate::ExpiredContext { .. } => {
+                "its certificate has expired; renew that, or set the clock that is wrong"
+            }
+            Certificate::NotValidYet | Certificate::NotValidYetContext { .. } => {
+                "its certificate is not valid yet; set the clock that is wrong"
+            }
+            Certificate::NotValidForNameContext { .. } => {
+                return Some(format!(
+                    "{problem}; use one of these, or add the name there (--tls-name)"
+                ));
+            }
+            Certificate::Revoked => "its login was removed, or its role is not for this port",
+            _ => return Some(format!("its certificate is not accepted: {problem}")),
+        },
+        Error::AlertReceived(
+            Alert::UnknownCA
+            | Alert::DecryptError
+            | Alert::BadCertificate
+            | Alert::CertificateUnknown,
+        ) => "it does not trust this side's certificate; give both sides the same authority",
+        Error::AlertReceived(Alert::CertificateExpired) => {
+            "by its clock this side's certificate is not valid now; renew that, or set the clock that is wrong"
+        }
+        Error::AlertReceived(Alert::CertificateRevoked) => {
+            "it does not take this login, which may have been removed; ask an administrator for a new one"
+        }
+        Error::AlertReceived(Alert::CertificateRequired) => {
+            "it asks for a client certificate; give one"
+        }
+        Error::NoCertificatesPresented => "it showed no client certificate",
+        Error::InvalidMessage(_) => "it does not speak TLS; encrypt both sides, or neither",
+        _ => return Some(format!("TLS failed: {error}")),
+    };
+    Some(text.to_owned())
+}

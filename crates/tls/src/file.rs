@@ -1,0 +1,66 @@
+//! Files of certificates and keys.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read, Write};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::Path;
+
+use crate::TlsError;
+
+/// Twenty times all authorities that a system trusts.
+const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// Reads a PEM file, and makes something of it.
+pub(crate) fn read<T>(
+    path: &Path,
+    parse: impl FnOnce(&str) -> Result<T, TlsError>,
+) -> Result<T, TlsError> {
+    text(path).and_then(|text| parse(&text)).map_err(|error| error.at(path))
+}
+
+fn text(path: &Path) -> Result<String, TlsError> {
+    let file = File::open(path)?;
+    let (about, mut bytes) = (file.metadata()?, Vec::new());
+    if file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
+        return Err(io::Error::from(io::ErrorKind::FileTooLarge).into());
+    }
+    // PEM is ASCII: this reads UTF-16 and byte order marks, too.
+    let ascii = bytes.into_iter().filter(|byte| (1..0x80).contains(byte));
+    let text: String = ascii.map(char::from).collect();
+    // As with ssh, a file of another user is that user's matter: secrets are often mounted so.
+    let is_exposed =
+        about.uid() == rustix::process::geteuid().as_raw() && about.mode() & 0o077 != 0;
+    if is_exposed && text.contains("PRIVATE KEY-----") {
+        return Err(TlsError::Exposed(about.mode() & 0o777));
+    }
+    Ok(text.split(['\r', '\n']).flat_map(|line| [line.trim(), "\n"]).collect())
+}
+
+/// Replaces a file, whole and durably, by one that only its owner can read.
+///
+/// # Errors
+/// When it cannot be written.
+pub fn write_secret(path: &Path, text: &str) -> Result<(), TlsError> {
+    write(path, text, 0o600).map_err(|error| TlsError::from(error).at(path))
+}
+
+/// The same for a file that everybody can read.
+///
+/// # Errors
+/// When it cannot be written.
+pub fn write_public(path: &Path, text: &str) -> Result<(), TlsError> {
+    write(path, text, 0o644).map_err(|error| TlsError::from(error).at(path))
+}
+
+fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let folder = path.parent().ok_or(io::ErrorKind::IsADirectory)?;
+    let is_new = !folder.exists();
+    fs::create_dir_all(folder)?;
+    let mut file = tempfile::NamedTempFile::new_in(folder)?;
+    file.write_all(text.as_bytes())?;
+    file.as_file().set_permissions(Permissions::from_mode(mode))?;
+    file.as_file().sync_all()?;
+    file.persist(&path)?;
+    folder.ancestors().take(1 + usize::from(is_new)).try_for_each(|it| File::open(it)?.sync_all())
+}

@@ -1,0 +1,155 @@
+//! What one side shows, and whom it believes.
+
+use std::path::PathBuf;
+use std::sync::{Arc, LazyLock};
+
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{RootCertStore, SupportedProtocolVersion};
+
+use crate::authority::pem;
+use crate::certificate::Certificate;
+use crate::{Subject, TlsError, file};
+
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange; aws-lc takes minutes more to build"
+)]
+pub(crate) static PROVIDER: LazyLock<Arc<CryptoProvider>> =
+    LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
+
+/// What is spoken within TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Protocol {
+    /// That of the peer port: TLS 1.3 only. A client without a certificate is heard, for its token.
+    Peer,
+    /// gRPC or HTTP/1.1. A client needs a certificate if the server trusts any authority.
+    Grpc,
+    /// Anything else. Clients are not asked for certificates.
+    Web,
+}
+
+impl Protocol {
+    pub(crate) fn versions(self) -> &'static [&'static SupportedProtocolVersion] {
+        static NEWEST: [&SupportedProtocolVersion; 1] = [&rustls::version::TLS13];
+        if self == Self::Peer { &NEWEST } else { rustls::DEFAULT_VERSIONS }
+    }
+
+    pub(crate) fn alpn(self) -> Vec<Vec<u8>> {
+        if self == Self::Grpc { vec![b"h2".into(), b"http/1.1".into()] } else { Vec::new() }
+    }
+}
+
+/// A certificate with its key, and the authorities that are trusted. Either may be missing.
+#[derive(Clone)]
+pub struct Keys {
+    own: Option<Arc<CertifiedKey>>,
+    trusted: Vec<CertificateDer<'static>>,
+}
+
+impl Keys {
+    /// Reads a certificate, its key, and after the certificate the authorities above it.
+    ///
+    /// # Errors
+    /// When one of them is missing, they do not fit, or the certificate is not valid now.
+    pub fn from_pem(text: &str) -> Result<Self, TlsError> {
+        let chain = certificates(text)?;
+        let trusted = chain[1..].to_vec();
+        if trusted.is_empty() {
+            return Err(TlsError::Missing("certificate of an authority"));
+        }
+        Ok(Self { own: Some(certified(chain, private_key(text)?)?), trusted })
+    }
+
+    /// The same certificate, without trust in anybody.
+    #[must_use]
+    pub fn without_trust(self) -> Self {
+        Self { trusted: Vec::new(), ..self }
+    }
+
+    /// Whom the own certificate names.
+    pub fn subject(&self) -> Option<Subject> {
+        Subject::of(self.chain()?.first()?)
+    }
+
+    /// When the own certificate ends, in seconds since 1970.
+    pub fn expiry(&self) -> Option<i64> {
+        Some(Certificate::parse(self.chain()?.first()?)?.until.datetime().unix_timestamp())
+    }
+
+/// The authorities that are trusted.
+pub fn trusted_pem(&self) -> String { self.trusted.iter().map(|authority| pem("CERTIFICATE", authority)).collect() }
+
+    fn chain(&self) -> Option<&[CertificateDer<'static>]> {
+        Some(&self.own.as_ref()?.cert)
+    }
+
+    pub(crate) fn own(&self) -> Option<Arc<SingleCertAndKey>> {
+        Some(Arc::new(self.own.clone()?.into()))
+    }
+
+    pub(crate) fn roots(&self) -> Result<RootCertStore, TlsError> {
+        let mut roots = RootCertStore::empty();
+        self.trusted.iter().try_for_each(|authority| roots.add(authority.clone()))?;
+        Ok(roots)
+    }
+}
+
+impl PartialEq for Keys {
+    fn eq(&self, other: &Self) -> bool {
+        self.chain() == other.chain() && self.trusted == other.trusted
+    }
+}
+
+/// Where keys are that somebody else made.
+#[derive(Clone, Debug, Default)]
+pub struct KeyFiles {
+    /// The certificate with its chain, and the key.
+    pub own: Option<(PathBuf, PathBuf)>,
+    /// The authorities that are trusted.
+    pub trusted: Option<PathBuf>,
+}
+
+impl KeyFiles {
+    /// What is in the files now.
+    ///
+    /// # Errors
+    /// As [`Keys::from_pem`], and when a file cannot be read or the key is open to others.
+    pub fn read(&self) -> Result<Keys, TlsError> {
+        let own = self.own.as_ref().map(|(certificate, key)| {
+            let key = file::read(key, private_key)?;
+            file::read(certificate, |text| certified(certificates(text)?, key))
+        });
+        let trusted = self.trusted.as_ref().map(|path| file::read(path, certificates));
+        Ok(Keys { own: own.transpose()?, trusted: trusted.transpose()?.unwrap_or_default() })
+    }
+}
+
+/// At least one.
+pub(crate) fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
+    all.ok().filter(|all| !all.is_empty()).ok_or(TlsError::Missing("certificate"))
+}
+
+pub(crate) fn private_key(text: &str) -> Result<PrivateKeyDer<'static>, TlsError> {
+    PrivateKeyDer::from_pem_slice(text.as_bytes())
+        .map_err(|_| TlsError::Missing("unencrypted private key"))
+}
+
+pub(crate) fn certified(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+) -> Result<Arc<CertifiedKey>, TlsError> {
+    let first = Certificate::parse(&chain[0]).ok_or(TlsError::Missing("certificate"))?;
+    if !first.is_valid_now() {
+        let [from, until] = [first.from, first.until]
+            .map(|time| format!("{} {} UTC", time.datetime().date(), time.datetime().time()));
+        return Err(TlsError::NotNow { from, until });
+    }
+    match CertifiedKey::from_der(chain, key, &PROVIDER) {
+        Err(rustls::Error::InconsistentKeys(_)) => Err(TlsError::Mismatch),
+        certified => Ok(Arc::new(certified?)),
+    }
+}

@@ -1,0 +1,39 @@
+//! Certificates, and connections that are encrypted with them.
+//!
+//! ```text
+//!   Authority ─┐             ┌─ Acceptor ── Listener ─┐
+//!   KeyFiles ──┼──▶ Keys ────┤                        ├──▶ Stream, with the Subject at its other end
+//!   Login ─────┘    Token ───┴─ Connector ────────────┘
+//! ```
+//!
+//! Every port of a node is a [`Listener`], encrypted or not. Keys can be replaced while it serves; open
+//! connections go on. What this protects is in `docs/security.md`.
+//!
+//! What this room must never do: fall back to plain text, take a certificate unverified, or show a
+//! secret in an error or in `Debug`.
+
+mod acceptor;
+mod authority;
+mod certificate;
+mod connector;
+mod error;
+mod file;
+mod keys;
+mod listener;
+mod login;
+mod stream;
+mod subject;
+mod token;
+mod verifiers;
+
+pub use acceptor::{Acceptor, Doorkeeper, Pass};
+pub use authority::{Authority, NewKey};
+pub use connector::Connector;
+pub use error::{TlsError, explain};
+pub use file::{write_public, write_secret};
+pub use keys::{KeyFiles, Keys, Protocol};
+pub use listener::Listener;
+pub use login::Login;
+pub use stream::Stream;
+pub use subject::{Role, Subject};
+pub use token::Token;

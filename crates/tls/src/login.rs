@@ -1,0 +1,39 @@
+//! The one file that a client needs. It is PEM, so that other programs take it as certificate and as
+//! key; they pass over its first line.
+
+use std::path::Path;
+
+use crate::{Keys, TlsError, file};
+
+const ENDPOINT: &str = "endpoint:";
+
+/// Where a cluster is, and the keys to it.
+#[derive(Clone)]
+pub struct Login {
+    /// Peer addresses of some nodes; none if the file does not say.
+    pub addresses: Vec<String>,
+    /// The user's certificate and the cluster's authority.
+    pub keys: Keys,
+}
+
+impl Login {
+    /// Reads what `onefold login` or a node wrote.
+    ///
+    /// # Errors
+    /// When the file is no whole login, is open to others, or has expired.
+    pub fn read(path: impl AsRef<Path>) -> Result<Self, TlsError> {
+        file::read(path.as_ref(), |text| {
+            let named = text.lines().filter_map(|line| line.strip_prefix(ENDPOINT));
+            let addresses = named.flat_map(|list| list.split(',')).map(|it| it.trim().to_owned());
+            Ok(Self { addresses: addresses.collect(), keys: Keys::from_pem(text)? })
+        })
+    }
+
+    /// Writes one; `keys` are as [`Keys::from_pem`] reads them.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub fn write(path: &Path, addresses: &[String], keys: &str) -> Result<(), TlsError> {
+        file::write_secret(path, &format!("{ENDPOINT} {}\n{keys}", addresses.join(",")))
+    }
+}

@@ -1,0 +1,144 @@
+//! A connection, encrypted or not.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsStream;
+
+use crate::{Pass, Subject};
+
+/// The library reads 4 KiB at a time, which would be a system call each.
+const READ_BYTES: usize = 32 << 10;
+
+pub(crate) fn buffered(socket: TcpStream) -> BufReader<TcpStream> {
+    BufReader::with_capacity(READ_BYTES, socket)
+}
+
+/// A connection. Unlike a socket it may hold written bytes back until it is flushed.
+pub struct Stream(Kind);
+
+enum Kind {
+    Plain(TcpStream),
+    Encrypted(Box<Encrypted>),
+}
+
+struct Encrypted {
+    tls: TlsStream<BufReader<TcpStream>>,
+    subject: Option<Subject>,
+    pass: Pass,
+}
+
+impl From<TcpStream> for Stream {
+    fn from(socket: TcpStream) -> Self {
+        Self(Kind::Plain(socket))
+    }
+}
+
+impl Stream {
+    pub(crate) fn encrypted(tls: TlsStream<BufReader<TcpStream>>) -> Self {
+        let subject =
+            tls.get_ref().1.peer_certificates().and_then(|chain| Subject::of(chain.first()?));
+        Self(Kind::Encrypted(Box::new(Encrypted { tls, subject, pass: Pass::default() })))
+    }
+
+    /// Nothing if the other side has a certificate and gets no pass for it.
+    pub(crate) fn with_pass(
+        mut self,
+        admit: impl FnOnce(&Subject) -> Option<Pass>,
+    ) -> Option<Self> {
+        if let Kind::Encrypted(encrypted) = &mut self.0
+            && let Some(subject) = &encrypted.subject
+        {
+            encrypted.pass = admit(subject)?;
+        }
+        Some(self)
+    }
+
+    /// Whether it is encrypted.
+    pub fn is_encrypted(&self) -> bool {
+        matches!(self.0, Kind::Encrypted(_))
+    }
+
+    /// Who the other side has proved to be.
+    pub fn subject(&self) -> Option<&Subject> {
+        match &self.0 {
+            Kind::Plain(_) => None,
+            Kind::Encrypted(encrypted) => encrypted.subject.as_ref(),
+        }
+    }
+
+    /// The socket below, for its addresses and options.
+    pub fn socket(&self) -> &TcpStream {
+        match &self.0 {
+            Kind::Plain(socket) => socket,
+            Kind::Encrypted(encrypted) => encrypted.tls.get_ref().0.get_ref(),
+        }
+    }
+
+    /// Pending while a read would certainly find nothing.
+    pub fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match &self.0 {
+            Kind::Plain(socket) => socket.poll_read_ready(context),
+            Kind::Encrypted(_) => Poll::Ready(Ok(())),
+        }
+    }
+}
+
+macro_rules! either {
+    ($stream:ident.$method:ident($($argument:expr),*)) => {
+        match &mut $stream.get_mut().0 {
+            Kind::Plain(socket) => Pin::new(socket).$method($($argument),*),
+            Kind::Encrypted(encrypted) => {
+                encrypted.pass.check()?;
+                Pin::new(&mut encrypted.tls).$method($($argument),*)
+            }
+        }
+    };
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Poll::Ready(match ready!(either!(self.poll_read(context, buffer))) {
+            // Many close without TLS's goodbye. The protocols above notice a message that is cut off.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
+            outcome => outcome,
+        })
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        either!(self.poll_write(context, bytes))
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        either!(self.poll_write_vectored(context, slices))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(self.poll_flush(context))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(self.poll_shutdown(context))
+    }
+}
