@@ -28,6 +28,9 @@ use crate::store::Deployment;
 /// How long another node may take to say how its replicas are.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long the store may take to show that it has a majority.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// How long a node may take to learn which services there are.
 const INFORMED_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -137,6 +140,15 @@ impl ServicesNode {
                 new.port, other.deployment.name
             ));
         }
+        if let Some((other, address)) =
+            self.list().await.iter().find_map(|it| Some((&it.name, overlap(it, new.port)?)))
+        {
+            return taken(format!(
+                "nodes that share a host add offsets to port {}, and {address} is that of the service \
+                 {other:?}; choose a port further away",
+                new.port
+            ));
+        }
         if services.len() >= SERVICES_MAX {
             let reason = format!("there are {SERVICES_MAX} services already, which is the most");
             return Err(refuse(RemoteCode::Overloaded, reason));
@@ -216,6 +228,7 @@ impl ServicesNode {
     pub(crate) async fn list(&self) -> Vec<ServiceInfo> {
         let context = &self.keeper.context;
         let nodes = self.keeper.neighbourhood.lock().nodes.clone();
+        let count = nodes.len();
         let asking =
             nodes.into_iter().filter(|node| *node != context.node).map(|node| async move {
                 let call =
@@ -226,6 +239,15 @@ impl ServicesNode {
             join_all(asking).await.into_iter().flatten().collect();
         reports.insert(context.node, self.reports());
         let services = self.keeper.catalog.get();
+        // A primary that cannot reach the store is there, and answers nobody.
+        if let Some(name) = services.keys().next().filter(|_| reports.len() < count)
+            && !matches!(
+                tokio::time::timeout(MAJORITY_TIMEOUT, context.store.view(name)).await,
+                Ok(Ok(_))
+            )
+        {
+            reports.values_mut().flatten().for_each(|report| report.running = None);
+        }
         services.values().map(|known| info(known, &reports)).collect()
     }
 
@@ -252,6 +274,7 @@ impl ServicesNode {
             let ports = self.ports.get();
             MemberReport {
                 service: name.clone(),
+                module: member.as_ref().and_then(|member| member.module()),
                 running: member.map(|member| member.report()),
                 endpoint: ports.and_then(|it| it.endpoint(self.keeper.context.node, name, known)),
             }
@@ -344,6 +367,16 @@ impl ServicesNode {
     }
 }
 
+/// An address of a service that some node would also take for another one at `port`.
+fn overlap(service: &ServiceInfo, port: u16) -> Option<String> {
+    service.endpoints.iter().find_map(|endpoint| {
+        let (host, taken) = endpoint.address.rsplit_once(':')?;
+        let offset = taken.parse::<u16>().ok()?.checked_sub(service.port)?;
+        let wanted = format!("{host}:{}", port.checked_add(offset)?);
+        service.endpoints.iter().any(|it| it.address == wanted).then_some(wanted)
+    })
+}
+
 fn no_such(name: &str) -> RemoteError {
     let reason =
         format!("there is no service {name:?}; `onefold service list` shows those there are");
@@ -384,7 +417,7 @@ fn info(known: &Known, reports: &BTreeMap<NodeId, Vec<MemberReport>>) -> Service
     };
     let running = of(&view.primary).and_then(|report| report.running.clone());
     let running = running.map(|report| ServiceReport { fail_overs: *fail_overs, ..report });
-    let state = match (&running, view.backup) {
+    let state = match (&running, view.backup.filter(|node| reports.contains_key(node))) {
         _ if view.epoch.0 == 0 => ServiceState::Starting,
         (None, _) => ServiceState::Unavailable,
         (Some(_), Some(_)) => ServiceState::Protected,
@@ -397,7 +430,7 @@ fn info(known: &Known, reports: &BTreeMap<NodeId, Vec<MemberReport>>) -> Service
         mode: deployment.mode,
         port: deployment.port,
         protocol: deployment.protocol,
-        module: deployment.module,
+        module: of(&view.primary).and_then(|report| report.module).unwrap_or(deployment.module),
         deployed: deployment.deployed,
         epoch: view.epoch,
         primary: view.primary,

@@ -61,5 +61,7 @@ pub(crate) struct MemberReport {
     pub(crate) service: String,
     /// Of the primary only.
     pub(crate) running: Option<ServiceReport>,
+    /// Not the deployment's if it began anew from a snapshot that is older than its upgrade.
+    pub(crate) module: Option<ModuleId>,
     pub(crate) endpoint: Option<ServiceEndpoint>,
 }

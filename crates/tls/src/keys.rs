@@ -79,8 +79,10 @@ impl Keys {
         Some(Certificate::parse(self.chain()?.first()?)?.until.datetime().unix_timestamp())
     }
 
-/// The authorities that are trusted.
-pub fn trusted_pem(&self) -> String { self.trusted.iter().map(|authority| pem("CERTIFICATE", authority)).collect() }
+    /// The authorities that are trusted.
+    pub fn trusted_pem(&self) -> String {
+        self.trusted.iter().map(|authority| pem("CERTIFICATE", authority)).collect()
+    }
 
     fn chain(&self) -> Option<&[CertificateDer<'static>]> {
         Some(&self.own.as_ref()?.cert)

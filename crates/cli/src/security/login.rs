@@ -40,9 +40,9 @@ pub async fn run(arguments: LoginArgs, named: Option<&Path>, format: Format) -> 
     let certificates = redeem(&token, Claimant::User(key.public().to_vec())).await?;
     Login::write(&path, &token.addresses, &(certificates + &key.secret_pem()))?;
     let keys = Login::read(&path)?.keys;
-// etcdctl takes no file of authorities that has a key in it.
-write_public(&path.with_extension("ca.pem"), &keys.trusted_pem())?;
-let subject = keys.subject().context("the certificate names nobody")?;
+    // etcdctl takes no file of authorities that has a key in it.
+    write_public(&path.with_extension("ca.pem"), &keys.trusted_pem())?;
+    let subject = keys.subject().context("the certificate names nobody")?;
     let text = format!("logged in as {}; the login is {}", subject.name, path.display());
     let login = path.display().to_string();
     print_outcome(

@@ -167,6 +167,21 @@ fn what_a_program_read_of_the_cluster_comes_back_from_an_increment_and_a_large_r
 }
 
 #[test]
+fn ports_do_not_overlap_and_without_a_majority_nobody_is_said_to_serve() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster = LocalCluster::start(folder.path(), 3);
+    Service::deploy(&mut cluster, "one", &[COUNTER]);
+    let next = (cluster.base_port() + 61).to_string();
+    let refused = cluster.run(&["service", "deploy", COUNTER, "--name", "two", "--port", &next]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("further away"), "{refused:?}");
+    cluster.act("kill", 2);
+    cluster.act("kill", 3);
+    let status = cluster.run(&["service", "status", "one"]);
+    assert!(String::from_utf8_lossy(&status.stdout).contains("unavailable"), "{status:?}");
+    assert_eq!(status.status.code(), Some(1));
+}
+
+#[test]
 fn what_cannot_be_deployed_is_refused_with_the_reason() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 1);

@@ -114,6 +114,7 @@ pub(super) struct Counts {
     pub(super) connections: AtomicU64,
     pub(super) faults: AtomicU64,
     pub(super) snapshot_ms: AtomicU64,
+    pub(super) module: Mutex<Option<ModuleId>>,
 }
 
 /// A replica of a service. Cheap to clone behind its `Arc`.
@@ -399,6 +400,11 @@ impl Member {
     /// When the state was last written to the cluster's files.
     pub(crate) fn note_snapshot(&self, at: Timestamp) {
         self.counts.snapshot_ms.store(at.get(), Ordering::Relaxed);
+    }
+
+    /// The module that runs.
+    pub(crate) fn module(&self) -> Option<ModuleId> {
+        *self.counts.module.lock()
     }
 
     /// What this replica says of itself.

@@ -339,7 +339,11 @@ impl Runner {
         let position = self.make(Cause::Upgrade { module })?;
         let has_failed = self.member.counts.faults.load(Ordering::Relaxed) > faults;
         let reason = || self.member.lines().pop().map(|line| line.text).unwrap_or_default();
-        let _ = answer.send(if has_failed { Err(reason()) } else { Ok(position) });
+        let outcome = if has_failed { Err(reason()) } else { Ok(position) };
+        // So that undoing a later fault does not repeat the upgrade.
+        self.checkpoint()?;
+        self.count();
+        let _ = answer.send(outcome);
         self.flush()
     }
 
@@ -416,6 +420,7 @@ impl Runner {
 
     fn count(&self) {
         let counts = &self.member.counts;
+        *counts.module.lock() = Some(self.service.base().state.module());
         counts.position.store(self.service.mark().position.0, Ordering::Relaxed);
         counts.connections.store(self.service.channels() as u64, Ordering::Relaxed);
     }
