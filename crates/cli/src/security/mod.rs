@@ -4,6 +4,7 @@ pub mod flags;
 pub mod login;
 pub mod users;
 
+use std::ffi::OsString;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -18,6 +19,19 @@ pub struct TokenArgs {
     /// How long the token can be used, such as 90s or 24h; at most a week.
     #[arg(long, default_value = "1h", value_name = "TIME", value_parser = token_lifetime)]
     pub valid_for: Duration,
+}
+
+/// Refuses a token where it is often put by mistake, before an error quotes it.
+pub fn check_token_places(arguments: &[OsString]) -> anyhow::Result<()> {
+    let is_misplaced = |pair: &[OsString]| {
+        ["login", "start", "--join", "--login", "--endpoint"].iter().any(|word| pair[0] == *word)
+            && pair[1].to_string_lossy().parse::<onefold_tls::Token>().is_ok()
+    };
+    ensure!(
+        !arguments.windows(2).any(is_misplaced),
+        "a token belongs in ONEFOLD_TOKEN, or after --token"
+    );
+    Ok(())
 }
 
 fn token_lifetime(text: &str) -> anyhow::Result<Duration> {

@@ -79,6 +79,12 @@ async fn add(node: &Node, user: User) -> Result<Record, RemoteError> {
             "a user is named with 1 to {NAME_CHARACTERS_MAX} letters, digits, -, _, . or @"
         ));
     }
+    if name == "root" && user.role != Role::Admin {
+        return invalid(
+            "root may do everything at the etcd API; choose another name, or the role admin"
+                .to_owned(),
+        );
+    }
     if user.role == Role::Node {
         return invalid("nodes are no users; run `onefold node invite`".to_owned());
     }

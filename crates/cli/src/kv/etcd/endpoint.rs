@@ -155,7 +155,10 @@ async fn connect(address: &str, tls: Option<Connector>) -> anyhow::Result<Channe
                 .await
         }
     };
-    channel.with_context(|| format!("cannot connect to the etcd at {address}; is it running?"))
+    channel.map_err(|error| {
+        let cause = anyhow::Error::new(error).root_cause().to_string();
+        anyhow::anyhow!("cannot connect to the etcd at {address}: {cause}; is it running?")
+    })
 }
 
 async fn dial(tls: Connector, address: String) -> std::io::Result<TokioIo<onefold_tls::Stream>> {

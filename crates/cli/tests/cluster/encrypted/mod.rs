@@ -20,6 +20,7 @@ fn a_token_lets_one_node_in_and_nobody_else() {
     site.refuses(&fourth("--token $(<token2)"), "used already");
     site.refuses(&fourth("--token $(head -c 70 token2)"), "no whole token");
     site.refuses(&fourth("--token $(onefold user add ann)"), "is for a login");
+    site.refuses(&fourth("--join $(<token2)"), "a token belongs in");
     site.refuses(&fourth("--join $PEER1"), "that node is encrypted");
     site.refuses("onefold status --login none --endpoint $PEER1", "onefold login");
     site.until("(onefold login --login x <brief 2>&1 || true) | grep expired");
@@ -52,6 +53,7 @@ fn users_may_do_what_their_role_says_until_they_are_removed() {
         site.refuses(&format!("onefold --login operator {verb}"), "role operator does not allow");
     }
     site.refuses("onefold --login client status", "role client does not allow");
+    site.refuses("onefold user add root", "choose another name");
     site.refuses("onefold user add client --role admin", "another role");
     if has(&["etcdctl"]) {
         site.must(&format!(
