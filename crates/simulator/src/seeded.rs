@@ -67,7 +67,16 @@ impl<R, Bug: Copy> Simulation<R, Bug> {
 
     /// After how many seeds, and by which invariant, a bug is found; `None` if not within so many.
     pub fn find(&self, bug: Bug, seeds: u64) -> Option<(u64, &'static str)> {
-        (0..seeds).find_map(|seed| {
+        self.find_among(bug, 0..seeds)
+    }
+
+    /// The same with these seeds, in their order; the count is one more than the seed that finds it.
+    pub fn find_among(
+        &self,
+        bug: Bug,
+        mut seeds: impl Iterator<Item = u64>,
+    ) -> Option<(u64, &'static str)> {
+        seeds.find_map(|seed| {
             let failure = self.run(seed, Some(bug), Trace::hashed()).err()?;
             // It must be the bug that was found.
             self.run(seed, None, Trace::hashed()).ok()?;

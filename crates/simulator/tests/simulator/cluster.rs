@@ -70,5 +70,12 @@ const RARE: [Sabotage; 7] = [
 
 #[test]
 fn every_common_bug_put_in_on_purpose_is_found() {
-    seeds::find_bugs(&cluster::SIMULATION, &RARE, SEEDS_TO_FIND_A_BUG);
+    let hints = [
+        (Sabotage::ForgetVote, 17),
+        (Sabotage::HardStateLostWithCompaction, 27),
+        (Sabotage::JumpsEndSessions, 27),
+        (Sabotage::StallEndsLeases, 13),
+        (Sabotage::WatchForgetsAtElection, 30),
+    ];
+    seeds::find_bugs(&cluster::SIMULATION, &RARE, &hints, SEEDS_TO_FIND_A_BUG);
 }

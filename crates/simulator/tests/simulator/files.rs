@@ -1,6 +1,6 @@
 //! Random and fixed seeds of the write path of files, each run twice.
 
-use onefold_simulator::files::{self, Branch};
+use onefold_simulator::files::{self, Branch, Sabotage};
 
 use crate::seeds;
 
@@ -44,5 +44,6 @@ const SEEDS_TO_FIND_A_BUG: u64 = 200;
 
 #[test]
 fn every_bug_put_in_on_purpose_is_found() {
-    seeds::find_bugs(&files::SIMULATION, &[], SEEDS_TO_FIND_A_BUG);
+    let hints = [(Sabotage::SealBelowCommitted, 56), (Sabotage::CopyUnverified, 22)];
+    seeds::find_bugs(&files::SIMULATION, &[], &hints, SEEDS_TO_FIND_A_BUG);
 }

@@ -30,13 +30,16 @@ pub(crate) fn run_all<T: Summary, Bug: Copy>(
 }
 
 /// Puts in one bug after the other, but for the rare ones. Each must be found within so many seeds.
+/// `hints` are seeds to try first: an outdated one only costs time.
 pub(crate) fn find_bugs<R, Bug: Copy + Debug + PartialEq>(
     world: &Simulation<R, Bug>,
     rare: &[Bug],
+    hints: &[(Bug, u64)],
     seeds: u64,
 ) {
     let is_missed = |bug: &&Bug| {
-        let finding = world.find(**bug, seeds);
+        let first = hints.iter().filter(|(of, _)| of == *bug).map(|(_, seed)| *seed);
+        let finding = world.find_among(**bug, first.chain(0..seeds));
         println!("{bug:?}: {finding:?}");
         finding.is_none()
     };
