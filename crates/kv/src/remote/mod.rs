@@ -51,6 +51,7 @@ pub(crate) fn error_of_call(error: CallError) -> KvError {
             }
             (None, RemoteCode::Overloaded) => KvError::Overloaded { reason },
             (None, RemoteCode::DeadlineExceeded) => KvError::TimedOut { reason },
+            (None, RemoteCode::Denied) => crate::AuthError::PermissionDenied.into(),
             (None, _) => KvError::Internal { reason },
         },
         CallError::Overloaded { .. } => KvError::Overloaded { reason },

@@ -49,7 +49,8 @@ fn users_may_do_what_their_role_says_until_they_are_removed() {
     let site = Site::of_three("");
     site.must("for role in admin operator client; do onefold user add $role --role $role | onefold login --login $role; done");
     site.must("onefold --login admin kv put a 1; onefold --login operator node list");
-    for verb in ["kv get a", "fs ls /", "mr list", "s3 key create", "node invite", "user add eve"] {
+    site.refuses("onefold --login operator kv get a", "permi");
+    for verb in ["fs ls /", "mr list", "s3 key create", "node invite", "user add eve"] {
         site.refuses(&format!("onefold --login operator {verb}"), "role operator does not allow");
     }
     site.refuses("onefold --login client status", "role client does not allow");
