@@ -8,9 +8,9 @@ use onefold_simulator::{
 use crate::seeds;
 
 /// Seeds that the ordinary test run draws; `ONEFOLD_SIM_SEEDS` overrides it.
-const SEEDS: u64 = 1000;
+const SEEDS: u64 = 100;
 
-/// With fewer seeds than this, a rare branch may be missed by chance.
+/// Fixed seeds that take every rare branch.
 const SEEDS_FOR_COVERAGE: u64 = 1000;
 
 fn run_all(seeds: impl Iterator<Item = u64>) -> Coverage {
@@ -27,18 +27,15 @@ fn run_all(seeds: impl Iterator<Item = u64>) -> Coverage {
 #[test]
 fn random_seeds_hold() {
     let seeds = seeds::random("raft", "ONEFOLD_SIM_SEEDS", SEEDS);
-    let coverage = run_all(seeds.clone());
-    println!("{coverage}");
-    if seeds.end - seeds.start >= SEEDS_FOR_COVERAGE {
-        let missed: Vec<_> = coverage.missed().into_iter().map(raft::Branch::name).collect();
-        assert!(missed.is_empty(), "never taken in seeds {seeds:?}: {missed:?}");
-    }
+    println!("{}", run_all(seeds));
 }
 
 /// The same seeds in every run, so that a change which breaks them is seen at once.
 #[test]
-fn fixed_seeds_hold() {
-    run_all(0..100);
+fn fixed_seeds_hold_and_take_every_branch() {
+    let missed = run_all(0..SEEDS_FOR_COVERAGE).missed();
+    let missed: Vec<_> = missed.into_iter().map(raft::Branch::name).collect();
+    assert!(missed.is_empty(), "never: {missed:?}");
 }
 
 #[test]
