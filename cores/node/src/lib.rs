@@ -16,6 +16,7 @@ extern crate alloc;
 pub mod api;
 #[cfg(feature = "node")]
 pub mod catalog;
+pub mod grants;
 #[cfg(feature = "node")]
 pub mod placement;
 #[cfg(feature = "node")]

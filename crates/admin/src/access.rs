@@ -3,12 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_node_core::grants::{Grant, Rights};
 use onefold_tls::{Connector, Role, Token};
 use onefold_transport::{
     AnyNode, Attempts, CallError, Class, Identity, IdentityCell, Limits, Peers, Persistence,
     methods,
 };
 use serde::{Deserialize, Serialize};
+
+use crate::{NewS3Key, S3Key};
 
 /// Longest time for which a token can be valid.
 pub const TOKEN_LIFETIME_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -20,6 +23,7 @@ methods! {
     /// Makes a token for one node, valid for so long.
     350 pub InviteNode "node.invite" Duration => String;
     /// Adds a user unless there is that one, and makes a token for one login, valid for so long.
+    /// Without an authority of the cluster's own, the token is empty.
     351 pub AddUser "user.add" (User, Duration) => String;
     /// Lists the users, by name.
     352 pub ListUsers "user.list" () => Vec<User>;
@@ -27,6 +31,55 @@ methods! {
     353 pub RemoveUser "user.remove" String => bool;
     /// Uses a token up. A node gets the authority, a user a certificate, as PEM.
     354 pub Redeem "token.redeem" Claim => String;
+    /// Changes what a user or a group has.
+    355 pub ChangeRights "rights.change" (Holder, RightsChange) => ();
+    /// Users and groups with what they have, a page of those after the given one.
+    356 pub ListRights "rights.list" Option<Holder> => Vec<HolderInfo>;
+    /// Removes a group; says whether there was one.
+    357 pub RemoveGroup "group.remove" String => bool;
+    /// Creates an access key that may do what its user may.
+    358 pub CreateUserKey "s3.user_key_create" (String, NewS3Key) => S3Key;
+}
+
+/// Who has rights, by name.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Holder {
+    /// A user.
+    User(String),
+    /// A group, and so each of its members.
+    Group(String),
+}
+
+/// What can be changed about a holder. Each may be done twice.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RightsChange {
+    /// Adds grants.
+    Grant(Vec<Grant>),
+    /// Takes these very grants away.
+    Revoke(Vec<Grant>),
+    /// Sets or removes the policy.
+    Policy(Option<String>),
+    /// Adds users to a group, which exists from then on.
+    Join(Vec<String>),
+    /// Takes users out of it.
+    Leave(Vec<String>),
+}
+
+/// A user or a group, with all that it has.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct HolderInfo {
+    /// Who.
+    pub holder: Holder,
+    /// A user's role.
+    pub role: Option<Role>,
+    /// What was given to it, and not to its groups.
+    pub rights: Rights,
+    /// A user's groups, or a group's users.
+    pub memberships: Vec<String>,
+    /// A user's access keys.
+    pub access_keys: Vec<String>,
 }
 
 /// A person or program that can log in.

@@ -9,9 +9,11 @@ mod cluster;
 mod keys;
 mod services;
 mod status;
+mod upgrade;
 
 pub use access::{
-    AddUser, Claim, Claimant, InviteNode, ListUsers, Redeem, RemoveUser, TOKEN_LIFETIME_MAX, User,
+    AddUser, ChangeRights, Claim, Claimant, CreateUserKey, Holder, HolderInfo, InviteNode,
+    ListRights, ListUsers, Redeem, RemoveGroup, RemoveUser, RightsChange, TOKEN_LIFETIME_MAX, User,
     redeem,
 };
 pub use cluster::{
@@ -24,9 +26,11 @@ pub use keys::{
     RemoveS3Key, S3Account, S3Key, S3KeyName, SetObjectOwnership,
 };
 pub use onefold_node_core::api::*;
+pub use onefold_node_core::grants::{Access, Grant, Kind, Rights};
 pub use onefold_pair::{Epoch, Mode, ModuleId, Position};
 pub use services::{
     DeployService, GetServiceLog, ListServices, MoveService, NewService, Protocol, RemoveService,
     ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport, ServiceState, UpgradeService,
 };
 pub use status::{ClusterStatus, NodeReport};
+pub use upgrade::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, Upgrade};

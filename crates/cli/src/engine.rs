@@ -10,18 +10,21 @@ use onefold_services::Compiled;
 /// Compiles modules. It costs nothing until the first service comes.
 pub struct LazyEngine {
     engine: OnceLock<Engine>,
-    folder: PathBuf,
+    folder: Option<PathBuf>,
 }
 
 impl LazyEngine {
-    /// An engine that keeps what it compiled in a folder of its own.
-    pub fn new(folder: PathBuf) -> Self {
+    /// An engine that keeps what it compiled in a folder of its own, if it has one.
+    pub fn new(folder: Option<PathBuf>) -> Self {
         Self { engine: OnceLock::new(), folder }
     }
 
     fn engine(&self) -> &Engine {
         self.engine.get_or_init(|| {
-            let engine = Engine::with_folder(Limits::default(), self.folder.clone());
+            let engine = match self.folder.clone() {
+                Some(folder) => Engine::with_folder(Limits::default(), folder),
+                None => Engine::new(Limits::default()),
+            };
             if let Some(reason) = engine.untracked() {
                 tracing::warn!("services with much memory will pause now and then: {reason}");
             }

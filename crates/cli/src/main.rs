@@ -30,6 +30,7 @@ mod status;
 mod store_options;
 mod torture;
 mod transfer;
+mod upgrade;
 mod waiting;
 
 use std::io::{IsTerminal, Write};
@@ -149,9 +150,15 @@ enum Command {
     Node(node::NodeCommand),
     /// Turn a token into a login for an encrypted cluster.
     Login(security::login::LoginArgs),
-    /// Add, list and remove who can log in.
+    /// Add and remove users, and say what they may do.
     #[command(subcommand)]
     User(security::users::UserCommand),
+    /// Give rights to several users at once.
+    #[command(subcommand)]
+    Group(security::users::GroupCommand),
+    /// Switch on a new release once every node has it.
+    #[command(subcommand)]
+    Upgrade(upgrade::UpgradeCommand),
     /// Read and write the key-value store.
     Kv(kv::KvArgs),
     /// Work with files; a path is /BUCKET/KEY.
@@ -179,6 +186,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    onefold_sandbox::serve_as_helper();
     let cli = match parse(std::env::args_os().collect()) {
         Ok(cli) => cli,
         Err(error) => return fail(&error, 2),
@@ -250,7 +258,7 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
     match command {
         Command::Demo(arguments) => return demo::run(arguments).await,
         Command::Dev(arguments) => dev::run(arguments, global.format()).await?,
-        Command::Start(arguments) => start::run(*arguments).await?,
+        Command::Start(arguments) => start::run(*arguments, global.config.clone()).await?,
         Command::Status => return status::run(&global.client().await?, global.format()).await,
         Command::Node(command) => node::run(command, global).await?,
         Command::Login(arguments) => {
@@ -258,6 +266,12 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         }
         Command::User(command) => {
             security::users::run(command, &global.client().await?, global.format()).await?
+        }
+        Command::Group(command) => {
+            security::users::run_group(command, &global.client().await?, global.format()).await?
+        }
+        Command::Upgrade(command) => {
+            upgrade::run(command, &global.client().await?, global.format()).await?
         }
         Command::Kv(command) => {
             return kv::run(command, &global.client().await?, global.format()).await;

@@ -20,6 +20,7 @@ use onefold_mapreduce::{
 
 use crate::Global;
 use crate::output::{Format, Progress, Unit, bytes, print_json, print_rows, time};
+use crate::security::jobs::DemandArgs;
 use crate::waiting::interrupted;
 
 /// What can be done with jobs.
@@ -131,6 +132,8 @@ pub struct RunArgs {
     /// Give up an attempt that makes no progress for so long.
     #[arg(long, env = "ONEFOLD_TASK_TIMEOUT", value_name = "SECONDS")]
     task_timeout: Option<u64>,
+    #[command(flatten)]
+    sandbox: DemandArgs,
 
     /// Submit the job and don't wait for it.
     #[arg(long, env = "ONEFOLD_DETACH")]
@@ -240,7 +243,9 @@ fn row(job: &JobSummary) -> Vec<String> {
 async fn run_job(arguments: RunArgs, global: &Global) -> anyhow::Result<ExitCode> {
     let (local, detach) = (arguments.local, arguments.detach);
     let files = [arguments.file.as_slice(), &arguments.files].concat();
+    let demands = arguments.sandbox.demands();
     let mut spec = spec(arguments, global.output_path())?;
+    spec.set_demands(&demands);
     if local {
         side_files::add_local(&mut spec, &files)?;
         return conclude(&run_local(spec).await?, global.format());

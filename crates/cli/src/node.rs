@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use clap::Subcommand;
 use onefold_admin::{NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat, group_name};
 use onefold_client::Client;
-use onefold_node::{Repair, RepairOptions, repair_as};
+use onefold_node::{Repair, RepairOptions, SecurityConfig, repair_as};
 use onefold_tls::{Connector, Protocol};
 use onefold_types::NodeId;
 
@@ -123,8 +123,10 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
         }
         // The folder names the other nodes, and its own, which `--endpoint` may mean, does not run.
         NodeCommand::Repair { data_dir, renew, force } => {
+            let own = Some(SecurityConfig::admin_login(&data_dir))
+                .filter(|it| it.is_symlink() && it.exists());
             let named =
-                global.login.as_deref().map_or(Ok(None), |it| login::find(Some(it), None))?;
+                global.login.clone().or(own).map_or(Ok(None), |it| login::find(Some(&it), None))?;
             let login = named.map(|it| Connector::new(Protocol::Peer, &it.keys)).transpose()?;
             let repaired = repair_as(login, &data_dir, RepairOptions { renew, force }).await?;
             tell_repair(format, &data_dir, &repaired)

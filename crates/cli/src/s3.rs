@@ -1,15 +1,17 @@
 //! `onefold s3`: access keys of the S3 API.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use clap::Subcommand;
-use onefold_admin::{NewAccountKey, NewS3Key, S3Account, S3KeyName};
-use onefold_client::Client;
+use onefold_admin::{Holder, NewAccountKey, NewS3Key, S3Account, S3KeyName};
+use onefold_client::{Client, ClientError, RemoteCode};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::output::{Format, print_json, print_outcome, print_rows};
+use crate::security::users::read_policy;
 
 /// What can be managed.
 #[derive(Subcommand)]
@@ -45,7 +47,7 @@ pub enum KeyCommand {
         #[arg(long, env = "ONEFOLD_ACCESS_KEY")]
         access_key: Option<String>,
         /// The secret; drawn at random without it.
-        #[arg(long, env = "ONEFOLD_SECRET_KEY")]
+        #[arg(long, env = "ONEFOLD_SECRET_KEY", hide_env_values = true)]
         secret_key: Option<String>,
         /// Valid for connections from the node's own machine only.
         #[arg(long, env = "ONEFOLD_LOOPBACK_ONLY")]
@@ -63,6 +65,9 @@ pub enum KeyCommand {
         /// theirs by a bucket policy or an ACL.
         #[arg(long, env = "ONEFOLD_ACCOUNT", value_name = "NAME")]
         account: Option<String>,
+        /// The user whose rights it has. Who is no administrator always gets a key of its own.
+        #[arg(long, value_name = "NAME", conflicts_with = "account")]
+        user: Option<String>,
     },
     /// List the keys, without their secrets.
     List,
@@ -79,6 +84,7 @@ struct Listed {
     #[serde(flatten)]
     key: S3KeyName,
     account: String,
+    user: Option<String>,
 }
 
 /// Runs the verb.
@@ -111,16 +117,15 @@ pub async fn run(command: S3Command, client: &Client, format: Format) -> anyhow:
             bucket,
             policy,
             account,
+            user,
         } => {
             let policy = match policy {
-                Some(file) => Some(
-                    std::fs::read_to_string(&file)
-                        .with_context(|| format!("the policy {} cannot be read", file.display()))?,
-                ),
+                Some(file) => Some(read_policy(&file)?),
                 None => (read_only || !bucket.is_empty()).then(|| limits(read_only, &bucket)),
             };
             let new = NewS3Key { access_key, secret_key, loopback_only, policy };
             let key = match account {
+                None if let Some(user) = &user => client.create_user_key(user, new).await?,
                 None => client.create_s3_key(new).await?,
                 Some(account) => {
                     client.create_account_key(NewAccountKey { account, key: new }).await?
@@ -137,13 +142,25 @@ pub async fn run(command: S3Command, client: &Client, format: Format) -> anyhow:
                     accounts.find(|account| account.access_keys.contains(&key.access_key));
                 account.map(|account| account.name.clone()).unwrap_or_default()
             };
+            let mut users = users_of_keys(client).await?;
             let keys = client.s3_keys().await?.into_iter();
-            let keys: Vec<_> = keys.map(|key| Listed { account: account_of(&key), key }).collect();
+            let keys: Vec<_> = keys
+                .map(|key| Listed {
+                    account: account_of(&key),
+                    user: users.remove(&key.access_key),
+                    key,
+                })
+                .collect();
             let head = ["access key", "valid", "may do", "account"];
-            print_rows(format, &head, &keys, |Listed { key, account }| {
+            print_rows(format, &head, &keys, |Listed { key, account, user }| {
                 let valid = if key.loopback_only { "on loopback" } else { "everywhere" };
                 let may = if key.policy.is_some() { "what its policy says" } else { "everything" };
-                vec![key.access_key.clone(), valid.to_owned(), may.to_owned(), account.clone()]
+                vec![
+                    key.access_key.clone(),
+                    valid.to_owned(),
+                    user.as_ref().map_or(may.to_owned(), |user| format!("at most what {user} may")),
+                    account.clone(),
+                ]
             })?;
         }
         KeyCommand::Remove { access_key } => {
@@ -153,6 +170,23 @@ pub async fn run(command: S3Command, client: &Client, format: Format) -> anyhow:
         }
     }
     Ok(())
+}
+
+async fn users_of_keys(client: &Client) -> Result<BTreeMap<String, String>, ClientError> {
+    let holders = match client.rights().await {
+        // A node of the release before.
+        Err(ClientError::Call(error)) if error.remote_code() == Some(RemoteCode::Unsupported) => {
+            Vec::new()
+        }
+        found => found?,
+    };
+    Ok(holders
+        .into_iter()
+        .flat_map(|it| {
+            let (Holder::User(name) | Holder::Group(name)) = it.holder;
+            it.access_keys.into_iter().map(move |key| (key, name.clone()))
+        })
+        .collect())
 }
 
 /// A policy that allows only reading, or only some buckets.

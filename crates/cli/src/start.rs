@@ -143,10 +143,14 @@ pub struct StartArgs {
 
     #[command(flatten)]
     security: SecurityArgs,
+    /// The file of `--config`, which may hold a token.
+    #[arg(skip)]
+    settings: Option<PathBuf>,
 }
 
 /// Runs the verb.
-pub async fn run(arguments: StartArgs) -> anyhow::Result<()> {
+pub async fn run(arguments: StartArgs, settings: Option<PathBuf>) -> anyhow::Result<()> {
+    let arguments = StartArgs { settings, ..arguments };
     let config = config(&arguments)?;
     let shutdown = CancellationToken::new();
     stop_on_signals(shutdown.clone(), arguments.stop_with_stdin)?;
@@ -202,7 +206,10 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
     ] {
         is_exposed |= !is_loopback(split(address).context(flag)?.0);
     }
-    let security = arguments.security.config(is_exposed)?;
+    let security =
+        arguments.security.config(is_exposed, &arguments.data_dir, &arguments.settings)?;
+    // Compiled code would lie there in the clear.
+    let compiled = security.at_rest.is_none().then(|| arguments.data_dir.join("services/compiled"));
     urls.into_iter().flatten().try_for_each(|url| check_scheme(url, &security))?;
     let join = match &security.encryption {
         Encryption::Invited(token) => [&token.addresses[..], &arguments.join].concat(),
@@ -234,7 +241,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         kv: arguments.store.options()?,
         keyspace_port_offset: arguments.keyspace_port_offset,
         create_initial_s3_key: !arguments.no_initial_s3_key,
-        engine: Some(Arc::new(LazyEngine::new(arguments.data_dir.join("services/compiled")))),
+        engine: Some(Arc::new(LazyEngine::new(compiled))),
     };
     ensure!(
         config.copy_bytes_per_second == 0 || config.copy_bytes_per_second >= COPY_RATE_MIN,

@@ -28,13 +28,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::{
-    AddNode, AddUser, ClusterStatus, CreateAccountKey, CreateKeyspace, CreateS3Key, DeleteKeyspace,
-    DeployService, DrainNode, FindKeyspace, GetClusterStatus, GetMembers, GetServiceLog,
-    Invitation, InviteNode, KeyspaceInfo, LimitsChange, ListKeyspaces, ListNodes, ListS3Accounts,
+    AddNode, AddUser, ChangeRights, ClusterStatus, CreateAccountKey, CreateKeyspace, CreateS3Key,
+    CreateUserKey, DeleteKeyspace, DeployService, DrainNode, FindKeyspace, FinishUpgrade,
+    GetClusterStatus, GetMembers, GetServiceLog, GetUpgrade, Holder, HolderInfo, Invitation,
+    InviteNode, KeyspaceInfo, LimitsChange, ListKeyspaces, ListNodes, ListRights, ListS3Accounts,
     ListS3Keys, ListServices, ListUsers, MoveService, NewAccountKey, NewKeyspace, NewNode,
-    NewS3Key, NewService, NodeDrain, NodeInfo, NodeRemoval, RemoveNode, RemoveS3Key, RemoveService,
-    RemoveUser, S3Account, S3Key, S3KeyName, ScrubFiles, ServiceInfo, ServiceLine, SetKeyspace,
-    SetObjectOwnership, UpgradeService, User,
+    NewS3Key, NewService, NodeDrain, NodeInfo, NodeRemoval, RemoveGroup, RemoveNode, RemoveS3Key,
+    RemoveService, RemoveUser, RightsChange, S3Account, S3Key, S3KeyName, ScrubFiles, ServiceInfo,
+    ServiceLine, SetKeyspace, SetObjectOwnership, Upgrade, UpgradeService, User,
 };
 use onefold_files::{NativeFiles, RemoteFiles};
 use onefold_kv::{Kv, RemoteKv};
@@ -284,6 +285,65 @@ impl Client {
     /// When the cluster has no authority of its own or refuses it, or no node answers.
     pub async fn remove_user(&self, name: &str) -> Result<bool, ClientError> {
         self.ask::<RemoveUser>(&name.to_owned()).await
+    }
+
+    /// Changes what a user or a group has.
+    ///
+    /// # Errors
+    /// When the cluster refuses it, or no node answers.
+    pub async fn change_rights(
+        &self,
+        holder: Holder,
+        change: RightsChange,
+    ) -> Result<(), ClientError> {
+        self.ask::<ChangeRights>(&(holder, change)).await
+    }
+
+    /// Users, then groups, with what they have. Who is no administrator gets its own.
+    ///
+    /// # Errors
+    /// When the cluster refuses it, or no node answers.
+    pub async fn rights(&self) -> Result<Vec<HolderInfo>, ClientError> {
+        let mut all: Vec<HolderInfo> = Vec::new();
+        loop {
+            let page = self.ask::<ListRights>(&all.last().map(|it| it.holder.clone())).await?;
+            if page.is_empty() {
+                return Ok(all);
+            }
+            all.extend(page);
+        }
+    }
+
+    /// Removes a group; says whether there was one.
+    ///
+    /// # Errors
+    /// When the cluster refuses it, or no node answers.
+    pub async fn remove_group(&self, name: &str) -> Result<bool, ClientError> {
+        self.ask::<RemoveGroup>(&name.to_owned()).await
+    }
+
+    /// Creates an access key that may do what its user may, and goes with that user.
+    ///
+    /// # Errors
+    /// When the cluster refuses it, or no node answers.
+    pub async fn create_user_key(&self, user: &str, key: NewS3Key) -> Result<S3Key, ClientError> {
+        self.ask::<CreateUserKey>(&(user.to_owned(), key)).await
+    }
+
+    /// How far an upgrade is.
+    ///
+    /// # Errors
+    /// When the cluster refuses it, or no node answers.
+    pub async fn upgrade(&self) -> Result<Upgrade, ClientError> {
+        self.ask::<GetUpgrade>(&()).await
+    }
+
+    /// Switches on what only the new release knows. There is no way back to the one before.
+    ///
+    /// # Errors
+    /// When the cluster refuses it, or no node answers.
+    pub async fn finish_upgrade(&self) -> Result<Upgrade, ClientError> {
+        self.ask::<FinishUpgrade>(&()).await
     }
 
     /// Begins to remove a node; [`nodes`](Self::nodes) tells when it is removed.

@@ -27,6 +27,7 @@ use crate::gateway::{Gateway, TOKEN_SCHEME, present};
 use crate::http::refusal;
 use crate::keyspace::{Directory, Keyspace};
 use crate::metrics::{CountCalls, Counting};
+use crate::warden::{Answering, Guarded};
 
 /// Metadata with the name of the keyspace that a call is for.
 pub const KEYSPACE_METADATA: &str = "onefold-keyspace";
@@ -179,10 +180,11 @@ fn take_from_tokens(headers: &mut HeaderMap) -> Result<Option<String>, Status> {
 #[derive(Clone)]
 pub(crate) struct ChooseLayer(pub(crate) Choice);
 
-impl Layer<CountCalls<Routes>> for ChooseLayer {
+impl Layer<Routes> for ChooseLayer {
     type Service = Choose;
 
-    fn layer(&self, own: CountCalls<Routes>) -> Choose {
+    fn layer(&self, routes: Routes) -> Choose {
+        let own = self.0.own.served().gateway.front(routes);
         Choose { choice: self.0.clone(), own }
     }
 }
@@ -191,7 +193,7 @@ impl Layer<CountCalls<Routes>> for ChooseLayer {
 #[derive(Clone)]
 pub(crate) struct Choose {
     choice: Choice,
-    own: CountCalls<Routes>,
+    own: CountCalls<Guarded>,
 }
 
 type Answer = Result<Response<Body>, Infallible>;
@@ -199,7 +201,7 @@ type Answer = Result<Response<Body>, Infallible>;
 impl Service<Request<Body>> for Choose {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Either<Counting<<Routes as Service<Request<Body>>>::Future>, Ready<Answer>>;
+    type Future = Either<Counting<Answering>, Ready<Answer>>;
 
     fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         // Routes are always ready.

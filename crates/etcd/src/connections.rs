@@ -61,11 +61,11 @@ async fn next(listener: &Listener, room: &Arc<Semaphore>, metrics: &Arc<Metrics>
             }
             continue;
         };
-        let name = stream.subject().map(|subject| subject.name.as_str().into());
+        let subject = stream.subject().cloned().map(Arc::new);
         let (authority, metrics) = (AuthorityRepair::new(), Arc::clone(metrics));
         return Connection {
             stream,
-            client: Client { address, name },
+            client: Client { address, subject },
             authority,
             metrics,
             _permit: permit,
@@ -77,8 +77,8 @@ async fn next(listener: &Listener, room: &Arc<Semaphore>, metrics: &Arc<Metrics>
 #[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) address: SocketAddr,
-    /// The common name of its verified certificate.
-    pub(crate) name: Option<Arc<str>>,
+    /// Whom its verified certificate names.
+    pub(crate) subject: Option<Arc<onefold_tls::Subject>>,
 }
 
 /// A connection, counted while it is open, as are its bytes.
@@ -155,7 +155,6 @@ impl AsyncWrite for Connection {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use tokio::io::AsyncReadExt;
     use tokio::net::{TcpListener, TcpStream};

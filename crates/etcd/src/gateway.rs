@@ -1,6 +1,5 @@
 //! What all services share.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use onefold_kv::{AuthQuery, AuthToken, Caller, Header, Kv, KvError, Proof, RangeRequest};
@@ -8,14 +7,16 @@ use onefold_types::Revision;
 use prost::Message;
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataMap;
+use tonic::service::Routes;
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
 use crate::admission::{Admission, Permit};
 use crate::connections::Client;
 use crate::convert::number;
-use crate::metrics::Metrics;
+use crate::metrics::{CountCalls, Metrics};
 use crate::proto::etcdserverpb::ResponseHeader;
 use crate::room::Room;
+use crate::warden::{Guarded, Need, Watched};
 use crate::{ClusterControl, ClusterView, Options, errors};
 
 /// Metadata in which clients show their token, in the order of their weight.
@@ -59,6 +60,14 @@ impl Gateway {
         Self { kv, own, cluster, control, admission, metrics, options, shutdown }
     }
 
+    /// Puts in front of services what every call passes.
+    pub(crate) fn front(&self, routes: Routes) -> CountCalls<Guarded> {
+        CountCalls::new(
+            Guarded { routes, warden: self.options.warden.clone() },
+            Arc::clone(&self.metrics),
+        )
+    }
+
     /// The node's own store, for what no call asks for.
     pub(crate) fn own_store(&self) -> &dyn Kv {
         &*self.own
@@ -98,11 +107,10 @@ impl Gateway {
         &self,
         request: Request<T>,
     ) -> Result<Admitted<T>, Status> {
-        let client = request.extensions().get::<Client>().map(|client| client.address);
         let (metadata, extensions, request) = request.into_parts();
         let kv = self.enter(&metadata, &extensions)?;
-        let kv = identified(kv, &metadata).await.map_err(errors::status)?;
-        self.count(client, request, kv)
+        let kv = identified(kv, &metadata, &extensions).await.map_err(errors::status)?;
+        self.count(&extensions, request, kv)
     }
 
     /// The same for a call whose caller is still to be found out.
@@ -110,10 +118,9 @@ impl Gateway {
         &self,
         request: Request<T>,
     ) -> Result<Admitted<T>, Status> {
-        let client = request.extensions().get::<Client>().map(|client| client.address);
         let (metadata, extensions, request) = request.into_parts();
         let kv = self.enter(&metadata, &extensions)?;
-        self.count(client, request, kv)
+        self.count(&extensions, request, kv)
     }
 
     /// Takes a stream of requests in. What each of them costs is counted where it is served.
@@ -127,7 +134,7 @@ impl Gateway {
     ) -> Result<AdmittedStream<T>, Status> {
         let (metadata, extensions, requests) = request.into_parts();
         let kv = self.store(&extensions);
-        let kv = match identified(kv.clone(), &metadata).await {
+        let kv = match identified(kv.clone(), &metadata, &extensions).await {
             Err(KvError::Auth(_)) => kv.on_behalf_of(nobody()),
             result => result.map_err(errors::status)?,
         };
@@ -150,7 +157,8 @@ impl Gateway {
     /// The store that serves a call, for those that are let in whatever state this node is in; so
     /// far for whom the connection's certificate names, or for a caller who does not say who it is.
     pub(crate) fn store(&self, connection: &Extensions) -> Arc<dyn Kv> {
-        let name = connection.get::<Client>().and_then(|client| client.name.as_deref());
+        let name =
+            connection.get::<Client>().and_then(|client| Some(&*client.subject.as_ref()?.name));
         match name.filter(|_| self.options.certificates_name_users) {
             // A certificate does not end with a password.
             Some(name) => self
@@ -162,7 +170,7 @@ impl Gateway {
 
     fn count<T: Message>(
         &self,
-        client: Option<SocketAddr>,
+        extensions: &Extensions,
         request: T,
         kv: Arc<dyn Kv>,
     ) -> Result<Admitted<T>, Status> {
@@ -170,8 +178,10 @@ impl Gateway {
         if bytes > self.options.request_bytes_max {
             return Err(errors::request_too_large());
         }
+        let client = extensions.get::<Client>().map(|client| client.address);
+        let watched = Watched::of(extensions).inspect(|it| it.note_request(&request)).cloned();
         let _permit = self.admission.request(client, bytes)?;
-        Ok(Admitted { request, kv, _permit })
+        Ok(Admitted { request, kv, watched, _permit })
     }
 }
 
@@ -179,12 +189,16 @@ impl Gateway {
 pub(crate) async fn identified(
     kv: Arc<dyn Kv>,
     metadata: &MetadataMap,
+    extensions: &Extensions,
 ) -> Result<Arc<dyn Kv>, KvError> {
     let Some(token) = TOKEN.iter().find_map(|name| metadata.get(*name)) else { return Ok(kv) };
     // What is not text is nobody's token.
     let token = token.to_str().unwrap_or_default();
     let token = token.strip_prefix(TOKEN_SCHEME).unwrap_or(token);
     let caller = kv.auth().identify(token).await?;
+    if let Some(watched) = Watched::of(extensions) {
+        watched.note_caller(&caller);
+    }
     Ok(kv.on_behalf_of(caller))
 }
 
@@ -198,11 +212,17 @@ pub(crate) struct Admitted<T> {
     pub(crate) request: T,
     /// The store that the call is for.
     pub(crate) kv: Arc<dyn Kv>,
+    watched: Option<Arc<Watched>>,
     /// Counts the call as in work.
     _permit: Permit,
 }
 
 impl<T> Admitted<T> {
+    /// Refuses whoever lacks a right on the keyspace.
+    pub(crate) fn require(&self, need: Need) -> Result<(), Status> {
+        self.watched.as_ref().map_or(Ok(()), |it| it.require(need))
+    }
+
     /// Refuses whoever may not do everything.
     pub(crate) async fn root(&self) -> Result<(), Status> {
         require(&*self.kv, AuthQuery::IsRoot).await

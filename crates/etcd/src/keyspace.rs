@@ -10,6 +10,7 @@ use crate::gateway::Gateway;
 use crate::metrics::CountCalls;
 use crate::room::Room;
 use crate::server::services;
+use crate::warden::Guarded;
 use crate::{ClusterControl, ClusterView, Options, http};
 
 /// A keyspace with all that its clients may ask of it, at however many ports they come in.
@@ -35,9 +36,9 @@ pub(crate) struct Served {
 }
 
 impl Served {
-    /// The same, counted.
-    pub(crate) fn service(&self) -> CountCalls<Routes> {
-        CountCalls::new(self.routes.clone(), Arc::clone(&self.gateway.metrics))
+    /// The same, guarded and counted.
+    pub(crate) fn service(&self) -> CountCalls<Guarded> {
+        self.gateway.front(self.routes.clone())
     }
 }
 

@@ -43,6 +43,7 @@ mod server;
 mod services;
 pub mod snapshot;
 mod version;
+mod warden;
 mod watch;
 
 pub use choice::KEYSPACE_METADATA;
@@ -51,3 +52,4 @@ pub use control::{ClusterControl, ControlError};
 pub use keyspace::{Directory, Keyspace, NoOther};
 pub use room::Room;
 pub use server::{Options, ServeError, serve, serve_keyspace, serve_with};
+pub use warden::{AuditEvent, Need, Warden};

@@ -21,8 +21,7 @@ use tracing::warn;
 use crate::choice::{Choice, ChooseLayer};
 use crate::connections;
 use crate::gateway::Gateway;
-use crate::keyspace::{Directory, Keyspace, NoOther, Served};
-use crate::metrics::CountCallsLayer;
+use crate::keyspace::{Directory, Keyspace, NoOther};
 use crate::proto::etcdserverpb::auth_server::AuthServer;
 use crate::proto::etcdserverpb::cluster_server::ClusterServer;
 use crate::proto::etcdserverpb::kv_server::KvServer;
@@ -81,6 +80,8 @@ pub struct Options {
     /// Whether a call without a token is that of the user whom the client's certificate names. Etcd's
     /// `--client-cert-auth`.
     pub certificates_name_users: bool,
+    /// Who decides before etcd's own users do, and keeps the audit log.
+    pub warden: Option<Arc<dyn crate::Warden>>,
 }
 
 impl Options {
@@ -99,6 +100,7 @@ impl Default for Options {
             request_bytes_max: REQUEST_BYTES_MAX,
             txn_operations_max: TXN_OPERATIONS_MAX,
             certificates_name_users: false,
+            warden: None,
         }
     }
 }
@@ -186,9 +188,8 @@ pub async fn serve_keyspace(
 fn router(
     keyspace: Arc<Keyspace>,
     others: Arc<dyn Directory>,
-) -> Router<Stack<CountCallsLayer, Stack<ChooseLayer, Identity>>> {
-    let Served { gateway, routes } = keyspace.served();
-    let (metrics, routes) = (Arc::clone(&gateway.metrics), routes.clone());
+) -> Router<Stack<ChooseLayer, Identity>> {
+    let routes = keyspace.served().routes.clone();
     Server::builder()
         // Plain HTTP clients mostly speak HTTP/1.1.
         .accept_http1(true)
@@ -201,7 +202,6 @@ fn router(
         // A client may give up all that it asked for while this node did not run.
         .http2_max_pending_accept_reset_streams(Some(STREAMS_PER_CONNECTION_MAX as usize))
         .layer(ChooseLayer(Choice::new(keyspace, others)))
-        .layer(CountCallsLayer(metrics))
         .add_routes(routes)
 }
 

@@ -4,6 +4,7 @@
 //! ```text
 //! s3 · mapreduce · cli     see only `FileSystem`, `FileWriter`, `FileReader` of api/
 //! ───────────────────────────────────────────────────────────────────────────────────────────
+//! encryption/              files with a key of their own
 //! remote/                  for clients: any node does the work
 //! local/                   on a node: write/ and read.rs between callers' bytes and chunks
 //! commands.rs              to the Raft group that knows what files there are and where they lie
@@ -31,6 +32,8 @@ mod chunk;
 #[cfg(feature = "node")]
 mod commands;
 mod content;
+pub mod encryption;
+mod hasher;
 #[cfg(feature = "node")]
 mod host;
 #[cfg(feature = "node")]
@@ -70,4 +73,4 @@ pub use etag::has_appended;
 pub use local::{FilesConfig, FilesNode, LocalFiles};
 #[cfg(feature = "node")]
 pub use namespace::{ChunkRecord, ChunkState, Namespace};
-pub use remote::RemoteFiles;
+pub use remote::{RemoteFiles, methods, vouchers};

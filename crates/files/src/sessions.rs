@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The name of one command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Once {
+pub struct Once {
     session: SessionId,
     sequence: u64,
 }

@@ -34,6 +34,6 @@ pub use onefold_kv_core::{
     },
     store::{Export, KvStore},
 };
-pub use remote::RemoteKv;
 #[cfg(feature = "node")]
 pub use remote::{Keyspaces, register};
+pub use remote::{RemoteKv, methods};

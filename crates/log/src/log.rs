@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
 use bytes::Bytes;
+use onefold_cipher::Vault;
 use onefold_types::{GroupId, LogIndex, Term};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -67,6 +68,7 @@ pub struct Log {
 
 struct Inner {
     path: PathBuf,
+    vault: Vault,
     queue: Arc<Queue>,
     counters: Arc<Counters>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -83,6 +85,18 @@ impl Log {
     /// # Panics
     /// When an option is out of its range: a segment below 4 KiB.
     pub fn open(path: &Path, options: LogOptions) -> Result<(Self, Recovered), LogError> {
+        Self::open_in(Vault::default(), path, options)
+    }
+
+    /// The same for a log whose entries are kept in a vault.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open).
+    pub fn open_in(
+        vault: Vault,
+        path: &Path,
+        options: LogOptions,
+    ) -> Result<(Self, Recovered), LogError> {
         assert!(options.segment_bytes >= SEGMENT_BYTES_MIN, "a segment is at least 4 KiB long");
         fs::create_dir_all(path).map_err(LogError::io(path))?;
         let manifest = Manifest::read(path, options.owner)?;
@@ -98,7 +112,16 @@ impl Log {
             None => Manifest::empty(options.owner).write(path)?,
         };
         let mut found = recover(path, manifest)?;
-        let recovered = std::mem::take(&mut found.recovered);
+        let mut recovered = std::mem::take(&mut found.recovered);
+        for (group, state) in &mut recovered {
+            for entry in &mut state.entries {
+                let opened =
+                    vault.open(&place(*group, entry.index), std::mem::take(&mut entry.payload));
+                entry.payload = opened.ok_or_else(|| {
+                    LogError::corrupt(path, 0, "an entry does not fit the node's key")
+                })?;
+            }
+        }
         let queue = Arc::new(Queue::new(options.queue_bytes));
         let counters = Arc::new(Counters::of(&found));
         let writer = Writer::new(path.to_owned(), options, found, queue.clone(), counters.clone())?;
@@ -109,7 +132,7 @@ impl Log {
         };
         let thread = thread::Builder::new().name("onefold-log".to_owned()).spawn(run);
         let thread = Mutex::new(Some(thread.map_err(LogError::io(path))?));
-        let inner = Inner { path: path.to_owned(), queue, counters, thread };
+        let inner = Inner { path: path.to_owned(), vault, queue, counters, thread };
         Ok((Self { inner: Arc::new(inner) }, recovered))
     }
 
@@ -129,7 +152,12 @@ impl Log {
     /// # Errors
     /// When the append can't be queued since it is too large, or the log is closed or poisoned.
     /// `done` is not called then.
-    pub fn append(&self, writes: Vec<Write>, done: Done) -> Result<(), LogError> {
+    pub fn append(&self, mut writes: Vec<Write>, done: Done) -> Result<(), LogError> {
+        for write in &mut writes {
+            if let Write::Entry { group, index, payload, .. } = write {
+                *payload = self.inner.vault.seal(&place(*group, *index), std::mem::take(payload));
+            }
+        }
         let mut bytes = 0;
         if !writes.is_empty() {
             let body: usize = writes.iter().map(write_bytes).sum();
@@ -211,6 +239,11 @@ impl Drop for Inner {
 /// The [`LogOptions::owner`] of the log in a folder; nothing if there is no log that says so.
 pub fn owner(folder: &Path) -> Option<u64> {
     Manifest::read_any(folder).ok().flatten().map(|manifest| manifest.owner)
+}
+
+/// What a sealed entry is bound to.
+fn place(group: GroupId, index: LogIndex) -> [u8; 16] {
+    (u128::from(group.get()) << 64 | u128::from(index.get())).to_be_bytes()
 }
 
 fn take_lock(folder: &Path) -> Result<File, LogError> {

@@ -39,4 +39,6 @@ pub use api::{
 };
 pub use input::pattern::leads_through_hidden;
 pub use local::{LocalOptions, local_etag, run_local};
-pub use service::{MapReduceNode, RemoteMapReduce};
+pub use onefold_sandbox::Demands;
+pub use service::{MapReduceNode, RemoteMapReduce, methods};
+pub use worker::Protection;

@@ -17,6 +17,7 @@
 //! | `registry` | who is in the cluster |
 //! | `placement` | who is where: the members and the leader of each group |
 //! | `following` | learning both, and doing this node's part of it |
+//! | `upgrade` | using new forms only once every node knows them |
 //! | [`folder`] | whose the data folder is, and mending it |
 //! | `admin`, `etcd` | what operators and etcd clients see of all that |
 //!
@@ -34,6 +35,7 @@ mod placement;
 mod process;
 mod registry;
 mod security;
+mod upgrade;
 
 /// Directives for the process's log filter: a library below the S3 gateway logs every request that a
 /// client gets wrong as an error of its own, and the one below the table each of its larger merges.
@@ -43,6 +45,7 @@ pub const QUIET_DIRECTIVES: [&str; 2] =
 pub use onefold_etcd::Options as EtcdOptions;
 
 pub use config::{NodeConfig, NodeError, NodeEvent};
+pub use folder::key::{LockError, MasterKeys};
 pub use folder::mending::{Repair, RepairOptions, repair, repair_as};
 pub use joining::formation;
 pub use process::listening::client_address;

@@ -47,6 +47,7 @@ pub(crate) struct Node {
     pub(crate) host: Host,
 
     pub(crate) security: Security,
+    pub(crate) level: crate::upgrade::Level,
     pub(crate) peers: Peers,
     pub(crate) identity: Arc<IdentityCell>,
     pub(crate) introduction: Introduction,

@@ -50,7 +50,6 @@ impl S3Host for Addressing {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -97,7 +97,6 @@ pub(crate) fn checksum_headers(attributes: &Attributes) -> BTreeMap<String, Stri
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -73,7 +73,6 @@ fn unpacked(document: &Bytes) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

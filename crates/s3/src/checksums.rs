@@ -365,7 +365,6 @@ pub(crate) fn combine(algorithm: Algorithm, kind: &str, parts: &[(&str, u64)]) -
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn of(algorithm: Algorithm, bytes: &[u8]) -> String {

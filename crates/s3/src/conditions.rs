@@ -129,7 +129,6 @@ pub(crate) fn write_condition(headers: &HeaderMap) -> S3Result<Condition> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use onefold_files::Attributes;
     use onefold_types::Timestamp as Time;
 

@@ -9,7 +9,7 @@ use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
 use thiserror::Error;
 
-use crate::access::Requester;
+use crate::access::{Requester, User};
 use crate::acl::{Account, ObjectOwnership};
 use crate::policy::Policy;
 
@@ -23,12 +23,19 @@ pub struct Secret {
     loopback_only: bool,
     policy: Option<String>,
     account: Account,
+    user: Option<User>,
 }
 
 impl Secret {
     /// The secret access key, and whether it works only for clients on the node's own machine.
     pub fn new(key: impl Into<String>, loopback_only: bool) -> Self {
-        Self { key: key.into(), loopback_only, policy: None, account: Account::default() }
+        Self {
+            key: key.into(),
+            loopback_only,
+            policy: None,
+            account: Account::default(),
+            user: None,
+        }
     }
 
     /// The same for a key that may do only what a policy allows it, one that
@@ -42,6 +49,12 @@ impl Secret {
     #[must_use]
     pub fn with_account(self, account: Account) -> Self {
         Self { account, ..self }
+    }
+
+    /// The same for a key that may do no more than its user.
+    #[must_use]
+    pub fn with_user(self, user: User) -> Self {
+        Self { user: Some(user), ..self }
     }
 }
 
@@ -83,6 +96,37 @@ pub trait Credentials: Send + Sync {
     async fn object_ownership(&self) -> Result<ObjectOwnership, CredentialsUnavailable> {
         Ok(ObjectOwnership::default())
     }
+
+    /// Why no object can be encrypted now, with a key that the cluster manages or with a client's.
+    ///
+    /// # Errors
+    /// As for [`secret`](Self::secret).
+    async fn obstacle_to_encryption(
+        &self,
+        _is_managed: bool,
+    ) -> Result<Option<String>, CredentialsUnavailable> {
+        Ok(None)
+    }
+
+    /// Hears of each refused request, and of each that changes a bucket or who may do what with an object.
+    fn audit(&self, _event: AuditEvent<'_>) {}
+}
+
+/// A request that was answered.
+#[derive(Debug)]
+pub struct AuditEvent<'a> {
+    /// The user of the access key that it named, or that key. One that does not exist may be a secret, and is not told.
+    pub user: Option<&'a str>,
+    /// Where it came from.
+    pub from: IpAddr,
+    /// Such as `PutBucketPolicy`; the method of HTTP if it was refused before that was known.
+    pub operation: &'a str,
+    /// `/BUCKET/KEY`.
+    pub target: &'a str,
+    /// Of the answer.
+    pub status: u16,
+    /// S3's code of the error.
+    pub error: Option<&'a str>,
 }
 
 /// How a client is connected.
@@ -111,9 +155,12 @@ pub(crate) struct ConnectionAuth {
     /// The key that was looked up last, with its policy: that of the request at hand, since a connection
     /// has one at a time.
     found: Arc<Mutex<Option<Found>>>,
+    /// What that request is.
+    operation: Arc<Mutex<String>>,
 }
 
 struct Found {
+    user: Option<User>,
     access_key: String,
     account: Account,
     policy: Option<Arc<Policy>>,
@@ -121,7 +168,7 @@ struct Found {
 
 impl ConnectionAuth {
     pub(crate) fn new(credentials: Arc<dyn Credentials>, peer: Peer) -> Self {
-        Self { credentials, peer, found: Arc::default() }
+        Self { credentials, peer, found: Arc::default(), operation: Arc::default() }
     }
 
     /// How the client is connected.
@@ -141,12 +188,57 @@ impl ConnectionAuth {
         let found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
         let found = found.as_ref().filter(|found| found.access_key == access_key);
         let found = found.ok_or_else(|| s3_error!(InternalError, "the key was not looked up"))?;
-        Ok(Requester {
+        let of_key = || Requester {
             access_key: Some(found.access_key.clone()),
             account: Some(found.account.clone()),
+            ..Requester::default()
+        };
+        Ok(Requester {
             auth_type: Some(auth_type),
             policy: found.policy.clone(),
+            ..found.user.as_ref().map_or_else(of_key, User::requester)
         })
+    }
+
+    pub(crate) fn note_operation(&self, name: &str) {
+        name.clone_into(&mut self.operation.lock().unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// Forgets the request at hand, after telling the audit log of it if that wants it.
+    pub(crate) fn end_request(
+        &self,
+        (bucket, key): (&str, &str),
+        status: u16,
+        error: Option<&str>,
+    ) {
+        let found = self.found.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let operation = &*self.operation.lock().unwrap_or_else(PoisonError::into_inner);
+        let changes =
+            ["Put", "Create", "Delete"].iter().find_map(|verb| operation.strip_prefix(verb));
+        let rules = [
+            "Bucket",
+            "PublicAccess",
+            "ObjectAcl",
+            "ObjectLock",
+            "ObjectLegalHold",
+            "ObjectRetention",
+        ];
+        // Strangers must not be able to fill the log of changes with their failures.
+        let is_known = found.is_some() || error.is_none();
+        if status == 403
+            || is_known && changes.is_some_and(|what| rules.iter().any(|it| what.starts_with(it)))
+        {
+            let user =
+                found.as_ref().map(|it| it.user.as_ref().map_or(&*it.access_key, User::name));
+            self.credentials.audit(AuditEvent {
+                user,
+                from: self.peer.address,
+                operation,
+                target: &format!("/{bucket}/{key}"),
+                status,
+                error,
+            });
+        }
     }
 }
 
@@ -174,7 +266,7 @@ impl S3Auth for ConnectionAuth {
             s3_error!(InternalError, "the policy of the access key is damaged; create it again")
         })?;
         let (access_key, account) = (access_key.to_owned(), secret.account);
-        let found = Found { access_key, account, policy: policy.map(Arc::new) };
+        let found = Found { access_key, account, user: secret.user, policy: policy.map(Arc::new) };
         *self.found.lock().unwrap_or_else(PoisonError::into_inner) = Some(found);
         Ok(SecretKey::from(secret.key))
     }
@@ -182,7 +274,6 @@ impl S3Auth for ConnectionAuth {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     struct OneKey {

@@ -64,6 +64,7 @@ impl Front {
         let id = format!("{:016X}", self.shared.next_request.fetch_add(1, Ordering::Relaxed));
         let resource = Resource::of(&request, &self.shared.addressing);
         let method = request.method().clone();
+        self.auth.note_operation(method.as_str());
         // Who expects to be told to go on and has nothing to send is not told by the layer beneath, and
         // may then (as botocore does) take the next answer on the connection for a part of this one.
         let is_last = request.headers().contains_key(EXPECT) && request.body().is_end_stream();
@@ -83,9 +84,10 @@ impl Front {
         {
             response.headers_mut().extend(headers);
         }
-        if !response.status().is_success() {
-            complete_error(&mut response, &resource, &id);
-        }
+        let status = response.status();
+        let error = (!status.is_success())
+            .then(|| complete_error(&mut response, &resource, &id).unwrap_or_default());
+        self.auth.end_request((&resource.bucket, &resource.key), status.as_u16(), error.as_deref());
         tracing::debug!(%method, resource = resource.path, status = response.status().as_u16(), id, "answered");
         let headers = response.headers_mut();
         headers.insert(SERVER, HeaderValue::from_static("Onefold"));
@@ -270,19 +272,14 @@ fn error_response(error: S3Error) -> Response<Body> {
 }
 
 /// Adds to an error's document what the library beneath does not know: words for every code, the
-/// resource and the request's id.
-fn complete_error(response: &mut Response<Body>, resource: &Resource, id: &str) {
+/// resource and the request's id. Answers the code.
+fn complete_error(response: &mut Response<Body>, resource: &Resource, id: &str) -> Option<String> {
     if response.status() == StatusCode::NOT_MODIFIED {
         *response.body_mut() = Body::empty();
-        return;
+        return None;
     }
-    let Some(bytes) = response.body().bytes() else { return };
-    let Some(text) =
-        std::str::from_utf8(&bytes).ok().and_then(|text| text.strip_suffix("</Error>"))
-    else {
-        return;
-    };
-    let mut text = text.to_owned();
+    let bytes = response.body().bytes()?;
+    let mut text = std::str::from_utf8(&bytes).ok()?.strip_suffix("</Error>")?.to_owned();
     let has_message = text.contains("<Message>");
     let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>"));
     let code = code.map_or("", |(code, _)| code).to_owned();
@@ -305,6 +302,7 @@ fn complete_error(response: &mut Response<Body>, resource: &Resource, id: &str) 
     text.push_str("</Error>");
     response.headers_mut().remove(CONTENT_LENGTH);
     *response.body_mut() = Body::from(with_references(text.into()));
+    Some(code)
 }
 
 /// An answer's body, which keeps its request's place until it was sent.

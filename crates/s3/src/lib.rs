@@ -45,11 +45,12 @@ mod settings;
 mod stall;
 mod tags;
 
+pub use access::{NotAllowed, Scope, User};
 pub use acl::{Account, InvalidAccount, InvalidObjectOwnership, ObjectOwnership};
 pub use config::Config;
-pub use credentials::{Credentials, CredentialsUnavailable, Secret};
+pub use credentials::{AuditEvent, Credentials, CredentialsUnavailable, Secret};
 pub use lifecycle::sweep::{expire, sweep};
-pub use policy::{PolicyError, check_key_policy};
+pub use policy::{BucketAccess, PolicyError, check_key_policy};
 pub use server::serve;
 
 /// The region that buckets report. Requests may be signed for any.

@@ -105,7 +105,6 @@ impl PartChecksums {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use onefold_types::Timestamp;
 
     use super::*;

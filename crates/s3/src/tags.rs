@@ -118,7 +118,6 @@ fn decode(text: &str) -> S3Result<String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use onefold_cipher::Vault;
 use onefold_files::FileSystem;
 use onefold_kv::Kv;
 use onefold_pair::Inbound;
@@ -57,6 +58,8 @@ pub struct Parts {
     pub journals: Journals,
     /// The node's own folder for states of services.
     pub folder: PathBuf,
+    /// How they are kept there.
+    pub vault: Vault,
 }
 
 /// A node's part in services. Cheap to clone.
@@ -73,13 +76,18 @@ impl ServicesNode {
     /// Starts to follow the services and to run replicas. [`Self::register`] its methods before the
     /// node's server serves.
     pub fn start(parts: Parts) -> Self {
-        let Parts { node, peers, system, kv, files, engine, lives, leads, journals, folder } =
+        let Parts { node, peers, system, kv, files, engine, lives, leads, journals, folder, vault } =
             parts;
         let (store, library) = (Store::new(system), Library::new(engine, Arc::clone(&files)));
         let context = Arc::new(Context::new(node, peers, store.clone(), kv, files, library));
         let (wishes, wished) = mpsc::channel(WISHES_MAX);
-        let keeper =
-            Keeper::new(context, wishes, leads, journals, States::new(folder.join("states")));
+        let keeper = Keeper::new(
+            context,
+            wishes,
+            leads,
+            journals,
+            States::new(vault, folder.join("states")),
+        );
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         tasks.spawn(Arc::clone(&keeper).run(wished, lives, stop.clone()));
         let (upkeeping, token) = (upkeep::run(Arc::clone(&keeper)), stop.clone());

@@ -4,9 +4,11 @@
 
 pub mod conformance;
 mod fjall_table;
+mod sealed;
 
 pub use fjall_table::{FjallTable, TableOptions};
 pub use onefold_table_core::*;
+pub use sealed::SealedTable;
 
 /// The directive for `tracing_subscriber::EnvFilter` that keeps the library beneath from telling of
 /// every merge.

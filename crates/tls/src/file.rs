@@ -18,20 +18,34 @@ pub(crate) fn read<T>(
     text(path).and_then(|text| parse(&text)).map_err(|error| error.at(path))
 }
 
-fn text(path: &Path) -> Result<String, TlsError> {
+/// Reads a file that only its owner may be able to read.
+///
+/// # Errors
+/// When others can, or it cannot be read.
+pub fn read_secret(path: &Path) -> Result<Vec<u8>, TlsError> {
+    content(path).and_then(|(bytes, closed)| closed.map(|()| bytes)).map_err(|error| error.at(path))
+}
+
+/// The bytes, and what is wrong if they are secret.
+fn content(path: &Path) -> Result<(Vec<u8>, Result<(), TlsError>), TlsError> {
     let file = File::open(path)?;
     let (about, mut bytes) = (file.metadata()?, Vec::new());
     if file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
         return Err(io::Error::from(io::ErrorKind::FileTooLarge).into());
     }
-    // PEM is ASCII: this reads UTF-16 and byte order marks, too.
-    let ascii = bytes.into_iter().filter(|byte| (1..0x80).contains(byte));
-    let text: String = ascii.map(char::from).collect();
     // As with ssh, a file of another user is that user's matter: secrets are often mounted so.
     let is_exposed =
         about.uid() == rustix::process::geteuid().as_raw() && about.mode() & 0o077 != 0;
-    if is_exposed && text.contains("PRIVATE KEY-----") {
-        return Err(TlsError::Exposed(about.mode() & 0o777));
+    Ok((bytes, if is_exposed { Err(TlsError::Exposed(about.mode() & 0o777)) } else { Ok(()) }))
+}
+
+fn text(path: &Path) -> Result<String, TlsError> {
+    let (bytes, closed) = content(path)?;
+    // PEM is ASCII: this reads UTF-16 and byte order marks, too.
+    let ascii = bytes.into_iter().filter(|byte| (1..0x80).contains(byte));
+    let text: String = ascii.map(char::from).collect();
+    if text.contains("PRIVATE KEY-----") {
+        closed?;
     }
     Ok(text.split(['\r', '\n']).flat_map(|line| [line.trim(), "\n"]).collect())
 }

@@ -30,7 +30,7 @@ pub use acceptor::{Acceptor, Doorkeeper, Pass};
 pub use authority::{Authority, NewKey};
 pub use connector::Connector;
 pub use error::{TlsError, explain};
-pub use file::{write_public, write_secret};
+pub use file::{read_secret, write_public, write_secret};
 pub use keys::{KeyFiles, Keys, Protocol};
 pub use listener::Listener;
 pub use login::Login;

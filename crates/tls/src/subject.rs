@@ -17,8 +17,12 @@ pub enum Role {
     Admin,
     /// Look at the cluster, and drain and remove nodes; nothing with data.
     Operator,
-    /// Connect to the etcd API.
+    /// Read and write every keyspace.
     Client,
+    /// Read everything.
+    Reader,
+    /// What the user was granted, which other roles may do as well.
+    Member,
 }
 
 impl Role {
@@ -29,12 +33,14 @@ impl Role {
             Self::Admin => "admin",
             Self::Operator => "operator",
             Self::Client => "client",
+            Self::Reader => "reader",
+            Self::Member => "member",
         }
     }
 
     /// The role of that name.
     pub fn named(name: &str) -> Option<Self> {
-        [Self::Node, Self::Admin, Self::Operator, Self::Client]
+        [Self::Node, Self::Admin, Self::Operator, Self::Client, Self::Reader, Self::Member]
             .into_iter()
             .find(|role| role.name() == name)
     }

@@ -72,7 +72,7 @@ mod wire;
 
 pub use complaints::Complaints;
 pub use error::{CallError, RemoteCode, RemoteError, ServeError};
-pub use guard::{Guard, Visitor, Witness};
+pub use guard::{Guard, HeldAnswer, HeldCall, Visitor};
 pub use hello::Refusal;
 pub use identity::{Identity, IdentityCell};
 pub use limits::Limits;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use onefold_types::NodeId;
 
-use crate::{Guard, Method, MethodId, RemoteCode, RemoteError, Visitor, Witness};
+use crate::{Guard, Method, MethodId, RemoteCode, RemoteError};
 
 /// Who made a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(crate) type OneWayHandler = Arc<dyn Fn(NodeId, Bytes) + Send + Sync>;
 
 /// What answers one method's calls.
 pub(crate) struct CallHandler {
-    name: &'static str,
+    pub(crate) name: &'static str,
     handle: Box<Handle>,
     /// The largest of the responses lately, which fades with each smaller one.
     response_bytes: AtomicUsize,
@@ -51,6 +51,24 @@ impl CallHandler {
         // The closure never refuses.
         let _ = self.response_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, faded);
     }
+}
+
+pub(crate) fn decode_request<M: Method>(head: &[u8]) -> Result<M::Request, RemoteError> {
+    postcard::from_bytes(head).map_err(|error| {
+        RemoteError::new(
+            RemoteCode::Invalid,
+            format!("the request of {} does not decode: {error}", M::NAME),
+        )
+    })
+}
+
+pub(crate) fn encode_response<M: Method>(response: &M::Response) -> Result<Vec<u8>, RemoteError> {
+    crate::frame::head_after_header(response).map_err(|error| {
+        RemoteError::new(
+            RemoteCode::Internal,
+            format!("the response of {} does not encode: {error}", M::NAME),
+        )
+    })
 }
 
 /// The handlers of a server.
@@ -81,20 +99,10 @@ impl Router {
         Fut: Future<Output = Result<(M::Response, Bytes), RemoteError>> + Send + 'static,
     {
         let handle: Box<Handle> = Box::new(move |caller, head: Bytes, body| {
-            let future = match postcard::from_bytes::<M::Request>(&head) {
-                Ok(request) => Ok(handler(caller, request, body)),
-                Err(error) => Err(RemoteError::new(
-                    RemoteCode::Invalid,
-                    format!("the request of {} does not decode: {error}", M::NAME),
-                )),
-            };
+            let future = decode_request::<M>(&head).map(|request| handler(caller, request, body));
             Box::pin(async move {
                 let (response, body) = future?.await?;
-                let head = crate::frame::head_after_header(&response).map_err(|error| {
-                    let message = format!("the response of {} does not encode: {error}", M::NAME);
-                    RemoteError::new(RemoteCode::Internal, message)
-                })?;
-                Ok((head, body))
+                Ok((encode_response::<M>(&response)?, body))
             })
         });
         self.insert(M::ID, M::NAME, handle);
@@ -188,20 +196,10 @@ impl Router {
         self.guard = Some(guard);
     }
 
-    pub(crate) fn admit(
-        &self,
-        visitor: Option<&Visitor>,
-        method: MethodId,
-        handler: &CallHandler,
-        request: &[u8],
-    ) -> Result<Option<Witness>, RemoteError> {
-        match (visitor, &self.guard) {
-            (None, _) => Ok(None),
-            (Some(visitor), Some(guard)) => guard.admit(visitor, method, handler.name, request),
-            (Some(_), None) => {
-                Err(RemoteError::new(RemoteCode::Denied, "only nodes are answered here"))
-            }
-        }
+    pub(crate) fn guard(&self) -> Result<Arc<dyn Guard>, RemoteError> {
+        self.guard
+            .clone()
+            .ok_or_else(|| RemoteError::new(RemoteCode::Denied, "only nodes are answered here"))
     }
 
     pub(crate) fn call_handler(&self, method: MethodId) -> Option<&Arc<CallHandler>> {

@@ -264,7 +264,7 @@ async fn greet(
         Hello { cluster: identity.cluster, node: identity.node, process, ..hello.clone() };
     writer.write_all(&hello_frame(Kind::Hello, &welcome).prefix).await?;
     writer.flush().await?;
-    if visitor.as_ref().is_none_or(Visitor::moves_data) {
+    if visitor.as_ref().is_none_or(|visitor| visitor.role().is_some()) {
         reader.set_payload_max(PAYLOAD_BYTES_MAX);
     }
     Ok(Accepted { address, hello, visitor, reader, writer, activity, registered })

@@ -20,7 +20,7 @@ use crate::wire::{
     Activity, End, FrameReader, OutQueue, Outgoing, ReadHalf, Share, Tally, WriteHalf, lock,
     out_queue, watch_silence, write_frames,
 };
-use crate::{Caller, NodeTraffic, RemoteCode, RemoteError, TransportStatus, Visitor, Witness};
+use crate::{Caller, HeldCall, NodeTraffic, RemoteCode, RemoteError, TransportStatus, Visitor};
 
 /// A connection whose handshake succeeded.
 pub(crate) struct Accepted {
@@ -38,7 +38,7 @@ pub(crate) struct Accepted {
 pub(crate) async fn serve(accepted: Accepted, server: &Shared) -> End {
     let Accepted { address, hello, visitor, reader, mut writer, activity, registered } = accepted;
     let status = &server.status;
-    let is_small = visitor.as_ref().is_some_and(|visitor| !visitor.moves_data());
+    let is_small = visitor.as_ref().is_some_and(|visitor| visitor.role().is_none());
     let queued_bytes_max =
         if is_small { hello::HELLO_BYTES_MAX } else { server.limits.queued_bytes_max };
     let (queue, mut receiver) = out_queue(queued_bytes_max);
@@ -186,13 +186,7 @@ impl Session<'_> {
             return Ok(());
         };
         let (head, body) = self.reader.payload(&header).await?;
-        match self.server.router.admit(self.visitor.as_ref(), header.method, &handler, &head) {
-            Ok(witness) => self.start(header, handler, head, body, admitted, witness),
-            Err(error) => {
-                drop(admitted);
-                self.push(error_frame(id, error)).await;
-            }
-        }
+        self.start(header, handler, head, body, admitted);
         Ok(())
     }
 
@@ -222,14 +216,25 @@ impl Session<'_> {
         head: Bytes,
         body: Bytes,
         admitted: Admitted,
-        witness: Option<Witness>,
     ) {
-        let caller = self.caller;
+        let call = HeldCall {
+            method: header.method,
+            head,
+            body,
+            caller: self.caller,
+            handler: handler.clone(),
+        };
+        let guarded = self.visitor.clone().map(|visitor| (visitor, self.server.router.guard()));
         let (queue, responses) = (self.queue.clone(), Arc::clone(&self.responses));
         let status = Arc::clone(&self.server.status);
         let (entry, registration) = self.running.enter(header.request);
         let work = async move {
-            let call = AssertUnwindSafe(async { handler.handle(caller, head, body).await });
+            let call = AssertUnwindSafe(async {
+                match guarded {
+                    Some((visitor, guard)) => guard?.pass(&visitor, call).await,
+                    None => call.run().await,
+                }
+            });
             let answer = call.catch_unwind().await.unwrap_or_else(|_| {
                 status.handlers_panicked_total.increment();
                 Err(RemoteError::new(
@@ -237,10 +242,7 @@ impl Session<'_> {
                     "the handler panicked; the node's log says where",
                 ))
             });
-            if let Some(witness) = witness {
-                witness(answer.as_ref().err());
-            }
-            let frame = answer_frame(header.request, answer);
+            let frame = answer_frame(header.request, answer.map(|it| (it.head, it.body)));
             handler.answered(frame.len());
             let Admitted { expected, _permits } = admitted;
             drop(expected);

@@ -28,6 +28,26 @@ pub struct Attributes {
 const CHECKSUM_HEADERS: &str = "x-amz-checksum-";
 
 impl Attributes {
+    /// What the names of the headers start with that say how a file is encrypted.
+    pub const ENCRYPTION_HEADERS: &str = "x-onefold-sse-";
+
+    /// Those headers.
+    pub fn encryption(&self) -> impl Iterator<Item = (String, String)> {
+        let headers =
+            self.headers.iter().filter(|(name, _)| name.starts_with(Self::ENCRYPTION_HEADERS));
+        headers.map(|(name, value)| (name.clone(), value.clone()))
+    }
+
+    /// Whether there are any.
+    pub fn is_encrypted(&self) -> bool {
+        self.encryption().next().is_some()
+    }
+
+    /// Removes them.
+    pub fn forget_encryption(&mut self) {
+        self.headers.retain(|name, _| !name.starts_with(Self::ENCRYPTION_HEADERS));
+    }
+
     /// Forgets checksums of bytes that have changed.
     pub(crate) fn forget_checksums(&mut self) {
         self.headers.retain(|name, _| !name.starts_with(CHECKSUM_HEADERS));

@@ -100,7 +100,6 @@ pub(crate) fn apply_default(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

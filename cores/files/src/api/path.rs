@@ -156,7 +156,6 @@ fn broken_bucket_rule(bucket: &str) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

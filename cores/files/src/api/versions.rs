@@ -182,4 +182,6 @@ pub enum Setting {
     Owner,
     /// Whom its access control list lets in.
     Grants,
+    /// That new files are encrypted unasked.
+    Encryption,
 }

@@ -163,7 +163,6 @@ impl<W> Appends<W> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     const V1: ChunkVersion = ChunkVersion(1);

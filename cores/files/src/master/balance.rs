@@ -162,7 +162,6 @@ impl Balance {
 
 #[cfg(test)]
 pub(super) mod tests {
-    #![allow(clippy::unwrap_used)]
     use alloc::sync::Arc;
 
     use onefold_types::{ChunkVersion, Locations, Timestamp};

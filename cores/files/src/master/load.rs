@@ -119,7 +119,6 @@ pub(super) fn relieve(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::super::balance::Disk;
     use super::super::balance::tests::sealed;
     use super::*;

@@ -285,7 +285,6 @@ pub(super) fn may_finish(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use onefold_types::Timestamp;
 
     use super::*;

@@ -245,7 +245,6 @@ impl Server {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     const GIB: u64 = 1 << 30;

@@ -29,6 +29,13 @@ use crate::api::{
 /// Records whose boundaries share a row, if they were appended one after the other.
 const RECORDS_A_ROW: usize = 64;
 
+fn check_plain(file: &FileRecord) -> Result<(), FilesError> {
+    if file.info.attributes.is_encrypted() {
+        return Err(invalid("an encrypted file is written as a whole; store it anew"));
+    }
+    Ok(())
+}
+
 /// Zeros of any number.
 fn zeros(mut bytes: u64) -> Vec<Extent> {
     let mut extents = Vec::new();
@@ -111,6 +118,7 @@ impl Change<'_> {
                 FileRecord::new(info, Content::default())
             }
         };
+        check_plain(&file)?;
         let FileRecord { mut info, content: mut whole, mut records } = file;
         if let Some(asked) = offset.filter(|asked| *asked != info.size) {
             let (bucket, key) = (bucket.to_owned(), key.to_owned());
@@ -233,6 +241,7 @@ impl Change<'_> {
         let (bucket, key) = path;
         self.check_no_versions(bucket)?;
         let file = self.take_file(bucket, key)?.ok_or_else(|| no_such_key(bucket, key))?;
+        check_plain(&file)?;
         let (range, extents) = change(&file)?;
         let FileRecord { mut info, content, mut records } = file;
         let content = self.replace_range(content, range, extents)?;

@@ -379,7 +379,11 @@ impl Change<'_> {
         }
         self.check_target((to.bucket(), to.key()), &[&options.condition])?;
         file.info.modified = self.time;
-        if let Some(attributes) = options.attributes {
+        if let Some(mut attributes) = options.attributes {
+            // A key stays with its bytes.
+            if !attributes.is_encrypted() {
+                attributes.headers.extend(file.info.attributes.encryption());
+            }
             check_attributes(&attributes)?;
             file.info.attributes = attributes;
         }

@@ -101,7 +101,6 @@ fn hosts(extents: &[Extent], replicas: &BTreeMap<ChunkId, Vec<NodeId>>) -> Vec<N
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn splits(lengths: &[u32], target: u64) -> Vec<(u64, u64)> {

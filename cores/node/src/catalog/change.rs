@@ -276,7 +276,6 @@ pub fn serving(catalog: &Catalog, name: &str) -> Result<GroupId, Refused> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use crate::api::History;
 

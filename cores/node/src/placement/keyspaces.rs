@@ -143,7 +143,6 @@ fn emptiest(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use super::*;
     use crate::api::{KeyspaceLimits, NewKeyspace};

@@ -309,7 +309,6 @@ fn replace(before: &NodeRecord, after: NodeRecord) -> Decision<()> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use onefold_types::ClusterId;
 

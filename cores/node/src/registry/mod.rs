@@ -154,7 +154,6 @@ impl Registry {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use alloc::collections::BTreeMap;
 

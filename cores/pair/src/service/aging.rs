@@ -140,7 +140,6 @@ impl<K: Ord + Clone + Digested, V: Clone + Digested> From<Vec<(u64, K, V)>> for 
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use super::*;
 

@@ -36,10 +36,7 @@ pub(super) async fn snapshot(
         }
     }
     if target.is_bucket() {
-        match files.create_bucket(target.bucket()).await {
-            Ok(()) | Err(FilesError::BucketExists { .. }) => {}
-            Err(error) => return Err(error.into()),
-        }
+        super::ensure_bucket(&**files, target.bucket()).await?;
     }
     print_totals(files.snapshot(&as_folder(&source)?, &as_folder(&target)?).await?, format)
 }

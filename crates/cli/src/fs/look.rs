@@ -1,6 +1,7 @@
 //! What there is: listings, single files, sums.
 
 use anyhow::{anyhow, ensure};
+use onefold_files::encryption::needs_customer_key;
 use onefold_files::{FileInfo, FilePath, FilesError, ListRequest, Totals};
 use serde::Serialize;
 
@@ -153,10 +154,15 @@ pub(super) async fn stat(files: &Native, path: &str, format: Format) -> anyhow::
             }
         };
     }
-    let info = match files.stat(path.bucket(), path.key()).await {
+    let mut info = match files.stat(path.bucket(), path.key()).await {
         Err(FilesError::NoSuchKey { .. }) => return stat_folder(files, &path, format).await,
         found => found?,
     };
+    if info.attributes.is_encrypted() {
+        let kind = if needs_customer_key(&info.attributes) { "SSE-C" } else { "SSE-S3" };
+        info.attributes.forget_encryption();
+        info.attributes.headers.insert("encrypted".to_owned(), kind.to_owned());
+    }
     if format == Format::Json {
         return print_json(&info);
     }

@@ -322,13 +322,26 @@ fn from_end(text: &str) -> Result<u64, String> {
     text.parse().map_err(|error: std::num::ParseIntError| error.to_string())
 }
 
+/// Looks first: who may write into a bucket need not be allowed to create it.
+async fn ensure_bucket(
+    files: &dyn onefold_files::FileSystem,
+    bucket: &str,
+) -> Result<(), FilesError> {
+    if files.head_bucket(bucket).await.is_ok() {
+        return Ok(());
+    }
+    match files.create_bucket(bucket).await {
+        Err(FilesError::BucketExists { .. }) => Ok(()),
+        outcome => outcome,
+    }
+}
+
 async fn mkdir(files: &Files, path: &str, parents: bool) -> anyhow::Result<()> {
     let path: FilePath = path.parse()?;
-    if path.is_bucket() || parents {
-        match files.create_bucket(path.bucket()).await {
-            Err(FilesError::BucketExists { .. }) if parents => {}
-            outcome => outcome?,
-        }
+    if parents {
+        ensure_bucket(&**files, path.bucket()).await?;
+    } else if path.is_bucket() {
+        files.create_bucket(path.bucket()).await?;
     }
     if !path.is_bucket() {
         let file = FilePath::new(path.bucket(), path.key().trim_end_matches('/'))?;

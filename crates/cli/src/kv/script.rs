@@ -181,7 +181,6 @@ fn to_json(response: &OperationResponse) -> serde_json::Value {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use super::*;
 

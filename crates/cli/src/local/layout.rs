@@ -192,7 +192,6 @@ pub fn write_state(folder: &Path, nodes: &[NodeEntry], serve: bool) -> anyhow::R
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use super::*;
 

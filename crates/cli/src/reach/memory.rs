@@ -110,7 +110,6 @@ fn write(path: &Path, clusters: &[Cluster]) -> std::io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use onefold_types::ClusterId;
 

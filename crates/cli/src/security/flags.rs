@@ -1,6 +1,6 @@
 //! What can be chosen about a node's encryption. Where etcd has a flag for it, it is that flag.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -8,6 +8,8 @@ use clap::Args;
 use onefold_node::{Encryption, SecurityConfig};
 use onefold_tls::KeyFiles;
 
+use super::jobs::SandboxArgs;
+use super::keys::AtRestArgs;
 use crate::store_options::time;
 
 /// A third of it must be more than the second in which a node looks at its certificate.
@@ -84,11 +86,20 @@ pub struct SecurityArgs {
     /// Its key.
     #[arg(long, env = "ONEFOLD_HTTPS_KEY_FILE", value_name = "FILE", requires = "https_cert_file")]
     https_key_file: Option<PathBuf>,
+    #[command(flatten)]
+    at_rest: AtRestArgs,
+    #[command(flatten)]
+    sandbox: SandboxArgs,
 }
 
 impl SecurityArgs {
     /// What a node is told; `is_exposed` if other machines can reach one of its ports.
-    pub fn config(&self, is_exposed: bool) -> anyhow::Result<SecurityConfig> {
+    pub fn config(
+        &self,
+        is_exposed: bool,
+        data_dir: &Path,
+        settings: &Option<PathBuf>,
+    ) -> anyhow::Result<SecurityConfig> {
         ensure!(
             self.client_cert_auth != Some(true) || self.trusted_ca_file.is_some(),
             "--client-cert-auth needs --trusted-ca-file, with the authorities of the clients"
@@ -108,7 +119,11 @@ impl SecurityArgs {
             _ if is_exposed && !self.allow_plaintext => Encryption::Needed,
             _ => Encryption::Off,
         };
+        let secrets = [settings, &self.peer_key_file, &self.key_file, &self.https_key_file];
+        let secrets = secrets.into_iter().chain(self.at_rest.files()).flatten().cloned().collect();
         Ok(SecurityConfig {
+            at_rest: self.at_rest.keys()?,
+            jobs: Some(self.sandbox.config(data_dir, secrets)),
             encryption,
             names: self.tls_name.clone(),
             certificate_lifetime: self.certificate_lifetime,

@@ -63,7 +63,7 @@ fn read_token() -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn usual_path() -> Option<PathBuf> {
+pub(super) fn usual_path() -> Option<PathBuf> {
     let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|it| it.is_absolute());
     let folder = absolute("XDG_CONFIG_HOME").or_else(|| Some(absolute("HOME")?.join(".config")))?;
     Some(folder.join("onefold/login.pem"))
@@ -92,14 +92,15 @@ pub fn find(named: Option<&Path>, endpoints: Option<&[String]>) -> anyhow::Resul
 /// Makes a node's own login the usual one, unless there is one. A link, since the node renews it.
 pub fn offer(login: &Path) -> bool {
     let link = || {
-        let (usual, login) = (usual_path()?, login.canonicalize().ok()?);
+        let (usual, login) =
+            (usual_path()?, std::path::absolute(login).ok().filter(|it| it.exists())?);
         if !usual.exists() {
             std::fs::create_dir_all(usual.parent()?).ok()?;
             // It may lead to a data folder that is gone.
             drop(std::fs::remove_file(&usual));
             std::os::unix::fs::symlink(&login, &usual).ok()?;
         }
-        Some(usual.canonicalize().ok()? == login)
+        Some(usual.canonicalize().ok()? == login.canonicalize().ok()?)
     };
     link().unwrap_or_default()
 }

@@ -1,6 +1,8 @@
 //! Encryption as people meet it: a node's flags, logins, users and tokens.
 
 pub mod flags;
+pub mod jobs;
+pub mod keys;
 pub mod login;
 pub mod users;
 

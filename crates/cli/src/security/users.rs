@@ -1,65 +1,221 @@
-//! `onefold user`: who can log in to an encrypted cluster.
+//! `onefold user` and `onefold group`: who there is, and what they may do.
 
-use anyhow::ensure;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use onefold_admin::User;
+use onefold_admin::{Grant, Holder, HolderInfo, RightsChange, User};
 use onefold_client::Client;
 use onefold_tls::Role;
+use serde_json::{Value, json};
 
 use super::TokenArgs;
 use crate::output::{Format, print_outcome, print_rows};
 
-/// What can be done.
+/// What can be done with users.
 #[derive(Subcommand)]
 pub enum UserCommand {
     /// Add a user, and print a token for `onefold login`. Run it again for each further login.
     Add {
         /// The name; at the etcd API it is that of etcd's user.
         name: String,
-        /// An admin may do everything; an operator look, and drain and remove nodes; a client use the
-        /// etcd API.
-        #[arg(long, default_value = "client", value_parser = roles())]
+        /// An admin may do everything; an operator look after nodes; a reader read all; a client read and
+        /// write all keyspaces; a member only what it is granted.
+        #[arg(long, default_value = "member", value_parser = roles())]
         role: Role,
         #[command(flatten)]
         token: TokenArgs,
     },
-    /// List the users.
-    List,
-    /// Remove a user. Its logins, tokens and open connections stop working.
+    /// Remove a user. Its logins, tokens, access keys and open connections stop working.
     Remove {
         /// The name.
         name: String,
     },
+    #[command(flatten)]
+    Rights(RightsCommand),
+}
+
+/// What can be done with groups.
+#[derive(Subcommand)]
+pub enum GroupCommand {
+    /// Add a group, or users to it.
+    Add {
+        /// The group.
+        name: String,
+        /// Who shall be in it.
+        users: Vec<String>,
+    },
+    /// Take users out of a group.
+    Leave {
+        /// The group.
+        name: String,
+        /// Who shall not be in it.
+        #[arg(required = true)]
+        users: Vec<String>,
+    },
+    /// Remove a group.
+    Remove {
+        /// The group.
+        name: String,
+    },
+    #[command(flatten)]
+    Rights(RightsCommand),
+}
+
+/// What can be done with both.
+#[derive(Subcommand)]
+pub enum RightsCommand {
+    /// List them with their rights.
+    List,
+    /// Give rights, such as own:bucket/ann-*, write:keyspace/default or read:service/shop.
+    Grant {
+        /// To whom.
+        name: String,
+        /// Each is read, write or own on a keyspace, bucket or service, whose name may end in *.
+        #[arg(required = true)]
+        grants: Vec<Grant>,
+    },
+    /// Take rights back, as they were given.
+    Revoke {
+        /// From whom.
+        name: String,
+        /// As `list` shows them.
+        #[arg(required = true)]
+        grants: Vec<Grant>,
+    },
+    /// Set a policy in IAM's language, for S3, `fs` and jobs alike.
+    Policy {
+        /// For whom.
+        name: String,
+        /// The policy.
+        #[arg(required_unless_present = "none")]
+        file: Option<PathBuf>,
+        /// Remove the policy.
+        #[arg(long, conflicts_with = "file")]
+        none: bool,
+    },
 }
 
 fn roles() -> impl TypedValueParser<Value = Role> {
-    PossibleValuesParser::new([Role::Admin, Role::Operator, Role::Client].map(Role::name))
-        .map(|name| Role::named(&name).expect("it is the name of one"))
+    PossibleValuesParser::new(
+        [Role::Admin, Role::Operator, Role::Reader, Role::Client, Role::Member].map(Role::name),
+    )
+    .map(|name| Role::named(&name).expect("it is the name of one"))
 }
 
-/// Runs the verb.
+/// Runs `onefold user`.
 pub async fn run(command: UserCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     match command {
         UserCommand::Add { name, role, token } => {
-            let text = client.add_user(User { name, role }, token.valid_for).await?;
-            token.print(format, &text, "onefold login")
-        }
-        UserCommand::List => {
-            print_rows(format, &["user", "role"], &client.users().await?, |user| {
-                vec![user.name.clone(), user.role.name().to_owned()]
-            })
+            match client.add_user(User { name: name.clone(), role }, token.valid_for).await? {
+                text if text.is_empty() => print_outcome(
+                    format,
+                    &json!({ "added": name }),
+                    &format!("{name} is added; this cluster makes no logins"),
+                ),
+                text => token.print(format, &text, "onefold login"),
+            }
         }
         UserCommand::Remove { name } => {
-            ensure!(
-                client.remove_user(&name).await?,
-                "there is no user {name:?}; see `onefold user list`"
-            );
-            print_outcome(
-                format,
-                &serde_json::json!({ "removed": name }),
-                &format!("{name} is removed"),
-            )
+            tell_removal(client.remove_user(&name).await?, "user", &name, format)
         }
+        UserCommand::Rights(command) => run_rights(command, Holder::User, client, format).await,
     }
+}
+
+/// Runs `onefold group`.
+pub async fn run_group(
+    command: GroupCommand,
+    client: &Client,
+    format: Format,
+) -> anyhow::Result<()> {
+    match command {
+        GroupCommand::Add { name, users } => {
+            Ok(client.change_rights(Holder::Group(name), RightsChange::Join(users)).await?)
+        }
+        GroupCommand::Leave { name, users } => {
+            Ok(client.change_rights(Holder::Group(name), RightsChange::Leave(users)).await?)
+        }
+        GroupCommand::Remove { name } => {
+            tell_removal(client.remove_group(&name).await?, "group", &name, format)
+        }
+        GroupCommand::Rights(command) => run_rights(command, Holder::Group, client, format).await,
+    }
+}
+
+fn tell_removal(was_there: bool, kind: &str, name: &str, format: Format) -> anyhow::Result<()> {
+    ensure!(was_there, "there is no {kind} {name:?}; see `onefold {kind} list`");
+    print_outcome(format, &json!({ "removed": name }), &format!("{name} is removed"))
+}
+
+async fn run_rights(
+    command: RightsCommand,
+    holder: fn(String) -> Holder,
+    client: &Client,
+    format: Format,
+) -> anyhow::Result<()> {
+    let (name, change) = match command {
+        RightsCommand::List => {
+            return list(
+                client.rights().await?,
+                matches!(holder(String::new()), Holder::User(_)),
+                format,
+            );
+        }
+        RightsCommand::Grant { name, grants } => (name, RightsChange::Grant(grants)),
+        RightsCommand::Policy { name, file, .. } => {
+            (name, RightsChange::Policy(file.as_deref().map(read_policy).transpose()?))
+        }
+        RightsCommand::Revoke { name, grants } => {
+            // Else a slip of the pen would look like a right that is gone.
+            let known =
+                client.rights().await?.into_iter().find(|it| it.holder == holder(name.clone()));
+            for grant in &grants {
+                ensure!(
+                    known.as_ref().is_none_or(|it| it.rights.grants.contains(grant)),
+                    "{name} was not given {grant}; `list` shows what was"
+                );
+            }
+            (name, RightsChange::Revoke(grants))
+        }
+    };
+    Ok(client.change_rights(holder(name), change).await?)
+}
+
+/// A policy's text, whether it was saved as UTF-8 or UTF-16.
+pub fn read_policy(file: &Path) -> anyhow::Result<String> {
+    let bytes = std::fs::read(file)
+        .with_context(|| format!("the policy {} cannot be read", file.display()))?;
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    ensure!(!is_malformed, "the policy {} is not Unicode text; save it as UTF-8", file.display());
+    Ok(text.into_owned())
+}
+
+fn list(all: Vec<HolderInfo>, of_users: bool, format: Format) -> anyhow::Result<()> {
+    let row = |HolderInfo { holder, role, rights, memberships, access_keys }| match holder {
+        Holder::User(name) => {
+            json!({ "name": name, "role": role, "groups": memberships, "grants": rights.grants, "policy": rights.policy, "keys": access_keys })
+        }
+        Holder::Group(name) => {
+            json!({ "name": name, "users": memberships, "grants": rights.grants, "policy": rights.policy })
+        }
+    };
+    let rows: Vec<_> =
+        all.into_iter().filter(|it| it.role.is_some() == of_users).map(row).collect();
+    let head: &[_] = if of_users {
+        &["name", "role", "groups", "grants", "policy", "keys"]
+    } else {
+        &["name", "users", "grants", "policy"]
+    };
+    print_rows(format, head, &rows, |row| {
+        let cell = |name: &&str| match &row[name] {
+            Value::Array(items) => {
+                items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ")
+            }
+            Value::String(_) if *name == "policy" => "yes".to_owned(),
+            other => other.as_str().unwrap_or_default().to_owned(),
+        };
+        head.iter().map(cell).collect()
+    })
 }

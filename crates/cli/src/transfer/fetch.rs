@@ -223,7 +223,6 @@ pub fn local_name(key: &str) -> Option<&Path> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use onefold_files::testing::MemoryFiles;
 

@@ -118,7 +118,6 @@ pub fn pairs_below(folder: &Path, target: &FilePath) -> anyhow::Result<Vec<Pair>
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use std::os::unix::fs::symlink;
 

@@ -6,6 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use crate::encrypted::site::Site;
 use crate::local_cluster::LocalCluster;
 
 /// Where the scripts are.
@@ -53,6 +54,30 @@ fn drive(what: &str, command: impl Fn(&Path, &Path) -> Command) {
     cluster.stop();
 }
 
+/// Runs a program with the login of a user against an encrypted cluster.
+fn drive_over_tls(program: &str) {
+    Site::of_three("").must(&format!(
+        "onefold user add app --role client | onefold login --login app
+         timeout 200 {program} app app.ca.pem $ETCD1 $ETCD2 $ETCD3 | grep encrypted"
+    ));
+}
+
+#[test]
+fn the_java_client_connects_over_tls() {
+    let (scripts, paths) = (scripts("java"), cache("java").join("classpath"));
+    let mut maven = Command::new("mvn");
+    maven
+        .args([
+            "-q",
+            "-B",
+            "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath",
+        ])
+        .arg(format!("-Dmdep.outputFile={}", paths.display()));
+    if prepared("Maven or jetcd is missing", maven.current_dir(&scripts)) {
+        drive_over_tls(&format!("java -cp \"$(<{paths:?})\" {:?}", scripts.join("OverTls.java")));
+    }
+}
+
 #[test]
 fn the_go_client_finds_all_of_etcd() {
     let (scripts, cache) = (scripts("go"), cache("go"));
@@ -79,6 +104,8 @@ fn the_go_client_finds_all_of_etcd() {
         command.arg("-test.v").arg("-onefold").arg(onefold).arg("-data-dir").arg(data_dir);
         command
     });
+    must("compiling the Go client", &mut go(&["build", "-o", output, "./tls"]));
+    drive_over_tls(&format!("{tests:?}"));
 }
 
 #[test]
@@ -97,6 +124,10 @@ fn the_python_clients_find_all_of_etcd() {
     if !prepared("packages of Python are missing", install.arg(requirements)) {
         return;
     }
+    drive_over_tls(&format!(
+        "env PROTOCOL_BUFFERS_PYTHON_IMPLEMENTATION=python {python:?} {:?}",
+        scripts.join("over_tls.py")
+    ));
     for script in ["with_etcd3.py", "with_aetcd.py"] {
         drive(script, |onefold, data_dir| {
             let mut command = Command::new(&python);

@@ -21,7 +21,7 @@ fn must(mut command: Command) -> String {
 
 /// The interpreter that has the clients of `clients/requirements.txt`: the one that `.ci/clients`
 /// makes, or the one that `ONEFOLD_TEST_PYTHON` names.
-fn python() -> Option<PathBuf> {
+pub fn python() -> Option<PathBuf> {
     if let Some(python) = std::env::var_os("ONEFOLD_TEST_PYTHON") {
         return Some(python.into());
     }

@@ -28,7 +28,6 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::Request as Call;
-use tonic::service::Routes;
 
 use super::frames::{Messages, frame};
 use super::paths::PATHS;
@@ -40,6 +39,7 @@ use crate::errors;
 use crate::gateway::Gateway;
 use crate::metrics::CountCalls;
 use crate::proto::descriptors;
+use crate::warden::Guarded;
 
 /// How long a client may take to send the body of a request, or the first part of a stream.
 const BODY_TIME_MAX: Duration = Duration::from_secs(30);
@@ -57,7 +57,7 @@ const TOKEN: HeaderName = HeaderName::from_static("token");
 const WATCH: &str = "etcdserverpb.Watch.Watch";
 
 /// The paths of all methods.
-pub(crate) fn router(gateway: &Gateway, services: CountCalls<Routes>) -> Router {
+pub(crate) fn router(gateway: &Gateway, services: CountCalls<Guarded>) -> Router {
     let json = Arc::new(Json {
         services,
         admission: gateway.admission.clone(),
@@ -88,7 +88,7 @@ async fn only_post() -> impl IntoResponse {
 }
 
 struct Json {
-    services: CountCalls<Routes>,
+    services: CountCalls<Guarded>,
     admission: Admission,
     body_bytes_max: usize,
 }
@@ -286,7 +286,6 @@ fn last_line(status: &Status) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use tonic::Code;
 

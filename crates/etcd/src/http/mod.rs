@@ -16,8 +16,6 @@ mod paths;
 pub(crate) mod refusal;
 mod values;
 
-use std::sync::Arc;
-
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
@@ -27,12 +25,12 @@ use tonic::Status;
 use tonic::service::Routes;
 
 use crate::gateway::Gateway;
-use crate::metrics::{CountCalls, page};
+use crate::metrics::page;
 use crate::version;
 
 /// Adds the HTTP paths to the gRPC services.
 pub(crate) fn with_paths(grpc: Routes, gateway: &Gateway) -> Routes {
-    let counted = CountCalls::new(grpc.clone().prepare(), Arc::clone(&gateway.metrics));
+    let counted = gateway.front(grpc.clone().prepare());
     let plain = Router::new()
         .route("/version", get(tell_version).fallback(only_get))
         .route("/metrics", get(tell_metrics).fallback(only_get))

@@ -12,7 +12,6 @@ use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Request, Response};
 use tonic::codegen::{Body as HttpBody, Service};
 use tonic::{Code, Status};
-use tower::Layer;
 
 use super::{Counter, Metrics};
 use crate::proto::descriptors;
@@ -101,18 +100,6 @@ impl MethodCounters {
         if self.is_unary {
             self.durations.add(took);
         }
-    }
-}
-
-/// Puts [`CountCalls`] in front of services.
-#[derive(Clone)]
-pub(crate) struct CountCallsLayer(pub(crate) Arc<Metrics>);
-
-impl<S> Layer<S> for CountCallsLayer {
-    type Service = CountCalls<S>;
-
-    fn layer(&self, inner: S) -> CountCalls<S> {
-        CountCalls::new(inner, Arc::clone(&self.0))
     }
 }
 

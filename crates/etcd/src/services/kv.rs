@@ -4,6 +4,7 @@ use futures::stream::BoxStream;
 use onefold_kv::KvError;
 use tonic::{Request, Response, Status, async_trait};
 
+use crate::Need;
 use crate::convert;
 use crate::errors::status;
 use crate::gateway::{Gateway, Reply};
@@ -52,8 +53,11 @@ impl Kv for Gateway {
     }
 
     async fn txn(&self, request: Request<TxnRequest>) -> Reply<TxnResponse> {
-        let call = self.admit(request).await?;
-        let request = convert::txn_request(call.request)?;
+        let mut call = self.admit(request).await?;
+        let request = convert::txn_request(std::mem::take(&mut call.request))?;
+        if !request.is_read_only() {
+            call.require(Need::Write)?;
+        }
         if request.operations() > self.options.txn_operations_max {
             return Err(status(KvError::TooManyOperations));
         }

@@ -6,6 +6,7 @@ use tonic::{Request, Response, Status, async_trait};
 use tracing::debug;
 
 use super::snapshot;
+use crate::Need;
 use crate::convert::{number, revision};
 use crate::errors::{self, control, status};
 use crate::gateway::{Gateway, Reply, identified, present, require};
@@ -28,7 +29,10 @@ impl Maintenance for Gateway {
         let call = self.admit(request).await?;
         match call.request.action() {
             AlarmAction::Get => call.user().await?,
-            _ => call.root().await?,
+            _ => {
+                call.require(Need::Own)?;
+                call.root().await?;
+            }
         }
         let request = &call.request;
         let alarms = self.cluster.alarms().into_iter().map(|alarm| AlarmMember {
@@ -51,7 +55,9 @@ impl Maintenance for Gateway {
     /// Answers whatever state this node is in, as its last resort for a diagnosis.
     async fn status(&self, request: Request<StatusRequest>) -> Reply<StatusResponse> {
         let kv = self.store(request.extensions());
-        let kv = identified(kv, request.metadata()).await.map_err(errors::status)?;
+        let kv = identified(kv, request.metadata(), request.extensions())
+            .await
+            .map_err(errors::status)?;
         require(&*kv, AuthQuery::IsUser).await?;
         let replica = self.cluster.status();
         let leader = self.cluster.leader();

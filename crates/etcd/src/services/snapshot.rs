@@ -3,13 +3,14 @@
 //! The file is put together before any of it is sent: its first page says how long it is. So the
 //! store's view is held only for as long as writing takes, however slow the client is.
 
-use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use futures::stream::{self, BoxStream, StreamExt};
+use onefold_cipher::{Vault, VaultFile};
 use onefold_kv::{Header, Kv};
 use sha2::{Digest, Sha256};
-use tokio::io::AsyncReadExt;
 use tokio::task::spawn_blocking;
 use tonic::Status;
 
@@ -33,7 +34,7 @@ pub(super) async fn stream(
     let (revision, raft_term) = (export.revision(), export.raft_term());
     let index = gateway.cluster.status().applied;
     let folder = gateway.options.scratch_dir.clone();
-    let written = spawn_blocking(move || write(&export, index, &folder)).await;
+    let written = spawn_blocking(move || write(Vault::scratch(), &export, index, &folder)).await;
     let (file, bytes) = match written {
         Ok(Ok(written)) => written,
         Ok(Err(WriteError::Store(error))) => return Err(status(error)),
@@ -59,7 +60,8 @@ pub(super) async fn stream(
 
 /// A file on its way to a client.
 struct Sender {
-    file: tokio::fs::File,
+    file: Arc<VaultFile>,
+    sent_bytes: u64,
     remaining_bytes: u64,
     sha256: Sha256,
     is_done: bool,
@@ -70,13 +72,21 @@ struct Sender {
 
 impl Sender {
     fn new(
-        file: File,
+        file: VaultFile,
         remaining_bytes: u64,
         header: Option<ResponseHeader>,
         permit: Taken,
     ) -> Self {
-        let (file, sha256) = (tokio::fs::File::from_std(file), Sha256::new());
-        Self { file, remaining_bytes, sha256, is_done: false, header, _permit: permit }
+        let (file, sha256) = (Arc::new(file), Sha256::new());
+        Self {
+            file,
+            sent_bytes: 0,
+            remaining_bytes,
+            sha256,
+            is_done: false,
+            header,
+            _permit: permit,
+        }
     }
 
     async fn next(mut self) -> Result<Option<(SnapshotResponse, Self)>, Status> {
@@ -103,7 +113,10 @@ impl Sender {
     async fn read(&mut self) -> std::io::Result<Bytes> {
         let bytes = usize::try_from(self.remaining_bytes).unwrap_or(PIECE_BYTES).min(PIECE_BYTES);
         let mut piece = BytesMut::zeroed(bytes);
-        self.file.read_exact(&mut piece).await?;
+        let (file, at) = (self.file.clone(), self.sent_bytes);
+        let piece =
+            spawn_blocking(move || file.read_exact_at(&mut piece, at).map(|()| piece)).await??;
+        self.sent_bytes += bytes as u64;
         self.sha256.update(&piece);
         self.remaining_bytes -= bytes as u64;
         Ok(piece.freeze())

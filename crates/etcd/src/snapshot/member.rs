@@ -4,7 +4,6 @@
 //! answer. So a member that was killed has its last writes in the log alone. They are made once more, in a
 //! store of this process, whose snapshot then is the member's whole content.
 
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -95,11 +94,13 @@ fn catch_up(file: EtcdFile, folder: &Path) -> Result<Found, SnapshotError> {
         make(&mut store, user, change)?;
     }
     let export = store.export().map_err(SnapshotError::Scratch)?;
-    let written = write(&export, wal.last(), scratch.path()).map_err(|error| match error {
-        WriteError::Store(error) => SnapshotError::Scratch(error),
-        WriteError::File(error) => no_room(io::Error::other(error)),
-    });
-    let (whole, _): (File, u64) = written?;
+    let written = write(&Default::default(), &export, wal.last(), scratch.path()).map_err(
+        |error| match error {
+            WriteError::Store(error) => SnapshotError::Scratch(error),
+            WriteError::File(error) => no_room(io::Error::other(error)),
+        },
+    );
+    let whole = written?.0.raw().try_clone().map_err(no_room)?;
     let file = EtcdFile::read(whole, file.path())?;
     Ok(Found { file, log: Log::Read { requests, unconfirmed } })
 }

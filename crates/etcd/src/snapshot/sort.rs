@@ -4,11 +4,11 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use onefold_cipher::{Vault, VaultFile};
 use onefold_types::Revision;
 
 /// Bytes of records in memory before they become a run.
@@ -26,7 +26,7 @@ pub(super) struct Sorter<'a> {
     run_bytes: usize,
     records: Vec<Record>,
     bytes: usize,
-    file: Option<File>,
+    file: Option<VaultFile>,
     /// Where each run ends in the file.
     ends: Vec<u64>,
 }
@@ -73,7 +73,8 @@ impl<'a> Sorter<'a> {
         records.sort_by_key(|(revision, _)| *revision);
         let file = match &mut self.file {
             Some(file) => file,
-            none => none.insert(tempfile::tempfile_in(self.folder)?),
+            none => none
+                .insert(VaultFile::begin(Vault::scratch(), tempfile::tempfile_in(self.folder)?)?),
         };
         file.seek(SeekFrom::End(0))?;
         let mut out = BufWriter::new(&mut *file);
@@ -126,7 +127,7 @@ impl Sorted {
 
 /// A part of the file.
 struct Run {
-    file: File,
+    file: VaultFile,
     place: u64,
     end: u64,
 }

@@ -277,7 +277,6 @@ fn failed(path: &Path, source: io::Error) -> WalError {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use tempfile::TempDir;
 

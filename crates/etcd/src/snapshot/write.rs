@@ -1,10 +1,10 @@
 //! A keyspace as a file that etcd can be restored from.
 
-use std::fs::File;
 use std::io::{self, BufWriter, Seek, Write};
 use std::path::Path;
 
 use onefold_bbolt::{BoltError, Writer};
+use onefold_cipher::{Vault, VaultFile};
 use onefold_kv::{EventKind, Export, KeyValue, KvError};
 use onefold_types::Revision;
 use thiserror::Error;
@@ -39,8 +39,13 @@ impl From<io::Error> for WriteError {
 ///
 /// `index` is the log entry that the store stands at: etcd's restore looks for the number, and
 /// begins a log of its own.
-pub(crate) fn write(export: &Export, index: u64, folder: &Path) -> Result<(File, u64), WriteError> {
-    let file = tempfile::tempfile_in(folder)?;
+pub(crate) fn write(
+    vault: &Vault,
+    export: &Export,
+    index: u64,
+    folder: &Path,
+) -> Result<(VaultFile, u64), WriteError> {
+    let file = VaultFile::begin(vault, tempfile::tempfile_in(folder)?)?;
     let mut writer = Writer::new(BufWriter::with_capacity(BUFFER_BYTES, file))?;
     for name in schema::EMPTY {
         writer.bucket(name).finish()?;

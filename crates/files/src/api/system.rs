@@ -15,6 +15,7 @@ use super::{
     SplitPage, SplitRequest, UploadPage, Usage, WriteTarget,
 };
 use crate::content::Content;
+use crate::encryption::{Decrypting, FileKey};
 
 /// Pieces of a file in order, each at most [`PIECE_BYTES_MAX`](super::limits::PIECE_BYTES_MAX) and
 /// verified. After an error the stream ends.
@@ -399,12 +400,19 @@ pub trait RangeSource: Send + Sync {
 pub struct FileReader {
     info: FileInfo,
     source: Arc<dyn RangeSource>,
+    key: Option<FileKey>,
 }
 
 impl FileReader {
     /// A reader of a file that is as `info` says.
     pub fn new(info: FileInfo, source: Arc<dyn RangeSource>) -> Self {
-        Self { info, source }
+        Self { key: FileKey::of(&info.attributes, None), info, source }
+    }
+
+    /// The same reader with the key that a client's key has opened.
+    #[must_use]
+    pub fn with_key(self, key: Option<FileKey>) -> Self {
+        Self { key, ..self }
     }
 
     /// The file.
@@ -418,6 +426,10 @@ impl FileReader {
         let end = range.end.min(self.info.size);
         if range.start >= end {
             return futures::stream::empty().boxed();
+        }
+        if self.info.attributes.is_encrypted() {
+            return Decrypting { info: &self.info, stored: &self.source, key: self.key.as_ref() }
+                .read(range.start..end);
         }
         self.source.read(range.start..end)
     }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};
+use onefold_cipher::{Vault, VaultFile};
 use onefold_files_core::chunk::{
     ChunkError, Crc32c, DATA_AT, Identity, Image, Medium, Operation, Summary,
 };
@@ -21,7 +22,7 @@ use rustix::io::Errno;
 pub(super) struct ChunkFile {
     identity: Identity,
     path: PathBuf,
-    file: File,
+    file: VaultFile,
     /// Held by whoever changes the file, across its I/O.
     writer: Mutex<()>,
     /// What is durable; never locked across I/O.
@@ -29,35 +30,35 @@ pub(super) struct ChunkFile {
 }
 
 impl ChunkFile {
-    fn new(identity: Identity, path: &Path, file: File, image: Image) -> Self {
+    fn new(identity: Identity, path: &Path, file: VaultFile, image: Image) -> Self {
         let (writer, image) = (Mutex::new(()), Mutex::new(Arc::new(image)));
         Self { identity, path: path.to_owned(), file, writer, image }
     }
 
     /// Creates an empty replica under a temporary name and moves it to `path` once it is durable.
     pub(super) fn create(
+        vault: &Vault,
         identity: Identity,
         path: &Path,
         version: ChunkVersion,
     ) -> Result<Self, ChunkError> {
         let temporary = path.with_extension("new");
-        let file = Self::start(identity, &temporary, version)?;
+        let file = Self::start(vault, identity, &temporary, version)?;
         file.move_to(path)
     }
 
     /// An empty replica that is not in its place yet.
     pub(super) fn start(
+        vault: &Vault,
         identity: Identity,
         path: &Path,
         version: ChunkVersion,
     ) -> Result<Self, ChunkError> {
         let failed = |error: io::Error| io_error(identity.chunk, identity.node, path, &error);
-        let mut options = OpenOptions::new();
-        let file = options.read(true).write(true).create(true).truncate(true).open(path);
-        let file = file.map_err(failed)?;
+        let file = vault.create_file(path).map_err(failed)?;
         let image = Image::new(version, crc32c);
         let header = image.header(identity.chunk, identity.cluster);
-        file.write_all_at(&header, 0).and_then(|()| file.sync_all()).map_err(failed)?;
+        file.write_all_at(&header, 0).and_then(|()| file.raw().sync_all()).map_err(failed)?;
         Ok(Self::new(identity, path, file, image))
     }
 
@@ -73,10 +74,11 @@ impl ChunkFile {
     }
 
     /// Opens a replica as the last process left it.
-    pub(super) fn open(identity: Identity, path: &Path) -> Result<Self, ChunkError> {
+    pub(super) fn open(vault: &Vault, identity: Identity, path: &Path) -> Result<Self, ChunkError> {
         let failed = |error: io::Error| io_error(identity.chunk, identity.node, path, &error);
         let file = OpenOptions::new().read(true).write(true).open(path).map_err(failed)?;
-        let file_bytes = file.metadata().map_err(failed)?.len();
+        let file = VaultFile::resume(vault, file).map_err(failed)?;
+        let file_bytes = file.size().map_err(failed)?;
         let image = Image::open(&mut OnDisk { identity, path, file: &file }, file_bytes)?;
         Ok(Self::new(identity, path, file, image))
     }
@@ -109,7 +111,7 @@ impl ChunkFile {
         if let Some(change) = self.image().plan(&mut self.medium(), operation)? {
             let mut writes = change.writes.iter();
             let written = writes.try_for_each(|(at, bytes)| self.file.write_all_at(bytes, *at));
-            if let Err(error) = written.and_then(|()| self.file.sync_data()) {
+            if let Err(error) = written.and_then(|()| self.file.raw().sync_data()) {
                 Arc::make_mut(&mut self.image.lock()).failed(&change);
                 return Err(self.io(&error));
             }
@@ -139,7 +141,9 @@ impl ChunkFile {
     #[cfg(test)]
     pub(super) fn set_failing(&mut self, is_failing: bool) {
         let file = OpenOptions::new().read(true).write(!is_failing).open(&self.path);
-        self.file = file.expect("the file is there");
+        self.file = file
+            .and_then(|it| VaultFile::resume(&Vault::default(), it))
+            .expect("the file is there");
     }
 
     fn io(&self, error: &io::Error) -> ChunkError {
@@ -150,7 +154,7 @@ impl ChunkFile {
 struct OnDisk<'a> {
     identity: Identity,
     path: &'a Path,
-    file: &'a File,
+    file: &'a VaultFile,
 }
 
 impl Medium for OnDisk<'_> {
@@ -178,11 +182,16 @@ impl Medium for OnDisk<'_> {
     }
 
     fn flush(&mut self) {
-        let _ = self.file.sync_data();
+        let _ = self.file.raw().sync_data();
     }
 
     fn forget(&mut self, at: u64, length: u64) {
-        let _ = fadvise(self.file, at, NonZeroU64::new(length), Advice::DontNeed);
+        let _ = fadvise(
+            self.file.raw(),
+            self.file.raw_offset(at),
+            NonZeroU64::new(length),
+            Advice::DontNeed,
+        );
     }
 }
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use onefold_cipher::Vault;
 use onefold_files_core::chunk::{ChunkError, Identity, Operation, Summary};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 
@@ -24,6 +25,7 @@ fn named(path: &Path) -> Option<(ChunkId, &str)> {
 
 /// The files of one node's replicas.
 pub(super) struct Files {
+    vault: Vault,
     folder: PathBuf,
     cluster: ClusterId,
     node: NodeId,
@@ -44,6 +46,7 @@ impl Files {
     /// A damaged file is one replica less, which the leader replaces; it is kept aside until then
     /// and tried again at each start. A file that cannot be judged refuses the start.
     pub(super) fn open(
+        vault: Vault,
         folder: &Path,
         cluster: ClusterId,
         node: NodeId,
@@ -54,7 +57,8 @@ impl Files {
         for entry in fs::read_dir(folder).map_err(io)? {
             names.push(entry.map_err(io)?.path());
         }
-        let files = Self { folder: folder.to_owned(), cluster, node, open: Mutex::default() };
+        let files =
+            Self { vault, folder: folder.to_owned(), cluster, node, open: Mutex::default() };
         check_marker(folder, cluster, names.is_empty(), || files.count_own(&names))?;
         let mut found = BTreeMap::new();
         for path in names {
@@ -67,7 +71,7 @@ impl Files {
     fn count_own(&self, paths: &[PathBuf]) -> Option<usize> {
         let mut count = 0;
         for path in paths.iter().filter(|path| !is_bookkeeping(path)) {
-            match ChunkFile::open(self.identity(named(path)?.0), path) {
+            match ChunkFile::open(&self.vault, self.identity(named(path)?.0), path) {
                 Ok(_) => count += 1,
                 Err(ChunkError::Corrupt { .. }) => {}
                 Err(_) => return None,
@@ -90,7 +94,7 @@ impl Files {
             "damaged" => {
                 let place = self.path(chunk, "chunk");
                 let is_replaced = place.try_exists().map_err(io)?;
-                match ChunkFile::open(self.identity(chunk), path) {
+                match ChunkFile::open(&self.vault, self.identity(chunk), path) {
                     Ok(file) if !is_replaced => {
                         let file = file.move_to(&place).map_err(StoreError::Chunk)?;
                         tracing::info!(%chunk, "a chunk replica that was damaged is readable again");
@@ -99,7 +103,7 @@ impl Files {
                     _ => drop(found.entry(chunk).or_insert(Summary::GONE)),
                 }
             }
-            "chunk" => match ChunkFile::open(self.identity(chunk), path) {
+            "chunk" => match ChunkFile::open(&self.vault, self.identity(chunk), path) {
                 Ok(file) => drop(found.insert(chunk, file.summary())),
                 Err(error @ ChunkError::Corrupt { .. }) => {
                     tracing::error!(%error, "a chunk replica is damaged and will be replaced");
@@ -139,7 +143,7 @@ impl Files {
         if let Some(file) = self.open_files().find(chunk) {
             return Ok(file);
         }
-        let file = ChunkFile::open(self.identity(chunk), &self.path(chunk, "chunk"))?;
+        let file = ChunkFile::open(&self.vault, self.identity(chunk), &self.path(chunk, "chunk"))?;
         Ok(self.open_files().keep(chunk, file))
     }
 
@@ -152,7 +156,7 @@ impl Files {
         match operation {
             Operation::Create { version } => {
                 let path = self.path(chunk, "chunk");
-                let file = ChunkFile::create(self.identity(chunk), &path, version)?;
+                let file = ChunkFile::create(&self.vault, self.identity(chunk), &path, version)?;
                 Ok(self.open_files().keep(chunk, file).summary())
             }
             Operation::Install => self.install(chunk),
@@ -163,7 +167,7 @@ impl Files {
 
     fn install(&self, chunk: ChunkId) -> Result<Summary, ChunkError> {
         let place = self.path(chunk, "chunk");
-        let copy = ChunkFile::open(self.identity(chunk), &self.path(chunk, "copy"))?;
+        let copy = ChunkFile::open(&self.vault, self.identity(chunk), &self.path(chunk, "copy"))?;
         let file = copy.move_to(&place)?;
         // What the copy replaces; when this fails the chunk file counts nonetheless.
         let _ = fs::remove_file(self.path(chunk, "damaged"));
@@ -215,7 +219,7 @@ impl Files {
         let verify = || {
             let file = if is_sealed {
                 // Opened anew, so that its header and its table of checksums are verified as well.
-                Arc::new(ChunkFile::open(self.identity(chunk), &path)?)
+                Arc::new(ChunkFile::open(&self.vault, self.identity(chunk), &path)?)
             } else {
                 self.file(chunk)?
             };
@@ -234,7 +238,7 @@ impl Files {
         chunk: ChunkId,
         version: ChunkVersion,
     ) -> Result<ChunkFile, ChunkError> {
-        ChunkFile::start(self.identity(chunk), &self.path(chunk, "copy"), version)
+        ChunkFile::start(&self.vault, self.identity(chunk), &self.path(chunk, "copy"), version)
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use onefold_cipher::Vault;
 use onefold_files_core::chunk::{
     Answer, ChunkError, Input, Operation, Output, ReplicaReport, Replicas,
 };
@@ -44,11 +45,12 @@ impl ChunkStore {
     /// A damaged file is one replica less, which the leader replaces; it is kept aside until then
     /// and tried again at each start. A file that cannot be judged refuses the start.
     pub(crate) fn open(
+        vault: Vault,
         folder: &Path,
         cluster: ClusterId,
         node: NodeId,
     ) -> Result<Self, StoreError> {
-        let (files, found) = Files::open(folder, cluster, node)?;
+        let (files, found) = Files::open(vault, folder, cluster, node)?;
         let replicas = Mutex::new(Replicas::new(node, found));
         let disk = Arc::new(Semaphore::new(DISK_OPERATIONS_MAX));
         Ok(Self(Arc::new(Inner { files, replicas, began: Instant::now(), disk })))

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use onefold_cipher::Vault;
 use onefold_files_core::chunk::{
     Answer, At, Change, ChunkError, CreateRequest, DATA_AT, DeleteRequest, FenceRequest, Identity,
     Image, Input, Operation, Order, ReplicaReport, Request, SLOT_AT, SealRequest,
@@ -38,7 +39,7 @@ fn bytes(length: usize, seed: u8) -> Bytes {
 
 /// A replica with these appends; answers its content and its file after each of them.
 fn written(path: &Path, lengths: &[usize]) -> (Vec<u8>, Vec<(usize, Vec<u8>)>) {
-    let file = ChunkFile::create(IDENTITY, path, V1).unwrap();
+    let file = ChunkFile::create(&Vault::default(), IDENTITY, path, V1).unwrap();
     let (mut content, mut states) = (Vec::new(), Vec::new());
     for (place, length) in lengths.iter().enumerate() {
         let piece = bytes(*length, place as u8);
@@ -82,13 +83,13 @@ proptest! {
         let (content, _) = written(&path, &lengths);
         let start = (at * content.len() as f64) as usize;
         let length = (to * (content.len() - start) as f64) as usize;
-        let file = ChunkFile::open(IDENTITY, &path).unwrap();
+        let file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
         let read = file.read(start as u64, length).unwrap();
         prop_assert_eq!(&read[..], &content[start..start + length]);
         let more = bytes(100_000, 99);
         file.change(&Operation::Append { pieces: vec![more.clone()] }).unwrap();
         drop(file);
-        let file = ChunkFile::open(IDENTITY, &path).unwrap();
+        let file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
         prop_assert_eq!(read_all(&file).unwrap(), [&content[..], &more].concat());
         let past = file.read(content.len() as u64, more.len() + 1);
         let refused = matches!(past, Err(ChunkError::OutOfRange { .. }));
@@ -114,7 +115,7 @@ proptest! {
             }
         }
         std::fs::write(&path, torn).unwrap();
-        let file = ChunkFile::open(IDENTITY, &path).unwrap();
+        let file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
         let read = read_all(&file).unwrap();
         prop_assert!(read.len() >= *acknowledged);
         prop_assert_eq!(&read[..], &content[..read.len()]);
@@ -146,7 +147,7 @@ proptest! {
         write_some(&mut disk, &change, if is_fenced { u64::MAX } else { kept.1 });
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, &disk).unwrap();
-        let summary = ChunkFile::open(IDENTITY, file.path()).expect("a slot counts").summary();
+        let summary = ChunkFile::open(&Vault::default(), IDENTITY, file.path()).expect("a slot counts").summary();
         let end = DATA_AT as usize + content.len();
         prop_assert_eq!(&disk[DATA_AT as usize..end], &content[..]);
         if is_fenced {
@@ -165,12 +166,12 @@ proptest! {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("c");
         let (content, _) = written(&path, &[length]);
-        ChunkFile::open(IDENTITY, &path).unwrap().change(&seal_at(length as u64)).unwrap();
+        ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap().change(&seal_at(length as u64)).unwrap();
         let mut damaged = std::fs::read(&path).unwrap();
         let place = place.index(damaged.len());
         damaged[place] ^= 1_u8 << bit;
         std::fs::write(&path, damaged).unwrap();
-        let read = ChunkFile::open(IDENTITY, &path).and_then(|file| read_all(&file));
+        let read = ChunkFile::open(&Vault::default(), IDENTITY, &path).and_then(|file| read_all(&file));
         match read {
             Err(ChunkError::Corrupt { chunk, node, .. }) => {
                 prop_assert_eq!((chunk, node), (CHUNK, NodeId(1)));
@@ -200,10 +201,13 @@ fn a_damaged_newest_slot_falls_back_to_the_one_before() {
     let file = OpenOptions::new().write(true).open(&path).unwrap();
     // Creation wrote slot A, the appends B and A.
     file.write_all_at(&[0xff; 8], SLOT_AT[0]).unwrap();
-    let opened = ChunkFile::open(IDENTITY, &path).unwrap();
+    let opened = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
     assert_eq!(read_all(&opened).unwrap(), &content[..10]);
     file.write_all_at(&[0xff; 8], SLOT_AT[1]).unwrap();
-    assert!(matches!(ChunkFile::open(IDENTITY, &path), Err(ChunkError::Corrupt { .. })));
+    assert!(matches!(
+        ChunkFile::open(&Vault::default(), IDENTITY, &path),
+        Err(ChunkError::Corrupt { .. })
+    ));
 }
 
 #[test]
@@ -211,7 +215,7 @@ fn after_a_failed_write_a_replica_is_fenced_and_sealed_at_what_is_durable() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("c");
     let (content, _) = written(&path, &[70_000, 10]);
-    let mut file = ChunkFile::open(IDENTITY, &path).unwrap();
+    let mut file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
     file.set_failing(true);
     file.change(&Operation::Append { pieces: vec![bytes(100, 9)] }).unwrap_err();
     file.change(&FENCE).unwrap_err();
@@ -221,7 +225,7 @@ fn after_a_failed_write_a_replica_is_fenced_and_sealed_at_what_is_durable() {
     file.change(&seal_at(70_010)).unwrap();
     assert!(file.is_settled());
     drop(file);
-    let file = ChunkFile::open(IDENTITY, &path).unwrap();
+    let file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
     assert_eq!(read_all(&file).unwrap(), content);
 }
 
@@ -230,12 +234,12 @@ fn a_seal_cuts_and_ends_the_replica() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("c");
     let (content, _) = written(&path, &[70_000, 70_000]);
-    let file = ChunkFile::open(IDENTITY, &path).unwrap();
+    let file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
     let too_long = file.change(&seal_at(140_001));
     assert!(matches!(too_long, Err(ChunkError::OutOfRange { .. })));
     file.change(&seal_at(100_000)).unwrap();
     drop(file);
-    let file = ChunkFile::open(IDENTITY, &path).unwrap();
+    let file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
     let summary = file.summary();
     assert_eq!((summary.length, summary.sealed), (100_000, true));
     assert_eq!(read_all(&file).unwrap(), &content[..100_000]);
@@ -250,17 +254,22 @@ fn a_replica_of_another_cluster_or_chunk_is_refused() {
     let other_cluster = Identity { cluster: ClusterId(43), ..IDENTITY };
     let other_chunk = Identity { chunk: ChunkId(8), ..IDENTITY };
     for identity in [other_cluster, other_chunk] {
-        let Err(ChunkError::Foreign { reason, .. }) = ChunkFile::open(identity, &path) else {
+        let Err(ChunkError::Foreign { reason, .. }) =
+            ChunkFile::open(&Vault::default(), identity, &path)
+        else {
             panic!("it was opened")
         };
         assert!(reason.contains("cluster") || reason.contains("chunk 7"), "{reason}");
     }
     std::fs::write(&path, b"something else").unwrap();
-    assert!(matches!(ChunkFile::open(IDENTITY, &path), Err(ChunkError::Corrupt { .. })));
+    assert!(matches!(
+        ChunkFile::open(&Vault::default(), IDENTITY, &path),
+        Err(ChunkError::Corrupt { .. })
+    ));
 }
 
 fn open(folder: &Path) -> Result<ChunkStore, StoreError> {
-    ChunkStore::open(folder, ClusterId(42), NodeId(1))
+    ChunkStore::open(Vault::default(), folder, ClusterId(42), NodeId(1))
 }
 
 fn file_of(folder: &Path, chunk: ChunkId) -> PathBuf {
@@ -500,7 +509,7 @@ async fn a_lost_or_damaged_marker_is_written_anew_where_the_replicas_are_this_cl
 async fn a_folder_of_another_cluster_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     open(folder.path()).unwrap();
-    let other = ChunkStore::open(folder.path(), ClusterId(43), NodeId(1));
+    let other = ChunkStore::open(Vault::default(), folder.path(), ClusterId(43), NodeId(1));
     assert!(matches!(other, Err(StoreError::OtherCluster { .. })));
     std::fs::remove_file(folder.path().join("chunks.format")).unwrap();
     std::fs::write(folder.path().join("x"), b"").unwrap();

@@ -13,10 +13,11 @@ use onefold_types::{NodeId, Timestamp};
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::api::{
     AppendRequest, Appended, FileInfo, FilePath, FileSystem, FileWriter, FilesError, FilesMetrics,
-    RangeSource, Request, Response, WriteTarget,
+    RangeSource, Request, Response, Setting, WriteTarget,
 };
 use crate::commands::{Commands, DEADLINE};
 use crate::content::class;
+use crate::encryption::{FileKey, WHOLE, no_appends};
 use crate::master::Leader;
 use crate::namespace::{Command, Content, FileRecord, Query, Reply, Work};
 use crate::read::{ChunkReader, Counts, LocalSource};
@@ -113,6 +114,14 @@ impl LocalFiles {
         Ok(info)
     }
 
+    /// Whether a bucket encrypts by default, as far as this node has heard.
+    fn encrypts(&self, bucket: &str) -> bool {
+        matches!(
+            Query(&self.commands.group().view()).setting(bucket, Setting::Encryption),
+            Ok(Some(_))
+        )
+    }
+
     /// Reads chunks on behalf of this node.
     pub(crate) fn reader(&self) -> &ChunkReader {
         &self.reader
@@ -126,6 +135,9 @@ impl LocalFiles {
         bytes: Bytes,
     ) -> Result<Appended, FilesError> {
         check_append(&call.request, &bytes)?;
+        if self.encrypts(&call.request.bucket) {
+            return Err(no_appends());
+        }
         let mut doubt = None;
         let leader = self.commands.group().leadership().borrow().leader;
         let is_small = bytes.len() < PIECE_BYTES_MAX;
@@ -164,7 +176,7 @@ impl FileSystem for LocalFiles {
         }
     }
 
-    async fn writer(&self, target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
+    async fn writer(&self, mut target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
         target.validate()?;
         let check = |view: &SpaceView| target.check(&Query(view));
         match target {
@@ -173,7 +185,20 @@ impl FileSystem for LocalFiles {
             _ => self.commands.check_early(check).await?,
         }
         let (commands, pool) = (self.commands.clone(), self.pool.clone());
-        Ok(Box::new(LocalWriter::new(commands, pool, &self.held, target)))
+        let key = match &mut target {
+            WriteTarget::File { bucket, options, .. }
+                if !options.attributes.is_encrypted() && self.encrypts(bucket) =>
+            {
+                Some(FileKey::create(&mut options.attributes, None))
+            }
+            WriteTarget::Record { bucket, .. } if self.encrypts(bucket) => return Err(no_appends()),
+            _ => None,
+        };
+        let writer = Box::new(LocalWriter::new(commands, pool, &self.held, target));
+        Ok(match key {
+            Some(key) => key.encrypting(writer, WHOLE),
+            None => writer,
+        })
     }
 
     fn source(&self, content: Content) -> Result<Arc<dyn RangeSource>, FilesError> {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use onefold_cipher::Vault;
 use onefold_files_core::host::Host;
 use onefold_files_core::master::{Master, MasterConfig};
 use onefold_replica::Group;
@@ -89,12 +90,25 @@ impl FilesNode {
         group: Group,
         peers: Peers,
     ) -> Result<Self, StoreError> {
+        Self::start_in(Vault::default(), config, group, peers).await
+    }
+
+    /// The same for chunks that are kept in a vault.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub async fn start_in(
+        vault: Vault,
+        config: FilesConfig,
+        group: Group,
+        peers: Peers,
+    ) -> Result<Self, StoreError> {
         let FilesConfig { node, cluster, folder, garbage_grace, undelete_grace, .. } = config;
         let compact_bytes_min = config.compact_bytes_min;
         let copy_bytes_per_second = config.copy_bytes_per_second;
         let path = folder.clone();
         let opening = tokio::task::spawn_blocking(move || {
-            let store = ChunkStore::open(&folder, cluster, node)?;
+            let store = ChunkStore::open(vault, &folder, cluster, node)?;
             Ok((store.clone(), Scrubber::open(store, &folder)))
         });
         let (store, scrubber) = opening.await.unwrap_or_else(|error| {

@@ -8,17 +8,19 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use onefold_transport::{
-    AnyNode, Attempts, CallError, Class, Method, Peers, Persistence, Reply, Sessions, Turn,
+    AnyNode, Attempts, CallError, Class, Method, Peers, Persistence, RemoteCode, Reply, Sessions,
+    Turn,
 };
 
 use super::methods::{
     Answer, Append, AppendCall, Call, OpenWriter, ReadExtents, Settle, WriteAt, WriteAtCall,
 };
+use super::vouchers::Wallet;
 use super::writer::{Connection, RemoteWriter};
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::api::{
-    AppendRequest, Appended, ByteStream, FileInfo, FilePath, FileSystem, FileWriter, FilesError,
-    NativeFiles, RangeSource, Request, Response, WriteTarget,
+    AppendRequest, Appended, ByteStream, FileInfo, FilePath, FileReader, FileSystem, FileWriter,
+    FilesError, NativeFiles, RangeSource, Request, Response, WriteTarget,
 };
 use crate::content::{Content, Extent, PIECES_AHEAD, Pieces, class, inline, pieces, until_error};
 use crate::sessions::{Once, sessions};
@@ -54,6 +56,12 @@ pub(super) fn files_error(error: &CallError) -> FilesError {
     match error {
         CallError::Overloaded { .. } => FilesError::Overloaded { reason },
         error if error.is_unsent() => FilesError::Unavailable { reason },
+        CallError::Remote(error) if error.code == RemoteCode::Denied => {
+            FilesError::Invalid { reason: error.message.clone() }
+        }
+        CallError::Remote(error) if error.code == RemoteCode::Unavailable => {
+            FilesError::Unavailable { reason }
+        }
         CallError::Remote(_) => FilesError::Internal { reason },
         _ => FilesError::Unknown { reason },
     }
@@ -94,11 +102,11 @@ impl RemoteFiles {
         Ok(ask::<M>(&self.carrier, request, bytes, attempts).await?.response)
     }
 
-    async fn read(&self, extents: Vec<Extent>) -> Result<Bytes, FilesError> {
+    async fn read(&self, extents: Vec<Extent>, vouchers: Bytes) -> Result<Bytes, FilesError> {
         let wanted: u64 = extents.iter().map(|extent| u64::from(extent.length)).sum();
         let attempts = Attempts { class: Class::Bulk, timeout: PIECE_TIMEOUT, ..SMALL };
         let Reply { response, body, .. } =
-            ask::<ReadExtents>(&self.carrier, &extents, Bytes::new(), attempts).await?;
+            ask::<ReadExtents>(&self.carrier, &extents, vouchers, attempts).await?;
         response?;
         if body.len() as u64 == wanted {
             return Ok(body);
@@ -106,11 +114,9 @@ impl RemoteFiles {
         let reason = format!("{} bytes came instead of {wanted}", body.len());
         Err(FilesError::Internal { reason })
     }
-}
 
-#[async_trait]
-impl FileSystem for RemoteFiles {
-    async fn call(&self, request: Request) -> Result<Response, FilesError> {
+    /// The response, and the body that came with it.
+    async fn exchange(&self, request: Request) -> Result<(Response, Bytes), FilesError> {
         let turn = self.sessions.turn();
         let call = (request, Once::from(&turn));
         let mut doubt = None;
@@ -124,11 +130,29 @@ impl FileSystem for RemoteFiles {
                 // The node does not know what became of it: another one may.
                 Err(error @ FilesError::Unknown { .. }) => doubt = Some(error),
                 Err(error) if error.is_retryable() && doubt.is_some() => {}
-                answer => return answer,
+                answer => return Ok((answer?, reply.body)),
             }
             tokio::time::sleep(DOUBT_PAUSE).await;
         }
         Err(doubt.expect("only doubts are asked about again"))
+    }
+}
+
+#[async_trait]
+impl FileSystem for RemoteFiles {
+    async fn call(&self, request: Request) -> Result<Response, FilesError> {
+        Ok(self.exchange(request).await?.0)
+    }
+
+    async fn open(&self, bucket: &str, key: &str) -> Result<FileReader, FilesError> {
+        let (opened, vouchers) =
+            self.exchange(Request::Open { bucket: bucket.to_owned(), key: key.to_owned() }).await?;
+        let (info, content) = opened.try_into()?;
+        let wallet = Wallet::new(&content, &vouchers).into();
+        Ok(FileReader::new(
+            info,
+            Arc::new(RemoteSource { files: self.clone(), content: Arc::new(content), wallet }),
+        ))
     }
 
     async fn writer(&self, target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
@@ -145,7 +169,11 @@ impl FileSystem for RemoteFiles {
     }
 
     fn source(&self, content: Content) -> Result<Arc<dyn RangeSource>, FilesError> {
-        Ok(Arc::new(RemoteSource { files: self.clone(), content: content.into() }))
+        Ok(Arc::new(RemoteSource {
+            files: self.clone(),
+            content: content.into(),
+            wallet: Arc::default(),
+        }))
     }
 
     async fn append(&self, request: AppendRequest, bytes: Bytes) -> Result<Appended, FilesError> {
@@ -173,15 +201,16 @@ impl NativeFiles for RemoteFiles {
 struct RemoteSource {
     files: RemoteFiles,
     content: Arc<Content>,
+    wallet: Arc<Wallet>,
 }
 
 impl RangeSource for RemoteSource {
     fn read(&self, range: Range<u64>) -> ByteStream {
         let (first, pieces) = pieces(self.content.clone(), range);
-        let files = self.files.clone();
+        let (files, wallet) = (self.files.clone(), self.wallet.clone());
         let reads = batches(pieces).map(move |batch| {
-            let files = files.clone();
-            async move { files.read(batch).await }
+            let (files, vouchers) = (files.clone(), wallet.show(&batch));
+            async move { files.read(batch, vouchers).await }
         });
         let rest = futures::stream::iter(reads).buffered(PIECES_AHEAD);
         until_error(inline(first).chain(rest).boxed())
@@ -206,7 +235,6 @@ fn batches(pieces: Pieces) -> impl Iterator<Item = Vec<Extent>> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use std::sync::atomic::{AtomicBool, Ordering};
 
     use onefold_transport::{

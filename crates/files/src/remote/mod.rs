@@ -2,9 +2,10 @@
 //! work, over the transport.
 
 mod client;
-pub(crate) mod methods;
+pub mod methods;
 #[cfg(feature = "node")]
 mod service;
+pub mod vouchers;
 mod writer;
 
 pub use client::RemoteFiles;

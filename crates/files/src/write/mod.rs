@@ -9,7 +9,6 @@
 //! Records that are appended to a file go the same way, each file's behind each other in one chunk.
 
 mod append;
-mod hasher;
 mod writer;
 
 use onefold_files_core::write;

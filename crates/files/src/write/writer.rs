@@ -3,11 +3,11 @@
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 
-use super::hasher::Hasher;
 use super::{ChunkPool, HeldChunks, PieceWriter};
 use crate::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PART_BYTES_MAX, PIECE_BYTES_MAX};
 use crate::api::{FileInfo, FileWriter, FilesError, FinishOptions, WriteTarget};
 use crate::commands::Commands;
+use crate::hasher::Hasher;
 use crate::namespace::Content;
 
 /// Writes one file.

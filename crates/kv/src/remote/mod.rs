@@ -3,7 +3,7 @@
 mod client;
 #[cfg(feature = "node")]
 mod keyspaces;
-pub(crate) mod methods;
+pub mod methods;
 #[cfg(feature = "node")]
 mod serve;
 mod watcher;

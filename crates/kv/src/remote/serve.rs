@@ -145,8 +145,8 @@ trait Envelope: Sync {
     /// Whether it does no harm to send it twice.
     fn is_repeatable(&self) -> bool;
 
-    /// The request, and the keyspace for whom the other process asks. It is trusted in this: whoever
-    /// reaches the peer port may ask for everything.
+    /// The request, and the keyspace for whom the other process asks. That is believed: on an
+    /// encrypted port the node's guard has seen to it.
     fn open(self, kv: &LocalKv) -> (LocalKv, Self::Content);
 }
 

@@ -4,6 +4,9 @@
 //! Jobs on record and calls between versions keep their form that way. A setting that is absent means
 //! what was so before it existed; [`JobSpec::new`] names those that a new job has.
 
+use onefold_files::FilePath;
+use onefold_sandbox::Demands;
+
 use super::spec::{JobSpec, Program};
 use crate::input::FileRange;
 use crate::program::shell;
@@ -19,6 +22,14 @@ const WORDS: &str = "mapreduce_wordcount_words";
 
 /// Stored files that commands find in their folder: a line `NAME<TAB>ETAG<TAB>PATH` for each.
 const SIDE_FILES: &str = "mapreduce_job_cache_files";
+
+/// Who submitted it.
+const USER: &str = "mapreduce_job_user_name";
+/// The [`Demands`] of its commands.
+const NETWORK: &str = "onefold_sandbox_network";
+const STRICT: &str = "onefold_sandbox_strict";
+const LIMITS: [&str; 3] =
+    ["onefold_sandbox_memory_bytes", "onefold_sandbox_processes", "onefold_sandbox_seconds"];
 
 /// How a job reads its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,6 +134,60 @@ impl JobSpec {
             let (etag, file) = (etag.to_owned(), file.to_owned());
             Some((name, FileRange { file, etag, offset: 0, length: u64::MAX }))
         })
+    }
+
+    /// Adds to what its commands ask of their sandbox.
+    pub fn set_demands(&mut self, demands: &Demands) {
+        let Demands { network, strict, memory_bytes, processes, seconds } = *demands;
+        let switches = [(NETWORK, network.then_some(1)), (STRICT, strict.then_some(1))];
+        let given = LIMITS.into_iter().zip([memory_bytes, processes, seconds]).chain(switches);
+        self.environment
+            .extend(given.filter_map(|(name, value)| Some((name.to_owned(), value?.to_string()))));
+    }
+
+    /// What they ask of it. What is no number counts as 0, which no limit can be.
+    pub fn demands(&self) -> Demands {
+        let number = |name| self.environment.get(name).map(|it| it.parse().unwrap_or(0));
+        let [memory_bytes, processes, seconds] = LIMITS.map(number);
+        Demands {
+            network: number(NETWORK) == Some(1),
+            strict: number(STRICT) == Some(1),
+            memory_bytes,
+            processes,
+            seconds,
+        }
+    }
+
+    /// Notes who submits it. A node that knows its caller does so itself.
+    pub fn set_user(&mut self, name: &str) {
+        self.set(USER, name);
+    }
+
+    pub(crate) fn user(&self) -> Option<&str> {
+        self.environment.get(USER).map(String::as_str)
+    }
+
+    /// What the paths begin with of all that it may read.
+    pub fn reads(&self) -> Vec<String> {
+        let literal = |path: &String| {
+            path.split(['*', '?', '[', '{', '\\']).next().unwrap_or_default().to_owned()
+        };
+        self.input.iter().map(literal).chain(self.side_files().map(|(_, it)| it.file)).collect()
+    }
+
+    /// The same for all that it may write or remove.
+    pub fn changes(&self) -> Vec<String> {
+        self.staged_folders()
+            .map(|it| it.to_string())
+            .chain([self.output.trim_end_matches('/').to_owned()])
+            .collect()
+    }
+
+    /// Where side files were stored for this job alone.
+    pub(crate) fn staged_folders(&self) -> impl Iterator<Item = FilePath> {
+        self.side_files()
+            .filter_map(|(name, range)| range.file.strip_suffix(name)?.parse().ok())
+            .filter(|folder: &FilePath| folder.key().contains("_temporary/files-"))
     }
 
     fn set(&mut self, name: &str, value: &str) {

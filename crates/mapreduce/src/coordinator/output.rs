@@ -31,11 +31,7 @@ const PAGE_NAMES: usize = 1000;
 
 /// Removes files that were stored for a job alone, to go along with it.
 pub(super) async fn remove_side_files(files: &dyn FileSystem, spec: &JobSpec) {
-    let folders: BTreeSet<FilePath> = spec
-        .side_files()
-        .filter_map(|(name, range)| range.file.strip_suffix(name)?.parse().ok())
-        .filter(|folder: &FilePath| folder.key().contains("_temporary/files-"))
-        .collect();
+    let folders: BTreeSet<FilePath> = spec.staged_folders().collect();
     for folder in folders {
         let removed = files.remove_tree(folder.bucket(), folder.key(), Removal::Final).await;
         if let Err(error) = removed {

@@ -37,8 +37,8 @@ pub(super) struct CoordinatorRecord {
 
 /// A job as it was submitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct SpecRecord {
-    pub(super) spec: JobSpec,
+pub(crate) struct SpecRecord {
+    pub(crate) spec: JobSpec,
     /// Tells a submission from another one of the same content.
     pub(super) token: u64,
     pub(super) submitted: Timestamp,

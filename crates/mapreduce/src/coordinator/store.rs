@@ -211,7 +211,7 @@ impl Store {
     }
 
     /// What was submitted.
-    pub(super) async fn spec(&self, job: JobId) -> Result<SpecRecord, MapReduceError> {
+    pub(crate) async fn spec(&self, job: JobId) -> Result<SpecRecord, MapReduceError> {
         self.read(&spec_key(job)).await?.ok_or(MapReduceError::NoSuchJob { job })
     }
 

@@ -16,21 +16,22 @@ methods! {
     /// From any node to each worker.
     258 pub(crate) NodeLogsMethod "mapreduce.node_logs" LogRequest => Vec<AttemptLog>;
     /// From a client to any node.
-    264 pub(crate) SubmitMethod "mapreduce.submit" SubmitRequest => JobId;
+    264 pub SubmitMethod "mapreduce.submit" SubmitRequest => JobId;
     /// From a client to any node.
-    265 pub(crate) StatusMethod "mapreduce.status" JobId => JobStatus;
+    265 pub StatusMethod "mapreduce.status" JobId => JobStatus;
     /// From a client to any node.
-    266 pub(crate) ListMethod "mapreduce.list" Option<JobId> => JobPage;
+    266 pub ListMethod "mapreduce.list" Option<JobId> => JobPage;
     /// From a client to any node.
-    267 pub(crate) CancelMethod "mapreduce.cancel" JobId => ();
+    267 pub CancelMethod "mapreduce.cancel" JobId => ();
     /// From a client to any node.
-    268 pub(crate) LogsMethod "mapreduce.logs" LogRequest => Vec<AttemptLog>;
+    268 pub LogsMethod "mapreduce.logs" LogRequest => Vec<AttemptLog>;
 }
 
 /// A job, and what tells its submission from another one of the same job.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct SubmitRequest {
-    pub(crate) spec: JobSpec,
+pub struct SubmitRequest {
+    /// The job.
+    pub spec: JobSpec,
     pub(crate) token: u64,
 }
 
@@ -54,6 +55,7 @@ pub(super) fn from_remote(error: &RemoteError) -> MapReduceError {
         RemoteCode::Unavailable | RemoteCode::Overloaded | RemoteCode::DeadlineExceeded => {
             MapReduceError::unavailable(error)
         }
+        RemoteCode::Denied => MapReduceError::invalid(error.message.clone()),
         _ => MapReduceError::internal(error),
     })
 }

@@ -1,7 +1,7 @@
 //! MapReduce on a node, and from outside.
 
 mod local;
-mod methods;
+pub mod methods;
 mod node;
 mod remote;
 #[cfg(test)]

@@ -16,11 +16,11 @@ use super::methods::{
     CancelMethod, FetchMethod, HeartbeatMethod, ListMethod, LogsMethod, NodeLogsMethod,
     StatusMethod, SubmitMethod, to_remote,
 };
-use crate::api::{MapReduce, MapReduceError};
+use crate::api::{JobId, MapReduce, MapReduceError};
 use crate::coordinator::{Coordinator, Store};
 use crate::task::TaskLimits;
 use crate::timing::Timing;
-use crate::worker::{Worker, WorkerConfig};
+use crate::worker::{Protection, Worker, WorkerConfig};
 
 /// MapReduce's part of a node.
 pub struct MapReduceNode {
@@ -35,6 +35,7 @@ pub(crate) struct Settings {
     pub(crate) slots: u32,
     pub(crate) limits: TaskLimits,
     pub(crate) timing: Timing,
+    pub(crate) protection: Protection,
 }
 
 impl Default for Settings {
@@ -44,6 +45,7 @@ impl Default for Settings {
             slots: u32::try_from(cores).unwrap_or(u32::MAX),
             limits: TaskLimits::default(),
             timing: Timing::default(),
+            protection: Protection::default(),
         }
     }
 }
@@ -64,6 +66,37 @@ impl MapReduceNode {
         Self::start_with(node, folder, kv, files, peers, Settings::default()).await
     }
 
+    /// The same with protection.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub async fn start_in(
+        protection: Protection,
+        node: NodeId,
+        folder: PathBuf,
+        kv: Arc<dyn Kv>,
+        files: Arc<dyn FileSystem>,
+        peers: Peers,
+    ) -> Result<Self, MapReduceError> {
+        Self::start_with(
+            node,
+            folder,
+            kv,
+            files,
+            peers,
+            Settings { protection, ..Settings::default() },
+        )
+        .await
+    }
+
+    /// Who submitted a job, if that was noted.
+    ///
+    /// # Errors
+    /// When there is no such job, or its record cannot be read now.
+    pub async fn user_of(&self, job: JobId) -> Result<Option<String>, MapReduceError> {
+        Ok(self.local.store.spec(job).await?.spec.user().map(str::to_owned))
+    }
+
     pub(crate) async fn start_with(
         node: NodeId,
         folder: PathBuf,
@@ -72,7 +105,7 @@ impl MapReduceNode {
         peers: Peers,
         settings: Settings,
     ) -> Result<Self, MapReduceError> {
-        let Settings { slots, limits, timing } = settings;
+        let Settings { slots, limits, timing, protection } = settings;
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let store = Store::new(kv);
         let coordinator = Coordinator::start(
@@ -84,7 +117,7 @@ impl MapReduceNode {
             &tasks,
             stop.clone(),
         );
-        let config = WorkerConfig { node, folder, slots, limits, timing };
+        let config = WorkerConfig { node, folder, slots, limits, timing, protection };
         let (worker_files, worker_peers) = (files.clone(), peers.clone());
         let (for_worker, worker_tasks, worker_stop) =
             (coordinator.clone(), tasks.clone(), stop.clone());

@@ -1,11 +1,11 @@
 //! Reading one partition of one run, record by record.
 
-use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use onefold_cipher::{Vault, VaultFile};
 
 use super::format::{BLOCK_HEADER_BYTES, BlockHeader};
 use super::varint;
@@ -20,7 +20,7 @@ pub(crate) enum SourceBytes {
     /// In a file.
     File {
         /// The open file.
-        file: Arc<File>,
+        file: Arc<VaultFile>,
         /// First byte.
         offset: u64,
         /// Bytes.
@@ -84,7 +84,9 @@ impl Cursor {
             ended: false,
         };
         if let SourceBytes::Path { path, offset, length } = &cursor.source.bytes {
-            let file = File::open(path).map_err(|error| cursor.corrupt(&error.to_string()))?;
+            let file = Vault::scratch()
+                .open_file(path)
+                .map_err(|error| cursor.corrupt(&error.to_string()))?;
             let file = Arc::new(file);
             cursor.source.bytes = SourceBytes::File { file, offset: *offset, length: *length };
         }

@@ -1,10 +1,11 @@
 //! A run on disk: sorted records of all partitions, and where each partition lies.
 
-use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+
+use onefold_cipher::{Vault, VaultFile};
 
 use super::format::{
     BLOCK_BYTES, BlockHeader, ENTRY_BYTES, FOOTER_BYTES, HEADER_BYTES, Segment, decode_entry,
@@ -19,7 +20,7 @@ const WRITE_BYTES: usize = 256 << 10;
 /// Writes a run: records by ascending (partition, key).
 pub(crate) struct RunWriter {
     path: PathBuf,
-    file: BufWriter<File>,
+    file: BufWriter<VaultFile>,
     /// Where the next byte goes.
     offset: u64,
     /// Finished partitions, and the one being written as the last.
@@ -34,7 +35,7 @@ impl RunWriter {
     /// Starts a run; a file in its place is replaced.
     pub(crate) fn create(path: &Path, partitions: u32) -> Result<Self, TaskError> {
         assert!(partitions > 0, "a run has at least one partition");
-        let file = File::options().read(true).write(true).create(true).truncate(true).open(path);
+        let file = Vault::scratch().create_file(path);
         let file = file.map_err(|source| TaskError::disk("create", path, source))?;
         let mut file = BufWriter::with_capacity(WRITE_BYTES, file);
         file.write_all(&encode_header(partitions))
@@ -146,7 +147,7 @@ impl RunWriter {
 #[derive(Debug)]
 pub(crate) struct Run {
     path: PathBuf,
-    file: Arc<File>,
+    file: Arc<VaultFile>,
     partitions: u32,
     index_offset: u64,
 }
@@ -154,16 +155,18 @@ pub(crate) struct Run {
 impl Run {
     /// Opens a run and checks that it is one.
     pub(crate) fn open(path: &Path) -> Result<Self, TaskError> {
-        let file = File::open(path).map_err(|source| TaskError::disk("open", path, source))?;
+        let file = Vault::scratch()
+            .open_file(path)
+            .map_err(|source| TaskError::disk("open", path, source))?;
         let foreign = |reason: &str| TaskError::Corrupt {
             origin: None,
             reason: format!("{} is not a shuffle run: {reason}", path.display()),
         };
-        let metadata = file.metadata().map_err(|source| TaskError::disk("read", path, source))?;
+        let size = file.size().map_err(|source| TaskError::disk("read", path, source))?;
         let read = |bytes: &mut [u8], at: u64| file.read_exact_at(bytes, at);
         let mut header = [0; HEADER_BYTES];
         let mut footer = [0; FOOTER_BYTES];
-        let Some(footer_offset) = metadata.len().checked_sub(FOOTER_BYTES as u64) else {
+        let Some(footer_offset) = size.checked_sub(FOOTER_BYTES as u64) else {
             return Err(foreign("it is too short"));
         };
         read(&mut header, 0)
@@ -186,7 +189,7 @@ impl Run {
     }
 
     /// The open file.
-    pub(crate) fn file(&self) -> &Arc<File> {
+    pub(crate) fn file(&self) -> &Arc<VaultFile> {
         &self.file
     }
 

@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use onefold_sandbox::Sandbox;
+
 use super::log::Log;
 use super::stop::Stop;
 use crate::api::limits::{
@@ -67,6 +69,8 @@ pub(crate) struct Attempt {
     pub(crate) scratch: PathBuf,
     /// Its bounds.
     pub(crate) limits: TaskLimits,
+    /// What contains its commands.
+    pub(crate) sandbox: Option<Arc<Sandbox>>,
     /// How to stop it, and its signs of life.
     pub(crate) stop: Stop,
     /// Share of the input that was read, in thousandths.
@@ -98,6 +102,7 @@ impl Attempt {
             reduces,
             scratch,
             limits,
+            sandbox: None,
             stop,
             progress,
             log,

@@ -7,7 +7,7 @@ use tokio::runtime::Handle;
 
 use super::fetch::{Fetch, blocking};
 use super::files::ClusterFiles;
-use super::folder::Folder;
+use super::folder::{Folder, remove_tree};
 use crate::coordinator::{OutputFolder, WorkOrderInput};
 use crate::job::{AttemptName, MapSource, Report, WorkerId};
 use crate::shuffle::Source;
@@ -111,7 +111,7 @@ fn tidy(folder: &Folder, name: AttemptName, attempt: &Attempt) {
     {
         tracing::warn!(attempt = attempt.name(), %error, "a log is not kept");
     }
-    if let Err(error) = std::fs::remove_dir_all(&attempt.scratch) {
+    if let Err(error) = remove_tree(&attempt.scratch) {
         tracing::debug!(attempt = attempt.name(), %error, "a scratch folder is not removed");
     }
 }

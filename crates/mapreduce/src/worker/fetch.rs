@@ -1,6 +1,5 @@
 //! Getting the segments of one partition from all map outputs.
 
-use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -8,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
+use onefold_cipher::{Vault, VaultFile};
 use onefold_transport::{CallError, Class, Peers, RemoteCode};
 use tokio::time::{Instant, sleep};
 
@@ -40,7 +40,7 @@ pub(super) struct Fetch {
 
 /// One file for all segments that do not fit into memory.
 struct Spool {
-    file: Arc<File>,
+    file: Arc<VaultFile>,
     end: AtomicU64,
 }
 
@@ -58,7 +58,7 @@ impl Fetch {
     ) -> Result<Self, TaskError> {
         let path = attempt.scratch.join("fetched");
         let file = blocking(move || {
-            let file = File::options().read(true).write(true).create_new(true).open(&path);
+            let file = Vault::scratch().create_file(&path);
             file.map_err(|source| TaskError::disk("create", &path, source))
         });
         let spool = Spool { file: Arc::new(file.await?), end: AtomicU64::new(0) };

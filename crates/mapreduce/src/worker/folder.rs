@@ -10,8 +10,10 @@
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use onefold_cipher::Vault;
 use onefold_types::NodeId;
 
 use crate::api::limits::LOGS_BYTES_MAX;
@@ -22,21 +24,24 @@ use crate::job::{AttemptId, AttemptName};
 #[derive(Clone, Debug)]
 pub(super) struct Folder {
     root: PathBuf,
+    vault: Vault,
 }
 
 impl Folder {
     /// Makes the folder ready for a new life of the worker.
-    pub(super) fn open(root: &Path) -> Result<Self, MapReduceError> {
+    pub(super) fn open(root: &Path, vault: Vault) -> Result<Self, MapReduceError> {
         let unusable = |error: io::Error| MapReduceError::Folder {
             path: root.display().to_string(),
             reason: error.to_string(),
         };
         // Commands may know it by its absolute path only.
         fs::create_dir_all(root).map_err(unusable)?;
-        let folder = Self { root: root.canonicalize().map_err(unusable)? };
+        let folder = Self { root: root.canonicalize().map_err(unusable)?, vault };
         super::orphans::kill_below(&folder.jobs());
-        match fs::remove_dir_all(folder.jobs()) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(unusable(error)),
+        match remove_tree(&folder.jobs()) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                tracing::warn!(%error, "files of earlier jobs are not removed");
+            }
             _ => {}
         }
         fs::create_dir_all(folder.jobs()).map_err(unusable)?;
@@ -73,7 +78,7 @@ impl Folder {
 
     /// Removes all files of a job but its logs.
     pub(super) fn remove_job(&self, job: JobId) {
-        match fs::remove_dir_all(self.job(job)) {
+        match remove_tree(&self.job(job)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 tracing::warn!(%job, %error, "the files of an ended job are not removed");
             }
@@ -85,6 +90,7 @@ impl Folder {
     pub(super) fn keep_log(&self, name: AttemptName, text: &str) -> io::Result<()> {
         let folder = self.logs().join(name.job.to_string());
         fs::create_dir_all(&folder)?;
+        let text = self.vault.seal(b"log", text.to_owned().into());
         fs::write(folder.join(format!("{}-{}.log", name.task, name.attempt)), text)?;
         self.bound_logs(name.job)
     }
@@ -139,7 +145,11 @@ impl Folder {
             if task.is_some_and(|task| task != of) {
                 continue;
             }
-            let Ok(text) = fs::read_to_string(&path) else { continue };
+            let Some(text) = fs::read(&path).ok().and_then(|it| self.vault.open(b"log", it.into()))
+            else {
+                continue;
+            };
+            let text = String::from_utf8_lossy(&text).into_owned();
             bytes += text.len();
             if bytes > bytes_max {
                 break;
@@ -148,6 +158,21 @@ impl Folder {
         }
         logs
     }
+}
+
+/// Also removes folders that a command has closed to their owner.
+pub(super) fn remove_tree(root: &Path) -> io::Result<()> {
+    fs::remove_dir_all(root).or_else(|_| {
+        let mut folders = vec![root.to_owned()];
+        while let Some(folder) = folders.pop() {
+            fs::set_permissions(&folder, fs::Permissions::from_mode(0o700))?;
+            let inner = fs::read_dir(folder)?
+                .flatten()
+                .filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+            folders.extend(inner.map(|it| it.path()));
+        }
+        fs::remove_dir_all(root)
+    })
 }
 
 #[cfg(test)]
@@ -162,12 +187,12 @@ mod tests {
     #[test]
     fn logs_are_found_by_job_and_task_and_outlive_a_restart() {
         let root = tempfile::tempdir().expect("a folder");
-        let folder = Folder::open(root.path()).expect("a usable folder");
+        let folder = Folder::open(root.path(), Vault::default()).expect("a usable folder");
         folder.keep_log(name(1, 0), "zero").expect("a log");
         folder.keep_log(name(1, 1), "one").expect("a log");
         folder.keep_log(name(2, 0), "other").expect("a log");
         fs::create_dir_all(folder.outputs(JobId(1))).expect("a folder");
-        let folder = Folder::open(root.path()).expect("a usable folder");
+        let folder = Folder::open(root.path(), Vault::default()).expect("a usable folder");
         assert!(!folder.outputs(JobId(1)).exists());
         let read = |task| folder.read_logs(NodeId(3), JobId(1), task, 1000);
         let texts =

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_cipher::Vault;
 use onefold_files::FileSystem;
+use onefold_sandbox::Sandbox;
 use onefold_transport::{Peers, RemoteError};
 use onefold_types::NodeId;
 use tokio::task::JoinSet;
@@ -27,6 +29,15 @@ use crate::timing::Timing;
 /// How long a heartbeat may take.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How a node is kept from its jobs, and their traces from a thief of its disk. By default, not at all.
+#[derive(Clone, Debug, Default)]
+pub struct Protection {
+    /// For the logs of commands.
+    pub vault: Vault,
+    /// For the commands.
+    pub sandbox: Option<Arc<Sandbox>>,
+}
+
 /// What a worker is made of.
 pub(crate) struct WorkerConfig {
     /// Its node.
@@ -39,6 +50,7 @@ pub(crate) struct WorkerConfig {
     pub(crate) limits: TaskLimits,
     /// How often things happen.
     pub(crate) timing: Timing,
+    pub(crate) protection: Protection,
 }
 
 /// One node's worker.
@@ -58,7 +70,7 @@ impl Worker {
         tasks: &TaskTracker,
         stop: CancellationToken,
     ) -> Result<Self, MapReduceError> {
-        let folder = Folder::open(&config.folder)?;
+        let folder = Folder::open(&config.folder, config.protection.vault)?;
         let me = WorkerId { node: config.node, incarnation: rand::random() };
         let timing = config.timing;
         let workshop = Workshop { me, folder: folder.clone(), files, peers, timing };
@@ -66,6 +78,7 @@ impl Worker {
             workshop,
             slots: config.slots,
             limits: config.limits,
+            sandbox: config.protection.sandbox,
             coordinator,
             epoch: 0,
             jobs: BTreeMap::new(),
@@ -107,6 +120,7 @@ struct KnownJob {
 }
 
 struct Loop {
+    sandbox: Option<Arc<Sandbox>>,
     workshop: Workshop,
     slots: u32,
     limits: TaskLimits,
@@ -236,7 +250,10 @@ impl Loop {
             return;
         }
         let (spec, scratch) = (job.spec.clone(), self.workshop.folder.scratch(name));
-        let attempt = Arc::new(Attempt::new(name, spec, maps, reduces, scratch, self.limits));
+        let attempt = Arc::new(Attempt {
+            sandbox: self.sandbox.clone(),
+            ..Attempt::new(name, spec, maps, reduces, scratch, self.limits)
+        });
         tracing::debug!(attempt = attempt.name(), "starting an attempt");
         self.running.insert(name, Running::new(attempt.clone()));
         let workshop = self.workshop.clone();

@@ -16,5 +16,6 @@ mod heartbeat;
 mod orphans;
 mod serve;
 
+pub use heartbeat::Protection;
 pub(crate) use heartbeat::{Worker, WorkerConfig};
 pub(crate) use serve::{FetchRequest, FetchResponse};

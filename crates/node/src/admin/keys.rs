@@ -3,15 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_admin::{NewS3Key, S3Account, S3Key, S3KeyName};
 use onefold_kv::{
     Compare, DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
 };
-use onefold_s3::{
-    Account, Credentials, CredentialsUnavailable, ObjectOwnership, Secret, check_key_policy,
-};
+use onefold_s3::{Account, ObjectOwnership, Secret, check_key_policy};
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +41,9 @@ pub(crate) enum KeyError {
     Kv(#[from] KvError),
 }
 
+/// Name and number of the user whose key it is.
+pub(crate) type KeyUser = (String, u64);
+
 #[derive(Serialize, Deserialize)]
 struct StoredKey {
     secret_key: String,
@@ -53,6 +53,8 @@ struct StoredKey {
     /// Whose it is; the first account's without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     account: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    user: Option<KeyUser>,
 }
 
 impl StoredKey {
@@ -81,7 +83,7 @@ impl S3Keys {
     /// # Errors
     /// When a rule is broken or the keyspace does not answer.
     pub(crate) async fn create(&self, new: NewS3Key) -> Result<S3Key, KeyError> {
-        self.put(&Account::default(), new).await
+        self.put(&Account::default(), None, new).await
     }
 
     /// The same for a key of another account, which exists from then on.
@@ -90,12 +92,36 @@ impl S3Keys {
     /// As for [`create`](Self::create).
     pub(crate) async fn create_for(&self, name: &str, new: NewS3Key) -> Result<S3Key, KeyError> {
         let account = Account::named(name).map_err(|error| KeyError::Invalid(error.to_string()))?;
-        self.put(&account, new).await
+        self.put(&account, None, new).await
     }
 
-    async fn put(&self, account: &Account, new: NewS3Key) -> Result<S3Key, KeyError> {
+    /// The same for a key of a user.
+    pub(crate) async fn create_for_user(
+        &self,
+        user: KeyUser,
+        new: NewS3Key,
+    ) -> Result<S3Key, KeyError> {
+        self.put(&Account::default(), Some(user), new).await
+    }
+
+    /// The keys that have users.
+    pub(crate) async fn of_users(&self) -> Result<BTreeMap<String, KeyUser>, KeyError> {
+        Ok(self
+            .all()
+            .await?
+            .into_iter()
+            .filter_map(|(access_key, stored)| Some((access_key, stored.user?)))
+            .collect())
+    }
+
+    async fn put(
+        &self,
+        account: &Account,
+        user: Option<KeyUser>,
+        new: NewS3Key,
+    ) -> Result<S3Key, KeyError> {
         let key = draw(new)?;
-        self.kv.put(put_request(account, &key)).await?;
+        self.kv.put(put_request(account, user, &key)).await?;
         Ok(key)
     }
 
@@ -115,7 +141,7 @@ impl S3Keys {
                 compare: vec![Compare::absent(FIRST_KEY_MARK)],
                 success: vec![
                     Operation::Put(PutRequest::new(FIRST_KEY_MARK, key.access_key.clone())),
-                    Operation::Put(put_request(&Account::default(), &key)),
+                    Operation::Put(put_request(&Account::default(), None, &key)),
                 ],
                 failure: Vec::new(),
             })
@@ -168,7 +194,7 @@ impl S3Keys {
         Ok(self.usual_ownership().await?.name().to_owned())
     }
 
-    async fn usual_ownership(&self) -> Result<ObjectOwnership, KeyError> {
+    pub(crate) async fn usual_ownership(&self) -> Result<ObjectOwnership, KeyError> {
         let found = self.kv.range(RangeRequest::key(OWNERSHIP_KEY)).await?.kvs.into_iter().next();
         let Some(record) = found else { return Ok(ObjectOwnership::default()) };
         let name = String::from_utf8_lossy(&record.value);
@@ -199,49 +225,32 @@ impl S3Keys {
         let request = RangeRequest { serializable, ..RangeRequest::key(key) };
         Ok(self.kv.range(request).await?.kvs.into_iter().next().map(|record| record.value))
     }
-}
 
-#[async_trait]
-impl Credentials for S3Keys {
-    async fn secret(&self, access_key: &str) -> Result<Option<Secret>, CredentialsUnavailable> {
-        let unavailable =
-            |error: &dyn ToString| CredentialsUnavailable { reason: error.to_string() };
+    /// What belongs to a key, and whose it is.
+    pub(crate) async fn secret(
+        &self,
+        access_key: &str,
+    ) -> Result<Option<(Secret, Option<KeyUser>)>, KeyError> {
         // Nearly every request names a key that this replica has; only for one that it lacks is
         // it worth asking whether there is a later state.
-        let mut found = self.find(access_key, true).await.map_err(|e| unavailable(&e))?;
+        let mut found = self.find(access_key, true).await?;
         if found.is_none() {
-            found = self.find(access_key, false).await.map_err(|e| unavailable(&e))?;
+            found = self.find(access_key, false).await?;
         }
         let Some(value) = found else { return Ok(None) };
-        let stored = parse(access_key, &value).map_err(|e| unavailable(&e))?;
-        let account = stored.account(access_key).map_err(|e| unavailable(&e))?;
+        let stored = parse(access_key, &value)?;
+        let account = stored.account(access_key)?;
         let secret = Secret::new(stored.secret_key, stored.loopback_only).with_account(account);
-        Ok(Some(secret.with_policy(stored.policy)))
-    }
-
-    async fn accounts(&self) -> Result<Vec<Account>, CredentialsUnavailable> {
-        let unavailable = |error: KeyError| CredentialsUnavailable { reason: error.to_string() };
-        let keys = self.all().await.map_err(unavailable)?;
-        let mut accounts = keys
-            .iter()
-            .map(|(access_key, stored)| stored.account(access_key).map_err(unavailable))
-            .collect::<Result<Vec<_>, _>>()?;
-        accounts.sort_unstable();
-        accounts.dedup();
-        Ok(accounts)
-    }
-
-    async fn object_ownership(&self) -> Result<ObjectOwnership, CredentialsUnavailable> {
-        let found = self.usual_ownership().await;
-        found.map_err(|error| CredentialsUnavailable { reason: error.to_string() })
+        Ok(Some((secret.with_policy(stored.policy), stored.user)))
     }
 }
 
-fn put_request(account: &Account, key: &S3Key) -> PutRequest {
+fn put_request(account: &Account, user: Option<KeyUser>, key: &S3Key) -> PutRequest {
     let stored = StoredKey {
         secret_key: key.secret_key.clone(),
         loopback_only: key.loopback_only,
         policy: key.policy.clone(),
+        user,
         account: (!account.is_first()).then(|| account.name().to_owned()),
     };
     let value = serde_json::to_vec(&stored).expect("plain data always serializes");
@@ -283,7 +292,6 @@ fn random_text(chars: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use super::*;
 

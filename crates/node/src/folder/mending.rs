@@ -185,7 +185,8 @@ pub async fn repair_as(
 pub(crate) async fn open_log(folder: &Folder) -> Result<(Log, Recovered), NodeError> {
     let (path, owner) = (folder.part("log"), folder.incarnation());
     let options = LogOptions { owner, must_exist: folder.is_log_begun(), ..LogOptions::default() };
-    blocking(move || Log::open(&path, options)).await
+    let vault = folder.vault().clone();
+    blocking(move || Log::open_in(vault, &path, options)).await
 }
 
 /// Reads all of the table: its files are verified only where they are read.

@@ -9,6 +9,7 @@
 //! `onefold.copy.json` is the same once more: whichever of the two is lost or damaged comes back from the
 //! other. If both are, the log still says which incarnation it belongs to, and other nodes know the rest.
 
+pub(crate) mod key;
 pub(crate) mod mending;
 
 use std::collections::BTreeSet;
@@ -18,14 +19,18 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crc_fast::crc32_iscsi as crc32c;
+use onefold_cipher::Vault;
 use onefold_types::{ClusterId, NodeId};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
 pub use onefold_node_core::registry::{Formed, Member};
 
-/// The newest layout of data folders that this program reads and the one that it writes.
-pub const FOLDER_FORMAT: u32 = 3;
+/// The newest layout of data folders that this program reads. A folder has it once it is encrypted, or
+/// its cluster's level was raised.
+pub const FOLDER_FORMAT: u32 = 4;
+/// The layout of all others, which older programs read, too.
+const FORMER_FORMAT: u32 = 3;
 
 /// The first layout whose identity file ends with a checksum.
 const FORMAT_WITH_CHECKSUM: u32 = 3;
@@ -121,18 +126,22 @@ struct IdentityFile {
     /// Members of the cluster that this folder is to join, besides those that it is started with.
     #[serde(default)]
     rejoins: BTreeSet<String>,
+    /// Whether its data has a key.
+    #[serde(default)]
+    encrypted: bool,
 }
 
 impl IdentityFile {
     fn new(incarnation: u64, log_begun: bool) -> Self {
         Self {
-            format: FOLDER_FORMAT,
+            format: FORMER_FORMAT,
             incarnation,
             formed: None,
             removed: false,
             log_begun,
             table_damaged: false,
             rejoins: BTreeSet::new(),
+            encrypted: false,
         }
     }
 }
@@ -141,6 +150,7 @@ impl IdentityFile {
 pub struct Folder {
     path: PathBuf,
     identity: IdentityFile,
+    vault: Vault,
     // Held for its lock, which the system drops with the process.
     _lock: File,
 }
@@ -165,7 +175,7 @@ impl Folder {
             let (node, cluster) = (member.id, formed.cluster);
             return Err(FolderError::Removed { path: path.to_owned(), node, cluster });
         }
-        Ok(Self { path: path.to_owned(), identity, _lock: lock })
+        Ok(Self { path: path.to_owned(), identity, vault: Vault::default(), _lock: lock })
     }
 
     /// Whether the node whose data is in a folder was removed from its cluster. Takes no lock, and
@@ -243,6 +253,14 @@ impl Folder {
         self.change(|identity| identity.table_damaged = true)
     }
 
+    /// Keeps older programs from starting on the folder.
+    pub(crate) fn raise_format(&mut self) -> Result<(), FolderError> {
+        if self.identity.format == FOLDER_FORMAT {
+            return Ok(());
+        }
+        self.change(|identity| identity.format = FOLDER_FORMAT)
+    }
+
     /// Members of the cluster that the folder is to join.
     pub(crate) fn rejoins(&self) -> &BTreeSet<String> {
         &self.identity.rejoins
@@ -258,7 +276,7 @@ impl Folder {
     /// Makes the folder that of a node that nobody knows and that made no promise, which joins the
     /// cluster of these members. All that was in it is kept where nobody uses it.
     pub(crate) fn renew(&mut self, members: BTreeSet<String>) -> Result<PathBuf, FolderError> {
-        let aside = self.set_aside(&["log", "table", "chunks", "mapreduce"])?;
+        let aside = self.set_aside(&["log", "table", "chunks", "mapreduce", "services"])?;
         let former =
             serde_json::to_vec_pretty(&self.identity).expect("plain data always serializes");
         let kept = aside.join(IDENTITY_FILE);
@@ -294,6 +312,11 @@ impl Folder {
         write_identity(&self.path, &identity)?;
         self.identity = identity;
         Ok(())
+    }
+
+    /// How data is kept in it, once it is unlocked.
+    pub(crate) fn vault(&self) -> &Vault {
+        &self.vault
     }
 
     /// The path of a part of the folder.
@@ -443,7 +466,10 @@ fn expected_checksum(text: &[u8]) -> Option<u32> {
 /// Replaces both identity files so that a crash leaves the old or the new one of each, never half of
 /// one.
 fn write_identity(folder: &Path, identity: &IdentityFile) -> Result<(), FolderError> {
-    let text = identity_text(&IdentityFile { format: FOLDER_FORMAT, ..identity.clone() });
+    let text = identity_text(&IdentityFile {
+        format: identity.format.max(FORMER_FORMAT),
+        ..identity.clone()
+    });
     for name in [IDENTITY_COPY, IDENTITY_FILE] {
         let path = folder.join(name);
         let fresh = folder.join(format!("{name}.new"));

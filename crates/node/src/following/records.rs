@@ -260,7 +260,6 @@ fn number<R: Record>(value: &[u8]) -> Result<u64, String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use serde::{Deserialize, Serialize};
 

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_admin::GetLevel;
 use onefold_node_core::registry::{Formed, change};
-use onefold_transport::Router;
+use onefold_transport::{Class, Router};
 
 use crate::joining::formation::{Join, JoinRequest, probe};
 use crate::node::Node;
 use crate::registry::Denial;
+use crate::upgrade;
 
 /// How long a node that wants to join may take to answer at the address that it names.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -23,6 +25,7 @@ async fn admit(node: &Node, request: JoinRequest) -> Result<Formed, Denial> {
     let JoinRequest { incarnation, address } = request;
     check_address(node, incarnation, &address).await?;
     check_move(node, incarnation, &address).await?;
+    check_level(node, &address).await?;
     let id =
         node.registry.change(|registry| change::admit(registry, incarnation, &address)).await?;
     let registry = node.registry.read().await?;
@@ -56,4 +59,19 @@ async fn check_move(node: &Node, incarnation: u64, address: &str) -> Result<(), 
         }
         _ => Ok(()),
     }
+}
+
+/// An older build would stop at the first command that it does not know.
+async fn check_level(node: &Node, address: &str) -> Result<(), Denial> {
+    let used = upgrade::level(node, false).await.map_err(Denial::Undecided)?;
+    let asked = node.peers.call_address::<GetLevel>(
+        address,
+        Class::Call,
+        &(),
+        Default::default(),
+        PROBE_TIMEOUT,
+    );
+    let known = upgrade::told(asked.await.map(|(level, _)| level))
+        .map_err(|error| Denial::Unreachable { address: address.to_owned(), error })?;
+    if known < used { Err(Denial::Older { known, used }) } else { Ok(()) }
 }

@@ -22,6 +22,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use onefold_admin::{GetLevel, LEVEL};
 use onefold_node_core::registry::{Formed, Member};
 use onefold_transport::{
     CallError, Class, IdentityCell, Limits, Peers, Refusal, RemoteCode, Router, methods,
@@ -155,6 +156,7 @@ impl Introduction {
     /// Answers probes on a server.
     pub fn register(&self, router: &mut Router) {
         router.answer(Probe, self, async |introduction, ()| Ok(introduction.get()));
+        router.answer(GetLevel, &(), async |(), ()| Ok(LEVEL));
     }
 
     /// What is answered now.

@@ -32,7 +32,7 @@ use crate::process::listening::{Listeners, listen, listen_for_peers};
 use crate::process::open_files::OpenFiles;
 use crate::process::tasks::Tasks;
 use crate::security::{self, Security};
-use crate::{admin, following, joining, placement, registry};
+use crate::{admin, following, joining, placement, registry, upgrade};
 
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -47,7 +47,8 @@ pub async fn run(
 ) -> Result<(), NodeError> {
     let open_files = OpenFiles::claim();
     let data_dir = config.data_dir.clone();
-    let folder = blocking(move || Folder::open(&data_dir)).await?;
+    let mut folder = blocking(move || Folder::open(&data_dir)).await?;
+    folder.unlock(config.security.at_rest.as_ref())?;
     // Ports first: one that is taken is the commonest mistake, and cheap to find.
     drop(listen(&config.listen, "other nodes").await?);
     let etcd = listen(&config.etcd_listen, "etcd clients").await?;
@@ -99,11 +100,9 @@ async fn live(
         () = reception::receive(&listeners.etcd, &listeners.s3, life, shutdown) => return Ok(()),
     };
     let (mut tasks, stop_hearing) = (Tasks::new(&node), CancellationToken::new());
-    if node.security.has_authority() {
-        // So that the first clients are known. The task tries again.
-        drop(security::read_users(&node).await);
-        tasks.endless("following the users", async |node| security::follow_users(&node).await);
-    }
+    // So that the first clients are known. The task tries again.
+    drop(security::read_users(&node).await);
+    tasks.endless("following the users", async |node| security::follow_users(&node).await);
     let (identity, router) = (Arc::clone(&node.identity), router(&node, &tasks, life));
     let mut peer_port = tokio::spawn(server.serve(identity, router, stop_hearing.clone()));
     serve_clients(&node, listeners, &mut tasks);
@@ -166,6 +165,7 @@ fn router(node: &Arc<Node>, tasks: &Tasks, life: &Life) -> Router {
     following::registry::register(node, &mut router);
     admin::register(node, &mut router);
     security::register(node, &mut router);
+    upgrade::register(node, &mut router);
     tasks.register(life, &mut router);
     router
 }
@@ -180,7 +180,8 @@ fn serve_clients(node: &Node, listeners: Listeners, tasks: &mut Tasks) {
         served.map_err(|error| error.to_string())
     });
     tasks.for_clients("the S3 port", async move |node, until| {
-        let (files, keys) = (Arc::new(node.files.files()), Arc::new(node.keys.clone()));
+        let (files, keys) =
+            (Arc::new(node.files.files()), Arc::new(security::S3Door(node.clone())));
         let (domain, connections_max) = (node.config.s3_domain.clone(), node.open_files.s3);
         let config = onefold_s3::Config { domain, connections_max, ..Default::default() };
         onefold_s3::serve(listeners.s3, files, keys, config, until).map(Ok).await
@@ -210,6 +211,7 @@ fn follow_cluster(tasks: &mut Tasks) {
     tasks.endless("telling others where the node is", async |node| {
         joining::greeting::greet(&node).await
     });
+    tasks.endless("following the level", async |node| upgrade::follow(&node).await);
     tasks.endless("the controller", async |node| placement::controller::run(&node).await);
 }
 

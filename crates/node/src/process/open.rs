@@ -11,12 +11,13 @@ use onefold_kv::{
     LocalKv, RETENTION_DEFAULT,
 };
 use onefold_log::{Log, Recovered};
-use onefold_mapreduce::MapReduceNode;
+use onefold_mapreduce::{MapReduceNode, Protection};
 use onefold_node_core::catalog::Catalog;
 use onefold_node_core::registry::Registry;
 use onefold_replica::state::{StoredGroups, stored_groups};
 use onefold_replica::{Formation, GroupSpec, Host, HostConfig, HostError};
-use onefold_table::{Table, TableOptions};
+use onefold_sandbox::{Mode, Sandbox};
+use onefold_table::{SealedTable, Table, TableOptions};
 use onefold_transport::{Peers, TransportStatus};
 use onefold_types::GroupId;
 
@@ -29,6 +30,7 @@ use crate::node::{Node, group_spec, hosted};
 use crate::process::life::{Life, Phase};
 use crate::process::open_files::OpenFiles;
 use crate::process::{blocking, services};
+use crate::upgrade::Level;
 
 /// The system group holds the cluster's own records: nothing may refuse them.
 const SYSTEM_OPTIONS: KvOptions = KvOptions {
@@ -51,6 +53,9 @@ impl Node {
         let started = Instant::now();
         life.set(Phase::Opening("reading the log"));
         let (log, recovered) = mending::open_log(&joined.folder).await?;
+        let level = Level::new(
+            !joined.folder.is_log_begun() && joined.formed.founders().contains(&joined.id),
+        );
         joined.folder.begin_log()?;
         life.set(Phase::Opening("opening the table"));
         let table = open_table(&mut joined, &recovered, open_files).await?;
@@ -59,8 +64,8 @@ impl Node {
         let (system, kv, stores) = start_stores(config, &joined.peers, &host, feeds);
         life.set(Phase::Opening("looking through the chunks"));
         let files = start_files(config, &joined, &host).await?;
-        let mapreduce = start_mapreduce(&joined, &system, &files).await?;
-        let services = services::start(config, &host, &joined.peers, &system, &kv, &files);
+        let mapreduce = start_mapreduce(config, &joined, &system, &files).await?;
+        let services = services::start(config, &host, &joined, &system, &kv, &files);
 
         let Joined { id, folder, formed, peers, identity, introduction, security } = joined;
         Ok(Self {
@@ -83,6 +88,7 @@ impl Node {
             introduction,
             inbound,
             security,
+            level,
             system,
             kv,
             stores,
@@ -107,7 +113,11 @@ async fn open_table(
     let owner = folder.incarnation();
     let options = TableOptions { owner, open_files: open_files.table, ..TableOptions::default() };
     let logged = recovered.keys().copied().collect();
-    Ok(Arc::new(mending::open_table(folder, options, formed, logged, peers).await?))
+    let table = Arc::new(mending::open_table(folder, options, formed, logged, peers).await?);
+    Ok(match folder.vault().key() {
+        Some(key) => Arc::new(SealedTable::new(table, key.clone(), folder.part("table"))),
+        None => table,
+    })
 }
 
 /// Starts the groups that are on every node, and the keyspaces that were on this one.
@@ -179,15 +189,27 @@ async fn start_files(
         undelete_grace: config.undelete_grace,
         ..FilesConfig::new(joined.id, joined.formed.cluster, joined.folder.part("chunks"))
     };
-    Ok(FilesNode::start(config, hosted(host, GroupId::NAMESPACE), joined.peers.clone()).await?)
+    Ok(FilesNode::start_in(
+        joined.folder.vault().clone(),
+        config,
+        hosted(host, GroupId::NAMESPACE),
+        joined.peers.clone(),
+    )
+    .await?)
 }
 
 async fn start_mapreduce(
+    config: &NodeConfig,
     joined: &Joined,
     system: &LocalKv,
     files: &FilesNode,
 ) -> Result<MapReduceNode, NodeError> {
     let (system, files) = (Arc::new(system.clone()), Arc::new(files.files()));
     let folder = joined.folder.part("mapreduce");
-    Ok(MapReduceNode::start(joined.id, folder, system, files, joined.peers.clone()).await?)
+    // Where everybody is believed, commands come from people who could read all anyway.
+    let usual = if joined.security.ports.peer.is_some() { Mode::Strict } else { Mode::Relaxed };
+    let sandbox = config.security.jobs.clone().map(|jobs| Arc::new(Sandbox::new(jobs, usual)));
+    let protection = Protection { vault: joined.folder.vault().clone(), sandbox };
+    Ok(MapReduceNode::start_in(protection, joined.id, folder, system, files, joined.peers.clone())
+        .await?)
 }

@@ -14,6 +14,7 @@ use onefold_types::{GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::NodeConfig;
+use crate::joining::Joined;
 use crate::node::Node;
 use crate::process::listening::{client_address, host_of};
 
@@ -30,7 +31,7 @@ const LOGS_REVISIONS: u64 = 1;
 pub(crate) fn start(
     config: &NodeConfig,
     host: &Host,
-    peers: &Peers,
+    Joined { peers, folder, .. }: &Joined,
     system: &LocalKv,
     kv: &LocalKv,
     files: &FilesNode,
@@ -47,7 +48,8 @@ pub(crate) fn start(
         lives: host.lives(),
         leads: Box::new(move || group.is_leader()),
         journals: journals(peers.clone(), node),
-        folder: config.data_dir.join("services"),
+        folder: folder.part("services"),
+        vault: folder.vault().clone(),
     }))
 }
 

@@ -29,6 +29,12 @@ pub(crate) enum Denial {
          it, and let it join on an empty folder"
     )]
     Copied { node: NodeId, former: String },
+    #[error(
+        "the cluster uses level {used}, and this program knows only {known}; install the release of the other nodes"
+    )]
+    Older { known: u32, used: u32 },
+    #[error("{}", .0.message)]
+    Undecided(RemoteError),
 }
 
 impl From<ChangeRefused> for Denial {
@@ -41,10 +47,11 @@ impl From<Denial> for RemoteError {
     fn from(denial: Denial) -> Self {
         let code = match &denial {
             Denial::Registry(error) => return error.to_remote(code),
-            Denial::MajorityLost(_) | Denial::AnotherProcess(_) | Denial::Copied { .. } => {
-                RemoteCode::Conflict
-            }
-            Denial::Unreachable { .. } => RemoteCode::Unavailable,
+            Denial::MajorityLost(_)
+            | Denial::AnotherProcess(_)
+            | Denial::Copied { .. }
+            | Denial::Older { .. } => RemoteCode::Conflict,
+            Denial::Unreachable { .. } | Denial::Undecided(_) => RemoteCode::Unavailable,
         };
         Self::new(code, denial.to_string())
     }

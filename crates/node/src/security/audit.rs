@@ -8,8 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use onefold_admin as admin;
-use onefold_transport::{Method, MethodId, RemoteError, Visitor, Witness};
+use onefold_tls::Subject;
 use onefold_types::Seldom;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -24,38 +23,30 @@ const FIELD_CHARACTERS_MAX: usize = 512;
 static LOST: Seldom = Seldom::new();
 static REFUSED: Seldom = Seldom::new();
 
-/// What a call acts on, if it is one that is recorded. Never a secret.
-fn target(method: MethodId, request: &[u8]) -> Option<Value> {
-    macro_rules! of {
-        ($($method:ident($request:pat) => $target:expr,)*) => {
-            match method {
-                $(admin::$method::ID => {
-                    let $request: <admin::$method as Method>::Request = postcard::from_bytes(request).ok()?;
-                    Some(json!($target))
-                })*
-                _ => None,
-            }
-        };
+/// Who asked for what. It holds no secret.
+pub(super) struct Deed(Value);
+
+impl Deed {
+    pub(super) fn new(
+        who: Option<&Subject>,
+        from: impl ToString,
+        action: &str,
+        target: Value,
+    ) -> Self {
+        let (user, role, text) =
+            (who.map(|it| cut(&it.name)), who.and_then(|it| it.role), target.to_string());
+        let target = if text.len() > FIELD_CHARACTERS_MAX { cut(&text).into() } else { target };
+        Self(
+            json!({ "user": user, "role": role, "from": from.to_string(), "action": cut(action), "target": target }),
+        )
     }
-    of! {
-        InviteNode(_) => (),
-        Redeem(claim) => if matches!(claim.claimant, admin::Claimant::Node(_)) { "node" } else { "login" },
-        AddNode(node) => node,
-        DrainNode(drain) => drain,
-        RemoveNode(removal) => removal,
-        AddUser((user, _)) => user,
-        RemoveUser(name) => name,
-        CreateKeyspace(new) => new.name,
-        SetKeyspace(change) => change,
-        DeleteKeyspace(name) => name,
-        CreateS3Key(new) => new.access_key,
-        CreateAccountKey(new) => (new.account, new.key.access_key),
-        RemoveS3Key(access_key) => access_key,
-        SetObjectOwnership(name) => name?,
-        DeployService(new) => new.name,
-        UpgradeService(name) => name,
-        MoveService(name) => name,
-        RemoveService(name) => name,
+
+    /// Names a user who showed no certificate.
+    pub(super) fn or_by(mut self, user: Option<&str>) -> Self {
+        if self.0["user"].is_null() {
+            self.0["user"] = json!(user.map(cut));
+        }
+        self
     }
 }
 
@@ -71,38 +62,29 @@ impl Audit {
         Self { changes: lines("changes.jsonl"), refusals: lines("refusals.jsonl") }
     }
 
-    pub(super) fn refused(&self, visitor: &Visitor, action: &str, port: Option<u16>, reason: &str) {
+    pub(super) fn refused(&self, deed: &Deed, reason: &str) {
         if REFUSED.is_due() {
-            tracing::warn!(from = %visitor.address, port, reason, "refused a client; audit/refusals.jsonl has each");
+            tracing::warn!(
+                from = deed.0["from"].as_str(),
+                reason,
+                "refused a client; audit/refusals.jsonl has each"
+            );
         }
-        self.refusals.add(line(visitor, action, json!(port)), "refused", Some(reason));
+        self.refusals.add(deed.0.clone(), "refused", Some(reason));
     }
 
-    /// Records a call now, since its caller may leave before the end, and again with its outcome.
-    pub(super) fn witness(
-        &self,
-        visitor: &Visitor,
-        method: MethodId,
-        name: &str,
-        request: &[u8],
-    ) -> Option<Witness> {
-        let line = line(visitor, name, target(method, request)?);
-        let (audit, is_known) = (self.clone(), visitor.role().is_some());
-        if is_known {
-            audit.changes.add(line.clone(), "asked", None);
-        }
-        Some(Box::new(move |error: Option<&RemoteError>| match error {
-            None => audit.changes.add(line, "done", None),
-            Some(error) if is_known => audit.changes.add(line, "failed", Some(&error.message)),
-            Some(error) => audit.refusals.add(line, "refused", Some(&error.message)),
-        }))
+    /// For a change whose caller may leave before its end.
+    pub(super) fn asked(&self, deed: &Deed) {
+        self.changes.add(deed.0.clone(), "asked", None);
     }
-}
 
-fn line(visitor: &Visitor, action: &str, target: Value) -> Value {
-    let (user, text) = (visitor.subject.as_ref().map(|it| cut(&it.name)), target.to_string());
-    let target = if text.len() > FIELD_CHARACTERS_MAX { cut(&text).into() } else { target };
-    json!({ "user": user, "role": visitor.role(), "from": visitor.address.to_string(), "action": action, "target": target })
+    pub(super) fn ended(&self, deed: &Deed, error: Option<&str>, is_refused: bool) {
+        match error {
+            Some(reason) if is_refused => self.refused(deed, reason),
+            Some(_) => self.changes.add(deed.0.clone(), "failed", error),
+            None => self.changes.add(deed.0.clone(), "done", None),
+        }
+    }
 }
 
 fn cut(text: &str) -> String {

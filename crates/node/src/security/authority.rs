@@ -1,8 +1,10 @@
 //! How a node comes by its cluster's authority.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use onefold_admin::{Claimant, redeem};
 use onefold_tls::{
     Authority, Connector, Keys, Protocol, Role, Subject, TlsError, Token, write_public,
@@ -15,6 +17,8 @@ use crate::config::NodeConfig;
 use crate::folder::Folder;
 
 const SECRET_FILE: &str = "tls/authority.pem";
+/// The same in an encrypted folder.
+const SEALED_FILE: &str = "tls/authority.sealed";
 const PUBLIC_FILE: &str = "tls/ca.pem";
 /// Keeps a node from speaking plain text after its keys or flags were lost.
 const MARK_FILE: &str = "encrypted";
@@ -28,6 +32,7 @@ pub(super) async fn obtain(
     let mark = || ensure_file(&folder.part(MARK_FILE), "This node speaks TLS only.\n");
     let is_new = folder.formed().is_none() && !folder.is_log_begun();
     let has_others = config.join.iter().chain(folder.rejoins()).any(|it| *it != config.advertise);
+    let sealed = read_sealed(folder);
     let authority = match encryption {
         Encryption::Brought(files) => {
             if files.read()?.subject().and_then(|it| it.role) != Some(Role::Node) {
@@ -37,6 +42,7 @@ pub(super) async fn obtain(
             return Ok(None);
         }
         _ if path.exists() => Authority::read(&path)?,
+        _ if let Some(pem) = &sealed => Authority::from_pem(pem)?,
         Encryption::Invited(token) => ask(token).await?,
         _ if folder.part(MARK_FILE).exists() => return Err(SecurityError::Lost(path)),
         Encryption::Off => return Ok(None),
@@ -47,12 +53,25 @@ pub(super) async fn obtain(
     if matches!(encryption, Encryption::Invited(token) if !token.is_of(&authority)) {
         return Err(SecurityError::OtherCluster);
     }
-    if !path.exists() {
-        write_secret(&path, &authority.secret_pem())?;
+    match folder.vault().key() {
+        None if !path.exists() => write_secret(&path, &authority.secret_pem())?,
+        Some(key) if path.exists() || sealed.is_none() => {
+            write_secret(
+                &folder.part(SEALED_FILE),
+                &STANDARD.encode(key.seal(b"authority", authority.secret_pem().as_bytes())),
+            )?;
+            delete(&path);
+        }
+        _ => {}
     }
     mark()?;
     ensure_file(&folder.part(PUBLIC_FILE), &authority.public_pem())?;
     Ok(Some(authority))
+}
+
+fn read_sealed(folder: &Folder) -> Option<String> {
+    let sealed = STANDARD.decode(std::fs::read(folder.part(SEALED_FILE)).ok()?).ok()?;
+    String::from_utf8(folder.vault().key()?.open(b"authority", &sealed)?).ok()
 }
 
 /// Writes only what is not there: a node has to start on a full disk.
@@ -95,11 +114,29 @@ pub(crate) fn connector_of_folder(folder: &Folder) -> Result<Option<Connector>, 
 
 /// Deletes what would let the machine of a removed node back in.
 pub(crate) fn forget(data_dir: &Path) {
-    for path in [data_dir.join(SECRET_FILE), SecurityConfig::admin_login(data_dir)] {
-        if let Err(error) = std::fs::remove_file(&path)
-            && path.exists()
-        {
-            tracing::warn!("delete {}, which is a key to the cluster: {error}", path.display());
-        }
+    let login = SecurityConfig::admin_login(data_dir);
+    let files = [data_dir.join(SECRET_FILE), data_dir.join(SEALED_FILE), login.clone()];
+    login.read_link().iter().chain(&files).for_each(|path| delete(path));
+}
+
+fn delete(path: &Path) {
+    if let Err(error) = std::fs::remove_file(path)
+        && path.exists()
+    {
+        tracing::warn!("delete {}, which is a key to the cluster: {error}", path.display());
     }
+}
+
+/// Where the administrator's login is written. An encrypted folder has only a link to it, into memory.
+pub(super) fn place_of_login(config: &NodeConfig) -> std::io::Result<PathBuf> {
+    let link = SecurityConfig::admin_login(&config.data_dir);
+    if config.security.at_rest.is_none() {
+        return Ok(link);
+    }
+    link.read_link().iter().chain([&link]).for_each(|path| delete(path));
+    let mut file = tempfile::Builder::new();
+    file.prefix("onefold-login-");
+    let (_, path) = file.tempfile_in("/dev/shm").or_else(|_| file.tempfile())?.keep()?;
+    std::os::unix::fs::symlink(&path, link)?;
+    Ok(path)
 }

@@ -6,6 +6,8 @@ use std::time::Duration;
 use onefold_tls::{KeyFiles, TlsError, Token};
 use onefold_transport::CallError;
 
+use crate::folder::key::{LockError, MasterKeys};
+
 /// What a node does whose folder was never encrypted. One that was, stays so.
 #[derive(Clone, Debug, Default)]
 pub enum Encryption {
@@ -22,7 +24,7 @@ pub enum Encryption {
     Brought(KeyFiles),
 }
 
-/// How a node's ports are encrypted.
+/// How a node is protected.
 #[derive(Clone, Debug)]
 pub struct SecurityConfig {
     /// For the peer port, and all others that have no files of their own.
@@ -37,6 +39,10 @@ pub struct SecurityConfig {
     pub etcd_auto_tls: bool,
     /// For the ports of S3, HTTP and services.
     pub https: Option<KeyFiles>,
+    /// With these, the data folder is encrypted.
+    pub at_rest: Option<MasterKeys>,
+    /// How commands of jobs are contained; without it, not at all.
+    pub jobs: Option<onefold_sandbox::Config>,
 }
 
 impl SecurityConfig {
@@ -56,6 +62,9 @@ pub enum SecurityError {
     /// A certificate or key.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The key of its data.
+    #[error(transparent)]
+    Lock(#[from] LockError),
     /// It shall join others, and has nothing that they would believe.
     #[error(
         "an encrypted cluster lets nodes in by token: start the first one without --join, and each \

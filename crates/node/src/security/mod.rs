@@ -5,16 +5,22 @@
 //! authority   how the node comes by its cluster's authority
 //! ports       the keys of each port, kept fresh
 //! tokens      letting one node or login in
-//! users       whose logins count
-//! rights      who may connect where, and call what
+//! users       changing users and groups
+//! directory   what this node knows of them
+//! permit      what one user may do
+//! doors       where that is checked: handshakes, the etcd API, S3
+//! guard       the same for each call at the peer port
 //! audit       who did what, and who was refused
 //! ```
 
 mod audit;
 mod authority;
 mod config;
+mod directory;
+mod doors;
+mod guard;
+mod permit;
 mod ports;
-mod rights;
 mod tokens;
 mod users;
 
@@ -27,45 +33,41 @@ use onefold_transport::{RemoteCode, RemoteError, Router};
 use crate::config::NodeConfig;
 use crate::folder::Folder;
 use crate::node::Node;
+use doors::Door;
 use ports::Ports;
-use rights::Rights;
 
 pub(crate) use authority::{connector_of_folder, forget};
 pub use config::{Encryption, SecurityConfig, SecurityError};
-pub(crate) use users::{follow as follow_users, read as read_users};
+pub(crate) use directory::{follow as follow_users, read as read_users};
+pub(crate) use doors::{S3Door, etcd_warden};
 
 /// What a node's jobs need of all this.
 pub(crate) struct Security {
     pub(crate) ports: Ports,
     /// None in a plain cluster, and in one whose certificates somebody else makes.
     authority: Option<Arc<Authority>>,
-    rights: Arc<Rights>,
+    door: Arc<Door>,
 }
 
 impl Security {
     /// Finds or makes the node's keys. With a token it may wait for the cluster.
     pub(crate) async fn open(config: &NodeConfig, folder: &Folder) -> Result<Self, SecurityError> {
-        let rights = Arc::new(Rights {
-            users: Default::default(),
+        let door = Arc::new(Door {
+            directory: Default::default(),
             audit: audit::Audit::start(&config.data_dir),
         });
         // Before a token is used up.
         config.security.check_files()?;
         let authority = authority::obtain(config, folder).await?.map(Arc::new);
-        let ports = Ports::open(config, authority.clone(), rights.clone())?;
-        Ok(Self { ports, authority, rights })
-    }
-
-    /// Whether the cluster makes its own certificates.
-    pub(crate) fn has_authority(&self) -> bool {
-        self.authority.is_some()
+        let ports = Ports::open(config, authority.clone(), door.clone())?;
+        Ok(Self { ports, authority, door })
     }
 
     fn authority(&self) -> Result<&Authority, RemoteError> {
         self.authority.as_deref().ok_or_else(|| {
             let text = match self.ports.peer {
                 Some(_) => "this cluster makes no certificates; get one from the authority in its --peer-trusted-ca-file",
-                None => "this cluster is not encrypted, so it has neither tokens nor users; nodes join with --join",
+                None => "this cluster is not encrypted, so it has no tokens; nodes join with --join",
             };
             RemoteError::new(RemoteCode::Invalid, text)
         })
@@ -74,7 +76,7 @@ impl Security {
 
 /// Enters the methods into the node's router, and guards all of them.
 pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
-    router.set_guard(node.security.rights.clone());
+    router.set_guard(Arc::new(guard::PeerGuard::new(node)));
     tokens::register(node, router);
     users::register(node, router);
 }

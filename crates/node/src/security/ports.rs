@@ -12,7 +12,8 @@ use onefold_tls::{
     TlsError,
 };
 
-use super::{Encryption, SecurityConfig};
+use super::Encryption;
+use super::authority::place_of_login;
 use crate::config::NodeConfig;
 use crate::process::listening::host_of;
 
@@ -43,9 +44,7 @@ impl Ports {
         let own = |authority, login| Supply::new(Source::Own(Own::new(config, authority, login)));
         let mut node = match (&chosen.encryption, authority) {
             (Encryption::Brought(brought), _) => Some(files(brought)?),
-            (_, Some(authority)) => {
-                Some(own(authority, Some(SecurityConfig::admin_login(&config.data_dir)))?)
-            }
+            (_, Some(authority)) => Some(own(authority, Some(place_of_login(config)?))?),
             (_, None) => None,
         };
         let mut https = chosen.https.as_ref().map(files).transpose()?;

@@ -14,7 +14,8 @@ use onefold_tls::Token;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use serde::{Deserialize, Serialize};
 
-use super::users::{self, Record};
+use super::directory::UserRecord;
+use super::users;
 use super::{json, unavailable};
 use crate::node::Node;
 
@@ -28,7 +29,7 @@ const LOGIN_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 #[serde(rename_all = "lowercase")]
 pub(super) enum Invited {
     Node,
-    User(Record),
+    User(UserRecord),
 }
 
 pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
@@ -64,7 +65,7 @@ async fn redeem(node: &Node, claim: Claim) -> Result<String, RemoteError> {
     {
         (Invited::Node, Claimant::Node(_)) => authority.secret_pem(),
         (Invited::User(record), Claimant::User(public_key)) => {
-            users::list(node).await?.iter().find(|it| **it == record).ok_or_else(gone)?;
+            users::current(node).await?.find(&record.user.name, record.number).ok_or_else(gone)?;
             let signed = authority.sign(public_key, &record.subject(), &[], LOGIN_LIFETIME);
             signed.map_err(|error| denied(&error.to_string()))?
         }
@@ -88,7 +89,10 @@ fn key(secret: &[u8; 16]) -> String {
     format!("{PREFIX}{}", Token::digest(secret))
 }
 
-async fn get(node: &Node, key: impl Into<bytes::Bytes>) -> Result<Option<KeyValue>, RemoteError> {
+pub(super) async fn get(
+    node: &Node,
+    key: impl Into<bytes::Bytes>,
+) -> Result<Option<KeyValue>, RemoteError> {
     Ok(node.system.range(RangeRequest::key(key)).await.map_err(unavailable)?.kvs.pop())
 }
 

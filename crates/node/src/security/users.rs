@@ -1,135 +1,290 @@
-//! Whose logins count. A login names its user's random number, so none comes back with a name.
+//! Adding, changing and removing users and groups.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
 
-use onefold_admin::{AddUser, ListUsers, RemoveUser, User};
-use onefold_kv::{
-    DeleteRangeRequest, KeyValue, Kv, KvError, PutRequest, RangeRequest, WatchRequest,
+use onefold_admin::{
+    AddUser, ChangeRights, CreateUserKey, Holder, HolderInfo, ListRights, ListUsers, NewS3Key,
+    RemoveGroup, RemoveUser, Rights, RightsChange, S3Key, User,
 };
-use onefold_tls::{Pass, Role, Subject};
+use onefold_kv::{
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, Operation, PutRequest,
+    TxnRequest,
+};
+use onefold_tls::Role;
 use onefold_transport::{RemoteCode, RemoteError, Router};
-use onefold_types::Revision;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
+use super::directory::{self, Directory, GROUPS, GroupRecord, USERS, UserRecord};
 use super::tokens::{self, Invited};
 use super::{json, unavailable};
 use crate::node::Node;
+use crate::upgrade;
 
-const PREFIX: &str = "security/users/";
-const USERS_MAX: usize = 10_000;
+/// Of users, and of groups.
+const HOLDERS_MAX: usize = 10_000;
+/// Of each of them.
+const GRANTS_MAX: usize = 1000;
+const KEYS_MAX: usize = 100;
 /// X.509's bound for a common name.
 const NAME_CHARACTERS_MAX: usize = 64;
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
-
-#[derive(PartialEq, Serialize, Deserialize)]
-pub(super) struct Record {
-    user: User,
-    number: u64,
-}
-
-impl Record {
-    /// One that this version cannot read gives no rights.
-    fn of(stored: &KeyValue) -> Option<Self> {
-        serde_json::from_slice(&stored.value).ok()
-    }
-
-    pub(super) fn subject(&self) -> Subject {
-        Subject { user: Some(self.number), ..Subject::new(&self.user.name, self.user.role) }
-    }
-}
-
-/// The passes of the users that this node knows of, by number.
-#[derive(Debug, Default)]
-pub(super) struct Passes(Mutex<BTreeMap<u64, Pass>>);
-
-impl Passes {
-    pub(super) fn get(&self, user: u64) -> Option<Pass> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&user).cloned()
-    }
-
-    fn set(&self, users: &BTreeSet<u64>) {
-        let mut passes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let kept =
-            users.iter().map(|user| (*user, passes.remove(user).unwrap_or_default())).collect();
-        std::mem::replace(&mut *passes, kept).values().for_each(Pass::revoke);
-    }
-}
+/// A page of a listing ends with the holder that takes it beyond this.
+const PAGE_BYTES: usize = 512 << 10;
 
 pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
     router.answer(AddUser, node, async |node, (user, lifetime)| {
-        tokens::make(&node, Invited::User(add(&node, user).await?), lifetime).await
+        let record = UserRecord { rights: Rights::default(), ..add(&node, user).await? };
+        if node.security.authority.is_none() {
+            return Ok(String::new());
+        }
+        tokens::make(&node, Invited::User(record), lifetime).await
     });
     router.answer(ListUsers, node, async |node, ()| {
-        Ok(list(&node).await?.into_iter().map(|record| record.user).collect())
+        Ok(current(&node).await?.users.values().map(|it| it.record.user.clone()).collect())
     });
     router.answer(RemoveUser, node, async |node, name| {
-        let request = DeleteRangeRequest::key(format!("{PREFIX}{name}"));
-        Ok(node.system.delete_range(request).await.map_err(unavailable)?.deleted > 0)
+        for (access_key, _) in node.keys.of_users().await?.iter().filter(|(_, user)| user.0 == name)
+        {
+            node.keys.remove(access_key).await?;
+        }
+        remove(&node, format!("{USERS}{name}")).await
     });
+    router.answer(RemoveGroup, node, async |node, name| {
+        remove(&node, format!("{GROUPS}{name}")).await
+    });
+    router.answer(ChangeRights, node, async |node, (holder, wanted)| {
+        change(&node, &holder, &wanted).await
+    });
+    router.answer(ListRights, node, async |node, after| list(&node, after, None).await);
+    router
+        .answer(CreateUserKey, node, async |node, (name, new)| create_key(&node, &name, new).await);
 }
 
-async fn add(node: &Node, user: User) -> Result<Record, RemoteError> {
-    let invalid = |text: String| Err(RemoteError::new(RemoteCode::Invalid, text));
-    let (name, known) = (&user.name, list(node).await?);
+pub(super) async fn current(node: &Node) -> Result<Arc<Directory>, RemoteError> {
+    directory::current(node).await.map_err(unavailable)
+}
+
+fn invalid<T>(text: impl Into<String>) -> Result<T, RemoteError> {
+    Err(RemoteError::new(RemoteCode::Invalid, text.into()))
+}
+
+fn absent(kind: &str, name: &str) -> RemoteError {
+    RemoteError::new(
+        RemoteCode::NotFound,
+        format!("there is no {kind} {name:?}; `onefold {kind} add` makes one"),
+    )
+}
+
+fn check_new(kind: &str, name: &str, count: usize) -> Result<(), RemoteError> {
     let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.@".contains(c));
     if !is_plain || !(1..=NAME_CHARACTERS_MAX).contains(&name.len()) {
         return invalid(format!(
-            "a user is named with 1 to {NAME_CHARACTERS_MAX} letters, digits, -, _, . or @"
+            "a {kind} is named with 1 to {NAME_CHARACTERS_MAX} letters, digits, -, _, . or @"
         ));
     }
-    if name == "root" && user.role != Role::Admin {
-        return invalid(
-            "root may do everything at the etcd API; choose another name, or the role admin"
-                .to_owned(),
-        );
+    if count >= HOLDERS_MAX {
+        return invalid(format!("there are {HOLDERS_MAX} {kind}s, which is the most; remove some"));
     }
-    if user.role == Role::Node {
-        return invalid("nodes are no users; run `onefold node invite`".to_owned());
-    }
-    if known.len() >= USERS_MAX && known.iter().all(|it| it.user != user) {
-        return invalid(format!("there are {USERS_MAX} users, which is the most; remove some"));
-    }
-    let record = json(&Record { user: user.clone(), number: rand::random() });
-    let stored =
-        tokens::put_first(node, PutRequest::new(format!("{PREFIX}{name}"), record)).await?;
-    match stored.as_ref().and_then(Record::of) {
-        Some(record) if record.user == user => Ok(record),
-        _ => invalid(format!("{name} has another role; to change it, remove the user first")),
-    }
+    Ok(())
 }
 
-pub(super) async fn list(node: &Node) -> Result<Vec<Record>, RemoteError> {
-    node.security.authority()?;
-    let found = node.system.range(RangeRequest::prefix(PREFIX)).await.map_err(unavailable)?;
-    Ok(found.kvs.iter().filter_map(Record::of).collect())
-}
-
-/// Learns the users from this node's replica: they have to get in when there is no majority, too.
-pub(crate) async fn read(node: &Node) -> Result<Revision, KvError> {
-    let found = node
-        .system
-        .range(RangeRequest { serializable: true, ..RangeRequest::prefix(PREFIX) })
-        .await?;
-    let numbers = found.kvs.iter().filter_map(Record::of).map(|record| record.number);
-    node.security.rights.users.set(&numbers.collect());
-    Ok(found.header.revision)
-}
-
-/// Does so after each change. Never ends.
-pub(crate) async fn follow(node: &Node) {
+/// Replaces a record by what `change` makes of it, again if somebody was faster. This node knows afterwards.
+async fn update<T: Serialize + DeserializeOwned>(
+    node: &Node,
+    key: String,
+    change: impl Fn(Option<T>) -> Result<T, RemoteError>,
+) -> Result<T, RemoteError> {
     loop {
-        if let Err(error) = read_until_changed(node).await {
-            tracing::debug!("following the cluster's users: {error}");
-            tokio::time::sleep(RETRY_PAUSE).await;
+        let stored = tokens::get(node, key.clone()).await?;
+        let before = stored.as_ref().map(|it| serde_json::from_slice(&it.value)).transpose();
+        let after = change(
+            before
+                .or_else(|_| invalid("the record cannot be read; remove it, and add it again"))?,
+        )?;
+        let unchanged =
+            CompareTarget::ModRevision(stored.map_or(0, |it| it.mod_revision.get().cast_signed()));
+        let compare = vec![Compare::new(key.clone(), CompareResult::Equal, unchanged)];
+        let success = vec![Operation::Put(PutRequest::new(key.clone(), json(&after)))];
+        if node
+            .system
+            .txn(TxnRequest { compare, success, failure: Vec::new() })
+            .await
+            .map_err(unavailable)?
+            .succeeded
+        {
+            return current(node).await.map(|_| after);
         }
     }
 }
 
-async fn read_until_changed(node: &Node) -> Result<(), KvError> {
-    let RangeRequest { key, range_end, .. } = RangeRequest::prefix(PREFIX);
-    let from_revision = read(node).await?.next();
-    let request = WatchRequest { key, range_end, from_revision, ..WatchRequest::default() };
-    node.system.watch(request).await?.next().await.map(drop)
+async fn remove(node: &Node, key: String) -> Result<bool, RemoteError> {
+    let deleted =
+        node.system.delete_range(DeleteRangeRequest::key(key)).await.map_err(unavailable)?.deleted;
+    current(node).await.map(|_| deleted > 0)
+}
+
+async fn add(node: &Node, user: User) -> Result<UserRecord, RemoteError> {
+    let (name, count) = (&user.name, node.security.door.directory.with(|it| it.users.len()));
+    if name == "root" && user.role != Role::Admin {
+        return invalid(
+            "root may do everything at the etcd API; choose another name, or the role admin",
+        );
+    }
+    if user.role == Role::Node {
+        return invalid("nodes are no users; run `onefold node invite`");
+    }
+    upgrade::require(node, "adding users").await?;
+    update(node, format!("{USERS}{name}"), |known: Option<UserRecord>| match known {
+        Some(known) if known.user == user => Ok(known),
+        Some(known) => invalid(format!(
+            "{name} has another role, {}; to change it, remove the user first",
+            known.user.role.name()
+        )),
+        None => check_new("user", name, count).map(|()| UserRecord {
+            user: user.clone(),
+            number: rand::random(),
+            rights: Rights::default(),
+        }),
+    })
+    .await
+}
+
+async fn change(node: &Node, holder: &Holder, wanted: &RightsChange) -> Result<(), RemoteError> {
+    upgrade::require(node, "changing rights").await?;
+    match holder {
+        Holder::User(name) => {
+            let change = |known: Option<UserRecord>| {
+                let mut record = known.ok_or_else(|| absent("user", name))?;
+                change_rights(&mut record.rights, wanted).map(|()| record)
+            };
+            update(node, format!("{USERS}{name}"), change).await.map(drop)
+        }
+        Holder::Group(name) => {
+            let directory = current(node).await?;
+            update(node, format!("{GROUPS}{name}"), |known| {
+                change_group(&directory, name, known, wanted)
+            })
+            .await
+            .map(drop)
+        }
+    }
+}
+
+fn change_group(
+    directory: &Directory,
+    name: &str,
+    known: Option<GroupRecord>,
+    wanted: &RightsChange,
+) -> Result<GroupRecord, RemoteError> {
+    let mut group = match (known, wanted) {
+        (Some(group), _) => group,
+        (None, RightsChange::Join(_)) => {
+            check_new("group", name, directory.groups.len()).map(|()| GroupRecord::default())?
+        }
+        (None, _) => return Err(absent("group", name)),
+    };
+    let numbers = |names: &[String]| {
+        names.iter().map(|it| number_of(directory, it)).collect::<Result<BTreeSet<_>, _>>()
+    };
+    match wanted {
+        RightsChange::Join(names) => group.members.extend(numbers(names)?),
+        RightsChange::Leave(names) => group.members = &group.members - &numbers(names)?,
+        _ => change_rights(&mut group.rights, wanted)?,
+    }
+    if group.members.len() > HOLDERS_MAX {
+        // So many can it have only with users who were removed.
+        group.members =
+            &group.members & &directory.users.values().map(|it| it.record.number).collect();
+    }
+    Ok(group)
+}
+
+fn number_of(directory: &Directory, name: &str) -> Result<u64, RemoteError> {
+    Ok(directory.users.get(name).ok_or_else(|| absent("user", name))?.record.number)
+}
+
+fn change_rights(rights: &mut Rights, wanted: &RightsChange) -> Result<(), RemoteError> {
+    match wanted {
+        RightsChange::Grant(grants) => rights.grants.extend(grants.iter().cloned()),
+        RightsChange::Revoke(grants) => rights.grants.retain(|it| !grants.contains(it)),
+        RightsChange::Policy(policy) => {
+            policy
+                .as_deref()
+                .map_or(Ok(()), onefold_s3::check_key_policy)
+                .or_else(|error| invalid(error.to_string()))?;
+            rights.policy.clone_from(policy);
+        }
+        RightsChange::Join(_) | RightsChange::Leave(_) => {
+            return invalid("only a group has members");
+        }
+    }
+    if rights.grants.len() > GRANTS_MAX {
+        return invalid(format!(
+            "more than {GRANTS_MAX} grants are too many; use names that end in *"
+        ));
+    }
+    Ok(())
+}
+
+pub(super) async fn create_key(
+    node: &Node,
+    name: &str,
+    new: NewS3Key,
+) -> Result<S3Key, RemoteError> {
+    // A node that knows no users' keys would let this one do everything.
+    upgrade::require(node, "an access key of a user").await?;
+    let user = (name.to_owned(), number_of(&*current(node).await?, name)?);
+    if node.keys.of_users().await?.values().filter(|it| **it == user).count() >= KEYS_MAX {
+        return invalid(format!(
+            "{name} has {KEYS_MAX} access keys, which is the most; remove some"
+        ));
+    }
+    Ok(node.keys.create_for_user(user, new).await?)
+}
+
+/// A page of holders; with `only`, of that user and its groups.
+pub(super) async fn list(
+    node: &Node,
+    after: Option<Holder>,
+    only: Option<u64>,
+) -> Result<Vec<HolderInfo>, RemoteError> {
+    let (directory, mut keys) = (current(node).await?, BTreeMap::<u64, Vec<String>>::new());
+    for (access_key, (_, number)) in node.keys.of_users().await? {
+        keys.entry(number).or_default().push(access_key);
+    }
+    let records = directory.users.values().map(|it| &it.record);
+    let names: BTreeMap<_, _> = records.clone().map(|it| (it.number, &it.user.name)).collect();
+    let users = records.filter(|it| only.is_none_or(|only| only == it.number)).map(
+        |UserRecord { user, number, rights }| HolderInfo {
+            holder: Holder::User(user.name.clone()),
+            role: Some(user.role),
+            rights: rights.clone(),
+            memberships: directory.groups_of(*number).map(|(name, _)| name.clone()).collect(),
+            access_keys: keys.remove(number).unwrap_or_default(),
+        },
+    );
+    let groups = directory
+        .groups
+        .iter()
+        .filter(|(_, it)| only.is_none_or(|only| it.members.contains(&only)))
+        .map(|(name, group)| {
+            let members: BTreeSet<_> =
+                group.members.iter().filter_map(|it| names.get(it).copied().cloned()).collect();
+            HolderInfo {
+                holder: Holder::Group(name.clone()),
+                role: None,
+                rights: group.rights.clone(),
+                memberships: Vec::from_iter(members),
+                access_keys: Vec::new(),
+            }
+        });
+    let mut room = Some(PAGE_BYTES);
+    let fits =
+        |it: &HolderInfo| room.inspect(|left| room = left.checked_sub(json(it).len())).is_some();
+    Ok(users
+        .chain(groups)
+        .filter(|it| Some(&it.holder) > after.as_ref())
+        .take_while(fits)
+        .collect())
 }

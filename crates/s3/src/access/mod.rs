@@ -9,6 +9,7 @@ pub(crate) mod query;
 mod refusals;
 mod rights;
 mod signed;
+mod user;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +30,7 @@ pub(crate) use opened::Opened;
 pub(crate) use refusals::names_subresource;
 pub(crate) use rights::{Requester, Rights};
 pub(crate) use signed::check_expiry;
+pub use user::{NotAllowed, Scope, User};
 
 /// How long a node may go on allowing what is allowed no more.
 const LAG_MAX: Duration = Duration::from_secs(1);
@@ -47,9 +49,10 @@ impl S3Access for Access {
             Some(verified) => verified.requester,
             None => requester(&self.auth, context.credentials(), context.headers(), context.uri())?,
         };
-        refusals::check(context)?;
+        refusals::check(context, self.auth.peer())?;
         let (headers, uri, path) = (context.headers(), context.uri(), context.s3_path());
         let operation = context.s3_op().name();
+        self.auth.note_operation(operation);
         let bucket = path.get_bucket_name().unwrap_or_default();
         let resource = Resource { bucket, key: path.get_object_key() };
         let version = query::value(uri, "versionId").filter(|version| !version.is_empty());

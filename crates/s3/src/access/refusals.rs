@@ -5,6 +5,7 @@ use s3s::access::S3AccessContext;
 use s3s::{S3Error, S3Result, s3_error};
 
 use super::query;
+use crate::credentials::Peer;
 use crate::errors::not_implemented;
 
 /// Subresources of S3. The library beneath takes those that it does not know with a method for the bucket
@@ -56,7 +57,16 @@ const SUBRESOURCES: [&str; 40] = [
 ///
 /// # Errors
 /// What S3 answers, or `NotImplemented`.
-pub(super) fn check(context: &S3AccessContext<'_>) -> S3Result<()> {
+pub(super) fn check(context: &S3AccessContext<'_>, peer: Peer) -> S3Result<()> {
+    let is_overheard = !peer.is_encrypted && !peer.address.to_canonical().is_loopback();
+    if is_overheard
+        && context.headers().keys().any(|name| name.as_str().ends_with("encryption-customer-key"))
+    {
+        return Err(s3_error!(
+            InvalidRequest,
+            "a client's key needs a secure connection; use https"
+        ));
+    }
     refuse_unsupported(context.headers())?;
     refuse_query(context.method(), context.uri())?;
     refuse_subresource(context.s3_op().name(), context.uri())
@@ -77,8 +87,8 @@ fn refuse_unsupported(headers: &HeaderMap) -> S3Result<()> {
 fn refusal(name: &str, value: &str) -> Option<S3Error> {
     const UNSUPPORTED: [(&str, &str); 5] = [
         ("x-amz-object-lock-event-hold", "an event hold"),
-        ("x-amz-server-side-encryption", "server-side encryption"),
-        ("x-amz-copy-source-server-side-encryption", "server-side encryption"),
+        ("x-amz-server-side-encryption-aws-kms", "encryption with KMS"),
+        ("x-amz-server-side-encryption-context", "encryption with KMS"),
         ("x-amz-website-redirect-location", "website hosting"),
         ("x-amz-rename-source", "renaming through S3"),
     ];
@@ -139,7 +149,6 @@ pub(crate) fn names_subresource(uri: &Uri) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

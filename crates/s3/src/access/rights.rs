@@ -32,6 +32,8 @@ pub(crate) struct Requester {
     pub(crate) auth_type: Option<&'static str>,
     /// What the key may do, where that is not everything.
     pub(crate) policy: Option<Arc<Policy>>,
+    /// What the user may do, whose key it is. Then `access_key` is that user's name, and `policy` only narrows.
+    pub(crate) of_user: Option<Arc<Policy>>,
 }
 
 /// What is known of a request before anybody looks at what it wants.
@@ -51,6 +53,8 @@ struct Known {
     requester: Requester,
     /// Whether there is such a bucket.
     exists: bool,
+    /// Whether it encrypts by default.
+    encrypts: bool,
     ownership: Ownership,
     /// `None` where neither the key nor the bucket has one.
     policies: Option<Policies>,
@@ -83,11 +87,12 @@ impl Rights {
         lag_max: Option<Duration>,
     ) -> S3Result<Self> {
         let Request { requester, peer, headers, uri } = request;
-        let kept = match settings(files, bucket, lag_max).await {
+        let mut kept = match settings(files, bucket, lag_max).await {
             Err(FilesError::NoSuchBucket { .. }) if requester.access_key.is_some() => None,
             kept => kept.map_err(|error| from_files(&error))?,
         };
         let exists = kept.is_some();
+        let encrypts = kept.as_mut().and_then(Vec::pop).flatten().is_some();
         let (ownership, policy) = match kept {
             None => (Ownership::of_nothing(requester.account.clone().unwrap_or_default()), None),
             Some(mut kept) => {
@@ -103,13 +108,23 @@ impl Rights {
         let is_restricted = ownership.public().is_restricted()
             && requester.account.as_ref() != Some(&ownership.owner)
             && policy.as_ref().is_some_and(Policy::is_public);
-        let policies = (requester.policy.is_some() || policy.is_some()).then(|| {
+        let policies = (requester.policy.is_some()
+            || requester.of_user.is_some()
+            || policy.is_some())
+        .then(|| {
             let owner = ownership.owner.clone();
             let facts = Facts::new(requester, owner, *peer, now(), headers, pairs(uri));
             Policies { facts, of_bucket: policy }
         });
         let requester = requester.clone();
-        Ok(Self(Arc::new(Known { requester, exists, ownership, policies, is_restricted })))
+        Ok(Self(Arc::new(Known {
+            requester,
+            exists,
+            encrypts,
+            ownership,
+            policies,
+            is_restricted,
+        })))
     }
 
     /// Those that the checks behind the signature left with the request.
@@ -123,6 +138,29 @@ impl Rights {
     /// Whose key signed the request; `None` if nobody's.
     pub(crate) fn account(&self) -> Option<&Account> {
         self.0.requester.account.as_ref()
+    }
+
+    /// Whether the bucket encrypts by default.
+    pub(crate) fn encrypts(&self) -> bool {
+        self.0.encrypts
+    }
+
+    /// Whether a bucket is in the requester's list of them.
+    pub(crate) fn sees(&self, bucket: &str) -> bool {
+        self.0.requester.of_user.as_ref().is_none_or(|it| it.mentions(bucket))
+    }
+
+    /// Requires an action on every key that begins with that of `resource`.
+    ///
+    /// # Errors
+    /// `AccessDenied`, with who does not allow it.
+    pub(super) fn require_below(&self, action: Action, resource: &Resource<'_>) -> S3Result<()> {
+        let judged = self.weigh(action, &self.0.ownership.owner, |policy, facts| {
+            policy.judge_below(action, resource, facts)
+        });
+        let key = format!("{}*", resource.key.unwrap_or_default());
+        judged
+            .map_err(|refusal| refusal.explain(action, &Resource { key: Some(&key), ..*resource }))
     }
 
     /// Whose the bucket is, and how it treats lists.
@@ -243,23 +281,41 @@ impl Rights {
         resource: &Resource<'_>,
         owner: &Account,
     ) -> Result<(), Refusal> {
+        self.weigh(action, owner, |policy, facts| policy.judge(action, resource, facts))
+    }
+
+    /// Puts together what each policy `says`.
+    fn weigh(
+        &self,
+        action: Action,
+        owner: &Account,
+        says: impl Fn(&Policy, &Facts) -> Verdict,
+    ) -> Result<(), Refusal> {
         let Known { requester, ownership, policies, is_restricted, .. } = &*self.0;
         let has_key = requester.access_key.is_some();
         let mut own = if has_key { Verdict::Allowed } else { Verdict::Silent };
         let mut of_bucket = Verdict::Silent;
         if let Some(Policies { facts, of_bucket: policy }) = policies {
             if let Some(policy) = &requester.policy {
-                own = policy.judge(action, resource, facts);
+                own = says(policy, facts);
+            }
+            if let Some(policy) = &requester.of_user {
+                own = if own == Verdict::Allowed { says(policy, facts) } else { Verdict::Denied };
             }
             if let Some(policy) = policy {
-                of_bucket = policy.judge(action, resource, facts);
+                of_bucket = says(policy, facts);
             }
         }
         let refuse = |why, grantee| Err(Refusal { why, grantee });
         let account = requester.account.as_ref();
         let is_own = account == Some(owner);
-        let is_unlimited = has_key && requester.policy.is_none();
+        let is_unlimited = has_key
+            && requester.policy.is_none()
+            && requester.of_user.as_ref().is_none_or(|it| it.is_unlimited());
         match (own, of_bucket) {
+            (Verdict::Denied, _) if requester.of_user.is_some() => {
+                refuse("a policy of the user or of the key denies it", None)
+            }
             (Verdict::Denied, _) => refuse("the policy of the access key denies it", None),
             // Otherwise nobody could take back a policy that denies everything.
             (_, Verdict::Denied) if is_unlimited && is_own && action.is_on_policy() => Ok(()),
@@ -283,6 +339,9 @@ impl Rights {
                 "it is another account's, and neither the policy of the bucket nor an ACL allows it",
                 Some(account.cloned()),
             ),
+            _ if requester.of_user.is_some() => {
+                refuse("the user has no grant or policy for it; ask an administrator", Some(None))
+            }
             _ => refuse(
                 "neither the policy of the access key nor that of the bucket allows it",
                 Some(None),
@@ -308,7 +367,7 @@ fn is_absence(error: &FilesError) -> bool {
     matches!(error, DeleteMarker { .. } | NoSuchKey { .. } | NoSuchVersion { .. })
 }
 
-/// What [`Ownership::read`] wants, and the policy behind it; `None` for a request about no bucket.
+/// What [`Ownership::read`] wants, then policy and encryption; `None` for a request about no bucket.
 async fn settings(
     files: &dyn VersionedFiles,
     bucket: &str,
@@ -318,7 +377,7 @@ async fn settings(
         return Ok(None);
     }
     let mut settings = Ownership::SETTINGS.to_vec();
-    settings.push(Setting::Policy);
+    settings.extend([Setting::Policy, Setting::Encryption]);
     let kept = match files.settings(bucket, &settings, lag_max).await {
         // A bucket that is not there yet has no owner who would keep anybody out.
         Err(FilesError::NoSuchBucket { .. }) if lag_max.is_some() => {

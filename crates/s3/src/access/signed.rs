@@ -82,7 +82,6 @@ fn refuse_unsigned(headers: &HeaderMap, signed: &[String]) -> S3Result<()> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -280,7 +280,6 @@ pub(crate) fn document(grants: &Grants) -> Vec<Grant> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn asked(headers: &[(&'static str, &str)]) -> S3Result<Option<Asked>> {

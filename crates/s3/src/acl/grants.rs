@@ -155,7 +155,6 @@ impl fmt::Display for Grants {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

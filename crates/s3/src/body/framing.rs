@@ -131,7 +131,6 @@ fn malformed(reason: &str) -> Fault {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn run(input: &[u8], step: usize) -> Result<Vec<u8>, Fault> {

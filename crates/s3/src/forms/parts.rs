@@ -185,7 +185,6 @@ fn unquote(text: &str) -> Option<(String, &str)> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use futures::stream;
     use hyper::body::Frame;
 

@@ -132,7 +132,6 @@ fn denied(why: &str) -> S3Error {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn judge(conditions: &str, fields: Fields) -> S3Result<RangeInclusive<u64>> {

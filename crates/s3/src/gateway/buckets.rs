@@ -24,7 +24,8 @@ pub(super) async fn list_buckets(
     request: S3Request<ListBucketsInput>,
 ) -> S3Result<S3Response<ListBucketsOutput>> {
     let S3Request { input, extensions, .. } = request;
-    let account = Rights::of(&extensions)?.account().cloned().unwrap_or_default();
+    let rights = Rights::of(&extensions)?;
+    let account = rights.account().cloned().unwrap_or_default();
     let after = input.continuation_token.as_deref().map(cursor).transpose()?;
     let prefix = input.prefix.clone().unwrap_or_default();
     let limit = input.max_buckets.unwrap_or(PAGE_BUCKETS_MAX);
@@ -37,6 +38,7 @@ pub(super) async fn list_buckets(
     let mut buckets = Vec::new();
     for (bucket, owner) in found.map_err(|error| from_files(&error))? {
         if is_here
+            && rights.sees(&bucket.name)
             && bucket.name.starts_with(&prefix)
             && after.as_ref().is_none_or(|after| bucket.name > *after)
             && owner_of(&bucket.name, owner.as_ref())? == account

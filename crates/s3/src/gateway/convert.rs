@@ -159,7 +159,6 @@ pub(crate) fn cursor(token: &str) -> S3Result<String> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

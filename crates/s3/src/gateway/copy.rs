@@ -3,23 +3,25 @@
 use std::ops::Range as Bytes;
 
 use futures::StreamExt as _;
+use onefold_files::encryption::WHOLE;
 use onefold_files::limits::PART_BYTES_MAX;
 use onefold_files::{
-    CopyOptions, FileInfo, FilePath, FileReader, FilesError, FinishOptions, VERSION_HEADER,
-    Version, lock,
+    CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileWriter, FilesError,
+    FinishOptions, VERSION_HEADER, Version, lock,
 };
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
 use super::convert::{etag, part_number, set_checksum, timestamp};
+use super::encryption::{self, OF_OBJECT, Wish, encrypting, key_of, telling, unlock};
 use super::listing::checksum_type;
 use super::lock::Asked;
 use super::versions::{asked, from_read, told};
 use crate::access::Opened;
 use crate::acl;
 use crate::attributes::{self, headers_of_bytes};
-use crate::checksums::{Algorithm, Hasher, encode};
+use crate::checksums::{Algorithm, Announced, FULL_OBJECT, Hasher, TYPE_HEADER, encode};
 use crate::conditions::{ReadConditions, write_condition};
 use crate::errors::{from_files, not_implemented, too_large};
 use crate::tags;
@@ -30,7 +32,7 @@ const OF_SOURCE: &str = "x-amz-copy-source-";
 /// How often a copy starts again because its source was replaced under it.
 const ATTEMPTS_MAX: usize = 4;
 
-/// Copies share their bytes, so the size does not matter.
+/// Copies share their bytes, so the size does not matter, unless the kind of encryption changes.
 pub(super) async fn copy_object(
     gateway: &Gateway,
     request: S3Request<CopyObjectInput>,
@@ -45,10 +47,12 @@ pub(super) async fn copy_object(
     let replaces_tags = is_replace(directive)?;
     let tags = if replaces_tags { attributes::tags(&headers)? } else { None };
     let names_class = headers.contains_key("x-amz-storage-class");
-    if from == to && version.is_none() && !replaces && !replaces_tags && !names_class {
+    let wish = gateway.encryption(&headers, &extensions).await?;
+    let names_key = !matches!(wish, Wish::Plain) || headers.contains_key(encryption::OF_SOURCE[1]);
+    if from == to && version.is_none() && !(replaces || replaces_tags || names_class || names_key) {
         return Err(s3_error!(
             InvalidRequest,
-            "an object can be copied to itself only with its metadata, tags or storage class given"
+            "an object can be copied to itself only with its metadata, tags, class or encryption given"
         ));
     }
     let replacement = if replaces {
@@ -70,13 +74,15 @@ pub(super) async fn copy_object(
             CopyOptions { condition: target_condition.clone(), ..CopyOptions::default() };
         let path = (from.bucket(), from.key());
         let reader = Opened::open(&extensions, &*gateway.files, path, version).await;
-        let source = reader.map_err(|error| from_source(&error, version))?.info().clone();
+        let reader = reader.map_err(|error| from_source(&error, version))?;
+        let source = reader.info().clone();
+        let key = key_of(&source.attributes, &headers, encryption::OF_SOURCE)?;
         conditions.require(&source)?;
         // Neither a lock nor a list or an owner goes along with a copy.
         let is_own = |name: &str| LOCK_HEADERS.contains(&name) || acl::HEADERS.contains(&name);
         let has_own = source.attributes.headers.keys().any(|name| is_own(name));
         let gets_own = !lock_headers.is_empty() || !ownership.is_empty();
-        if replaces || replaces_tags || has_own || gets_own {
+        if replaces || replaces_tags || has_own || gets_own || names_key {
             let kept = source.attributes.headers.get(tags::HEADER);
             let tags = if replaces_tags { tags.as_ref() } else { kept };
             // The bytes stay, and so does what belongs to them.
@@ -88,6 +94,19 @@ pub(super) async fn copy_object(
             attributes.headers.retain(|name, _| !is_own(name));
             attributes.headers.extend(lock_headers.clone());
             attributes.headers.extend(ownership.clone());
+            if !wish.can_share(&source.attributes) {
+                let options = CreateOptions { attributes, condition: options.condition };
+                break (
+                    rewrite(gateway, &reader.with_key(key), &to, options, &wish).await?,
+                    source,
+                );
+            }
+            // The namespace takes a key along by itself. A wrapped one fits only these bytes, as their ETag does.
+            attributes.forget_encryption();
+            if let (Some(key), Some(customer)) = (key, wish.customer()) {
+                attributes.headers.extend(source.attributes.encryption());
+                key.keep(&mut attributes, Some(customer));
+            }
             options.attributes = Some(attributes);
         }
         // What was let in by its list is copied, or nothing.
@@ -113,13 +132,39 @@ pub(super) async fn copy_object(
     };
     result.checksum_type = checksum_type(&info);
     set_checksum!(result, attributes::checksum(&info.attributes));
-    Ok(S3Response::new(CopyObjectOutput {
+    let output = CopyObjectOutput {
         copy_object_result: Some(result),
         expiration,
         copy_source_version_id: told(&source),
         version_id: told(&info),
         ..CopyObjectOutput::default()
-    }))
+    };
+    Ok(telling(S3Response::new(output), &info.attributes, &headers))
+}
+
+/// Makes a copy with bytes of its own.
+async fn rewrite(
+    gateway: &Gateway,
+    source: &FileReader,
+    to: &FilePath,
+    mut options: CreateOptions,
+    wish: &Wish,
+) -> S3Result<FileInfo> {
+    let bytes = part_range(None, source.info().size)
+        .map_err(|_| too_large("copy with another encryption", PART_BYTES_MAX))?;
+    let _place = gateway.admission.transfer(bytes.end).await?;
+    let former = headers_of_bytes(&options.attributes);
+    options.attributes.headers.retain(|name, _| !former.contains_key(name));
+    options.attributes.headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
+    let key = wish.apply(&mut options.attributes);
+    let writer = gateway
+        .files
+        .create(to.bucket(), to.key(), options)
+        .await
+        .map_err(|error| from_files(&error))?;
+    let algorithm = wish.customer().is_none().then_some(Announced::DEFAULT.algorithm);
+    let copied = copy_bytes(source, bytes, encrypting(key, writer, WHOLE), algorithm).await;
+    copied.map(|(info, _)| info).map_err(|error| from_files(&error))
 }
 
 /// Whether metadata or tags come with the request, and not from the source.
@@ -150,11 +195,19 @@ pub(super) async fn upload_part_copy(
     let path = (from.bucket(), from.key());
     let reader = Opened::open(&extensions, &*gateway.files, path, version).await;
     let reader = reader.map_err(|error| from_source(&error, version))?;
+    let reader = unlock(reader, &headers, encryption::OF_SOURCE)?;
     ReadConditions::from_headers(&headers, OF_SOURCE).require(reader.info())?;
     let bytes = part_range(input.copy_source_range.as_deref(), reader.info().size)?;
     let _place = gateway.admission.transfer(bytes.end - bytes.start).await?;
+    let (upload, algorithm) = gateway.upload(&input.bucket, &input.key, &input.upload_id).await?;
+    let key = key_of(&upload, &headers, OF_OBJECT)?;
+    let writer = gateway
+        .files
+        .upload_part(&input.bucket, &input.key, &input.upload_id, number)
+        .await
+        .map_err(|error| from_files(&error))?;
     let (info, checksum) =
-        copy_bytes(gateway, &reader, bytes, &input.bucket, &input.key, &input.upload_id, number)
+        copy_bytes(&reader, bytes, encrypting(key, writer, number), Some(algorithm))
             .await
             .map_err(|error| from_files(&error))?;
     let mut result = CopyPartResult {
@@ -162,36 +215,32 @@ pub(super) async fn upload_part_copy(
         last_modified: Some(timestamp(info.modified)),
         ..CopyPartResult::default()
     };
-    set_checksum!(result, Some(checksum));
-    Ok(S3Response::new(UploadPartCopyOutput {
+    set_checksum!(result, checksum);
+    let output = UploadPartCopyOutput {
         copy_part_result: Some(result),
         copy_source_version_id: told(reader.info()),
         ..UploadPartCopyOutput::default()
-    }))
+    };
+    Ok(telling(S3Response::new(output), &upload, &headers))
 }
 
 async fn copy_bytes(
-    gateway: &Gateway,
     reader: &FileReader,
     bytes: Bytes<u64>,
-    bucket: &str,
-    key: &str,
-    upload: &str,
-    number: u16,
-) -> Result<(FileInfo, (Algorithm, String)), FilesError> {
-    let algorithm = gateway.part_algorithm(bucket, key, upload).await?;
-    let mut writer = gateway.files.upload_part(bucket, key, upload, number).await?;
-    let mut pieces = reader.read(bytes);
-    let mut hasher = Hasher::new(algorithm);
-    while let Some(piece) = pieces.next().await {
-        let piece = piece?;
-        hasher.update(&piece);
+    mut writer: Box<dyn FileWriter>,
+    algorithm: Option<Algorithm>,
+) -> Result<(FileInfo, Option<(Algorithm, String)>), FilesError> {
+    let (mut pieces, mut hasher) = (reader.read(bytes), algorithm.map(Hasher::new));
+    while let Some(piece) = pieces.next().await.transpose()? {
+        hasher.iter_mut().for_each(|it| it.update(&piece));
         writer.write(piece).await?;
     }
-    let checksum = encode(&hasher.finish());
-    let headers = [(algorithm.header().to_owned(), checksum.clone())].into();
-    let info = writer.finish(FinishOptions { headers, ..FinishOptions::default() }).await?;
-    Ok((info, (algorithm, checksum)))
+    let checksum = algorithm.zip(hasher.map(|it| encode(&it.finish())));
+    let headers = checksum
+        .iter()
+        .map(|(algorithm, value)| (algorithm.header().to_owned(), value.clone()))
+        .collect();
+    Ok((writer.finish(FinishOptions { headers, ..FinishOptions::default() }).await?, checksum))
 }
 
 /// The range of a part's source: `bytes=FIRST-LAST`, which must lie within the object.

@@ -5,6 +5,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
 use super::convert::{page_limit, set_checksum, size, timestamp};
+use super::encryption::{OF_OBJECT, key_of};
 use super::listing::checksum_type;
 use super::versions::{asked, from_read, told};
 use crate::access::Opened;
@@ -17,12 +18,13 @@ pub(super) async fn get_object_attributes(
     gateway: &Gateway,
     request: S3Request<GetObjectAttributesInput>,
 ) -> S3Result<S3Response<GetObjectAttributesOutput>> {
-    let S3Request { input, extensions, .. } = request;
+    let S3Request { input, headers, extensions, .. } = request;
     let version = asked(input.version_id.as_deref())?;
     let path = (input.bucket.as_str(), input.key.as_str());
     let found = Opened::open(&extensions, &*gateway.files, path, version).await;
     let found = found.map_err(|error| from_read(&error, version))?;
     let info = found.info();
+    key_of(&info.attributes, &headers, OF_OBJECT)?;
     if input.object_attributes.is_empty() {
         return Err(s3_error!(InvalidRequest, "missing required header: x-amz-object-attributes"));
     }

@@ -12,6 +12,7 @@ mod cors;
 mod delete;
 mod describe;
 mod download;
+mod encryption;
 mod lifecycle;
 mod listing;
 mod lock;
@@ -108,6 +109,10 @@ operations! {
     put_object_retention: PutObjectRetentionInput -> PutObjectRetentionOutput = lock;
     get_object_legal_hold: GetObjectLegalHoldInput -> GetObjectLegalHoldOutput = lock;
     put_object_legal_hold: PutObjectLegalHoldInput -> PutObjectLegalHoldOutput = lock;
+    get_bucket_encryption: GetBucketEncryptionInput -> GetBucketEncryptionOutput = encryption;
+    put_bucket_encryption: PutBucketEncryptionInput -> PutBucketEncryptionOutput = encryption;
+    delete_bucket_encryption:
+        DeleteBucketEncryptionInput -> DeleteBucketEncryptionOutput = encryption;
     get_bucket_cors: GetBucketCorsInput -> GetBucketCorsOutput = cors;
     put_bucket_cors: PutBucketCorsInput -> PutBucketCorsOutput = cors;
     get_bucket_lifecycle_configuration:
@@ -163,8 +168,6 @@ operations! {
         DeletePublicAccessBlockInput -> DeletePublicAccessBlockOutput = PublicAccess;
 
     [unconfigured]
-    get_bucket_encryption: GetBucketEncryptionInput -> GetBucketEncryptionOutput = no_encryption;
-    delete_bucket_encryption: DeleteBucketEncryptionInput -> DeleteBucketEncryptionOutput = empty;
     get_bucket_website: GetBucketWebsiteInput -> GetBucketWebsiteOutput = no_website;
     delete_bucket_website: DeleteBucketWebsiteInput -> DeleteBucketWebsiteOutput = empty;
     get_bucket_replication:

@@ -1,6 +1,7 @@
 //! Multipart uploads, but for their parts' bytes.
 
 use hyper::header::HOST;
+use onefold_files::encryption::parts_header;
 use onefold_files::limits::{ATTRIBUTE_BYTES_MAX, PAGE_ENTRIES_MAX};
 use onefold_files::{Attributes, CreateOptions, FileInfo, FilesError, FinishOptions, PartInfo};
 use s3s::crypto::{Checksum as _, Md5};
@@ -11,6 +12,7 @@ use super::Gateway;
 use super::convert::{
     KeyEncoding, etag, initiator, page_limit, part_number, set_checksum, size, timestamp,
 };
+use super::encryption::telling;
 use super::listing::common_prefixes;
 use super::lock::Asked;
 use super::versions::told;
@@ -55,12 +57,13 @@ pub(super) async fn create_multipart_upload(
     let algorithm = wanted.algorithm.name().to_owned();
     attributes.headers.insert(ALGORITHM_HEADER.to_owned(), algorithm);
     attributes.headers.insert(TYPE_HEADER.to_owned(), wanted.kind);
-    let options = CreateOptions { attributes, ..CreateOptions::default() };
+    gateway.encryption(&headers, &extensions).await?.apply(&mut attributes);
+    let options = CreateOptions { attributes: attributes.clone(), ..CreateOptions::default() };
     let upload = gateway.files.create_upload(&input.bucket, &input.key, options).await;
     let upload = upload.map_err(|error| from_files(&error))?;
     let end = gateway.upload_end(&input.bucket, &input.key).await;
     let (abort_date, abort_rule_id) = end.unzip();
-    Ok(Amendment::Keys.of(CreateMultipartUploadOutput {
+    let output = CreateMultipartUploadOutput {
         abort_date,
         abort_rule_id,
         bucket: Some(input.bucket),
@@ -71,7 +74,8 @@ pub(super) async fn create_multipart_upload(
             .map(|wanted| ChecksumAlgorithm::from_static(wanted.algorithm.name())),
         checksum_type: checksum.map(|wanted| ChecksumType::from(wanted.kind)),
         ..CreateMultipartUploadOutput::default()
-    }))
+    };
+    Ok(telling(Amendment::Keys.of(output), &attributes, &headers))
 }
 
 /// The checksum that an upload's object is to have.
@@ -131,14 +135,26 @@ pub(super) async fn complete_multipart_upload(
     let target =
         Target { bucket: &input.bucket, key: &input.key, upload: &input.upload_id, location };
     let (checksum, kept) = match gateway.uploaded(&target).await {
-        Ok((options, uploaded)) => {
+        Ok((mut options, uploaded)) => {
             let chosen = chosen_parts(&named, &parts, &uploaded)?;
             check_size(input.mpu_object_size, &chosen)?;
             let announced = Announced::of_parts(&headers)?;
             let wanted = Wanted::from_upload(&options);
             check_type(input.checksum_type.as_ref(), wanted.as_ref())?;
             let checksum = object_checksum(wanted.as_ref(), announced.as_ref(), &chosen)?;
-            (checksum, kept_of_parts(wanted.as_ref(), &chosen, &options.attributes))
+            let layout = options
+                .attributes
+                .is_encrypted()
+                .then(|| parts_header(&chosen))
+                .transpose()
+                .map_err(|error| from_files(&error))?;
+            options.attributes.headers.extend(layout.clone());
+            (
+                checksum,
+                kept_of_parts(wanted.as_ref(), &chosen, &options.attributes)
+                    .into_iter()
+                    .chain(layout),
+            )
         }
         Err(error) => return repeated(gateway, &target, &parts, error).await,
     };
@@ -205,7 +221,7 @@ async fn completed_output(
         output.checksum_type = kind.map(ChecksumType::from);
     }
     set_checksum!(output, checksum);
-    S3Response::new(output)
+    telling(S3Response::new(output), &info.attributes, &Default::default())
 }
 
 /// A completion whose answer was lost is sent again, and finds its upload gone. If the object is the
@@ -354,15 +370,21 @@ fn object_checksum(
 }
 
 impl Gateway {
-    /// The algorithm of the checksums that an upload's parts are to have.
-    pub(super) async fn part_algorithm(
+    /// The attributes of an upload, and the algorithm of the checksums that its parts are to have.
+    pub(super) async fn upload(
         &self,
         bucket: &str,
         key: &str,
         upload: &str,
-    ) -> Result<Algorithm, FilesError> {
-        let page = self.files.list_parts(bucket, key, upload, 0, 1).await?;
-        Ok(Wanted::from_upload(&page.options).unwrap_or_else(Wanted::unasked).algorithm)
+    ) -> S3Result<(Attributes, Algorithm)> {
+        let page = self
+            .files
+            .list_parts(bucket, key, upload, 0, 1)
+            .await
+            .map_err(|error| from_files(&error))?;
+        let algorithm =
+            Wanted::from_upload(&page.options).unwrap_or_else(Wanted::unasked).algorithm;
+        Ok((page.options.attributes, algorithm))
     }
 
     /// How the upload was created, and all its parts by number.

@@ -13,6 +13,7 @@ use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 use super::Gateway;
 use super::convert::{etag, http_date, part_number, set_checksum, size};
 use super::download::Download;
+use super::encryption::{OF_OBJECT, telling, unlock};
 use super::listing::checksum_type;
 use super::versions::{asked, from_read, told};
 use super::{lock, tagging};
@@ -48,7 +49,7 @@ macro_rules! describe {
         let path = (input.bucket.as_str(), input.key.as_str());
         let reader = Opened::open(extensions, &*$gateway.files, path, version).await;
         let veil = |error: FilesError| rights.veil(from_read(&error, version), &input.bucket);
-        let reader = reader.map_err(veil)?;
+        let reader = unlock(reader.map_err(veil)?, headers, OF_OBJECT)?;
         let info = reader.info();
         check(&ReadConditions::from_headers(headers, ""), info)?;
         let range = input.range.filter(|_| ReadConditions::allow_range(headers, info));
@@ -104,7 +105,7 @@ pub(super) async fn get_object(
     if input.response_expires.is_none() {
         response.headers.extend(expires(info));
     }
-    Ok(response)
+    Ok(telling(response, &info.attributes, &request.headers))
 }
 
 pub(super) async fn head_object(
@@ -127,7 +128,7 @@ pub(super) async fn head_object(
     response.headers.extend(expires);
     let tags = tagging::count(info).map(HeaderValue::from);
     response.headers.extend(tags.map(|tags| (TAG_COUNT, tags)));
-    Ok(response)
+    Ok(telling(response, &info.attributes, &request.headers))
 }
 
 /// When an object expires, as whoever stored it said it. Not everything that is said there is a date.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hyper::HeaderMap;
+use onefold_files::encryption::{WHOLE, no_appends};
 use onefold_files::limits::PART_BYTES_MAX;
 use onefold_files::{CreateOptions, FinishOptions};
 use s3s::dto::*;
@@ -10,6 +11,7 @@ use s3s::{S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
 
 use super::Gateway;
 use super::convert::{etag, part_number, set_checksum};
+use super::encryption::{OF_OBJECT, encrypting, key_of, telling};
 use super::lock::Asked;
 use super::versions::told;
 use crate::attributes;
@@ -45,15 +47,18 @@ pub(super) async fn put_object(
         until: input.object_lock_retain_until_date,
         hold: input.object_lock_legal_hold_status,
     };
+    let wish = gateway.encryption(&headers, &extensions).await?;
+    let key = wish.apply(&mut attributes);
     let options = CreateOptions { attributes, condition: write_condition(&headers)? };
     let offset = write_offset(&headers)?;
     let writer = match offset {
         None => gateway.files.create(&input.bucket, &input.key, options).await,
+        Some(_) if key.is_some() => Err(no_appends()),
         Some(offset) => {
             gateway.files.append_large(&input.bucket, &input.key, options, offset).await
         }
     };
-    let writer = writer.map_err(|error| from_files(&error))?;
+    let writer = encrypting(key, writer.map_err(|error| from_files(&error))?, WHOLE);
     let lock = async {
         // Who asks for nothing gets the bucket's retention from the namespace, without a question.
         let is_asked = asked.is_anything();
@@ -64,10 +69,13 @@ pub(super) async fn put_object(
         }
     };
     let ((writer, checksum), lock) = tokio::try_join!(ingest.store(writer), lock)?;
-    let mut headers = checksum_header(&checksum);
-    headers.extend(lock);
-    headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
-    let finish = FinishOptions { expected_md5, headers, ..FinishOptions::default() };
+    let mut kept = lock;
+    // A checksum would give a short object away to whoever lacks its key.
+    if wish.customer().is_none() {
+        kept.extend(checksum_header(&checksum));
+        kept.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
+    }
+    let finish = FinishOptions { expected_md5, headers: kept, ..FinishOptions::default() };
     let info = writer.finish(finish).await.map_err(|error| from_files(&error))?;
     let mut output =
         PutObjectOutput { e_tag: Some(etag(&info.etag)), ..PutObjectOutput::default() };
@@ -80,7 +88,7 @@ pub(super) async fn put_object(
         Some(_) => output.size = i64::try_from(info.size).ok(),
     }
     set_checksum!(output, Some(checksum));
-    Ok(S3Response::new(output))
+    Ok(telling(S3Response::new(output), &info.attributes, &headers))
 }
 
 pub(super) async fn upload_part(
@@ -94,9 +102,11 @@ pub(super) async fn upload_part(
         return Err(too_large("part", PART_BYTES_MAX));
     }
     let expected_md5 = input.content_md5.as_deref().map(content_md5).transpose()?;
+    let (upload, _) = gateway.upload(&input.bucket, &input.key, &input.upload_id).await?;
+    let key = key_of(&upload, &headers, OF_OBJECT)?;
     let writer =
         gateway.files.upload_part(&input.bucket, &input.key, &input.upload_id, number).await;
-    let writer = writer.map_err(|error| from_files(&error))?;
+    let writer = encrypting(key, writer.map_err(|error| from_files(&error))?, number);
     let (writer, checksum) = ingest.store(writer).await?;
     let finish = FinishOptions {
         expected_md5,
@@ -107,7 +117,7 @@ pub(super) async fn upload_part(
     let mut output =
         UploadPartOutput { e_tag: Some(etag(&info.etag)), ..UploadPartOutput::default() };
     set_checksum!(output, Some(checksum));
-    Ok(S3Response::new(output))
+    Ok(telling(S3Response::new(output), &upload, &headers))
 }
 
 /// Where the body is appended, if it is to be no object of its own.

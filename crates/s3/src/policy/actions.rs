@@ -304,7 +304,6 @@ pub(crate) fn needed(
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     fn names(operation: &str, has_version: bool, headers: &[(&'static str, &str)]) -> Vec<String> {

@@ -209,7 +209,6 @@ fn is_in(address: IpAddr, network: IpAddr, bits: u32) -> bool {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use onefold_types::Timestamp as Time;
 
     use super::*;

@@ -329,7 +329,6 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Many<T> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

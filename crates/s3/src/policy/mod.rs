@@ -7,11 +7,13 @@ mod actions;
 mod conditions;
 mod document;
 mod facts;
+mod grants;
 
 use onefold_types::Timestamp;
 
 pub(crate) use actions::{Action, Level, Needed, needed};
 pub(crate) use facts::Facts;
+pub use grants::BucketAccess;
 
 use conditions::Condition;
 
@@ -83,7 +85,38 @@ pub(crate) enum Verdict {
 impl Policy {
     /// What it says of an action on a bucket or an object.
     pub(crate) fn judge(&self, action: Action, resource: &Resource<'_>, facts: &Facts) -> Verdict {
-        let speaks = |statement: &&Statement| statement.speaks_of(action, resource, facts);
+        let arn = resource.arn();
+        self.verdict(action, facts, |statement| {
+            statement
+                .resources
+                .has(|pattern| facts.fill_in(pattern).is_some_and(|pattern| fits(&pattern, &arn)))
+        })
+    }
+
+    /// The same of all keys that begin with that of `resource`: one statement has to allow them all, and
+    /// one that may deny any denies.
+    pub(crate) fn judge_below(
+        &self,
+        action: Action,
+        resource: &Resource<'_>,
+        facts: &Facts,
+    ) -> Verdict {
+        let start = resource.arn();
+        self.verdict(action, facts, |Statement { allows, resources, .. }| {
+            let test = if *allows == resources.is_exception { fits_some } else { fits_all };
+            resources
+                .has(|pattern| facts.fill_in(pattern).is_some_and(|pattern| test(&pattern, &start)))
+        })
+    }
+
+    fn verdict(
+        &self,
+        action: Action,
+        facts: &Facts,
+        is_about: impl Fn(&Statement) -> bool,
+    ) -> Verdict {
+        let speaks =
+            |statement: &&Statement| is_about(statement) && statement.speaks_of(action, facts);
         let mut verdict = Verdict::Silent;
         for statement in self.0.iter().filter(speaks) {
             if !statement.allows {
@@ -119,9 +152,8 @@ impl Policy {
 }
 
 impl Statement {
-    fn speaks_of(&self, action: Action, resource: &Resource<'_>, facts: &Facts) -> bool {
+    fn speaks_of(&self, action: Action, facts: &Facts) -> bool {
         let name = action.name().to_ascii_lowercase();
-        let arn = resource.arn();
         self.principals.as_ref().is_none_or(|listed| {
             listed.has(|principal| match (principal, facts.requester()) {
                 (Principal::Everybody, _) => true,
@@ -135,9 +167,6 @@ impl Statement {
                 (_, None) => false,
             })
         }) && self.actions.has(|pattern| fits(pattern, &name))
-            && self
-                .resources
-                .has(|pattern| facts.fill_in(pattern).is_some_and(|pattern| fits(&pattern, &arn)))
             && self.conditions.iter().all(|condition| condition.holds(facts))
     }
 }
@@ -186,6 +215,24 @@ fn fits(pattern: &str, text: &str) -> bool {
     }
 }
 
+/// Whether a pattern fits every text that begins so.
+fn fits_all(pattern: &str, start: &str) -> bool {
+    pattern.ends_with('*') && fits(pattern, start)
+}
+
+/// Whether it fits any.
+fn fits_some(pattern: &str, start: &str) -> bool {
+    let mut pattern = pattern.chars();
+    for sign in start.chars() {
+        match pattern.next() {
+            Some('*') => break,
+            Some(wanted) if wanted == '?' || wanted == sign => {}
+            _ => return false,
+        }
+    }
+    true
+}
+
 /// Milliseconds as seconds.
 fn seconds(time: Timestamp) -> u64 {
     time.0 / 1000
@@ -193,7 +240,6 @@ fn seconds(time: Timestamp) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     /// The verdict on an action of a key, or of somebody without one.

@@ -56,7 +56,6 @@ fn cut<'a>(text: &'a str, (open, close): (&str, &str)) -> Option<(&'a str, &'a s
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
     use super::*;
 
     #[test]

@@ -9,6 +9,7 @@ mod client;
 mod commands;
 mod cors;
 mod describe;
+mod encryption;
 mod forms;
 mod hostile;
 mod lifecycle;

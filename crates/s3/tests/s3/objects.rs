@@ -251,8 +251,8 @@ async fn copies_check_their_conditions_and_sources() {
 async fn what_would_be_ignored_is_refused() {
     let (_server, client) = Server::start_with_bucket().await;
     let cases = [
-        ("x-amz-server-side-encryption", "AES256", "NotImplemented"),
-        ("x-amz-server-side-encryption-customer-algorithm", "AES256", "NotImplemented"),
+        ("x-amz-server-side-encryption", "aws:kms", "NotImplemented"),
+        ("x-amz-server-side-encryption-customer-algorithm", "AES256", "InvalidArgument"),
         ("x-amz-object-lock-mode", "COMPLIANCE", "InvalidRequest"),
         ("x-amz-expected-bucket-owner", "111122223333", "AccessDenied"),
         ("x-amz-acl", "public-read", "AccessControlListNotSupported"),

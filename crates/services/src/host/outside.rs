@@ -109,6 +109,10 @@ async fn find(context: &Context, question: &Question) -> Finding {
         Question::Read { path, offset, length } => {
             let read = async {
                 let path: FilePath = path.parse()?;
+                // The memory of other services lies there.
+                if path.bucket() == crate::bucket::BUCKET {
+                    return Err(FilesError::NoSuchBucket { bucket: path.bucket().to_owned() });
+                }
                 let file = context.files.open(path.bucket(), path.key()).await?;
                 file.read_bytes(*offset..offset.saturating_add(u64::from(*length))).await
             };

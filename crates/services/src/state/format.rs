@@ -177,7 +177,6 @@ fn u32_at(bytes: &[u8], place: usize) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use super::*;
     use crate::testing::base;

@@ -6,8 +6,9 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
+use onefold_cipher::{Vault, VaultFile};
 use onefold_pair::{Base, Epoch};
 
 use crate::state::format::{Decoder, encode};
@@ -19,11 +20,12 @@ const READ_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug)]
 pub(crate) struct States {
     folder: PathBuf,
+    vault: Vault,
 }
 
 impl States {
-    pub(crate) fn new(folder: PathBuf) -> Self {
-        Self { folder }
+    pub(crate) fn new(vault: Vault, folder: PathBuf) -> Self {
+        Self { folder, vault }
     }
 
     fn path(&self, deployment: &Deployment, epoch: Epoch) -> PathBuf {
@@ -41,11 +43,11 @@ impl States {
         fs::create_dir_all(&self.folder)?;
         let path = self.path(deployment, epoch);
         let unfinished = path.with_extension("new");
-        let mut file = File::create(&unfinished)?;
+        let mut file = self.vault.create_file(&unfinished)?;
         for piece in encode(base) {
             file.write_all(&piece)?;
         }
-        file.sync_all()?;
+        file.raw().sync_all()?;
         fs::rename(&unfinished, &path)?;
         File::open(&self.folder)?.sync_all()
     }
@@ -53,8 +55,7 @@ impl States {
     /// The state of a member of the view of this epoch, if it was kept whole.
     pub(crate) fn read(&self, deployment: &Deployment, epoch: Epoch) -> Option<Base> {
         let path = self.path(deployment, epoch);
-        let read = read(&path);
-        match read {
+        match self.vault.open_file(&path).and_then(read) {
             Ok(base) => Some(base),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => {
@@ -94,8 +95,7 @@ impl States {
     }
 }
 
-fn read(path: &Path) -> io::Result<Base> {
-    let mut file = File::open(path)?;
+fn read(mut file: VaultFile) -> io::Result<Base> {
     let (mut decoder, mut buffer) = (Decoder::default(), vec![0; READ_BYTES]);
     loop {
         let count = file.read(&mut buffer)?;
@@ -108,7 +108,6 @@ fn read(path: &Path) -> io::Result<Base> {
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use super::*;
     use crate::testing::{base, deployment};
@@ -116,7 +115,7 @@ mod tests {
     #[test]
     fn a_state_is_found_by_its_epoch_and_goes_when_that_is_over() {
         let folder = tempfile::tempdir().unwrap();
-        let states = States::new(folder.path().join("states"));
+        let states = States::new(Vault::default(), folder.path().join("states"));
         let (bank, base) = (deployment("bank"), base());
         assert!(states.read(&bank, Epoch(3)).is_none());
         states.keep(&bank, Epoch(3), &base).unwrap();
@@ -132,7 +131,7 @@ mod tests {
     #[test]
     fn a_damaged_state_is_none() {
         let folder = tempfile::tempdir().unwrap();
-        let states = States::new(folder.path().to_owned());
+        let states = States::new(Vault::default(), folder.path().to_owned());
         let bank = deployment("bank");
         states.keep(&bank, Epoch(1), &base()).unwrap();
         let path = folder.path().join(states.name(&bank, Epoch(1)));

@@ -228,7 +228,6 @@ fn judge_order(history: &History, numbers: &BTreeMap<u64, u64>, found: &mut Find
 
 #[cfg(test)]
 mod tests {
-    #![allow(clippy::unwrap_used)]
 
     use super::*;
 

@@ -1,12 +1,19 @@
 //! Encrypted clusters: how they come about, whom they refuse, and real clients at them.
 
-mod site;
+mod at_rest;
+mod programs;
+mod rights;
+mod sandbox;
+pub mod site;
 
 use crate::local_cluster::client_program;
 use site::Site;
 
 /// `ctl LOGIN ARGUMENTS` is etcdctl at node 2.
 const CTL: &str = r#"ctl() { /usr/bin/etcdctl --endpoints https://$ETCD2 --cacert ${CA:-n1/tls/ca.pem} --cert $1 --key $1 "${@:2}"; };"#;
+
+/// `s3 USER METHOD PATH ARGUMENTS` is curl at node 2, with the access key of that name.
+const S3: &str = r#"s3() { /usr/bin/curl -sS --fail-with-body --cacert n1/tls/ca.pem --aws-sigv4 aws:amz:us-east-1:s3 -u $1:$1-secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -X $2 "https://$S32/$3" "${@:4}"; };"#;
 
 fn has(programs: &[&str]) -> bool {
     programs.iter().all(|name| client_program(&format!("/usr/bin/{name}"), name).is_some())
@@ -48,9 +55,9 @@ fn a_token_lets_one_node_in_and_nobody_else() {
 fn users_may_do_what_their_role_says_until_they_are_removed() {
     let site = Site::of_three("");
     site.must("for role in admin operator client; do onefold user add $role --role $role | onefold login --login $role; done");
-    site.must("onefold --login admin kv put a 1; onefold --login operator node list");
+    site.must("onefold --login admin kv put a 1; onefold --login operator node list; onefold --login operator fs scrub");
     site.refuses("onefold --login operator kv get a", "permi");
-    for verb in ["fs ls /", "mr list", "s3 key create", "node invite", "user add eve"] {
+    for verb in ["s3 key create --user admin", "node invite", "user add eve"] {
         site.refuses(&format!("onefold --login operator {verb}"), "role operator does not allow");
     }
     site.refuses("onefold --login client status", "role client does not allow");

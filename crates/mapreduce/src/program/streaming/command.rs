@@ -5,10 +5,11 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Child, ChildStdin, ExitStatus, Stdio};
 
+use onefold_sandbox::{Cgroup, Job};
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
 use super::environment::environment;
-use super::folder::script_without_interpreter;
+use super::folder::{script_without_interpreter, shared_folder};
 use super::output::{self, LineSink};
 use super::reporter;
 use crate::input::FileRange;
@@ -72,7 +73,7 @@ impl<'a> Command<'a> {
         sink: &mut dyn LineSink,
     ) -> Result<(), TaskError> {
         let attempt = self.attempt;
-        let mut child = self.spawn()?;
+        let (mut child, cgroup) = self.spawn()?;
         let group = group_of(&child);
         attempt.stop.watch_group(group);
         let stdin = child.stdin.take().expect("it was asked for");
@@ -106,24 +107,36 @@ impl<'a> Command<'a> {
         let status = status.map_err(|error| {
             TaskError::user(format!("the {} cannot be waited for: {error}", self.role))
         })?;
+        // Even if it ended well: the shell tells only of the last program of a pipe.
+        if let Some(limit) = cgroup.limit_met().filter(|it| *it == "memory" || !status.success()) {
+            return Err(self.explain(TaskError::user(format!("it needs more {limit} than it may have; raise --{limit}, or the nodes' --job-{limit}"))));
+        }
         // `grep` says so when no line matched, which is no failure.
         let found_nothing = status.code() == Some(1) && shell::ends_with_search(self.line);
         if status.success() || found_nothing { Ok(()) } else { Err(self.failure(status)) }
     }
 
-    fn spawn(&self) -> Result<Child, TaskError> {
-        let mut command = std::process::Command::new("/bin/sh");
+    fn spawn(&self) -> Result<(Child, Cgroup), TaskError> {
+        let Self { attempt, line, folder, environment, .. } = self;
+        let job = Job {
+            line,
+            environment,
+            folder,
+            shared: &shared_folder(attempt),
+            demands: attempt.spec.demands(),
+        };
+        let prepared = match &attempt.sandbox {
+            Some(sandbox) => sandbox.prepare(&job),
+            None => job.uncontained("there is none here"),
+        };
+        let (mut command, cgroup) =
+            prepared.map_err(|reason| self.explain(TaskError::user(reason)))?;
         command
-            .arg("-c")
-            .arg(self.line)
-            .current_dir(self.folder)
-            .env_clear()
-            .envs(self.environment.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .process_group(0);
-        command.spawn().map_err(|error| {
+        command.spawn().map(|child| (child, cgroup)).map_err(|error| {
             TaskError::user(format!("/bin/sh cannot be started for the {}: {error}", self.role))
         })
     }
@@ -141,7 +154,7 @@ impl<'a> Command<'a> {
     fn failure(&self, status: ExitStatus) -> TaskError {
         let how = match (status.code(), status.signal()) {
             (Some(127), _) => {
-                "was not found (exit code 127); a command must be installed on every node, or be \
+                "was not found (exit code 127); a command must be installed on every node (see --job-path), or be \
                  sent along with --file"
                     .to_owned()
             }
@@ -161,7 +174,7 @@ impl<'a> Command<'a> {
         } else {
             format!("; the end of its standard error:\n{last}")
         };
-        let script = script_without_interpreter(self.folder, self.line).unwrap_or_default();
+        let script = script_without_interpreter(self.attempt, self.line).unwrap_or_default();
         TaskError::user(format!("the {} `{}` {how}{script}{log}", self.role, shown(self.line)))
     }
 }

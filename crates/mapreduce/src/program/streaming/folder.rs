@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use memchr::{memchr, memmem};
 
@@ -34,7 +34,7 @@ pub(crate) fn working_folder(attempt: &Attempt) -> Result<PathBuf, TaskError> {
 }
 
 /// Where the attempts of a job on this node share its side files.
-fn shared_folder(attempt: &Attempt) -> PathBuf {
+pub(super) fn shared_folder(attempt: &Attempt) -> PathBuf {
     attempt.scratch.with_file_name("files")
 }
 
@@ -49,6 +49,7 @@ pub(crate) fn fetch_side_files(attempt: &Attempt, files: &dyn TaskFiles) -> Resu
         let making = attempt.scratch.join("side-file");
         let disk = |source| TaskError::disk("write", &target, source);
         fs::create_dir_all(&shared).map_err(disk)?;
+        fs::set_permissions(&shared, fs::Permissions::from_mode(0o755)).map_err(disk)?;
         let mut file = fs::File::create(&making).map_err(disk)?;
         let stored = files.open(&range)?;
         let mut pieces = stored.read(0..stored.size());
@@ -84,9 +85,10 @@ fn runnable(content: &[u8]) -> Cow<'_, [u8]> {
 
 /// What is wrong with the script that a command begins with, if it came with the job and the system
 /// cannot know what runs it.
-pub(super) fn script_without_interpreter(folder: &Path, line: &str) -> Option<String> {
+pub(super) fn script_without_interpreter(attempt: &Attempt, line: &str) -> Option<String> {
     let name = shell::first_program(line)?;
-    let content = fs::read(folder.join(name)).ok()?;
+    // Not from the command's folder, where anything may have that name by now.
+    let content = runnable(&attempt.spec.files.iter().find(|file| file.name == name)?.content);
     let is_program = content.starts_with(b"#!") || content.starts_with(b"\x7fELF");
     (!is_program).then(|| {
         format!(

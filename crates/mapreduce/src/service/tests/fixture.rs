@@ -234,6 +234,7 @@ fn own_host() -> Ipv4Addr {
 fn settings(worker_timeout: Duration) -> Settings {
     Settings {
         slots: 2,
+        protection: Default::default(),
         limits: TaskLimits {
             sort_bytes: 2000,
             count_bytes: 60_000,

@@ -10,19 +10,19 @@ use crate::api::FilesError;
 const INLINE_BYTES: usize = 32 << 10;
 
 /// A running MD5.
-pub(super) enum Hasher {
+pub(crate) enum Hasher {
     Idle(Md5),
     /// A thread has it, with the piece it works on.
     Busy(JoinHandle<Md5>),
 }
 
 impl Hasher {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::Idle(Md5::new())
     }
 
     /// Takes in bytes; waits only for those before them.
-    pub(super) async fn update(&mut self, bytes: Bytes) -> Result<(), FilesError> {
+    pub(crate) async fn update(&mut self, bytes: Bytes) -> Result<(), FilesError> {
         let mut md5 = self.settle().await?;
         *self = if bytes.len() <= INLINE_BYTES {
             md5.update(&bytes);
@@ -37,7 +37,7 @@ impl Hasher {
     }
 
     /// The digest of everything taken in.
-    pub(super) async fn finish(&mut self) -> Result<[u8; 16], FilesError> {
+    pub(crate) async fn finish(&mut self) -> Result<[u8; 16], FilesError> {
         Ok(self.settle().await?.finalize().into())
     }
 

@@ -1,0 +1,6 @@
+#!/usr/bin/env bash
+# Measures what TLS and encryption at rest cost, beside a plain cluster. Settings: bench/common/record.sh.
+set -euo pipefail
+cd "$(dirname "$0")"
+. ../common/record.sh
+record security python3 cost.py "$(onefold_program)" --data-dir "$data" $extra

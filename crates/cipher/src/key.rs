@@ -1,0 +1,103 @@
+//! A key, the keys that follow from it, and sealed records.
+
+use std::fmt;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, MAX_TAG_LEN, Nonce, UnboundKey};
+use ring::hmac;
+
+pub(crate) const SALT_BYTES: usize = 16;
+
+/// 256 secret bits.
+#[derive(Clone)]
+pub struct Key {
+    bytes: [u8; 32],
+    mac: hmac::Key,
+}
+
+impl Key {
+    /// The key of these bytes.
+    pub fn new(bytes: [u8; 32]) -> Self {
+        Self { bytes, mac: hmac::Key::new(hmac::HMAC_SHA256, &bytes) }
+    }
+
+    /// One that nobody else has.
+    pub fn random() -> Self {
+        Self::new(rand::random())
+    }
+
+    /// A key as files hold it: 32 bytes as they are, in hexadecimal or in base 64.
+    pub fn parse(content: &[u8]) -> Option<Self> {
+        if let Ok(bytes) = content.try_into() {
+            return Some(Self::new(bytes));
+        }
+        // Leaves out line ends, byte order marks and the zeros of UTF-16.
+        let text: Vec<u8> = content.iter().copied().filter(u8::is_ascii_graphic).collect();
+        let bytes = if text.len() == 64 {
+            let digit = |digit: u8| char::from(digit).to_digit(16).map(|it| it as u8);
+            text.chunks(2)
+                .map(|pair| Some(digit(pair[0])? << 4 | digit(pair[1])?))
+                .collect::<Option<_>>()?
+        } else {
+            STANDARD.decode(text).ok()?
+        };
+        bytes.try_into().ok().map(Self::new)
+    }
+
+    /// The key in base 64.
+    pub fn reveal(&self) -> String {
+        STANDARD.encode(self.bytes)
+    }
+
+    /// What only holders of the key can compute of `input`; `purpose` keeps its uses apart.
+    pub fn derive(&self, purpose: &'static str, input: &[u8]) -> [u8; 32] {
+        let mut mac = hmac::Context::with_key(&self.mac);
+        [purpose.as_bytes(), &[0], input].into_iter().for_each(|part| mac.update(part));
+        mac.sign().as_ref().try_into().expect("SHA-256 has 32 bytes")
+    }
+
+    /// Encrypts a record, which grows by 32 bytes and opens only with the same `context`.
+    pub fn seal(&self, context: &[u8], plain: &[u8]) -> Vec<u8> {
+        let salt: [u8; SALT_BYTES] = rand::random();
+        let (key, nonce) = self.of_record(&salt);
+        let mut sealed = Vec::with_capacity(plain.len() + MAX_TAG_LEN + SALT_BYTES);
+        sealed.extend_from_slice(plain);
+        key.seal_in_place_append_tag(nonce, Aad::from(context), &mut sealed)
+            .expect("a record has less than 64 GiB");
+        sealed.extend_from_slice(&salt);
+        sealed
+    }
+
+    /// The record; nothing if key or context are others, or it was changed.
+    pub fn open(&self, context: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
+        let (sealed, salt) = sealed.split_last_chunk()?;
+        let ((key, nonce), mut plain) = (self.of_record(salt), sealed.to_vec());
+        let length = key.open_in_place(nonce, Aad::from(context), &mut plain).ok()?.len();
+        plain.truncate(length);
+        Some(plain)
+    }
+
+    /// Another key, sealed with this one, as text.
+    pub fn wrap(&self, other: &Self) -> String {
+        STANDARD.encode(self.seal(b"key", &other.bytes))
+    }
+
+    /// The key that this one [wrapped](Self::wrap).
+    pub fn unwrap_key(&self, text: &str) -> Option<Self> {
+        self.open(b"key", &STANDARD.decode(text.trim()).ok()?)?.try_into().ok().map(Self::new)
+    }
+
+    /// Random nonces would wear one key out after 2^32 records, which a busy node writes in a day.
+    fn of_record(&self, salt: &[u8; SALT_BYTES]) -> (LessSafeKey, Nonce) {
+        let key =
+            UnboundKey::new(&AES_256_GCM, &self.derive("record", salt)).expect("it has 32 bytes");
+        (LessSafeKey::new(key), Nonce::assume_unique_for_key([0; 12]))
+    }
+}
+
+impl fmt::Debug for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Key(…)")
+    }
+}

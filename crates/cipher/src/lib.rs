@@ -1,0 +1,22 @@
+//! Encryption of what lies on disks. All of it is AES-256; `docs/formats/encryption.md` has the bytes.
+//!
+//! | what | for | mode |
+//! | --- | --- | --- |
+//! | [`Key::seal`] | records that are read whole | GCM, with a key for each record |
+//! | [`VaultFile`] | files that are appended to and read anywhere | CTR, with a key for each file |
+//! | [`Sectors`] | objects, which keep their length and whose parts may be sent twice | XTS |
+//!
+//! Only the first tells forgery. The others lie under checksums, which tell damage.
+
+mod file;
+mod key;
+mod sectors;
+mod vault;
+
+pub use file::VaultFile;
+pub use key::Key;
+pub use sectors::{SECTOR_BYTES, Sectors};
+pub use vault::Vault;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,40 @@
+//! `onefold upgrade`: which release each node has, and switching on what is new.
+
+use clap::Subcommand;
+use onefold_client::{Client, ClientError, RemoteCode};
+
+use crate::output::{Format, print_outcome};
+
+/// What can be done.
+#[derive(Subcommand)]
+pub enum UpgradeCommand {
+    /// Show the level that the cluster uses, and that which each node knows.
+    Status,
+    /// Switch on what the new release brings. After that no node can go back.
+    Finish,
+}
+
+/// Runs the verb.
+pub async fn run(command: UpgradeCommand, client: &Client, format: Format) -> anyhow::Result<()> {
+    let answer = match command {
+        UpgradeCommand::Status => client.upgrade().await,
+        UpgradeCommand::Finish => client.finish_upgrade().await,
+    };
+    if matches!(&answer, Err(ClientError::Call(error)) if error.remote_code() == Some(RemoteCode::Unsupported))
+    {
+        anyhow::bail!(
+            "the node that was asked runs an older release; upgrade it, or name another with --endpoint"
+        );
+    }
+    let upgrade = answer?;
+    let mut text = format!("the cluster uses level {}", upgrade.level);
+    for (node, level) in &upgrade.nodes {
+        text += &level.map_or(format!("\nnode {node} does not answer"), |it| {
+            format!("\nnode {node} knows level {it}")
+        });
+    }
+    if upgrade.nodes.values().all(|it| *it > Some(upgrade.level)) {
+        text += "\n`onefold upgrade finish` raises it; until then nodes can go back";
+    }
+    print_outcome(format, &upgrade, &text)
+}

@@ -1,0 +1,60 @@
+//! What a thief finds in a data folder.
+
+use super::{S3, Site, has};
+
+#[test]
+fn a_node_with_a_key_leaves_neither_data_nor_names_on_its_disk() {
+    let mut site = Site::new();
+    let start = |flags| Site::start_command(1, flags);
+    site.must("for key in one two; do head -c 32 /dev/urandom | base64 >$key; done; chmod 644 one");
+    site.refuses(&start("--encryption-key-file one"), "chmod");
+    site.refuses(&start("--encryption-key-command 'echo password'"), "is no key");
+    site.refuses(&start("--encryption-key-command false"), "failed");
+    site.must("chmod 600 one two");
+    site.start(1, "--tls --encryption-key-file one --job-sandbox relaxed");
+    site.until("grep 'is ready' n1.log");
+    site.must(
+        "onefold kv put TOPSECRET-key TOPSECRET-value; onefold kv snapshot save saved; grep TOPSECRET saved
+         seq -f 'TOPSECRET%g' 200000 >large; onefold fs mkdir /data; onefold fs put large /data/TOPSECRET-name
+         onefold mr run --mapper 'echo TOPSECRET >&2; cat' --reducer 'sleep 3; wc -l' --reducers 1 -i /data/TOPSECRET-name --output /data/out &
+         until [ -n \"$(find n1 -name fetched)\" ] || ! kill -0 $!; do sleep 0.1; done
+         [ -z \"$(grep -rls TOPSECRET n1)\" ]; wait $!; onefold fs cat /data/out/part-r-00000 | grep 200000",
+    );
+    site.kill(1);
+    site.must("! grep -rE 'TOPSECRET|PRIVATE KEY|secret_key' n1");
+    site.refuses(&start(""), "is encrypted");
+    site.refuses(&start("--encryption-key-file two"), "does not open");
+    site.must("echo damage >n1/data.key");
+    site.start(1, "--encryption-key-command 'cat two' --old-encryption-key-file one");
+    site.until("onefold kv get TOPSECRET-key | grep TOPSECRET-value");
+    site.kill(1);
+    site.refuses(&start("--encryption-key-file one"), "does not open");
+    site.start(1, "--encryption-key-file two");
+    site.until("onefold fs cat /data/TOPSECRET-name | cmp - large");
+    site.must("onefold mr logs job-000001 | grep TOPSECRET; rm $(readlink n1/tls/admin.pem)");
+}
+
+#[test]
+fn a_running_cluster_gets_encrypted_objects_and_an_encrypted_node() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let mut site = Site::of_three("");
+    site.must(&format!(
+        "{S3} onefold s3 key create --access-key all --secret-key all-secret; s3 all PUT data
+         s3 all PUT 'data?encryption=' -d '<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+           <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>'
+         seq -f 'TOPSECRET %g' 200000 >large; s3 all PUT data/a -T large; onefold fs put large /data/b
+         onefold fs cat /data/a | cmp - large; s3 all GET data/b | cmp - large; onefold fs stat /data/b | grep SSE-S3
+         onefold mr run wordcount --reducers 1 /data/ /data/out; onefold fs cat /data/out/part-r-00000 | grep TOPSECRET.400000
+         onefold kv put colour ultramarine; (umask 077; head -c 32 /dev/urandom >key); ! grep -r TOPSECRET n?/{{chunks,log,table}}"
+    ));
+    site.refuses("echo more | onefold fs append /data/a", "as a whole");
+    site.kill(3);
+    site.refuses(&Site::start_command(3, "--encryption-key-file key"), "--renew");
+    site.until("onefold node repair --renew --data-dir n3");
+    site.must("rm -r n3/set-aside");
+    site.start(3, "--encryption-key-file key");
+    site.until("grep 'is ready' n3.log; onefold --endpoint $PEER3 --login n3/tls/admin.pem kv get colour | grep ultramarine");
+    site.must("rm $(readlink n3/tls/admin.pem); ! grep -rE 'ultramarine|PRIVATE KEY' n3");
+}

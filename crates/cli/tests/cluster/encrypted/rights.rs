@@ -1,0 +1,91 @@
+//! One set of rights at every port.
+
+use onefold_client::files::{Content, FileInfo, Request};
+use onefold_client::{Client, Login};
+
+use super::{CTL, S3, Site, has};
+
+#[test]
+fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
+    if !has(&["etcdctl", "curl"]) {
+        return;
+    }
+    let site = Site::of_three("");
+    let shell =
+        |commands: &str| format!(r#"{CTL} {S3} as() {{ onefold --login "$@"; }}; {commands}"#);
+    site.must(&shell(
+        r#"for user in ann bob 'rita --role reader'; do name=${user%% *}
+             onefold user add $user | as $name login; onefold s3 key create --user $name --access-key $name --secret-key $name-secret
+           done
+           onefold user grant ann 'own:bucket/ann-*' 'own:keyspace/ann-*'; onefold group add team ann bob
+           onefold group grant team read:keyspace/default write:bucket/shared
+           echo '{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"s3:*","Resource":"arn:aws:s3:::shared/in/hr/*"},
+             {"Effect":"Allow","Action":"s3:*Object","Resource":"arn:aws:s3:::homes/${aws:username}/*"}]}' >policy
+           onefold user policy bob policy; onefold fs mkdir /shared; onefold fs mkdir /homes; onefold kv put a 1; seq 400000 >large
+           as ann fs mkdir /ann-data; as ann fs put large /ann-data/a; as ann fs cp /ann-data/a /shared/in/hr/a
+           as ann kv keyspace create ann-keys; as ann kv --keyspace ann-keys put b 2
+           as ann mr run wordcount /ann-data/ /ann-data/out; as ann mr list | grep wordcount; as ann s3 key create
+           as rita fs cat /ann-data/a | cmp - large; s3 rita GET ann-data/a | cmp - large; as rita kv --keyspace ann-keys get b
+           as bob fs mkdir -p /shared/b; as bob fs put large /shared/b/; s3 bob PUT homes/bob/a -T large; as bob fs cat /homes/bob/a | cmp - large
+           ctl bob get a | grep 1; as bob kv get a; as bob user list | grep team; s3 bob GET '' | grep homes
+           { as bob fs ls /; s3 bob GET ''; as bob kv keyspace list; as bob mr list; as bob s3 key list; } >seen; ! grep -E 'ann|wordcount' seen"#,
+    ));
+    for (command, words) in [
+        ("as bob fs cat /ann-data/a", "bob may not do s3:"),
+        ("s3 bob GET ann-data/a", "AccessDenied"),
+        ("s3 bob PUT homes/ann/a -T large", "AccessDenied"),
+        ("s3 bob DELETE shared", "AccessDenied"),
+        ("s3 bob GET shared/in/hr/a", "denies"),
+        ("as bob fs mv /shared/in /shared/out", "denies"),
+        ("as bob fs snapshot /shared/in /shared/out", "denies"),
+        ("as bob fs rm -r /shared/in", "denies"),
+        ("as bob mr run wordcount '/shared/i*' /shared/out", "denies"),
+        ("as bob mr run wordcount /shared/b/ /ann-data/x", "PutObject"),
+        ("as bob mr run --network --mapper cat -i /shared/b/ --output /shared/out", "--network"),
+        ("as bob mr logs job-000001", "has no job"),
+        ("as rita fs rm /ann-data/a", "DeleteObject"),
+        ("as ann fs mkdir /other", "CreateBucket"),
+        ("as bob kv --keyspace ann-keys get b", "read:keyspace/ann-keys"),
+        ("as bob kv put a 2", "permi"),
+        ("ctl bob put a 2", "permission denied"),
+        (r"printf '\nput a 2\n\n\n' | ctl bob txn", "permission denied"),
+        ("ctl bob --user ann-keys/x:x get b", "permission denied"),
+        ("ctl bob member remove 1", "permission denied"),
+        (
+            r#"/usr/bin/curl -s --fail-with-body --cacert bob.ca.pem --cert bob https://$ETCD2/v3/kv/put -d '{"key":"YQ=="}'"#,
+            "permission denied",
+        ),
+        ("as bob service remove shop", "own:service/shop"),
+        ("as bob user grant bob 'own:bucket/*'", "role member does not allow"),
+        ("as bob s3 key create --access-key ann", "role member does not allow"),
+        ("as bob s3 key remove ann", "role member does not allow"),
+        ("onefold user revoke ann own:bucket/ann", "was not given"),
+    ] {
+        site.refuses(&shell(command), words);
+    }
+
+    // Knowing where bytes lie is not enough.
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let [ann, bob] = ["ann", "bob"].map(|name| {
+            let login = Login::read(site.must(&format!("realpath {name}")).trim()).unwrap();
+            Client::new(login.addresses.clone()).unwrap().with_login(&login).unwrap().files()
+        });
+        let opened = ann.call(Request::Open { bucket: "ann-data".into(), key: "a".into() }).await;
+        let (info, content): (FileInfo, Content) = opened.unwrap().try_into().unwrap();
+        let stolen = onefold_client::files::FileReader::new(info, bob.source(content).unwrap());
+        assert!(stolen.read_bytes(0..9).await.unwrap_err().to_string().contains("does not allow"));
+    });
+
+    site.must(&shell(
+        "(exec timeout 60 /usr/bin/etcdctl --endpoints https://$ETCD2 --cacert bob.ca.pem --cert bob --key bob watch a >watched 2>&1) &
+         until grep before watched; do onefold kv put a before; kill -0 $!; sleep 0.2; done
+         onefold group leave team bob; while ctl bob get a; do kill -0 $!; done
+         ctl n1/tls/admin.pem put a afterwards; ctl n1/tls/admin.pem user add eve:her-password; onefold user remove ann; sleep 1; kill $! || true
+         ! grep afterwards watched",
+    ));
+    site.until(&shell("(s3 ann GET ann-data/a || true) | grep InvalidAccessKeyId"));
+    site.until(
+        "cat n?/audit/refusals.jsonl >refused; grep etcd.Put refused | grep bob; grep s3.GetObject refused | grep bob
+         grep etcd.UserAdd n2/audit/changes.jsonl | grep eve; ! grep -rE 'her-password|bob-secret' n?/audit n?.log",
+    );
+}

@@ -1,0 +1,74 @@
+//! Files with a key of their own: S3's server-side encryption.
+//!
+//! The key is among the file's headers, so it goes wherever the file is copied or renamed to. It stands
+//! there as it is (SSE-S3), and then every [`FileReader`](crate::FileReader) decrypts; or wrapped in a key
+//! that only a client has (SSE-C).
+
+mod layout;
+mod reader;
+mod writer;
+
+use onefold_cipher::Key;
+
+pub use layout::parts_header;
+pub(crate) use reader::Decrypting;
+
+use crate::{Attributes, FileWriter, FilesError};
+
+const KEY_HEADER: &str = "x-onefold-sse-key";
+const WRAPPED_KEY_HEADER: &str = "x-onefold-sse-wrapped-key";
+
+/// The number of the one part of a file that was not uploaded in parts.
+pub const WHOLE: u16 = 0;
+
+/// Whether a file can be read only with a client's key.
+pub fn needs_customer_key(attributes: &Attributes) -> bool {
+    attributes.headers.contains_key(WRAPPED_KEY_HEADER)
+}
+
+/// The key of one file.
+#[derive(Clone, Debug)]
+pub struct FileKey {
+    key: Key,
+    is_wrapped: bool,
+}
+
+impl FileKey {
+    /// Gives a new file a key.
+    pub fn create(attributes: &mut Attributes, customer: Option<&Key>) -> Self {
+        let made = Self { key: Key::random(), is_wrapped: customer.is_some() };
+        attributes.forget_encryption();
+        made.keep(attributes, customer);
+        made
+    }
+
+    /// Notes it, in the place of one of the same kind.
+    pub fn keep(&self, attributes: &mut Attributes, customer: Option<&Key>) {
+        match customer {
+            Some(customer) => {
+                attributes.headers.insert(WRAPPED_KEY_HEADER.to_owned(), customer.wrap(&self.key))
+            }
+            None => attributes.headers.insert(KEY_HEADER.to_owned(), self.key.reveal()),
+        };
+    }
+
+    /// A file's key; nothing for a plain one, and without the right key of the client.
+    pub fn of(attributes: &Attributes, customer: Option<&Key>) -> Option<Self> {
+        let key = match customer {
+            Some(customer) => customer.unwrap_key(attributes.headers.get(WRAPPED_KEY_HEADER)?)?,
+            None => Key::parse(attributes.headers.get(KEY_HEADER)?.as_bytes())?,
+        };
+        Some(Self { key, is_wrapped: customer.is_some() })
+    }
+
+    /// A writer of a part, or of the [`WHOLE`], that takes plain bytes.
+    pub fn encrypting(&self, writer: Box<dyn FileWriter>, part: u16) -> Box<dyn FileWriter> {
+        Box::new(writer::Encrypting::new(writer, self, part))
+    }
+}
+
+/// Why there are no appends where every file is to be encrypted.
+pub fn no_appends() -> FilesError {
+    let reason = "encrypted files are written as a whole; append without encryption, in a bucket that does not encrypt by default";
+    FilesError::Invalid { reason: reason.to_owned() }
+}

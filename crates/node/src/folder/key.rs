@@ -1,0 +1,93 @@
+//! The key of an encrypted data folder. It lies there, wrapped in the operator's key, so that changing
+//! that one rewrites two small files.
+
+use std::fs;
+use std::path::PathBuf;
+
+use onefold_cipher::{Key, Vault};
+use onefold_tls::write_secret;
+
+use super::{FOLDER_FORMAT, Folder};
+use crate::config::NodeError;
+use crate::security::SecurityError;
+
+/// The same twice: all data depends on it.
+const FILES: [&str; 2] = ["data.key", "data.copy.key"];
+
+/// The operator's keys.
+#[derive(Clone, Debug)]
+pub struct MasterKeys {
+    /// What opens the folder from now on.
+    pub current: Key,
+    /// What opened it until now.
+    pub old: Option<Key>,
+}
+
+/// Why a data folder and a key do not go together.
+#[derive(Debug, thiserror::Error)]
+pub enum LockError {
+    /// No key was given.
+    #[error(
+        "{0} is encrypted; give its key with --encryption-key-file or --encryption-key-command"
+    )]
+    Locked(PathBuf),
+    /// Another key was given.
+    #[error(
+        "this key does not open {0}; give the right one, or, to change keys, the former one with --old-encryption-key-file"
+    )]
+    WrongKey(PathBuf),
+    /// The folder's own key is gone.
+    #[error(
+        "{0} is encrypted, and its data.key is gone; put it back, or run `onefold node remove` for the node and start on an empty --data-dir"
+    )]
+    Lost(PathBuf),
+    /// It has plain data.
+    #[error(
+        "{0} has data that is not encrypted; start without a key, or run `onefold node repair --renew` first, so that it gets all anew from the other nodes"
+    )]
+    Plain(PathBuf),
+}
+
+impl Folder {
+    fn is_encrypted(&self) -> bool {
+        self.identity.encrypted || FILES.iter().any(|name| self.part(name).exists())
+    }
+
+    /// Finds the folder's key, or makes one for a folder without data.
+    pub(crate) fn unlock(&mut self, master: Option<&MasterKeys>) -> Result<(), NodeError> {
+        let refuse = |error: fn(PathBuf) -> LockError| {
+            NodeError::from(SecurityError::from(error(self.path.clone())))
+        };
+        let Some(MasterKeys { current, old }) = master else {
+            return if self.is_encrypted() { Err(refuse(LockError::Locked)) } else { Ok(()) };
+        };
+        let open = |name: &str, master: &Key| {
+            master.unwrap_key(&fs::read_to_string(self.part(name)).ok()?)
+        };
+        let found = [current]
+            .into_iter()
+            .chain(old)
+            .find_map(|master| FILES.iter().find_map(|name| open(name, master)));
+        let key = match found {
+            Some(key) => key,
+            None if FILES.iter().any(|name| self.part(name).exists()) => {
+                return Err(refuse(LockError::WrongKey));
+            }
+            None if self.is_encrypted() => return Err(refuse(LockError::Lost)),
+            None if self.is_log_begun() || self.part("log").exists() => {
+                return Err(refuse(LockError::Plain));
+            }
+            None => Key::random(),
+        };
+        for name in FILES.into_iter().filter(|name| open(name, current).is_none()) {
+            write_secret(&self.part(name), &current.wrap(&key)).map_err(SecurityError::from)?;
+            tracing::info!("{name} opens with the given key from now on");
+        }
+        if !self.identity.encrypted {
+            self.change(|identity| (identity.format, identity.encrypted) = (FOLDER_FORMAT, true))?;
+        }
+        assert!(Vault::encrypt_scratch(), "an encrypted node is the first in its process");
+        self.vault = Vault::new(key);
+        Ok(())
+    }
+}

@@ -1,0 +1,108 @@
+//! Calls about nodes, keyspaces, services and access keys.
+
+use onefold_admin::*;
+use onefold_node_core::catalog::DEFAULT_NAME;
+use onefold_tls::Role;
+use onefold_transport::{HeldAnswer, HeldCall, Method};
+
+use super::{Outcome, Visit};
+use crate::security::users;
+
+impl Visit<'_> {
+    pub(super) async fn cluster(&self, call: HeldCall) -> Outcome {
+        match call.method {
+            GetMembers::ID => {}
+            GetNodeStatus::ID | GetClusterStatus::ID | ListNodes::ID | GetUpgrade::ID
+                if self.permit.oversees() => {}
+            DrainNode::ID | RemoveNode::ID | ScrubFiles::ID
+                if self.permit.role == Role::Operator => {}
+            FindKeyspace::ID => {
+                self.require(Access::Read, Kind::Keyspace, &call.request::<FindKeyspace>()?)?
+            }
+            DeleteKeyspace::ID => {
+                self.require(Access::Own, Kind::Keyspace, &call.request::<DeleteKeyspace>()?)?
+            }
+            CreateKeyspace::ID => {
+                let new = call.request::<CreateKeyspace>()?;
+                self.require(Access::Own, Kind::Keyspace, &new.name)?;
+                if new.limits.quota_bytes.is_some() {
+                    return self.beyond_role("choosing a quota");
+                }
+            }
+            ListKeyspaces::ID => {
+                return call
+                    .amending::<ListKeyspaces>(|all, _| {
+                        all.retain(|it| self.sees(Kind::Keyspace, &it.name))
+                    })
+                    .await;
+            }
+            ListRights::ID if self.permit.number.is_some() => {
+                let own = users::list(self.node, call.request::<ListRights>()?, self.permit.number)
+                    .await?;
+                return HeldAnswer::new::<ListRights>(&own);
+            }
+            _ => return self.beyond_role(call.name()),
+        }
+        call.run().await
+    }
+
+    pub(super) async fn services(&self, call: HeldCall) -> Outcome {
+        let (access, name) = match call.method {
+            ListServices::ID => {
+                return call
+                    .amending::<ListServices>(|all, _| {
+                        all.retain(|it| self.sees(Kind::Service, &it.name))
+                    })
+                    .await;
+            }
+            MoveService::ID if self.permit.role == Role::Operator => return call.run().await,
+            GetServiceLog::ID => (Access::Read, call.request::<GetServiceLog>()?),
+            MoveService::ID => (Access::Write, call.request::<MoveService>()?),
+            UpgradeService::ID => (Access::Write, call.request::<UpgradeService>()?),
+            DeployService::ID => (Access::Own, call.request::<DeployService>()?.name),
+            RemoveService::ID => (Access::Own, call.request::<RemoveService>()?),
+            _ => return self.beyond_role(call.name()),
+        };
+        self.require(access, Kind::Service, &name)?;
+        if matches!(call.method, DeployService::ID | UpgradeService::ID) {
+            // What every program can read.
+            self.require(Access::Read, Kind::Keyspace, DEFAULT_NAME)?;
+            self.require(Access::Read, Kind::Bucket, "*")?;
+        }
+        call.run().await
+    }
+
+    /// Users look after their own.
+    pub(super) async fn access_keys(&self, call: HeldCall) -> Outcome {
+        let Some(number) = self.permit.number else { return self.beyond_role(call.name()) };
+        let users = self.node.keys.of_users().await?;
+        let is_own =
+            |access_key: &String| users.get(access_key).is_some_and(|user| user.1 == number);
+        let (user, new) = match call.method {
+            CreateS3Key::ID => (self.permit.name.clone(), call.request::<CreateS3Key>()?),
+            CreateUserKey::ID => call.request::<CreateUserKey>()?,
+            RemoveS3Key::ID if is_own(&call.request::<RemoveS3Key>()?) => return call.run().await,
+            ListS3Keys::ID => {
+                return call
+                    .amending::<ListS3Keys>(|all, _| all.retain(|it| is_own(&it.access_key)))
+                    .await;
+            }
+            ListS3Accounts::ID => {
+                return call
+                    .amending::<ListS3Accounts>(|all, _| {
+                        all.retain_mut(|it| {
+                            it.access_keys.retain(is_own);
+                            !it.access_keys.is_empty()
+                        })
+                    })
+                    .await;
+            }
+            _ => return self.beyond_role(call.name()),
+        };
+        // A chosen name could be that of somebody else's key.
+        if user != self.permit.name || new.access_key.is_some() {
+            return self.beyond_role("choosing the name or the user of an access key");
+        }
+        HeldAnswer::new::<CreateS3Key>(&users::create_key(self.node, &user, new).await?)
+    }
+}

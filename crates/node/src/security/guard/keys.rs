@@ -1,0 +1,61 @@
+//! Calls on keys. A grant opens a keyspace; where that has etcd's users, they narrow it.
+
+use onefold_admin::{Access, Kind};
+use onefold_kv::methods::*;
+use onefold_kv::{Caller, Proof};
+use onefold_node_core::catalog::DEFAULT_NAME;
+use onefold_transport::{HeldCall, Method, RemoteCode, RemoteError};
+use onefold_types::GroupId;
+
+use super::{Outcome, Visit};
+
+impl Visit<'_> {
+    pub(super) async fn keys(&self, mut call: HeldCall) -> Outcome {
+        let access = match call.method {
+            Range::ID
+            | Part::ID
+            | Poll::ID
+            | Status::ID
+            | Hash::ID
+            | Leases::ID
+            | LeaseTimeToLive::ID => Access::Read,
+            Txn::ID if call.request::<Txn>()?.request.is_read_only() => Access::Read,
+            Put::ID
+            | DeleteRange::ID
+            | Txn::ID
+            | Compact::ID
+            | LeaseGrant::ID
+            | LeaseRevoke::ID
+            | LeaseKeepAlive::ID => Access::Write,
+            ChangeAuth::ID | AskAuth::ID | Authenticate::ID | Identify::ID | Import::ID => {
+                Access::Own
+            }
+            _ => return self.beyond_role(call.name()),
+        };
+        let malformed =
+            |error: postcard::Error| RemoteError::new(RemoteCode::Invalid, error.to_string());
+        let ((group, _), rest) =
+            postcard::take_from_bytes::<Addressed>(&call.head).map_err(malformed)?;
+        let keyspace = match self.node.catalog.get().of_group(group) {
+            _ if group == GroupId::KV => DEFAULT_NAME.to_owned(),
+            _ if !group.is_keyspace() => return self.beyond_role("the cluster's own records"),
+            Some(record) => record.name.clone(),
+            None => {
+                return Err(RemoteError::new(
+                    RemoteCode::Unavailable,
+                    "this node does not know the keyspace",
+                ));
+            }
+        };
+        self.require(access, Kind::Keyspace, &keyspace)?;
+        // An owner could turn etcd's users off anyway.
+        if !self.permit.may(Access::Own, Kind::Keyspace, &keyspace) {
+            let own: Addressed = (
+                group,
+                Caller::User(Proof { name: self.permit.name.clone(), revision: 0 }).let_in(),
+            );
+            call.head = [&postcard::to_allocvec(&own).map_err(malformed)?, rest].concat().into();
+        }
+        call.run().await
+    }
+}

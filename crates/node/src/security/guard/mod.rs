@@ -1,0 +1,126 @@
+//! Who may call what at the peer port. What no file here allows is for administrators.
+
+mod cluster;
+mod files;
+mod jobs;
+mod keys;
+mod targets;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use onefold_admin::{Access, Grant, Kind, Redeem};
+use onefold_cipher::Key;
+use onefold_tls::Role;
+use onefold_transport::{Guard, HeldAnswer, HeldCall, Method, RemoteCode, RemoteError, Visitor};
+use tokio::sync::OnceCell;
+
+use super::audit::Deed;
+use super::permit::Permit;
+use crate::node::Node;
+
+type Outcome = Result<HeldAnswer, RemoteError>;
+
+/// What nodes call before they have a number, or through a client of their own. The router keeps the rest.
+const OF_NODES: [&str; 4] =
+    ["node.probe", "node.join", "kv.lease_keep_alive_here", "kv.lease_left_here"];
+
+pub(super) struct PeerGuard {
+    node: Arc<Node>,
+    /// What vouchers are made with.
+    secret: OnceCell<Key>,
+}
+
+/// A user's call.
+struct Visit<'a> {
+    node: &'a Node,
+    secret: &'a OnceCell<Key>,
+    permit: Arc<Permit>,
+    from: IpAddr,
+}
+
+impl PeerGuard {
+    pub(super) fn new(node: &Arc<Node>) -> Self {
+        Self { node: node.clone(), secret: OnceCell::new() }
+    }
+
+    async fn decide(&self, visitor: &Visitor, call: HeldCall) -> Outcome {
+        let (Self { node, secret }, name) = (self, call.name());
+        let system = name.split('.').next();
+        if OF_NODES.contains(&name) {
+            return denied(format!("only nodes of the cluster may call {name}"));
+        }
+        // An administrator's jobs get a name, too.
+        if call.method == Redeem::ID
+            || visitor.role() == Some(Role::Admin) && system != Some("mapreduce")
+        {
+            return call.run().await;
+        }
+        let permit =
+            node.security.door.directory.with(|it| it.permit_of(visitor.subject.as_ref()?));
+        let Some(permit) = permit else {
+            return denied(format!("{name} needs a certificate with a role; run `onefold login`"));
+        };
+        let visit = Visit { node, secret, permit, from: visitor.address.ip() };
+        match system {
+            Some("kv") => visit.keys(call).await,
+            Some("files") => visit.files(call).await,
+            Some("mapreduce") => visit.jobs(call).await,
+            Some("s3") => visit.access_keys(call).await,
+            Some("service") => visit.services(call).await,
+            _ => visit.cluster(call).await,
+        }
+    }
+}
+
+#[async_trait]
+impl Guard for PeerGuard {
+    async fn pass(&self, visitor: &Visitor, call: HeldCall) -> Outcome {
+        let (audit, name) = (&self.node.security.door.audit, call.name());
+        let deed = |target| Deed::new(visitor.subject.as_ref(), visitor.address, name, target);
+        let change = targets::of(&call).map(deed);
+        if let Some(change) =
+            change.as_ref().filter(|_| matches!(visitor.role(), Some(Role::Admin | Role::Operator)))
+        {
+            audit.asked(change);
+        }
+        let method = call.method;
+        let outcome = self.decide(visitor, call).await;
+        let is_refused = outcome
+            .as_ref()
+            .is_err_and(|it| it.code == RemoteCode::Denied || visitor.role().is_none());
+        if let Some(deed) = change.or_else(|| is_refused.then(|| deed(Default::default()))) {
+            audit.ended(&deed, targets::failure(method, &outcome).as_deref(), is_refused);
+        }
+        outcome
+    }
+}
+
+fn denied<T>(reason: String) -> Result<T, RemoteError> {
+    Err(RemoteError::new(RemoteCode::Denied, reason))
+}
+
+impl Visit<'_> {
+    fn beyond_role<T>(&self, what: &str) -> Result<T, RemoteError> {
+        denied(format!(
+            "the role {} does not allow {what}; ask an administrator",
+            self.permit.role.name()
+        ))
+    }
+
+    fn require(&self, access: Access, kind: Kind, name: &str) -> Result<(), RemoteError> {
+        if self.permit.may(access, kind, name) {
+            return Ok(());
+        }
+        denied(format!(
+            "{} lacks the grant {}; ask an administrator",
+            self.permit.name,
+            Grant::new(access, kind, name)
+        ))
+    }
+
+    fn sees(&self, kind: Kind, name: &str) -> bool {
+        self.permit.oversees() || self.permit.may(Access::Read, kind, name)
+    }
+}

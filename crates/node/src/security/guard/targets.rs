@@ -1,0 +1,86 @@
+//! Which calls the audit log records, and what it says of them. Never a secret.
+
+use onefold_admin::*;
+use onefold_files::Request;
+use onefold_files::methods::Call;
+use onefold_kv::AuthChange;
+use onefold_kv::methods::ChangeAuth;
+use onefold_mapreduce::methods::{CancelMethod, SubmitMethod};
+use onefold_transport::{HeldCall, Method, MethodId};
+use serde_json::{Value, json};
+
+use super::Outcome;
+
+pub(super) fn of(call: &HeldCall) -> Option<Value> {
+    macro_rules! of {
+        ($($method:ident($request:pat) => $target:expr,)*) => {
+            match call.method {
+                $($method::ID => {
+                    let $request = call.request::<$method>().ok()?;
+                    Some(json!($target))
+                })*
+                _ => None,
+            }
+        };
+    }
+    of! {
+        InviteNode(_) => (),
+        Redeem(claim) => if matches!(claim.claimant, Claimant::Node(_)) { "node" } else { "login" },
+        AddNode(node) => node,
+        DrainNode(drain) => drain,
+        RemoveNode(removal) => removal,
+        FinishUpgrade(()) => (),
+        AddUser((user, _)) => user,
+        RemoveUser(name) => name,
+        RemoveGroup(name) => name,
+        ChangeRights(change) => change,
+        CreateKeyspace(new) => new.name,
+        SetKeyspace(change) => change,
+        DeleteKeyspace(name) => name,
+        ChangeAuth(once) => without_password(&once.request),
+        CreateS3Key(new) => new.access_key,
+        CreateAccountKey(new) => (new.account, new.key.access_key),
+        CreateUserKey((user, new)) => (user, new.access_key),
+        RemoveS3Key(access_key) => access_key,
+        SetObjectOwnership(name) => name?,
+        Call((request, _)) => is_about_bucket(&request).then_some(request)?,
+        SubmitMethod(job) => (job.spec.name, job.spec.output),
+        CancelMethod(job) => job,
+        DeployService(new) => new.name,
+        UpgradeService(name) => name,
+        MoveService(name) => name,
+        RemoveService(name) => name,
+    }
+}
+
+fn is_about_bucket(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::CreateBucket { .. } | Request::DeleteBucket { .. } | Request::SetQuota { .. }
+    )
+}
+
+/// The kind of change, and the names in it.
+fn without_password(change: &AuthChange) -> Value {
+    let mut value = json!(change);
+    for fields in value
+        .as_object_mut()
+        .into_iter()
+        .flat_map(|it| it.values_mut())
+        .filter_map(Value::as_object_mut)
+    {
+        fields.retain(|field, _| ["name", "user", "role"].contains(&field.as_str()));
+    }
+    value
+}
+
+/// Why a call failed. Those on files say so within their answer.
+pub(super) fn failure(method: MethodId, outcome: &Outcome) -> Option<String> {
+    match outcome {
+        Err(error) => Some(error.message.clone()),
+        Ok(answer) if method == Call::ID => {
+            answer.response::<Call>().ok()?.answer.err().map(|it| it.to_string())
+        }
+        Ok(_) => None,
+    }
+}

@@ -1,0 +1,245 @@
+//! Server-side encryption: what requests ask for, what answers tell, and a bucket's default.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use hyper::HeaderMap;
+use hyper::header::HeaderValue;
+use hyper::http::Extensions;
+use onefold_cipher::Key;
+use onefold_files::encryption::{FileKey, needs_customer_key};
+use onefold_files::{Attributes, FileReader, FileWriter, Setting};
+use s3s::crypto::{Checksum as _, Md5};
+use s3s::dto::*;
+use s3s::{S3Request, S3Response, S3Result, s3_error};
+
+use super::{Answer, Gateway, unconfigured};
+use crate::access::Rights;
+use crate::errors::{from_files, not_implemented};
+
+const AES256: &str = "AES256";
+const MANAGED: &str = "x-amz-server-side-encryption";
+/// The headers with the algorithm, the key and its MD5: for the object of a request.
+pub(super) const OF_OBJECT: [&str; 3] = [
+    "x-amz-server-side-encryption-customer-algorithm",
+    "x-amz-server-side-encryption-customer-key",
+    "x-amz-server-side-encryption-customer-key-md5",
+];
+/// The same for the source of a copy.
+pub(super) const OF_SOURCE: [&str; 3] = [
+    "x-amz-copy-source-server-side-encryption-customer-algorithm",
+    "x-amz-copy-source-server-side-encryption-customer-key",
+    "x-amz-copy-source-server-side-encryption-customer-key-md5",
+];
+
+/// How a new object is to be stored.
+pub(super) enum Wish {
+    Plain,
+    Managed,
+    Customer(Box<Key>),
+}
+
+impl Wish {
+    pub(super) fn customer(&self) -> Option<&Key> {
+        if let Self::Customer(key) = self { Some(key) } else { None }
+    }
+
+    /// Gives the object a key, if it is to have one.
+    pub(super) fn apply(&self, attributes: &mut Attributes) -> Option<FileKey> {
+        attributes.forget_encryption();
+        (!matches!(self, Self::Plain)).then(|| FileKey::create(attributes, self.customer()))
+    }
+
+    /// Whether such an object can have the bytes of this one.
+    pub(super) fn can_share(&self, source: &Attributes) -> bool {
+        match self {
+            Self::Plain => !needs_customer_key(source),
+            Self::Managed => source.is_encrypted() && !needs_customer_key(source),
+            Self::Customer(_) => needs_customer_key(source),
+        }
+    }
+}
+
+impl Gateway {
+    /// What a request asks for, or else its bucket.
+    pub(super) async fn encryption(
+        &self,
+        headers: &HeaderMap,
+        extensions: &Extensions,
+    ) -> S3Result<Wish> {
+        let wish = match (headers.get(MANAGED), customer_key(headers, OF_OBJECT)?) {
+            (Some(_), Some(_)) => {
+                return Err(s3_error!(
+                    InvalidArgument,
+                    "{MANAGED} and a key of the client exclude each other"
+                ));
+            }
+            (Some(name), None) => {
+                check_algorithm(name.to_str().unwrap_or_default()).map(|()| Wish::Managed)?
+            }
+            (None, Some(key)) => Wish::Customer(key.into()),
+            (None, None) if Rights::of(extensions)?.encrypts() => Wish::Managed,
+            (None, None) => return Ok(Wish::Plain),
+        };
+        self.check_encryption(wish.customer().is_none()).await.map(|()| wish)
+    }
+
+    async fn check_encryption(&self, is_managed: bool) -> S3Result<()> {
+        let obstacle = self.credentials.obstacle_to_encryption(is_managed).await;
+        let obstacle = obstacle.map_err(|error| s3_error!(ServiceUnavailable, "{error}"))?;
+        obstacle.map_or(Ok(()), |reason| Err(s3_error!(NotImplemented, "{reason}")))
+    }
+}
+
+fn check_algorithm(name: &str) -> S3Result<()> {
+    match name {
+        AES256 => Ok(()),
+        "aws:kms" | "aws:kms:dsse" => Err(not_implemented("encryption with KMS")),
+        _ => Err(s3_error!(InvalidArgument, "the method of encryption is {AES256}")),
+    }
+}
+
+/// No error quotes one of these headers.
+fn customer_key(headers: &HeaderMap, names: [&str; 3]) -> S3Result<Option<Key>> {
+    let (algorithm, key, digest) = match names.map(|name| headers.get(name)) {
+        [None, None, None] => return Ok(None),
+        [Some(algorithm), Some(key), Some(digest)] => (algorithm, key, digest),
+        _ => return Err(s3_error!(InvalidArgument, "give all of {}", names.join(", "))),
+    };
+    if algorithm != AES256 {
+        return Err(s3_error!(InvalidEncryptionAlgorithmError, "{} must be {AES256}", names[0]));
+    }
+    let key = STANDARD.decode(key).ok().and_then(|it| <[u8; 32]>::try_from(it).ok());
+    let key =
+        key.ok_or_else(|| s3_error!(InvalidArgument, "{} must be 32 bytes in base 64", names[1]))?;
+    if *digest != STANDARD.encode(Md5::checksum(&key)) {
+        return Err(s3_error!(InvalidArgument, "{} is not the MD5 of the key", names[2]));
+    }
+    Ok(Some(Key::new(key)))
+}
+
+/// The key of an object or upload, for a request that brings what that takes.
+pub(super) fn key_of(
+    attributes: &Attributes,
+    headers: &HeaderMap,
+    names: [&str; 3],
+) -> S3Result<Option<FileKey>> {
+    match (needs_customer_key(attributes), customer_key(headers, names)?) {
+        (false, None) => Ok(FileKey::of(attributes, None)),
+        (false, Some(_)) => Err(s3_error!(
+            InvalidRequest,
+            "the object is not encrypted with a client's key; send none"
+        )),
+        (true, None) => Err(s3_error!(
+            InvalidRequest,
+            "the object is encrypted with a client's key; send it in {}",
+            names[1]
+        )),
+        (true, Some(key)) => FileKey::of(attributes, Some(&key))
+            .map(Some)
+            .ok_or_else(|| s3_error!(AccessDenied, "the object is encrypted with another key")),
+    }
+}
+
+pub(super) fn unlock(
+    reader: FileReader,
+    headers: &HeaderMap,
+    names: [&str; 3],
+) -> S3Result<FileReader> {
+    key_of(&reader.info().attributes, headers, names).map(|key| reader.with_key(key))
+}
+
+pub(super) fn encrypting(
+    key: Option<FileKey>,
+    writer: Box<dyn FileWriter>,
+    part: u16,
+) -> Box<dyn FileWriter> {
+    match key {
+        Some(key) => key.encrypting(writer, part),
+        None => writer,
+    }
+}
+
+/// An answer that says how its object is encrypted.
+pub(super) fn telling<T>(
+    mut response: S3Response<T>,
+    attributes: &Attributes,
+    asked: &HeaderMap,
+) -> S3Response<T> {
+    let [algorithm, _, digest] = OF_OBJECT;
+    if attributes.is_encrypted() {
+        let name = if needs_customer_key(attributes) { algorithm } else { MANAGED };
+        response.headers.insert(name, HeaderValue::from_static(AES256));
+        if let Some(value) = asked.get(digest) {
+            response.headers.insert(digest, value.clone());
+        }
+    }
+    response
+}
+
+pub(super) async fn put_bucket_encryption(
+    gateway: &Gateway,
+    request: S3Request<PutBucketEncryptionInput>,
+) -> Answer<PutBucketEncryptionOutput> {
+    let input = request.input;
+    let [ServerSideEncryptionRule { apply_server_side_encryption_by_default: Some(default), .. }] =
+        &input.server_side_encryption_configuration.rules[..]
+    else {
+        return Err(s3_error!(
+            MalformedXML,
+            "give one rule, with ApplyServerSideEncryptionByDefault"
+        ));
+    };
+    check_algorithm(default.sse_algorithm.as_str())?;
+    if default.kms_master_key_id.as_ref().is_some_and(|id| !id.is_empty()) {
+        return Err(s3_error!(InvalidArgument, "{AES256} takes no KMSMasterKeyID"));
+    }
+    gateway.check_encryption(true).await?;
+    let set = gateway
+        .files
+        .set_setting(&input.bucket, Setting::Encryption, Some(Bytes::from(AES256)))
+        .await;
+    set.map(|()| S3Response::new(Default::default())).map_err(|error| from_files(&error))
+}
+
+pub(super) async fn get_bucket_encryption(
+    gateway: &Gateway,
+    request: S3Request<GetBucketEncryptionInput>,
+) -> Answer<GetBucketEncryptionOutput> {
+    if !has_default(gateway, &request.input.bucket).await? {
+        return unconfigured::no_encryption(&request.input);
+    }
+    let default = ServerSideEncryptionByDefault {
+        sse_algorithm: ServerSideEncryption::from_static(AES256),
+        kms_master_key_id: None,
+    };
+    let rules = vec![ServerSideEncryptionRule {
+        apply_server_side_encryption_by_default: Some(default),
+        bucket_key_enabled: Some(false),
+    }];
+    Ok(S3Response::new(GetBucketEncryptionOutput {
+        server_side_encryption_configuration: Some(ServerSideEncryptionConfiguration { rules }),
+    }))
+}
+
+pub(super) async fn delete_bucket_encryption(
+    gateway: &Gateway,
+    request: S3Request<DeleteBucketEncryptionInput>,
+) -> Answer<DeleteBucketEncryptionOutput> {
+    // Nodes of the release before would stop at a command with this setting.
+    if has_default(gateway, &request.input.bucket).await? {
+        let removed =
+            gateway.files.set_setting(&request.input.bucket, Setting::Encryption, None).await;
+        removed.map_err(|error| from_files(&error))?;
+    }
+    Ok(S3Response::new(Default::default()))
+}
+
+async fn has_default(gateway: &Gateway, bucket: &str) -> S3Result<bool> {
+    Ok(gateway
+        .files
+        .setting(bucket, Setting::Encryption)
+        .await
+        .map_err(|error| from_files(&error))?
+        .is_some())
+}

@@ -1,0 +1,123 @@
+//! Runs a shell command apart from its machine.
+//!
+//! ```text
+//! node ── starts itself anew ─▶ helper ── forks ─▶ process 1 ── starts ─▶ /bin/sh -c …
+//!  makes cgroups                 enters them, and   builds the file tree, gives up all
+//!                                new namespaces     privileges, watches the time
+//! ```
+//!
+//! The helper ends as the shell did. When it is killed, process 1 dies, and with that all in its namespace.
+
+#[cfg(target_os = "linux")]
+mod linux;
+#[cfg(not(target_os = "linux"))]
+mod other;
+mod plan;
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::OnceLock;
+
+#[cfg(target_os = "linux")]
+use linux as system;
+#[cfg(not(target_os = "linux"))]
+use other as system;
+use plan::Plan;
+pub use plan::{Demands, Limits, Mode};
+pub use system::{Cgroup, machine_memory_bytes, serve_as_helper};
+
+/// What a machine's owner has chosen.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// If one was chosen.
+    pub mode: Option<Mode>,
+    /// What strict sandboxes show beside installed programs.
+    pub shown: Vec<PathBuf>,
+    /// What no sandbox shows.
+    pub hidden: Vec<PathBuf>,
+    /// Nor those folders in this one that have a file of this name.
+    pub neighbours: Option<(PathBuf, &'static str)>,
+    /// The most that a command gets.
+    pub limits: Limits,
+}
+
+/// A shell command, and its files.
+pub struct Job<'a> {
+    /// For `/bin/sh -c`.
+    pub line: &'a str,
+    /// All its variables.
+    pub environment: &'a [(String, String)],
+    /// Where it starts and may write; absolute, without links.
+    pub folder: &'a Path,
+    /// A folder that it may read, if that exists.
+    pub shared: &'a Path,
+    /// What it asks for.
+    pub demands: Demands,
+}
+
+impl Job<'_> {
+    /// The command with all that this process may do.
+    ///
+    /// # Errors
+    /// If it asks to be contained; `why` says why it is not.
+    pub fn uncontained(&self, why: &str) -> Result<(Command, Cgroup), String> {
+        if self.demands.needs_sandbox() {
+            return Err(format!("it needs a sandbox, and {why}"));
+        }
+        let mut command = Command::new("/bin/sh");
+        command
+            .args(["-c", self.line])
+            .current_dir(self.folder)
+            .env_clear()
+            .envs(self.environment.iter().cloned());
+        Ok((command, Cgroup::default()))
+    }
+}
+
+/// The sandboxes of a program whose `main` begins with [`serve_as_helper`].
+#[derive(Debug)]
+pub struct Sandbox {
+    config: Config,
+    mode: Mode,
+    /// What the kernel lacks, once that was tried.
+    lack: OnceLock<Option<String>>,
+}
+
+impl Sandbox {
+    /// Sandboxes as chosen, and else of the `usual` mode.
+    pub fn new(config: Config, usual: Mode) -> Self {
+        Self { mode: config.mode.unwrap_or(usual), config, lack: OnceLock::new() }
+    }
+
+    /// What starts the job, and what has to be kept until it has ended.
+    ///
+    /// # Errors
+    /// Why it cannot have what it or the machine's owner demands.
+    pub fn prepare(&self, job: &Job<'_>) -> Result<(Command, Cgroup), String> {
+        if self.mode == Mode::Off {
+            return job.uncontained("this node has --job-sandbox off");
+        }
+        let plan = Plan::new(&self.config, self.mode, job)?;
+        match self.lack.get_or_init(|| self.try_out(&plan)) {
+            None => system::prepare(plan, job.line, job.environment),
+            Some(lack) if self.mode == Mode::Relaxed => job.uncontained(lack),
+            Some(lack) => Err(format!(
+                "{lack}; let the node's user make namespaces, or start the node with --job-sandbox off"
+            )),
+        }
+    }
+
+    fn try_out(&self, plan: &Plan) -> Option<String> {
+        let plan = Plan { limits: self.config.limits, network: false, ..plan.clone() };
+        let tried = system::prepare(plan, ":", &[])
+            .and_then(|(mut command, _cgroup)| command.output().map_err(|it| it.to_string()));
+        let reason = match tried {
+            Ok(output) if output.status.success() => return None,
+            Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+            Err(reason) => reason,
+        };
+        let lack = format!("this machine cannot contain commands ({reason})");
+        tracing::warn!("{lack}");
+        Some(lack)
+    }
+}

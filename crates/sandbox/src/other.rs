@@ -1,0 +1,32 @@
+//! Systems other than Linux have no sandbox.
+
+use std::process::Command;
+
+use crate::Plan;
+
+/// Holds nothing here.
+#[derive(Default)]
+pub struct Cgroup(());
+
+impl Cgroup {
+    /// There are no limits to meet.
+    pub fn limit_met(&self) -> Option<&'static str> {
+        None
+    }
+}
+
+/// Not known here.
+pub fn machine_memory_bytes() -> u64 {
+    u64::MAX
+}
+
+/// Does nothing here.
+pub fn serve_as_helper() {}
+
+pub(crate) fn prepare(
+    _: Plan,
+    _: &str,
+    _: &[(String, String)],
+) -> Result<(Command, Cgroup), String> {
+    Err("that needs Linux".to_owned())
+}
