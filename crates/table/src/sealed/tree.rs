@@ -21,13 +21,15 @@ pub(super) fn change(
     batch: &mut Batch,
 ) -> Result<(), TableError> {
     let mut edit = Edit { records, batch, last_page: None };
-    let Some(root) = edit.changed(ROOT, changes)? else { return Ok(()) };
-    let mut top = root.split();
-    while top.len() > 1 {
-        let id = edit.new_page()?;
-        top = Page(edit.store(id, Bytes::new(), top)?).split();
+    if let Some(root) = edit.changed(ROOT, changes)? {
+        let mut top = root.split();
+        while top.len() > 1 {
+            let id = edit.new_page()?;
+            top = Page(edit.store(id, Bytes::new(), top)?).split();
+        }
+        edit.store(ROOT, Bytes::new(), top)?;
     }
-    edit.store(ROOT, Bytes::new(), top)?;
+    // Also when the root stays as it is: pages further down may have been split.
     if let Some(last) = edit.last_page {
         records.put(batch, LAST_PAGE.to_vec(), &last.to_be_bytes());
     }
