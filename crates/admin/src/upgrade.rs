@@ -6,7 +6,7 @@ use onefold_transport::methods;
 use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// The level of this build. 2 brought rights of users, and encrypted objects.
+/// The level of this build. Release 0.1.0 has level 1.
 pub const LEVEL: u32 = 2;
 
 methods! {

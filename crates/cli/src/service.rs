@@ -114,6 +114,7 @@ pub async fn run(
                 memory_bytes_max: memory,
                 token: rand::random(),
             };
+            crate::upgrade::check_no_older_node(client, "services").await?;
             let info = client.deploy_service(new, read(&module)?).await?;
             show(&info, format)?;
             let is_open = info.endpoints.iter().any(|endpoint| endpoint.problem.is_none());

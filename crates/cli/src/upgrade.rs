@@ -1,6 +1,7 @@
 //! `onefold upgrade`: which release each node has, and switching on what is new.
 
 use clap::Subcommand;
+use onefold_admin::LEVEL;
 use onefold_client::{Client, ClientError, RemoteCode};
 
 use crate::output::{Format, print_outcome};
@@ -14,14 +15,30 @@ pub enum UpgradeCommand {
     Finish,
 }
 
+fn is_older(error: &ClientError) -> bool {
+    matches!(error, ClientError::Call(error) if error.remote_code() == Some(RemoteCode::Unsupported))
+}
+
+/// Refuses `what` while a node is known to run the release before. Not everybody may ask for that.
+pub async fn check_no_older_node(client: &Client, what: &str) -> anyhow::Result<()> {
+    let has_older = match client.upgrade().await {
+        Ok(upgrade) => upgrade.nodes.values().flatten().any(|level| *level < LEVEL),
+        Err(error) => is_older(&error),
+    };
+    anyhow::ensure!(
+        !has_older,
+        "some nodes run an older release, which has no {what}; upgrade them first"
+    );
+    Ok(())
+}
+
 /// Runs the verb.
 pub async fn run(command: UpgradeCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     let answer = match command {
         UpgradeCommand::Status => client.upgrade().await,
         UpgradeCommand::Finish => client.finish_upgrade().await,
     };
-    if matches!(&answer, Err(ClientError::Call(error)) if error.remote_code() == Some(RemoteCode::Unsupported))
-    {
+    if answer.as_ref().is_err_and(is_older) {
         anyhow::bail!(
             "the node that was asked runs an older release; upgrade it, or name another with --endpoint"
         );

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use onefold_replica::{AnswerSize, Consistency, Group, ProposeError, ReadError};
 use onefold_table::SpaceView;
 use onefold_transport::Sessions;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 use crate::api::FilesError;
 use crate::namespace::{Command, Reply, decode_answer};
@@ -17,6 +18,9 @@ const COMMANDS_MAX: usize = 256;
 
 /// How long a command or a read may take, leader elections included.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(15);
+
+/// Whether the cluster uses the commands of this release; nothing while the node does not know yet.
+pub type IsUpgraded = watch::Receiver<Option<bool>>;
 
 /// The namespace as a node reaches it. Cheap to clone.
 #[derive(Clone)]
@@ -30,12 +34,13 @@ struct Inner {
     group: Group,
     sessions: Sessions,
     permits: Semaphore,
+    is_upgraded: IsUpgraded,
 }
 
 impl Commands {
-    pub(crate) fn new(group: Group) -> Self {
+    pub(crate) fn new(group: Group, is_upgraded: IsUpgraded) -> Self {
         let (sessions, permits) = (sessions(), Semaphore::new(COMMANDS_MAX));
-        Self { inner: Arc::new(Inner { group, sessions, permits }), once: None }
+        Self { inner: Arc::new(Inner { group, sessions, permits, is_upgraded }), once: None }
     }
 
     /// The group itself.
@@ -76,8 +81,26 @@ impl Commands {
         let _permit = self.inner.permits.acquire().await.expect("the semaphore is never closed");
         let size = if command.has_small_answer() { AnswerSize::Small } else { AnswerSize::Any };
         let group = &self.inner.group;
-        let answer = group.propose_sized(command.encode(), Some(once.tag()), size, DEADLINE).await;
+        let answer = group
+            .propose_sized(self.encode(command).await?, Some(once.tag()), size, DEADLINE)
+            .await;
         decode_answer(&answer.map_err(propose_failed)?)
+    }
+
+    /// A command in a form that every node knows.
+    async fn encode(&self, command: &Command) -> Result<Bytes, FilesError> {
+        if *self.inner.is_upgraded.borrow() == Some(true) {
+            return Ok(command.encode());
+        }
+        let mut is_upgraded = self.inner.is_upgraded.clone();
+        let known = async { *is_upgraded.wait_for(Option::is_some).await.ok()? };
+        match tokio::time::timeout(DEADLINE, known).await {
+            Ok(Some(true)) => Ok(command.encode()),
+            Ok(Some(false)) => Ok(command.clone().into_former()?.encode()),
+            _ => Err(FilesError::Unavailable {
+                reason: "the group system has had no leader since this node started".to_owned(),
+            }),
+        }
     }
 
     /// Checks early what a command will check again, so that nobody sends bytes in vain. A state that

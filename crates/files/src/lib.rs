@@ -67,6 +67,8 @@ pub use api::{
 };
 #[cfg(feature = "node")]
 pub use chunk::{ChunkError, StoreError};
+#[cfg(feature = "node")]
+pub use commands::IsUpgraded;
 pub use content::{Content, Extent};
 pub use etag::has_appended;
 #[cfg(feature = "node")]

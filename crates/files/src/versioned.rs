@@ -128,7 +128,16 @@ impl<F: Hosted> VersionedFiles for F {
         if settings.is_empty() {
             return self.create_bucket(bucket).await;
         }
-        self.change(Command::CreateBucketWith { bucket: bucket.to_owned(), settings }).await
+        let command =
+            Command::CreateBucketWith { bucket: bucket.to_owned(), settings: settings.clone() };
+        match (self.change(command).await, &settings[..]) {
+            // The commands of the former release take two steps, which harms no tags.
+            (Err(FilesError::Invalid { .. }), [(Setting::Tagging, tags)]) => {
+                self.create_bucket(bucket).await?;
+                self.set_setting(bucket, Setting::Tagging, Some(tags.clone())).await
+            }
+            (created, _) => created,
+        }
     }
 
     async fn set_setting(

@@ -10,6 +10,7 @@ use futures::future::join_all;
 use onefold_admin::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, Upgrade};
 use onefold_kv::{Kv, KvError, PutRequest, RangeRequest};
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router};
+use tokio::sync::watch;
 
 use crate::admin::STATUS_TIMEOUT;
 use crate::folder::Folder;
@@ -18,7 +19,7 @@ use crate::node::Node;
 const KEY: &str = "cluster/level";
 /// Of clusters and builds that do not know of levels.
 const FIRST_LEVEL: u32 = 1;
-const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What a node knows of it.
 pub(crate) struct Level {
@@ -26,17 +27,24 @@ pub(crate) struct Level {
     seen: AtomicU32,
     /// Whether this process founded the cluster.
     is_founding: bool,
+    /// Whether it is that of this build; nothing until the cluster has told.
+    pub(crate) is_raised: watch::Sender<Option<bool>>,
 }
 
 impl Level {
     pub(crate) fn new(is_founding: bool) -> Self {
-        Self { seen: FIRST_LEVEL.into(), is_founding }
+        Self { seen: FIRST_LEVEL.into(), is_founding, is_raised: watch::Sender::new(None) }
     }
 }
 
 pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
     router.answer(GetUpgrade, node, async |node, ()| status(&node).await);
-    router.answer(FinishUpgrade, node, async |node, ()| finish(&node).await);
+    router.answer(FinishUpgrade, node, async |node, ()| {
+        let finished = finish(&node).await?;
+        // What the caller does next may go to any node.
+        tokio::time::sleep(2 * LOOK_INTERVAL).await;
+        Ok(finished)
+    });
 }
 
 fn unavailable(error: KvError) -> RemoteError {
@@ -98,8 +106,13 @@ async fn finish(node: &Node) -> Result<Upgrade, RemoteError> {
 }
 
 async fn is_reached(node: &Node, serializable: bool) -> Result<bool, RemoteError> {
-    Ok(level(node, serializable).await? >= LEVEL
-        || node.level.is_founding && finish(node).await.is_ok())
+    let is_reached = level(node, serializable).await? >= LEVEL
+        || node.level.is_founding && finish(node).await.is_ok();
+    // A replica that lags may not have heard of it.
+    if is_reached || !serializable {
+        node.level.is_raised.send_modify(|known| *known = (*known).max(Some(is_reached)));
+    }
+    Ok(is_reached)
 }
 
 /// Refuses something that needs the level of this build.
@@ -113,9 +126,15 @@ pub(crate) async fn require(node: &Node, what: &str) -> Result<(), RemoteError> 
     Err(RemoteError::new(RemoteCode::Conflict, reason))
 }
 
+/// Asks this node's replica; and the leader, until that has answered once.
+async fn look(node: &Node) -> Result<bool, RemoteError> {
+    let is_told = node.level.is_raised.borrow().is_some();
+    Ok(is_reached(node, true).await? || !is_told && is_reached(node, false).await?)
+}
+
 /// Closes the data folder to older builds once the level is raised. Never ends.
 pub(crate) async fn follow(node: &Node) {
-    while !(is_reached(node, true).await.unwrap_or_default()
+    while !(look(node).await.unwrap_or_default()
         && node.write_folder(Folder::raise_format).await.is_ok())
     {
         tokio::time::sleep(LOOK_INTERVAL).await;

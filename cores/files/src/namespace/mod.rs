@@ -26,6 +26,7 @@ mod append;
 mod chunks;
 mod command;
 mod files;
+mod former;
 mod keys;
 mod layers;
 mod query;

@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 
 use super::LocalFiles;
 use crate::chunk::{ChunkServer, ChunkStore, Scrubber, StoreError};
-use crate::commands::Commands;
+use crate::commands::{Commands, IsUpgraded};
 use crate::host::NodeHost;
 use crate::master::Leader;
 use crate::read::ChunkReader;
@@ -90,15 +90,17 @@ impl FilesNode {
         group: Group,
         peers: Peers,
     ) -> Result<Self, StoreError> {
-        Self::start_in(Vault::default(), config, group, peers).await
+        let (_, is_upgraded) = tokio::sync::watch::channel(Some(true));
+        Self::start_in(Vault::default(), is_upgraded, config, group, peers).await
     }
 
-    /// The same for chunks that are kept in a vault.
+    /// The same for chunks that are kept in a vault, in a cluster that may have older nodes.
     ///
     /// # Errors
     /// As [`start`](Self::start).
     pub async fn start_in(
         vault: Vault,
+        is_upgraded: IsUpgraded,
         config: FilesConfig,
         group: Group,
         peers: Peers,
@@ -115,7 +117,7 @@ impl FilesNode {
             Err(StoreError::Io { path, source: std::io::Error::other(error) })
         })?;
         let chunks = ChunkServer::new(store, peers.clone(), copy_bytes_per_second);
-        let commands = Commands::new(group);
+        let commands = Commands::new(group, is_upgraded);
         let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
         let host = NodeHost::new(commands.clone(), chunks, tasks.clone(), shutdown.clone());
         let master = Master::new(host.clone(), MasterConfig { garbage_grace, undelete_grace });

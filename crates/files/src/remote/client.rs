@@ -69,14 +69,31 @@ pub(super) fn files_error(error: &CallError) -> FilesError {
 
 async fn ask<M: Method>(
     nodes: &AnyNode,
-    request: &M::Request,
+    mut request: M::Request,
     body: Bytes,
     attempts: Attempts,
+) -> Result<Reply<M::Response>, FilesError> {
+    ask_any_release::<M>(nodes, &mut request, body, attempts, |_| false).await
+}
+
+/// As [`ask`]. A node of the former release that cannot read the request gets it again as `make_former` leaves it.
+async fn ask_any_release<M: Method>(
+    nodes: &AnyNode,
+    request: &mut M::Request,
+    body: Bytes,
+    attempts: Attempts,
+    make_former: fn(&mut M::Request) -> bool,
 ) -> Result<Reply<M::Response>, FilesError> {
     if nodes.addresses().is_empty() {
         return Err(FilesError::Invalid { reason: "no node's address is given".to_owned() });
     }
-    nodes.call::<M>(request, body, attempts).await.map_err(|error| files_error(&error))
+    loop {
+        match nodes.call::<M>(request, body.clone(), attempts).await {
+            Err(error)
+                if error.remote_code() == Some(RemoteCode::Invalid) && make_former(request) => {}
+            answer => return answer.map_err(|error| files_error(&error)),
+        }
+    }
 }
 
 impl RemoteFiles {
@@ -88,25 +105,27 @@ impl RemoteFiles {
 
     /// Finds out whether a file became visible, and sees to it that it does not later if it did not.
     pub(super) async fn settle(&self, turn: &Turn) -> Result<FileInfo, FilesError> {
-        let settled = ask::<Settle>(&self.carrier, &turn.into(), Bytes::new(), SMALL).await?;
+        let settled = ask::<Settle>(&self.carrier, turn.into(), Bytes::new(), SMALL).await?;
         let reason = "the node that stored the file was lost before it was done; write it again";
         settled.response?.ok_or_else(|| FilesError::Unavailable { reason: reason.to_owned() })
     }
 
     async fn send<M: Method>(
         &self,
-        request: &M::Request,
+        mut request: M::Request,
         bytes: Bytes,
+        make_former: fn(&mut M::Request) -> bool,
     ) -> Result<M::Response, FilesError> {
         let attempts = Attempts { class: class(bytes.len()), timeout: PIECE_TIMEOUT, ..SMALL };
-        Ok(ask::<M>(&self.carrier, request, bytes, attempts).await?.response)
+        let asked = ask_any_release::<M>(&self.carrier, &mut request, bytes, attempts, make_former);
+        Ok(asked.await?.response)
     }
 
     async fn read(&self, extents: Vec<Extent>, vouchers: Bytes) -> Result<Bytes, FilesError> {
         let wanted: u64 = extents.iter().map(|extent| u64::from(extent.length)).sum();
         let attempts = Attempts { class: Class::Bulk, timeout: PIECE_TIMEOUT, ..SMALL };
         let Reply { response, body, .. } =
-            ask::<ReadExtents>(&self.carrier, &extents, vouchers, attempts).await?;
+            ask::<ReadExtents>(&self.carrier, extents, vouchers, attempts).await?;
         response?;
         if body.len() as u64 == wanted {
             return Ok(body);
@@ -118,10 +137,14 @@ impl RemoteFiles {
     /// The response, and the body that came with it.
     async fn exchange(&self, request: Request) -> Result<(Response, Bytes), FilesError> {
         let turn = self.sessions.turn();
-        let call = (request, Once::from(&turn));
+        let mut call = (request, Once::from(&turn));
         let mut doubt = None;
         for _ in 0..DOUBTS_MAX {
-            let asked = ask::<Call>(&self.leader, &call, Bytes::new(), SMALL).await;
+            let asked =
+                ask_any_release::<Call>(&self.leader, &mut call, Bytes::new(), SMALL, |it| {
+                    it.0.make_former()
+                })
+                .await;
             // That nobody answers now says nothing about the attempt before.
             let reply = asked.map_err(|error| doubt.take().unwrap_or(error))?;
             let Answer { answer, is_leader } = reply.response;
@@ -157,9 +180,13 @@ impl FileSystem for RemoteFiles {
 
     async fn writer(&self, target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
         let turn = self.sessions.turn();
-        let request = (target, Once::from(&turn));
+        let mut request = (target, Once::from(&turn));
         // A writer that was opened and not answered expires by itself: asking again is harmless.
-        let opened = ask::<OpenWriter>(&self.carrier, &request, Bytes::new(), SMALL).await?;
+        let opened =
+            ask_any_release::<OpenWriter>(&self.carrier, &mut request, Bytes::new(), SMALL, |it| {
+                it.0.make_former()
+            })
+            .await?;
         let connection = Connection {
             peers: self.carrier.peers().clone(),
             address: self.carrier.addresses()[opened.place].clone(),
@@ -179,7 +206,7 @@ impl FileSystem for RemoteFiles {
     async fn append(&self, request: AppendRequest, bytes: Bytes) -> Result<Appended, FilesError> {
         let turn = self.sessions.turn();
         let call = AppendCall { request, once: Once::from(&turn), is_forwarded: false };
-        self.send::<Append>(&call, bytes).await?
+        self.send::<Append>(call, bytes, |it| it.request.options.condition.make_former()).await?
     }
 }
 
@@ -193,7 +220,7 @@ impl NativeFiles for RemoteFiles {
     ) -> Result<FileInfo, FilesError> {
         let turn = self.sessions.turn();
         let call = WriteAtCall { file: file.clone(), offset, once: Once::from(&turn) };
-        self.send::<WriteAt>(&call, bytes).await?
+        self.send::<WriteAt>(call, bytes, |_| false).await?
     }
 }
 

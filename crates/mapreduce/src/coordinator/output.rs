@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_files::{
-    Condition, CreateOptions, ErrorKind, FilePath, FileSystem, FilesError, FinishOptions,
-    ListRequest, Removal,
+    Condition, CopyOptions, CreateOptions, ErrorKind, FilePath, FileSystem, FilesError,
+    FinishOptions, ListRequest, Removal,
 };
 
 use crate::api::{JobId, JobSpec, MapReduceError, TaskName};
@@ -268,8 +268,35 @@ impl OutputFolder {
         match self.files.replace(&from, &to).await {
             // It was done before, and the answer was lost.
             Err(error) if error.kind() == ErrorKind::NoSuchKey => Ok(()),
+            // The cluster still has the commands of the former release.
+            Err(FilesError::Invalid { .. }) => self.replace_in_steps(gathering).await,
             result => result,
         }
+    }
+
+    /// Puts a gathered result in its place file by file. It stays whole until the end, so that this can be repeated.
+    async fn replace_in_steps(&self, gathering: &str) -> Result<(), FilesError> {
+        let (bucket, prefix) = (self.bucket.clone(), gathering.to_owned());
+        let mut request =
+            ListRequest { bucket, prefix, limit: PAGE_NAMES, ..ListRequest::default() };
+        let mut keys = Vec::new();
+        loop {
+            let page = self.files.list(request.clone()).await?;
+            keys.extend(page.entries.into_iter().map(|entry| entry.key));
+            let Some(next) = page.next else { break };
+            request.start_after = Some(next);
+        }
+        // The marker is the first key: the last to be copied, and the first to be removed.
+        if keys.first().is_some_and(|key| key.ends_with("/_SUCCESS")) {
+            self.files.remove_tree(&self.bucket, &self.folder, Removal::Undoable).await?;
+            for key in keys.iter().rev() {
+                let to = format!("{}{}", self.folder, &key[gathering.len()..]);
+                let (from, to) =
+                    (FilePath::new(&self.bucket, key)?, FilePath::new(&self.bucket, &to)?);
+                self.files.copy(&from, &to, CopyOptions::default()).await?;
+            }
+        }
+        self.remove_for_good(gathering).await
     }
 
     /// Marks a folder as a complete result.

@@ -42,6 +42,8 @@ pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
     });
     router.answer(CreateS3Key, node, async |node, new| Ok(node.keys.create(new).await?));
     router.answer(CreateAccountKey, node, async |node, new| {
+        // A node that knows no accounts would take the key for one of the first.
+        crate::upgrade::require(&node, "a second account").await?;
         Ok(node.keys.create_for(&new.account, new.key).await?)
     });
     router.answer(ListS3Accounts, node, async |node, ()| Ok(node.keys.accounts().await?));

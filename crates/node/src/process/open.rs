@@ -63,7 +63,7 @@ impl Node {
         let (host, feeds) = start_groups(config, &joined, &log, recovered, &table).await?;
         let (system, kv, stores) = start_stores(config, &joined.peers, &host, feeds);
         life.set(Phase::Opening("looking through the chunks"));
-        let files = start_files(config, &joined, &host).await?;
+        let files = start_files(config, &joined, &host, &level).await?;
         let mapreduce = start_mapreduce(config, &joined, &system, &files).await?;
         let services = services::start(config, &host, &joined, &system, &kv, &files);
 
@@ -183,6 +183,7 @@ async fn start_files(
     config: &NodeConfig,
     joined: &Joined,
     host: &Host,
+    level: &Level,
 ) -> Result<FilesNode, NodeError> {
     let config = FilesConfig {
         copy_bytes_per_second: config.copy_bytes_per_second,
@@ -191,6 +192,7 @@ async fn start_files(
     };
     Ok(FilesNode::start_in(
         joined.folder.vault().clone(),
+        level.is_raised.subscribe(),
         config,
         hosted(host, GroupId::NAMESPACE),
         joined.peers.clone(),
