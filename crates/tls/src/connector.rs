@@ -17,17 +17,32 @@ use crate::{Keys, Protocol, Stream, TlsError, Token};
 /// How connections to others are encrypted. Clones share their keys.
 #[derive(Clone)]
 pub struct Connector {
-    config: Arc<RwLock<Arc<ClientConfig>>>,
+    current: Arc<RwLock<Current>>,
     protocol: Protocol,
 }
 
+#[derive(Clone)]
+struct Current {
+    config: Arc<ClientConfig>,
+    /// What that was made of, if it came from files.
+    renewable: Option<Keys>,
+}
+
+impl Current {
+    fn new(protocol: Protocol, keys: &Keys) -> Result<Self, TlsError> {
+        let renewable = keys.origin.is_some().then(|| keys.clone());
+        Ok(Self { config: config(protocol, keys)?, renewable })
+    }
+}
+
 impl Connector {
-    /// A client with these keys.
+    /// A client with these keys. If they came from files, it reads those again for each connection, so
+    /// that a program can run for longer than its first certificate lasts.
     ///
     /// # Errors
     /// When an authority cannot be used.
     pub fn new(protocol: Protocol, keys: &Keys) -> Result<Self, TlsError> {
-        Ok(Self { config: Arc::new(config(protocol, keys)?.into()), protocol })
+        Ok(Self { current: Arc::new(Current::new(protocol, keys)?.into()), protocol })
     }
 
     /// A client without a certificate, which believes only nodes of the token's cluster.
@@ -37,7 +52,8 @@ impl Connector {
             .dangerous()
             .with_custom_certificate_verifier(pinned)
             .with_no_client_auth();
-        Self { config: Arc::new(Arc::new(config).into()), protocol }
+        let current = Current { config: Arc::new(config), renewable: None };
+        Self { current: Arc::new(current.into()), protocol }
     }
 
     /// Uses other keys for the connections to come.
@@ -45,8 +61,18 @@ impl Connector {
     /// # Errors
     /// As [`new`](Self::new); the former keys stay then.
     pub fn replace(&self, keys: &Keys) -> Result<(), TlsError> {
-        *self.config.write() = config(self.protocol, keys)?;
+        *self.current.write() = Current::new(self.protocol, keys)?;
         Ok(())
+    }
+
+    async fn renewed_config(&self) -> Arc<ClientConfig> {
+        let Current { config, renewable } = self.current.read().clone();
+        let Some(former) = renewable else { return config };
+        let read = move || former.read_again().filter(|now| *now != former);
+        match tokio::task::spawn_blocking(read).await {
+            Ok(Some(keys)) if self.replace(&keys).is_ok() => self.current.read().config.clone(),
+            _ => config,
+        }
     }
 
     /// Encrypts a connection to the server that is known as `address`, `HOST:PORT`. Has no timeout.
@@ -57,7 +83,7 @@ impl Connector {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
             .map_err(io::Error::other)?;
-        let connector = TlsConnector::from(self.config.read().clone());
+        let connector = TlsConnector::from(self.renewed_config().await);
         match connector.connect(name, buffered(socket)).await {
             Ok(tls) => Ok(Stream::encrypted(tls.into())),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(io::Error::new(

@@ -11,7 +11,7 @@ use rustls::{RootCertStore, SupportedProtocolVersion};
 
 use crate::authority::pem;
 use crate::certificate::Certificate;
-use crate::{Subject, TlsError, file};
+use crate::{Login, Subject, TlsError, file};
 
 #[expect(
     deprecated,
@@ -47,6 +47,14 @@ impl Protocol {
 pub struct Keys {
     own: Option<Arc<CertifiedKey>>,
     trusted: Vec<CertificateDer<'static>>,
+    pub(crate) origin: Option<Origin>,
+}
+
+/// The files that keys were read from.
+#[derive(Clone)]
+pub(crate) enum Origin {
+    Login(PathBuf),
+    Files(KeyFiles),
 }
 
 impl Keys {
@@ -60,7 +68,21 @@ impl Keys {
         if trusted.is_empty() {
             return Err(TlsError::Missing("certificate of an authority"));
         }
-        Ok(Self { own: Some(certified(chain, private_key(text)?)?), trusted })
+        Ok(Self { own: Some(certified(chain, private_key(text)?)?), trusted, origin: None })
+    }
+
+    /// What their files hold now, if that is whole, valid, and names the same person.
+    pub(crate) fn read_again(&self) -> Option<Self> {
+        // A pipe gives its content once, and opening it again could wait for ever.
+        let now = match self.origin.as_ref()? {
+            Origin::Login(path) => path.is_file().then(|| Login::read(path))?.ok()?.keys,
+            Origin::Files(files) => {
+                let own = files.own.iter().flat_map(|(certificate, key)| [certificate, key]);
+                own.chain(&files.trusted).all(|it| it.is_file()).then(|| files.read())?.ok()?
+            }
+        };
+        let name = |keys: &Self| keys.subject().map(|it| it.name);
+        (name(&now) == name(self)).then_some(now)
     }
 
     /// The same certificate, without trust in anybody.
@@ -125,7 +147,11 @@ impl KeyFiles {
             file::read(certificate, |text| certified(certificates(text)?, key))
         });
         let trusted = self.trusted.as_ref().map(|path| file::read(path, certificates));
-        Ok(Keys { own: own.transpose()?, trusted: trusted.transpose()?.unwrap_or_default() })
+        Ok(Keys {
+            own: own.transpose()?,
+            trusted: trusted.transpose()?.unwrap_or_default(),
+            origin: Some(Origin::Files(self.clone())),
+        })
     }
 }
 

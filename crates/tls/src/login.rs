@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use crate::keys::Origin;
 use crate::{Keys, TlsError, file};
 
 const ENDPOINT: &str = "endpoint:";
@@ -25,7 +26,9 @@ impl Login {
         file::read(path.as_ref(), |text| {
             let named = text.lines().filter_map(|line| line.strip_prefix(ENDPOINT));
             let addresses = named.flat_map(|list| list.split(',')).map(|it| it.trim().to_owned());
-            Ok(Self { addresses: addresses.collect(), keys: Keys::from_pem(text)? })
+            let mut keys = Keys::from_pem(text)?;
+            keys.origin = Some(Origin::Login(path.as_ref().to_owned()));
+            Ok(Self { addresses: addresses.collect(), keys })
         })
     }
 

@@ -141,6 +141,23 @@ async fn a_connection_outlives_new_keys_but_not_its_pass() {
 }
 
 #[tokio::test]
+async fn a_client_takes_up_a_renewed_login_but_no_broken_one_and_nobody_elses() {
+    let (folder, ours, next) = (tempfile::tempdir().expect("a folder"), authority(), authority());
+    let path = folder.path().join("login.pem");
+    let write = |text: &str| Login::write(&path, &[], text).expect("written");
+    write(&issue(&ours, "ann", HOUR));
+    let ann = Connector::new(Protocol::Grpc, &Login::read(&path).expect("read").keys);
+    let ann = ann.expect("a client");
+    let server = Echo::start(Protocol::Grpc, &issue(&next, "server", HOUR)).await;
+    write(&issue(&next, "bob", HOUR));
+    server.refuses(&ann, "another cluster").await;
+    write(&issue(&next, "ann", HOUR));
+    assert!(server.visit(&ann).await.is_ok());
+    write(&issue(&next, "ann", HOUR)[..300]);
+    assert!(server.visit(&ann).await.is_ok());
+}
+
+#[tokio::test]
 async fn silent_and_plain_clients_keep_nobody_out() {
     let text = issue(&authority(), "server", HOUR);
     let server = Echo::start(Protocol::Web, &text).await;
