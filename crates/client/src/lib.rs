@@ -175,6 +175,11 @@ impl Client {
         self.nodes.addresses()
     }
 
+    /// The way to the nodes, for crates that make calls of their own.
+    pub fn any_node(&self) -> &AnyNode {
+        &self.nodes
+    }
+
     fn with_identity(
         addresses: Vec<String>,
         identity: Identity,

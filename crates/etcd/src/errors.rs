@@ -54,7 +54,9 @@ pub(crate) fn status(error: KvError) -> Status {
         KvError::AnswerTooLarge | KvError::DeletionTooLarge => {
             return Status::resource_exhausted(error.to_string());
         }
-        KvError::Importing => return Status::unavailable(error.to_string()),
+        KvError::Importing | KvError::Closed { .. } => {
+            return Status::unavailable(error.to_string());
+        }
         KvError::ImportRefused { .. } => return Status::failed_precondition(error.to_string()),
         KvError::Internal { .. } => {
             error!(%error, "a request of the etcd API failed");

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use onefold_replica::{AnswerSize, Consistency, Group, ProposeError, ReadError};
 use onefold_table::SpaceView;
 use onefold_transport::Sessions;
+use onefold_types::SessionTag;
 use tokio::sync::{Semaphore, watch};
 
 use crate::api::FilesError;
@@ -78,12 +79,20 @@ impl Commands {
         command: &Command,
         once: Once,
     ) -> Result<Reply, FilesError> {
+        self.run_tagged(command, once.tag()).await
+    }
+
+    /// The same for a name in the form that the group knows.
+    pub(crate) async fn run_tagged(
+        &self,
+        command: &Command,
+        tag: SessionTag,
+    ) -> Result<Reply, FilesError> {
         let _permit = self.inner.permits.acquire().await.expect("the semaphore is never closed");
         let size = if command.has_small_answer() { AnswerSize::Small } else { AnswerSize::Any };
         let group = &self.inner.group;
-        let answer = group
-            .propose_sized(self.encode(command).await?, Some(once.tag()), size, DEADLINE)
-            .await;
+        let answer =
+            group.propose_sized(self.encode(command).await?, Some(tag), size, DEADLINE).await;
         decode_answer(&answer.map_err(propose_failed)?)
     }
 

@@ -62,7 +62,7 @@ pub use api::{
     PartInfo, PartPage, Quota, RangeSource, RecordPage, Removal, RemoveCondition, RemoveTarget,
     Removed, RemovedInfo, Request, Response, Scrub, ServerUsage, Setting, Split, SplitPage,
     SplitRequest, Totals, UploadInfo, UploadPage, Usage, VERSION_HEADER, Version, VersionEntry,
-    VersionPage, VersionedFiles, Versioning, VersionsRequest, WriteTarget, limits, lock,
+    VersionPage, VersionedFiles, Versioning, VersionsRequest, WriteTarget, image, limits, lock,
     validate_bucket_name, validate_key,
 };
 #[cfg(feature = "node")]
@@ -74,5 +74,6 @@ pub use etag::has_appended;
 #[cfg(feature = "node")]
 pub use local::{FilesConfig, FilesNode, LocalFiles};
 #[cfg(feature = "node")]
-pub use namespace::{ChunkRecord, ChunkState, Namespace};
+pub use namespace::{ChunkRecord, ChunkState, Namespace, Query};
+pub use onefold_files_core::content::pieces;
 pub use remote::{RemoteFiles, methods, vouchers};

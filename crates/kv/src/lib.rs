@@ -32,7 +32,7 @@ pub use onefold_kv_core::{
         AutoCompaction, KvOptions, LEASE_CHECKPOINT_INTERVAL_DEFAULT, QUOTA_BYTES_DEFAULT,
         RETENTION_DEFAULT, REVISIONS_KEPT_MIN,
     },
-    store::{Export, KvStore},
+    store::{Export, KvStore, StoreImage},
 };
 #[cfg(feature = "node")]
 pub use remote::{Keyspaces, register};

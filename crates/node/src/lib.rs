@@ -18,6 +18,7 @@
 //! | `placement` | who is where: the members and the leader of each group |
 //! | `following` | learning both, and doing this node's part of it |
 //! | `upgrade` | using new forms only once every node knows them |
+//! | `image` | giving all data at one moment, and taking that of another cluster |
 //! | [`folder`] | whose the data folder is, and mending it |
 //! | `admin`, `etcd` | what operators and etcd clients see of all that |
 //!
@@ -29,6 +30,7 @@ mod config;
 mod etcd;
 pub mod folder;
 mod following;
+mod image;
 mod joining;
 mod node;
 mod placement;

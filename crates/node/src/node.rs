@@ -66,6 +66,7 @@ pub(crate) struct Node {
     pub(crate) mapreduce: MapReduceNode,
     pub(crate) services: Option<ServicesNode>,
     pub(crate) keys: S3Keys,
+    pub(crate) pins: crate::image::Pins,
 
     pub(crate) registry: Followed<NodeRecord>,
     pub(crate) catalog: Followed<KeyspaceRecord>,

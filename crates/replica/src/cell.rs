@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use crate::apply::Work;
 use crate::forward::{proposals, reads};
+use crate::pause::Pauses;
 use crate::replicated_time::ReplicatedTime;
 use crate::shared::{Shared, lock};
 use crate::state::{Generations, GroupState, seal_command};
@@ -41,6 +42,7 @@ pub(crate) struct GroupCell {
     /// at most so old.
     confirmed: Mutex<Option<(u64, LogIndex)>>,
     time: Mutex<ReplicatedTime>,
+    pub(crate) pauses: Pauses,
     pub(crate) forwarding_reads: reads::Forwarding,
     pub(crate) forwarding_proposals: proposals::Forwarding,
 }
@@ -75,6 +77,7 @@ impl GroupCell {
             }),
             confirmed: Mutex::new(None),
             time: Mutex::new(ReplicatedTime::new(state.time(), clock::monotonic_micros())),
+            pauses: Pauses::default(),
             forwarding_reads: reads::Forwarding::default(),
             forwarding_proposals: proposals::Forwarding::default(),
         }

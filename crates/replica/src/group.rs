@@ -16,7 +16,7 @@ use crate::host::Life;
 use crate::inbox::Event;
 use crate::shared::{Shared, Unanswered};
 use crate::{
-    ChangeError, GroupStatus, ProposeError, ReadError, TransferError, change, propose, read,
+    ChangeError, GroupStatus, Pause, ProposeError, ReadError, TransferError, change, propose, read,
 };
 
 /// How large the answer to a command may be.
@@ -118,6 +118,11 @@ impl Group {
         deadline: Duration,
     ) -> Result<SpaceView, ReadError> {
         read::read(&self.shared, &self.cell, consistency, deadline).await
+    }
+
+    /// Has the group's commands wait, for so long at most. Nothing where this node does not lead.
+    pub fn pause(&self, time_max: Duration) -> Option<Pause> {
+        Pause::begin(&self.shared, &self.cell, time_max)
     }
 
     /// The state that this replica has applied, as it is now. Unlike [`read`](Self::read), it does

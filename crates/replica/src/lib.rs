@@ -31,6 +31,7 @@ mod host;
 mod inbox;
 mod leader;
 mod lifecycle;
+mod pause;
 mod persist;
 mod propose;
 mod read;
@@ -51,4 +52,5 @@ pub use onefold_replica_core::{
     replicated_time, state,
 };
 pub use onefold_types::SessionTag;
+pub use pause::Pause;
 pub use state::{SESSION_ANSWERS_MAX, SESSION_IDLE_MS_MIN, SESSIONS_MAX};

@@ -68,6 +68,7 @@ async fn here(
     command: &Command,
     until: Instant,
 ) -> Result<Bytes, ProposeError> {
+    cell.pauses.pass().await;
     let (reply, answer) = oneshot::channel();
     let command = cell.seal(shared, command.session, &command.bytes)?;
     shared.inbox.propose(Proposal { group: cell.id, command, reply })?;

@@ -64,7 +64,7 @@ pub(crate) fn from_files(error: &FilesError) -> S3Error {
         ErrorKind::PartTooSmall => S3ErrorCode::EntityTooSmall,
         ErrorKind::BadDigest => S3ErrorCode::BadDigest,
         ErrorKind::TooLarge => S3ErrorCode::EntityTooLarge,
-        ErrorKind::Unavailable => S3ErrorCode::ServiceUnavailable,
+        ErrorKind::Unavailable | ErrorKind::Closed => S3ErrorCode::ServiceUnavailable,
         ErrorKind::Overloaded => S3ErrorCode::SlowDown,
         ErrorKind::NoSuchVersion => S3ErrorCode::NoSuchVersion,
         ErrorKind::DeleteMarker => S3ErrorCode::MethodNotAllowed,

@@ -209,6 +209,12 @@ pub enum FilesError {
         /// The file's size.
         size: u64,
     },
+    /// The cluster is a standby, or is being restored.
+    #[error("no writes are taken here: {reason}")]
+    Closed {
+        /// Why, and what to do.
+        reason: String,
+    },
 }
 
 /// The stable kind of a [`FilesError`], for mapping to status codes.
@@ -240,6 +246,7 @@ pub enum ErrorKind {
     Protected,
     QuotaExceeded,
     WrongOffset,
+    Closed,
 }
 
 impl FilesError {
@@ -271,6 +278,7 @@ impl FilesError {
             Self::Protected { .. } => ErrorKind::Protected,
             Self::QuotaExceeded { .. } => ErrorKind::QuotaExceeded,
             Self::WrongOffset { .. } => ErrorKind::WrongOffset,
+            Self::Closed { .. } => ErrorKind::Closed,
         }
     }
 

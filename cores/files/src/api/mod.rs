@@ -1,6 +1,7 @@
 //! What users of files name, ask for and are told: plain values.
 
 mod error;
+pub mod image;
 mod info;
 pub mod limits;
 pub mod lock;

@@ -152,7 +152,7 @@ impl Change<'_> {
     }
 
     /// Notes where records end that begin at this offset.
-    fn add_records(
+    pub(super) fn add_records(
         &mut self,
         records: &mut Vec<RecordRun>,
         offset: u64,

@@ -11,6 +11,7 @@ use onefold_types::{ChunkId, ChunkVersion, NodeId, Term, serialize_after};
 use serde::{Deserialize, Serialize};
 
 use super::records::{ChunkRecord, Content, Extent};
+use crate::api::image::Load;
 use crate::api::{
     Appended, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FilesError, FinishOptions,
     HeaderChanges, Quota, Removal, RemoveTarget, Removed, Setting, Totals, Version, Versioning,
@@ -243,6 +244,7 @@ pub enum Command {
         bucket: String,
         settings: Vec<(Setting, Bytes)>,
     },
+    Load(Load),
 }
 
 /// What a command answers when it was carried out.
@@ -285,6 +287,27 @@ impl Command {
     /// The same command, which keeps the file that it replaces.
     pub fn keeping(self) -> Self {
         Self::Keeping(Box::new(self))
+    }
+
+    /// Whether it changes what users see, so that a namespace which is closed refuses it.
+    pub(crate) fn is_of_user(&self) -> bool {
+        !matches!(
+            self,
+            Self::Allocate { .. }
+                | Self::BeginSeal { .. }
+                | Self::FinishSeal { .. }
+                | Self::AddReplica { .. }
+                | Self::DropReplica { .. }
+                | Self::Touch { .. }
+                | Self::Collect { .. }
+                | Self::Purge { .. }
+                | Self::Reclaim { .. }
+                | Self::Merge { .. }
+                | Self::Relocate { .. }
+                | Self::Settle
+                | Self::Decision { .. }
+                | Self::Load(_)
+        )
     }
 
     /// Whether its answer is surely small: such commands share their way to the leader.

@@ -128,6 +128,11 @@ impl Change<'_> {
         if get_bucket(&self.table, bucket)?.is_some() {
             return Err(FilesError::BucketExists { bucket: bucket.to_owned() }.into());
         }
+        self.add_bucket(bucket)
+    }
+
+    /// Enters an empty bucket under a name that none has.
+    pub(super) fn add_bucket(&mut self, bucket: &str) -> Applied<Reply> {
         if self.counters.buckets >= BUCKETS_MAX {
             return Err(
                 invalid(format!("there are {BUCKETS_MAX} buckets; no more can be had")).into()
@@ -154,12 +159,7 @@ impl Change<'_> {
         if !is_empty || self.has_uploads(record.id)? {
             return Err(FilesError::BucketNotEmpty { bucket: bucket.to_owned() }.into());
         }
-        let settings = KeyRange::prefix(&keys::settings(record.id));
-        let settings: Result<Vec<_>, TableError> =
-            self.table.scan(settings, Order::Ascending).map(|pair| Ok(pair?.0)).collect();
-        for setting in settings? {
-            self.table.delete(setting.to_vec());
-        }
+        self.forget_settings(record.id)?;
         self.counters.buckets -= 1;
         let removed = KeyRange::prefix(&keys::removed_under(record.id, ""));
         if self.table.scan(removed, Order::Ascending).next().transpose()?.is_some() {
@@ -168,6 +168,16 @@ impl Change<'_> {
         self.give_up_empty(&record.tree)?;
         self.forget_bucket(bucket);
         Ok(Reply::Done)
+    }
+
+    pub(super) fn forget_settings(&mut self, bucket: BucketId) -> Applied<()> {
+        let settings = KeyRange::prefix(&keys::settings(bucket));
+        let settings: Result<Vec<_>, TableError> =
+            self.table.scan(settings, Order::Ascending).map(|pair| Ok(pair?.0)).collect();
+        for setting in settings? {
+            self.table.delete(setting.to_vec());
+        }
+        Ok(())
     }
 
     pub(super) fn put_file(

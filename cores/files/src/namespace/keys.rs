@@ -8,6 +8,7 @@
 //! | `C` | chunk | [`ChunkRecord`](super::records::ChunkRecord) |
 //! | `D` | layer, entry name | file, directory, or that a name is gone |
 //! | `E` | layer or run | how many share it, if more than one does |
+//! | `F` | | [`Fence`](super::load::Fence): who may load, and why users' changes are refused |
 //! | `G` | time, chunk | sealed chunks without references, since when |
 //! | `H` | chunk | sealed chunks most of whose bytes no file refers to any more |
 //! | `L` | bucket, key (escaped) | where in `V` the key's null version is |
@@ -34,6 +35,7 @@ use super::records::{BucketId, SharedId, UploadId};
 use crate::api::Setting;
 
 pub(super) const COUNTERS: &[u8] = b"N";
+pub(super) const FENCE: &[u8] = b"F";
 
 fn key(tag: u8, numbers: &[u64], name: &[u8]) -> Vec<u8> {
     let mut key = Vec::with_capacity(1 + 8 * numbers.len() + name.len());

@@ -11,6 +11,7 @@
 //!                   ├─ snapshot second directories with the same content, by layers
 //!                   ├─ versions what was replaced and removed, settings of buckets
 //!                   ├─ uploads  multipart
+//!                   ├─ load     copies of another cluster's buckets
 //!                   └─ chunks   allocate, seal, references, garbage
 //! SpaceView ─▶ query, walk      stat, list, splits: reads, never through the log
 //! ```
@@ -27,8 +28,10 @@ mod chunks;
 mod command;
 mod files;
 mod former;
+mod image;
 mod keys;
 mod layers;
+mod load;
 mod query;
 mod records;
 mod relocate;

@@ -23,6 +23,7 @@ use super::tree::{components, find_directory, find_file, get_bucket, no_such_buc
 use super::uploads::{get_upload, no_such_upload, parts};
 use super::versions::get_version;
 use super::walk::{Found, Walk, after_prefix};
+use crate::api::image::HIDDEN;
 use crate::api::{
     BucketInfo, Condition, FilePath, FilesError, ListEntry, ListPage, ListRequest, PartInfo,
     PartPage, RecordPage, RemovedInfo, Setting, Totals, UploadInfo, UploadPage, Version,
@@ -89,6 +90,7 @@ impl Query<'_> {
             let (key, value) = pair?;
             buckets.push(info(text(key[1..].to_vec())?, &decode("bucket", &value)?));
         }
+        buckets.retain(|bucket| !bucket.name.starts_with(HIDDEN));
         Ok(buckets)
     }
 
@@ -105,6 +107,7 @@ impl Query<'_> {
 
     /// Whether a file may be put there, as far as is known.
     pub fn check_target(&self, path: (&str, &str), condition: &Condition) -> Answer<()> {
+        self.check_open()?;
         Ok(super::files::check_path(self.0, &self.tree(path.0)?, path, condition)?)
     }
 

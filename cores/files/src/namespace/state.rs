@@ -12,8 +12,9 @@ use onefold_types::{Term, Timestamp};
 
 use super::command::{Command, Reply, encode_answer};
 use super::keys;
+use super::load::Fence;
 use super::records::{BucketRecord, Counters, corrupt, decode, encode};
-use super::tree::{get_bucket, no_such_bucket};
+use super::tree::{get_any_bucket, get_bucket, no_such_bucket};
 use crate::api::{FilesError, Removal, Totals};
 
 /// Most bytes of a row's key; the table needs some in front of it.
@@ -54,6 +55,8 @@ pub(super) struct Change<'a> {
     pub(super) counters: Counters,
     /// What becomes of a file that another one replaces in a bucket without versions.
     pub(super) replaced: Removal,
+    /// Whether it copies what another cluster has taken: then no quota refuses it.
+    pub(super) is_loading: bool,
     /// Buckets that the command changes, as they are now, and what they held before.
     buckets: BTreeMap<String, (BucketRecord, Totals)>,
 }
@@ -84,6 +87,14 @@ impl Change<'_> {
         Ok(record)
     }
 
+    /// Lets the command find a bucket even if it is hidden; says whether there is one.
+    pub(super) fn enter_any_bucket(&mut self, bucket: &str) -> Applied<bool> {
+        let Some(record) = get_any_bucket(&self.table, bucket)? else { return Ok(false) };
+        let before = record.used();
+        self.buckets.entry(bucket.to_owned()).or_insert((record, before));
+        Ok(true)
+    }
+
     /// Removes a bucket that holds nothing.
     pub(super) fn forget_bucket(&mut self, bucket: &str) {
         self.buckets.remove(bucket);
@@ -91,7 +102,7 @@ impl Change<'_> {
     }
 
     /// Writes the changed buckets, unless one holds more than it may and more than before.
-    fn settle_buckets(&mut self) -> Applied<()> {
+    pub(super) fn settle_buckets(&mut self) -> Applied<()> {
         for (name, (record, before)) in core::mem::take(&mut self.buckets) {
             let used = record.used();
             let exceeds = |now: u64, before: u64, most: Option<u64>| {
@@ -102,7 +113,7 @@ impl Change<'_> {
                 None => exceeds(used.files, before.files, record.quota.files)
                     .map(|most| format!("{} files of {most}", used.files)),
             };
-            if let Some(reason) = broken {
+            if let Some(reason) = broken.filter(|_| !self.is_loading) {
                 return Err(FilesError::QuotaExceeded { bucket: name, reason }.into());
             }
             self.counters.used = self.counters.used + used - before;
@@ -116,6 +127,9 @@ impl Change<'_> {
     }
 
     fn carry_out(&mut self, command: Command) -> Applied<Reply> {
+        if command.is_of_user() {
+            Fence::read(&self.table)?.check()?;
+        }
         let reply = self.dispatch(command)?;
         self.settle_buckets()?;
         Ok(reply)
@@ -192,6 +206,7 @@ impl Change<'_> {
                 let reason = "the leader that decided this was replaced".to_owned();
                 Err(FilesError::Unavailable { reason }.into())
             }
+            Command::Load(load) => self.load(load),
             Command::Settle => Ok(Reply::Done),
             Command::Relocate { row, moves } => self.relocate(row, moves),
             Command::Append { bucket, key, extents, lengths, options, offset } => {
@@ -233,7 +248,8 @@ pub fn apply(
     let before = counters.clone();
     let (table_now, buckets) = (Overlay::new(&*table), BTreeMap::new());
     let replaced = Removal::Final;
-    let mut change = Change { term, time, table: table_now, counters, replaced, buckets };
+    let mut change =
+        Change { term, time, table: table_now, counters, replaced, is_loading: false, buckets };
     let reply = match change.carry_out(command) {
         Ok(reply) => reply,
         Err(Stop::Refused(error)) => return Ok(Err(error)),

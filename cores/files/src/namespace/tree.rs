@@ -14,6 +14,7 @@ use super::keys;
 use super::layers::{Found, find_entry};
 use super::records::{BucketRecord, Directory, Entry, FileRecord, SharedId, decode};
 use super::state::{Applied, Change};
+use crate::api::image::HIDDEN;
 use crate::api::{FilesError, Totals};
 
 pub(super) fn no_such_bucket(bucket: &str) -> FilesError {
@@ -37,7 +38,15 @@ pub(super) fn components(key: &str) -> (Vec<&str>, &str) {
     }
 }
 
+/// A bucket as users find it.
 pub(super) fn get_bucket(
+    view: &dyn View,
+    bucket: &str,
+) -> Result<Option<BucketRecord>, TableError> {
+    if bucket.starts_with(HIDDEN) { Ok(None) } else { get_any_bucket(view, bucket) }
+}
+
+pub(super) fn get_any_bucket(
     view: &dyn View,
     bucket: &str,
 ) -> Result<Option<BucketRecord>, TableError> {

@@ -35,6 +35,14 @@ pub(crate) struct VersionRecord {
     pub(crate) file: Option<FileRecord>,
 }
 
+impl VersionRecord {
+    /// A file of the tree as it would stand in the list.
+    pub(super) fn of(file: FileRecord) -> Self {
+        let (version, modified) = (file.info.attributes.version(), file.info.modified);
+        Self { version, modified, file: Some(file) }
+    }
+}
+
 /// Where a version is found.
 pub(super) enum Place {
     /// It is the latest, and a file.
@@ -238,8 +246,7 @@ impl Change<'_> {
     /// Moves the file in the tree, if there is one, into the list.
     fn keep_latest(&mut self, bucket: &str, key: &str) -> Applied<()> {
         let Some(file) = self.take_file(bucket, key)? else { return Ok(()) };
-        let (version, modified) = (file.info.attributes.version(), file.info.modified);
-        self.enter_version(bucket, key, &VersionRecord { version, modified, file: Some(file) })
+        self.enter_version(bucket, key, &VersionRecord::of(file))
     }
 
     /// Puts a version on top of the list. A null version gets a sequence above all before it.
@@ -248,6 +255,17 @@ impl Change<'_> {
             Version::Number(number) => number,
             Version::Null => self.next_id(),
         };
+        self.list_version(bucket, key, sequence, record)
+    }
+
+    /// Puts a version into the list, under a sequence that none has.
+    pub(super) fn list_version(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        sequence: u64,
+        record: &VersionRecord,
+    ) -> Applied<()> {
         let of_bucket = self.change_bucket(bucket)?;
         if let Some(file) = &record.file {
             of_bucket.older = of_bucket.older + file.totals();
@@ -280,7 +298,7 @@ impl Change<'_> {
         record.file.map_or(Ok(()), |file| self.give_up_file(&file))
     }
 
-    fn forget_listed(
+    pub(super) fn forget_listed(
         &mut self,
         bucket: &str,
         key: &str,

@@ -152,6 +152,12 @@ pub enum KvError {
     /// effect.
     #[error(transparent)]
     Auth(#[from] AuthError),
+    /// The cluster is a standby, or is being restored. The request had no effect.
+    #[error("no writes are taken here: {reason}")]
+    Closed {
+        /// Why, and what to do.
+        reason: String,
+    },
 }
 
 impl KvError {

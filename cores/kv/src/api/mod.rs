@@ -6,6 +6,7 @@
 mod auth;
 mod error;
 mod hash;
+mod image;
 mod import;
 mod lease;
 pub mod limits;
@@ -23,6 +24,7 @@ pub use auth::{
 };
 pub use error::KvError;
 pub use hash::{HashResponse, HashScope};
+pub use image::{Closure, Line, Load, LoadStep, StoreEntry, StoreHead};
 pub use import::{ImportBegin, ImportId, ImportProgress, ImportRecord, ImportResponse, ImportStep};
 pub use lease::{
     LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse, LeaseRevokeResponse,

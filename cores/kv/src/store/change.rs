@@ -10,7 +10,7 @@ use super::command::{Answer, Command};
 use crate::{
     Caller, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse, Header,
     ImportResponse, ImportStep, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
-    LeaseRevokeResponse, PutRequest, PutResponse, TxnRequest, TxnResponse,
+    LeaseRevokeResponse, Load, PutRequest, PutResponse, TxnRequest, TxnResponse,
 };
 
 /// A client's request that goes through the log. Only this crate can implement it.
@@ -174,6 +174,20 @@ impl Change for ImportStep {
     fn response(answer: Answer) -> Result<Self::Response, KvError> {
         let Answer::Import(response) = answer else { return Err(misfit(&answer)) };
         Ok(response)
+    }
+}
+
+impl Change for Load {
+    /// Whether the step need not be repeated.
+    type Response = bool;
+
+    fn command(self) -> Command {
+        Command::Load(self)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        let Answer::Load { is_done } = answer else { return Err(misfit(&answer)) };
+        Ok(is_done)
     }
 }
 

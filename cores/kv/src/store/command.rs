@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::auth::change::AuthCommand;
 use crate::{
     Caller, CompactResponse, DeleteRangeRequest, DeleteRangeResponse, Header, ImportResponse,
-    ImportStep, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId, LeaseRevokeResponse,
+    ImportStep, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId, LeaseRevokeResponse, Load,
     PutRequest, PutResponse, TxnRequest, TxnResponse,
 };
 
@@ -73,6 +73,8 @@ pub enum Command {
     },
     /// Changes users, roles or the switch.
     Auth(AuthCommand),
+    /// Takes a step of a load.
+    Load(Load),
 }
 
 /// Which history is kept.
@@ -117,6 +119,10 @@ pub enum Answer {
     /// A lease that is to end had more keys than one revision deletes. It exists, and the command is
     /// to be repeated.
     LeaseGoesOn,
+    /// Whether the step need not be repeated.
+    Load {
+        is_done: bool,
+    },
 }
 
 impl Answer {
@@ -148,6 +154,7 @@ impl Answer {
             | Self::SetQuota
             | Self::Retain
             | Self::LeaseGoesOn
+            | Self::Load { .. }
             | Self::LeaseCheckpoint => None,
         }
     }

@@ -89,19 +89,20 @@ impl Export {
     pub fn events(&self) -> impl Iterator<Item = Result<(u32, Event), KvError>> + '_ {
         let from = EventId { revision: self.state.compacted, sub: 0 };
         let scan = self.view.scan(keys::events(from, self.state.revision), Default::default());
-        scan.filter_map(|pair| self.event(pair).transpose())
+        scan.filter_map(|pair| event(&self.view, pair).transpose())
             .map(|event| event.map_err(KvError::from))
     }
+}
 
-    fn event(
-        &self,
-        pair: Result<(bytes::Bytes, bytes::Bytes), TableError>,
-    ) -> Result<Option<(u32, Event)>, TableError> {
-        let (key, stored) = pair?;
-        let EventId { revision, sub } =
-            keys::event_id(&key).ok_or_else(|| damaged("an event's key"))?;
-        let logged = decode_logged(stored)?;
-        let event = history::restore(&self.view, revision, &logged, false)?;
-        Ok(event.map(|event| (sub, event)))
-    }
+/// The event that a row of the log of events stands for, and the number of its operation.
+pub(super) fn event(
+    view: &dyn View,
+    pair: Result<(bytes::Bytes, bytes::Bytes), TableError>,
+) -> Result<Option<(u32, Event)>, TableError> {
+    let (key, stored) = pair?;
+    let EventId { revision, sub } =
+        keys::event_id(&key).ok_or_else(|| damaged("an event's key"))?;
+    let logged = decode_logged(stored)?;
+    let event = history::restore(view, revision, &logged, false)?;
+    Ok(event.map(|event| (sub, event)))
 }

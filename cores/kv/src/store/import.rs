@@ -27,6 +27,9 @@ use crate::{
 /// The largest revision that an import may end at: room for as many to come.
 const REVISION_MAX: Revision = Revision(i64::MAX.cast_unsigned() / 2);
 
+/// Names the adding of revisions to a store; no file has this digest.
+const GOES_ON: ImportId = [0; 32];
+
 /// An import that has begun and not ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Import {
@@ -50,7 +53,12 @@ impl Import {
         if has_lease || state.revision != nothing.revision || state.compacted != nothing.compacted {
             return Err(refused("the keyspace is not empty; import into a new one"));
         }
-        let is_sound = nothing.revision <= begin.revision
+        Self::new(begin)
+    }
+
+    /// One that has written nothing yet.
+    pub(crate) fn new(begin: ImportBegin) -> Result<Self, StoreError> {
+        let is_sound = State::default().revision <= begin.revision
             && begin.compacted <= begin.revision
             && begin.revision <= REVISION_MAX;
         if !is_sound {
@@ -85,15 +93,7 @@ impl Import {
             return Err(refused("leases come before records; import with one program only"));
         }
         for (lease, ttl_seconds) in leases {
-            if !lease.is_some() || *ttl_seconds > LEASE_TTL_SECONDS_MAX {
-                return Err(refused("it has a lease that cannot exist; use another copy"));
-            }
-            let ttl_seconds = (*ttl_seconds).max(LEASE_TTL_SECONDS_MIN);
-            let stored = stored::encode_lease(StoredLease { ttl_seconds, left_seconds: 0 });
-            if lease::ttl_seconds(table, *lease)?.is_none() {
-                usage.live_bytes += stored::lease_bytes();
-            }
-            table.put(keys::lease(*lease), stored);
+            grant(table, usage, *lease, *ttl_seconds)?;
         }
         self.progress.leases += leases.len() as u64;
         Ok(())
@@ -126,9 +126,71 @@ impl Import {
     ) -> Result<State, StoreError> {
         self.expect(id, expected.records, self.progress.records)?;
         self.expect(id, expected.leases, self.progress.leases)?;
+        self.end_at(state, self.begin.revision)
+    }
+
+    /// The same for who does not count, and knows the revision.
+    pub(crate) fn end_at(&self, state: &State, at: Revision) -> Result<State, StoreError> {
         let ImportBegin { revision, compacted, .. } = self.begin;
+        if self.is_aborted || at != revision {
+            return Err(refused("it has not begun here, or another one has"));
+        }
         let (swept, sweep_from) = (compacted, (compacted, 0));
         Ok(State { revision, compacted, swept, sweep_from, ..state.clone() })
+    }
+
+    /// One that adds revisions to a store.
+    pub(crate) fn going_on(state: &State) -> Self {
+        let begin = ImportBegin { id: GOES_ON, revision: REVISION_MAX, compacted: state.compacted };
+        let (progress, last) = (ImportProgress::default(), (state.revision, u32::MAX));
+        Self { begin, progress, last, is_aborted: false }
+    }
+
+    /// Whether it [adds revisions](Self::going_on) to what was there.
+    pub(crate) fn goes_on(&self) -> bool {
+        self.begin.id == GOES_ON
+    }
+
+    /// That of the last record.
+    pub(crate) fn last_revision(&self) -> Revision {
+        self.last.0
+    }
+
+    /// Writes a version from before the compacted revision, unless it is there. These come first, in any order.
+    pub(crate) fn settle(
+        &mut self,
+        table: &mut Overlay<'_>,
+        usage: &mut Usage,
+        kv: &KeyValue,
+    ) -> Result<Option<Event>, StoreError> {
+        if self.is_aborted || kv.mod_revision >= self.begin.compacted {
+            return Err(refused("its records are out of order; use another copy"));
+        }
+        check::put(&PutRequest::new(kv.key.clone(), Bytes::new()))?;
+        if self.progress_has_last() || versions::current(table, &kv.key)?.is_some() {
+            return Ok(None);
+        }
+        let record = ImportRecord { sub: 0, kv: kv.clone(), is_deletion: false };
+        let event = self.record(table, usage, &record)?;
+        self.last = (Revision::ZERO, 0);
+        Ok(event)
+    }
+
+    /// Writes a record, unless it is there.
+    pub(crate) fn record_once(
+        &mut self,
+        table: &mut Overlay<'_>,
+        usage: &mut Usage,
+        record: &ImportRecord,
+    ) -> Result<Option<Event>, StoreError> {
+        let revision = record.kv.mod_revision;
+        if self.is_aborted || self.goes_on() && revision > self.last.0.next() {
+            return Err(refused("revisions are missing; use another copy"));
+        }
+        if (revision, record.sub) <= self.last {
+            return Ok(None);
+        }
+        self.record(table, usage, record)
     }
 
     /// Removes at most so many entries of the table. True once nothing is left.
@@ -224,6 +286,27 @@ impl Import {
     fn progress_has_last(&self) -> bool {
         self.last.0 != Revision::ZERO
     }
+}
+
+/// Writes a lease.
+pub(crate) fn grant(
+    table: &mut Overlay<'_>,
+    usage: &mut Usage,
+    lease: LeaseId,
+    ttl_seconds: i64,
+) -> Result<(), StoreError> {
+    if !lease.is_some() || ttl_seconds > LEASE_TTL_SECONDS_MAX {
+        return Err(refused("it has a lease that cannot exist; use another copy"));
+    }
+    let ttl_seconds = ttl_seconds.max(LEASE_TTL_SECONDS_MIN);
+    if lease::find(table, lease)?.is_none() {
+        usage.live_bytes += stored::lease_bytes();
+    }
+    table.put(
+        keys::lease(lease),
+        stored::encode_lease(StoredLease { ttl_seconds, left_seconds: 0 }),
+    );
+    Ok(())
 }
 
 /// Whether a record is what a store would have written after this version of its key.

@@ -10,6 +10,7 @@
 //! k <lease> <key>            a key attached to a lease
 //! n <key>                    how many keys there are from this one on, up to the next such record
 //! t                          when the store was at which revision
+//! f                          who may load the store, and whose history it has
 //! am                         the switch of authentication
 //! au <name>                  a user
 //! ar <name>                  a role
@@ -34,6 +35,12 @@ pub(crate) const STATE: &[u8] = b"s";
 
 /// The key of the samples of time.
 pub(crate) const SAMPLES: &[u8] = b"t";
+
+/// The key of the fence.
+pub(crate) const FENCE: &[u8] = b"f";
+
+/// What the keys of the switch, of users and of roles begin with.
+pub(crate) const ACCOUNTS: &[u8] = b"a";
 
 /// The key of the switch of authentication.
 pub(crate) const AUTH_SWITCH: &[u8] = b"am";

@@ -14,6 +14,7 @@ use super::command::{Answer, Command, Outcome, encode_outcome};
 use super::counts::Blocks;
 use super::error::{StoreError, split};
 use super::import::Import;
+use super::load::Fence;
 use super::observer::{LeaseChange, Observer, Position, RevisionEvents, Round};
 use super::state::State;
 use super::stored::{self, StoredLease};
@@ -34,16 +35,18 @@ const REVOKED_KEYS_MAX: usize = if cfg!(test) { 20 } else { 100_000 };
 pub struct KvStore {
     observer: Box<dyn Observer>,
     /// The same as the table's record.
-    state: State,
+    pub(super) state: State,
     /// The import that fills the store; until its end nothing else is done.
-    import: Option<Import>,
-    blocks: Blocks,
+    pub(super) import: Option<Import>,
+    pub(super) blocks: Blocks,
     /// The same as the table's records.
-    auth: AuthState,
+    pub(super) auth: AuthState,
+    /// The same as the table's record.
+    pub(super) fence: Fence,
     /// What the commands since the last commit changed.
-    round: Round,
+    pub(super) round: Round,
     /// Where the store stood when an import ended since the last commit.
-    imported: Option<Position>,
+    pub(super) imported: Option<Position>,
 }
 
 impl KvStore {
@@ -55,6 +58,7 @@ impl KvStore {
             blocks: Blocks::default(),
             import: None,
             auth: AuthState::default(),
+            fence: Fence::default(),
             round: Round::default(),
             imported: None,
         }
@@ -81,8 +85,11 @@ impl KvStore {
         time: Timestamp,
         command: Command,
     ) -> Result<Answer, StoreError> {
-        let goes_on_during_import =
-            matches!(command, Command::Import(_) | Command::Lead(_) | Command::SetQuota { .. });
+        self.fence.check(&command)?;
+        let goes_on_during_import = matches!(
+            command,
+            Command::Import(_) | Command::Load(_) | Command::Lead(_) | Command::SetQuota { .. }
+        );
         if self.import.is_some() && !goes_on_during_import {
             return Err(KvError::Importing.into());
         }
@@ -148,6 +155,7 @@ impl KvStore {
                 Ok(Answer::LeaseCheckpoint)
             }
             Command::Auth(change) => self.change_auth(table, change),
+            Command::Load(load) => Ok(Answer::Load { is_done: self.load(table, load)? }),
         }
     }
 
@@ -233,7 +241,11 @@ impl KvStore {
         Ok(Answer::DeleteRange(response))
     }
 
-    fn txn(&mut self, table: &mut Overlay<'_>, request: &TxnRequest) -> Result<Answer, StoreError> {
+    pub(super) fn txn(
+        &mut self,
+        table: &mut Overlay<'_>,
+        request: &TxnRequest,
+    ) -> Result<Answer, StoreError> {
         check::txn(request)?;
         let plan = Plan::new(table, request)?;
         txn::check(table, &self.state, request, &plan)?;
@@ -292,6 +304,9 @@ impl KvStore {
         let mut writer = Writer::new(&mut scratch, &self.state);
         let response = write(&mut writer)?;
         let written = writer.finish();
+        if self.fence.closure.is_some() {
+            written.events.iter().try_for_each(|event| self.fence.check_key(&event.kv.key))?;
+        }
         let changes = scratch.into_changes();
         table.extend(changes);
         self.commit(table, written)?;
@@ -327,17 +342,18 @@ impl KvStore {
         Ok(())
     }
 
-    fn save(&self, table: &mut Overlay<'_>) {
+    pub(super) fn save(&self, table: &mut Overlay<'_>) {
         table.put(keys::STATE, self.state.encode(self.import.as_ref()));
     }
 
-    fn position(&self) -> Position {
+    pub(super) fn position(&self) -> Position {
         Position {
             revision: self.state.revision,
             compacted: self.state.compacted,
             sweep_is_due: self.state.sweep_is_due(),
             quota_bytes: self.state.usage.quota_bytes,
             is_full: self.state.usage.is_full,
+            is_closed: self.fence.is_shut(),
         }
     }
 
@@ -368,6 +384,7 @@ impl StateMachine for KvStore {
     fn restored(&mut self, view: &SpaceView) -> Result<(), TableError> {
         (self.state, self.import) = State::read_with_import(view)?;
         self.auth = AuthState::read(view)?;
+        self.fence = Fence::read(view)?;
         self.imported = None;
         self.blocks.clear();
         self.round = Round::default();

@@ -47,6 +47,8 @@ pub struct Position {
     pub quota_bytes: u64,
     /// Whether growth is refused.
     pub is_full: bool,
+    /// Whether all writes are refused, and no lease ends.
+    pub is_closed: bool,
 }
 
 /// What a round of commands changed, once readers can see it.

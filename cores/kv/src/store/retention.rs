@@ -60,7 +60,7 @@ fn oldest_kept(samples: &mut Samples, revision: Revision, millis: u64, now: Time
     oldest.map_or(Revision::ZERO, |(_, revision)| *revision)
 }
 
-fn read(view: &dyn View) -> Result<Samples, TableError> {
+pub(super) fn read(view: &dyn View) -> Result<Samples, TableError> {
     let Some(stored) = view.get(keys::SAMPLES)? else { return Ok(Vec::new()) };
     postcard::from_bytes(&stored).map_err(|_| damaged("the samples of time"))
 }

@@ -20,6 +20,7 @@ mod file_commands;
 mod first_steps;
 mod growing_files;
 mod hostile;
+mod images;
 mod jobs;
 mod keeping_whole;
 mod keyspace_users;

@@ -43,8 +43,12 @@ impl LocalFiles {
         Err(refused.expect("at least one attempt is made"))
     }
 
-    /// Has bytes on disk. Until a file refers to them, they stay for as long as garbage does.
-    async fn store(&self, bytes: Bytes) -> Result<Vec<Extent>, FilesError> {
+    /// Stores bytes that no file refers to yet. They stay for the time of grace, or while they are
+    /// [kept](Self::keep).
+    ///
+    /// # Errors
+    /// When too few nodes take them.
+    pub async fn store(&self, bytes: Bytes) -> Result<Vec<Extent>, FilesError> {
         let mut pieces = PieceWriter::new(self.pool.clone(), &self.held);
         pieces.submit_all(bytes).await?;
         Ok(pieces.settle().await?.extents)

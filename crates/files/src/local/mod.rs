@@ -2,6 +2,7 @@
 
 mod compact;
 mod files;
+mod image;
 mod in_place;
 mod node;
 

@@ -22,6 +22,11 @@ impl LocalKv {
         id: LeaseId,
     ) -> Result<LeaseKeepAliveResponse, KvError> {
         let (term, view) = self.lead_here().await?;
+        if self.inner.shared.position().is_closed {
+            // The site that takes writes would not hear of it, and end the lease all the same.
+            let reason = "leases are renewed at the site that takes them".to_owned();
+            return Err(KvError::Closed { reason });
+        }
         let header = Status.ask_as(&view, &self.asker())?.header;
         let found = self.inner.shared.book().renew(term, id, self.inner.shared.now());
         let ttl = match found {

@@ -61,6 +61,9 @@ async fn lead(group: &Group, shared: &Shared, term: Term) {
     let mut clock = Clock { last: Instant::now() };
     loop {
         clock.tick(group, shared).await;
+        if shared.position().is_closed {
+            continue;
+        }
         let due = shared.book().due(shared.now(), EXPIRIES_PER_TICK_MAX);
         for id in due {
             clock.tick_during(group, shared, expire(group, shared, id, term)).await;

@@ -35,7 +35,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::{AbortHandle, JoinHandle, spawn_blocking};
 
 use crate::limits::REQUEST_TIMEOUT;
-use crate::{Caller, KvError, KvOptions, StatusResponse};
+use crate::{Caller, KvError, KvOptions, Load, StatusResponse};
 use auth::{Hasher, Uses};
 use errors::from_propose;
 use feed::Shared;
@@ -154,6 +154,14 @@ impl LocalKv {
     /// When the table fails.
     pub fn status_here(&self) -> Result<StatusResponse, KvError> {
         Status.ask_as(&self.inner.group.view(), &self.asker())
+    }
+
+    /// Takes a step of a load, once for this tag. False if it is to be repeated.
+    ///
+    /// # Errors
+    /// When it is refused, or the group does not answer.
+    pub async fn load(&self, load: Load, tag: SessionTag) -> Result<bool, KvError> {
+        self.for_caller(Caller::Trusted, Some(tag)).write(load).await
     }
 
     /// The same keyspace for this caller; with a session, for one request only.

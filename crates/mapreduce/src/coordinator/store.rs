@@ -67,6 +67,8 @@ fn is_transient(error: &KvError) -> bool {
 pub(super) fn failed(error: KvError) -> MapReduceError {
     if is_transient(&error) {
         MapReduceError::unavailable(error)
+    } else if let KvError::Closed { .. } = error {
+        MapReduceError::Invalid { reason: error.to_string() }
     } else {
         MapReduceError::internal(error)
     }

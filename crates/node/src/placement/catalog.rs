@@ -17,28 +17,34 @@ use tokio::time::timeout;
 
 use crate::admin;
 use crate::following::records::RecordsError;
+use crate::image::refuse_if_closed;
 use crate::node::Node;
 use crate::placement::look;
 
 /// How long the answer waits for a new keyspace to serve.
 const CREATION_WAIT: Duration = Duration::from_secs(5);
 
-type CatalogError = RecordsError<Refused>;
+pub(crate) type CatalogError = RecordsError<Refused>;
 
 /// Enters the methods into the node's router.
 pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
-    router.answer(CreateKeyspace, node, async |node, new| Ok(create(&node, new).await?));
+    router.answer(CreateKeyspace, node, async |node, new| {
+        refuse_if_closed(&node)?;
+        Ok(create(&node, new).await?)
+    });
     router.answer(DeleteKeyspace, node, async |node, name| {
+        refuse_if_closed(&node)?;
         Ok(node.catalog.change(|catalog| change::delete(catalog, &name)).await?)
     });
     router.answer(SetKeyspace, node, async |node, wanted| {
+        refuse_if_closed(&node)?;
         Ok(node.catalog.change(|catalog| change::set_limits(catalog, &wanted)).await?)
     });
     router.answer(ListKeyspaces, node, async |node, ()| Ok(list(&node).await?));
     router.answer(FindKeyspace, node, async |node, name| Ok(find(&node, &name).await?));
 }
 
-async fn create(node: &Node, new: NewKeyspace) -> Result<KeyspaceInfo, CatalogError> {
+pub(crate) async fn create(node: &Node, new: NewKeyspace) -> Result<KeyspaceInfo, CatalogError> {
     change::check_name(&new.name).map_err(CatalogError::Refused)?;
     let (world, statuses) = look(node).await;
     if let Some(port) = new.port {

@@ -32,7 +32,7 @@ use crate::process::listening::{Listeners, listen, listen_for_peers};
 use crate::process::open_files::OpenFiles;
 use crate::process::tasks::Tasks;
 use crate::security::{self, Security};
-use crate::{admin, following, joining, placement, registry, upgrade};
+use crate::{admin, following, image, joining, placement, registry, upgrade};
 
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -166,6 +166,7 @@ fn router(node: &Arc<Node>, tasks: &Tasks, life: &Life) -> Router {
     admin::register(node, &mut router);
     security::register(node, &mut router);
     upgrade::register(node, &mut router);
+    image::register(node, &mut router);
     tasks.register(life, &mut router);
     router
 }
@@ -188,7 +189,8 @@ fn serve_clients(node: &Node, listeners: Listeners, tasks: &mut Tasks) {
     });
     tasks.stopping_itself("the removal of what expired", |node, stop| {
         let files = node.files.files();
-        onefold_s3::expire(Arc::new(files.clone()), move || files.leads(), stop).map(Ok)
+        let is_due = move || node.files.files().leads() && image::refuse_if_closed(&node).is_ok();
+        onefold_s3::expire(Arc::new(files), is_due, stop).map(Ok)
     });
     tasks.for_clients("serving the keyspaces", |node, until| {
         following::catalog::obey(node, until).map(Ok)
@@ -212,6 +214,7 @@ fn follow_cluster(tasks: &mut Tasks) {
         joining::greeting::greet(&node).await
     });
     tasks.endless("following the level", async |node| upgrade::follow(&node).await);
+    tasks.endless("tending images", async |node| image::tend(&node).await);
     tasks.endless("the controller", async |node| placement::controller::run(&node).await);
 }
 

@@ -97,6 +97,7 @@ impl Node {
             services,
             refuses_clients: false.into(),
             addresses: Default::default(),
+            pins: Default::default(),
             moves: Default::default(),
             served: Default::default(),
             ports: Default::default(),

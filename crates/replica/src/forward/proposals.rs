@@ -282,6 +282,7 @@ pub(crate) async fn answer(
         group,
         reason: "the lengths of the commands do not fit their bytes".to_owned(),
     })?;
+    cell.pauses.pass().await;
     let mut proposals = Vec::with_capacity(commands.len());
     let mut waiting = Vec::with_capacity(commands.len());
     for (item, command) in request.items.iter().zip(&commands) {

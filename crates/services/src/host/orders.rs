@@ -81,10 +81,7 @@ async fn change(member: &Member, number: u64, operation: Operation) -> Outcome {
     match guarded(member, number, operation).await {
         Ok(is_done) => (None, !is_done),
         Err(error) => {
-            let may_pass = matches!(
-                error,
-                KvError::TimedOut { .. } | KvError::Unavailable { .. } | KvError::Overloaded { .. }
-            );
+            let may_pass = error.is_worth_another_try() || matches!(error, KvError::Closed { .. });
             (Some(error.to_string()), may_pass)
         }
     }
@@ -124,8 +121,12 @@ fn file(outcome: Result<(), FilesError>) -> Outcome {
     match outcome {
         Ok(()) => (None, false),
         Err(error) => {
-            let may_pass =
-                matches!(error, FilesError::Unavailable { .. } | FilesError::Unknown { .. });
+            let may_pass = matches!(
+                error,
+                FilesError::Unavailable { .. }
+                    | FilesError::Unknown { .. }
+                    | FilesError::Closed { .. }
+            );
             (Some(error.to_string()), may_pass)
         }
     }

@@ -3,6 +3,7 @@
 
 mod books;
 mod flat;
+mod load;
 mod model;
 mod steps;
 

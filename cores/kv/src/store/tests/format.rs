@@ -4,7 +4,7 @@ use super::*;
 use crate::leader::Duty;
 use crate::store::Revoke;
 use crate::store::command::Retention;
-use crate::{AuthChange, CompactRequest, ImportStep, LeaseGrantRequest, LeaseId};
+use crate::{AuthChange, CompactRequest, ImportStep, LeaseGrantRequest, LeaseId, Load, LoadStep};
 
 #[test]
 fn every_command_keeps_its_bytes() {
@@ -24,6 +24,7 @@ fn every_command_keeps_its_bytes() {
         (Command::Retain(Retention::Revisions(7)).encode(), &[1, 11, 1, 7]),
         (Duty::checkpoint(term, vec![(id, 3)]).encode(), &[1, 12, 9, 1, 2, 6]),
         (AuthChange::Disable.prepared(None, [0; 32]).encode(), &[1, 13, 1]),
+        (Load { epoch: 7, step: LoadStep::Open(9) }.encode(), &[1, 14, 7, 1, 9]),
         (Revoke(id).encode_for(&Caller::Anonymous), &[2, 1, 6, 2]),
     ];
     for (encoded, expected) in pinned {

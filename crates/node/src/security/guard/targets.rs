@@ -3,6 +3,7 @@
 use onefold_admin::*;
 use onefold_files::Request;
 use onefold_files::methods::Call;
+use onefold_image::methods::{Claim as ClaimLoad, Take};
 use onefold_kv::AuthChange;
 use onefold_kv::methods::ChangeAuth;
 use onefold_mapreduce::methods::{CancelMethod, SubmitMethod};
@@ -50,6 +51,8 @@ pub(super) fn of(call: &HeldCall) -> Option<Value> {
         UpgradeService(name) => name,
         MoveService(name) => name,
         RemoveService(name) => name,
+        Take(is_routine) => (!is_routine).then_some(())?,
+        ClaimLoad(()) => (),
     }
 }
 

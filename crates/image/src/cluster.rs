@@ -1,0 +1,63 @@
+//! The way to a cluster.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use onefold_kv::RemoteKv;
+use onefold_transport::{AnyNode, Attempts, Class, Method, Persistence, RemoteCode};
+use onefold_types::GroupId;
+
+use crate::ImageError;
+
+/// How long one node may take for one call.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long nodes are asked that cannot answer now: elections are over by then.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// A cluster, seen by an administrator or by one of its nodes. Cheap to clone.
+#[derive(Clone)]
+pub struct Cluster {
+    nodes: AnyNode,
+    system: RemoteKv,
+}
+
+impl Cluster {
+    /// The one of these nodes.
+    pub fn new(nodes: AnyNode) -> Self {
+        let system =
+            RemoteKv::new(nodes.peers().clone(), GroupId::SYSTEM, nodes.addresses().to_vec());
+        Self { nodes, system }
+    }
+
+    /// The keyspace of its own records.
+    pub fn system(&self) -> &RemoteKv {
+        &self.system
+    }
+
+    /// Asks one node after the other. The request must be harmless to repeat.
+    ///
+    /// # Errors
+    /// When it is refused, or no node answers.
+    pub async fn ask<M: Method>(&self, request: &M::Request) -> Result<M::Response, ImageError> {
+        Ok(self.call::<M>(Class::Call, request, Bytes::new()).await?.0)
+    }
+
+    pub(crate) async fn call<M: Method>(
+        &self,
+        class: Class,
+        request: &M::Request,
+        body: Bytes,
+    ) -> Result<(M::Response, Bytes), ImageError> {
+        let attempts = Attempts {
+            class,
+            timeout: CALL_TIMEOUT,
+            persistence: Persistence::AtLeast { rounds: 2, time: PATIENCE },
+            is_final: |error| {
+                !matches!(error.code, RemoteCode::Unavailable | RemoteCode::Overloaded)
+            },
+        };
+        let reply = self.nodes.call::<M>(request, body, attempts).await?;
+        Ok((reply.response, reply.body))
+    }
+}

@@ -1,0 +1,49 @@
+//! Why an image is not taken, read or loaded.
+
+use onefold_kv::KvError;
+use onefold_transport::{CallError, RemoteCode};
+
+/// Why an image is not taken, read or loaded.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ImageError {
+    /// Where a stored image lies cannot be read.
+    #[error("{0}")]
+    Source(String),
+    /// It is not as any cluster gave it.
+    #[error("the image is damaged: {0}; use another copy")]
+    Damaged(String),
+    /// Asking again changes nothing.
+    #[error("{0}")]
+    Refused(String),
+    /// A node that held it went away. A new one can be taken.
+    #[error("the image is lost: {0}; begin again")]
+    Lost(String),
+    /// A cluster does not answer. A load goes on when it is run again.
+    #[error("{0}")]
+    Cluster(String),
+}
+
+impl From<CallError> for ImageError {
+    fn from(error: CallError) -> Self {
+        match error.remote_code() {
+            Some(RemoteCode::Unsupported) => Self::Refused(
+                "a node runs a release without backups and standbys; upgrade all nodes".to_owned(),
+            ),
+            Some(RemoteCode::Stale) => Self::Lost(error.to_string()),
+            None
+            | Some(
+                RemoteCode::Unavailable | RemoteCode::Overloaded | RemoteCode::DeadlineExceeded,
+            ) => Self::Cluster(error.to_string()),
+            Some(_) => Self::Refused(error.to_string()),
+        }
+    }
+}
+
+impl From<KvError> for ImageError {
+    fn from(error: KvError) -> Self {
+        match error.is_worth_another_try() {
+            true => Self::Cluster(error.to_string()),
+            false => Self::Refused(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! An image: all that a cluster holds for its users, at one moment. Backups and standbys are made of it.
+//!
+//! ```text
+//! Image::take ─▶ Source ─┬─ manifest   which keyspaces and buckets there are
+//!                        ├─ pages      of each part: records, a keyspace, a bucket
+//!                        └─ blobs      the bytes of files, under names that never mean other bytes
+//!
+//! Source, and the target's own Image ─▶ plan ─▶ steps ─▶ Loader ─▶ the target's logs
+//! ```
+//!
+//! Loading is comparing: what the target has already is not copied. So a load that was interrupted is simply run
+//! again, and a standby is a load that is run again and again. Everything here is a client of the cluster;
+//! `onefold-node` answers the [`methods`].
+//!
+//! This room must never let a part that is half loaded be read, nor take a step for a loader that another one has
+//! replaced.
+
+mod cluster;
+mod copier;
+mod error;
+mod loader;
+mod manifest;
+pub mod methods;
+pub mod pages;
+mod plan;
+pub mod records;
+mod restore;
+mod take;
+
+pub use cluster::Cluster;
+pub use copier::Copier;
+pub use error::ImageError;
+pub use loader::{Loader, Sink, Step};
+pub use manifest::{Blob, FORMAT, KeyspaceImage, Manifest, Part, Source};
+pub use onefold_files::image::BucketImage;
+pub use pages::{PAGE_BYTES_MAX, blobs};
+pub use plan::Plan;
+pub use restore::{At, LoadOptions, Loaded, Selection, discard_unfinished, load};
+pub use take::Image;
+
+/// The name of the keyspace that every cluster has.
+pub const DEFAULT_KEYSPACE: &str = "default";

@@ -1,0 +1,152 @@
+//! What an image is made of.
+
+use std::fmt;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use onefold_admin::KeyspaceLimits;
+use onefold_files::Extent;
+use onefold_files::image::BucketImage;
+use onefold_kv::StoreHead;
+use onefold_types::{ChunkId, ClusterId, Revision, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::ImageError;
+
+/// The format of manifests and pages that this version writes and reads.
+pub const FORMAT: u32 = 1;
+
+/// An image, wherever it is.
+#[async_trait]
+pub trait Source: Send + Sync {
+    /// What it has.
+    fn manifest(&self) -> &Manifest;
+
+    /// The pages of a part in their order, byte for byte as the cluster gave them.
+    fn pages(&self, part: &Part) -> BoxStream<'_, Result<Bytes, ImageError>>;
+
+    /// The same of a keyspace, for who has its revisions up to this one: those may be left out.
+    fn pages_since(
+        &self,
+        part: &Part,
+        revision: Revision,
+    ) -> BoxStream<'_, Result<Bytes, ImageError>> {
+        let _ = revision;
+        self.pages(part)
+    }
+
+    /// Exactly the bytes of a blob.
+    async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError>;
+}
+
+/// What an image has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    /// See [`FORMAT`].
+    pub format: u32,
+    /// Whose it is.
+    pub cluster: ClusterId,
+    /// It has all that was acknowledged before this time, by the clock of one of the nodes.
+    pub taken: Timestamp,
+    /// The default one first, the others by name.
+    pub keyspaces: Vec<KeyspaceImage>,
+    /// By name.
+    pub buckets: Vec<BucketImage>,
+    /// The last number that was given to a version or an ETag.
+    pub last_number: u64,
+}
+
+impl Manifest {
+    /// All its parts.
+    pub fn parts(&self) -> Vec<Part> {
+        let keyspaces = self.keyspaces.iter().map(|it| Part::Keyspace(it.name.clone()));
+        let buckets = self.buckets.iter().map(|it| Part::Bucket(it.name.clone()));
+        [Part::Records].into_iter().chain(keyspaces).chain(buckets).collect()
+    }
+
+    /// The keyspace of this name.
+    pub fn keyspace(&self, name: &str) -> Option<&KeyspaceImage> {
+        self.keyspaces.iter().find(|it| it.name == name)
+    }
+
+    /// The bucket of this name.
+    pub fn bucket(&self, name: &str) -> Option<&BucketImage> {
+        let place = self.buckets.binary_search_by(|it| it.name.as_str().cmp(name));
+        place.ok().map(|place| &self.buckets[place])
+    }
+
+    /// Refuses one that this version cannot read.
+    ///
+    /// # Errors
+    /// When it has another format.
+    pub fn check(&self) -> Result<(), ImageError> {
+        if self.format == FORMAT {
+            return Ok(());
+        }
+        Err(ImageError::Refused(format!(
+            "the image has format {}, and this release reads {FORMAT}; use the release that made it",
+            self.format
+        )))
+    }
+}
+
+/// A keyspace in an image.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyspaceImage {
+    /// Its name.
+    pub name: String,
+    /// Its own port.
+    pub port: Option<u16>,
+    /// What was chosen to bound it.
+    pub limits: KeyspaceLimits,
+    /// How it stands.
+    pub head: StoreHead,
+}
+
+/// A part of an image, which is read in pages.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Part {
+    /// Users and their rights, access keys, jobs and services.
+    Records,
+    /// A keyspace with its history, leases and users.
+    Keyspace(String),
+    /// A bucket's settings, files and versions. The bytes of all but the smallest are blobs.
+    Bucket(String),
+}
+
+impl fmt::Display for Part {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Records => f.write_str("the records"),
+            Self::Keyspace(name) => write!(f, "the keyspace {name:?}"),
+            Self::Bucket(name) => write!(f, "the bucket {name:?}"),
+        }
+    }
+}
+
+/// At most 1 MiB of a file. Within one cluster it names the same bytes for ever.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Blob {
+    /// The chunk that it lies in.
+    pub chunk: u64,
+    /// Where it begins there.
+    pub offset: u32,
+    /// Its bytes.
+    pub length: u32,
+}
+
+impl Blob {
+    /// Those that an extent is cut into; none for zeros.
+    pub fn all_of(extent: Extent) -> impl Iterator<Item = Self> + Send {
+        let extents = if extent.is_zeros() { Vec::new() } else { vec![extent] };
+        let (_, pieces) =
+            onefold_files::pieces(onefold_files::Content::in_chunks(extents).into(), 0..u64::MAX);
+        pieces.map(|Extent { chunk, offset, length }| Self { chunk: chunk.0, offset, length })
+    }
+
+    /// Where it lies.
+    pub fn extent(self) -> Extent {
+        Extent { chunk: ChunkId(self.chunk), offset: self.offset, length: self.length }
+    }
+}

@@ -1,0 +1,122 @@
+//! From two images to the steps that make the second like the first.
+
+mod buckets;
+mod keyspaces;
+
+use std::collections::BTreeSet;
+
+use onefold_files::image::{BucketImage, HIDDEN, LoadStep};
+use onefold_kv::{DeleteRangeRequest, Operation, PutRequest};
+
+pub(crate) use self::keyspaces::Wanted;
+use crate::records::{self, held, is_among};
+use crate::{Copier, Image, ImageError, Sink, Source, Step};
+
+/// What a restore leaves of a target's records that its image lacks: the keys to the cluster.
+const LOGINS: [&str; 2] = ["s3/", "security/"];
+
+/// The way from one image to another.
+pub struct Plan<'a> {
+    /// What shall be.
+    pub source: &'a dyn Source,
+    /// What is: the cluster that takes the steps, after it was closed.
+    pub target: &'a Image,
+    /// Brings bytes of files there before a step refers to them.
+    pub copier: &'a Copier,
+    /// Why new keyspaces refuse writes.
+    pub reason: &'a str,
+}
+
+impl Plan<'_> {
+    /// The steps for all keyspaces and, unless they are known to be alike, all buckets. With `hides`, none that
+    /// is new can be read before it is whole.
+    ///
+    /// # Errors
+    /// When an image cannot be read, or the sink fails.
+    pub async fn data(
+        &self,
+        has_files: bool,
+        hides: bool,
+        sink: &mut dyn Sink,
+    ) -> Result<(), ImageError> {
+        let wanted: Vec<_> = self.source.manifest().keyspaces.iter().map(Wanted::same).collect();
+        self.all(&wanted, has_files, hides, sink).await
+    }
+
+    pub(crate) async fn all(
+        &self,
+        wanted: &[Wanted],
+        has_files: bool,
+        hides: bool,
+        sink: &mut dyn Sink,
+    ) -> Result<(), ImageError> {
+        let (source, target) = (self.source.manifest(), self.target.manifest());
+        source.check()?;
+        for gone in target.keyspaces.iter().filter(|it| source.keyspace(&it.name).is_none()) {
+            sink.push(Step::DeleteKeyspace(gone.name.clone())).await?;
+        }
+        // All at first, so that none looks empty while it waits for its turn.
+        for keyspace in wanted {
+            self.begin_keyspace(keyspace, sink).await?;
+        }
+        for keyspace in wanted {
+            self.fill_keyspace(keyspace, sink).await?;
+        }
+        if !has_files {
+            return Ok(());
+        }
+        let place = |name: &String| match hides && target.bucket(name).is_none() {
+            true => format!("{HIDDEN}{name}"),
+            false => name.clone(),
+        };
+        let places: Vec<_> = source.buckets.iter().map(|it| (it, place(&it.name))).collect();
+        let taken: BTreeSet<_> = places.iter().map(|(_, place)| place).collect();
+        let gone: Vec<&BucketImage> =
+            target.buckets.iter().filter(|it| !taken.contains(&it.name)).collect();
+        for bucket in gone {
+            self.drop_bucket(&bucket.name, sink).await?;
+        }
+        self.numbers(sink).await?;
+        for (bucket, place) in &places {
+            self.bucket(bucket, "", place, sink).await?;
+        }
+        for (bucket, place) in places {
+            if place != bucket.name {
+                sink.push(Step::Files(vec![LoadStep::Reveal(place, bucket.name.clone())])).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The steps for users, access keys, jobs and services. The records `own` stay as they are; so do, unless it
+    /// `is_exact`, users and access keys that only the target has.
+    ///
+    /// # Errors
+    /// When an image cannot be read, or the sink fails.
+    pub async fn records(
+        &self,
+        own: &BTreeSet<String>,
+        is_exact: bool,
+        sink: &mut dyn Sink,
+    ) -> Result<(), ImageError> {
+        let (mut wanted, mut has) =
+            (records::read(self.source).await?, records::read(self.target).await?);
+        for key in own {
+            wanted.remove(key.as_bytes());
+            has.remove(key.as_bytes());
+        }
+        let mut changes = Vec::new();
+        for (key, value) in wanted {
+            if has.remove(&key).as_ref() != Some(&value) {
+                changes.push(vec![Operation::Put(PutRequest::new(held(&key), value))]);
+            }
+        }
+        for key in has.keys().filter(|key| is_exact || !is_among(key, &LOGINS)) {
+            changes.push(vec![Operation::DeleteRange(DeleteRangeRequest::key(held(key)))]);
+        }
+        for step in Step::of_records(changes) {
+            sink.push(step).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,118 @@
+//! Which keys of the system keyspace an image has, and those that loads keep there.
+//!
+//! An image has what belongs to users. Nodes, placement, tokens, elections and schedules stay with their cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::pages::Entries;
+use crate::{ImageError, Part, Source};
+
+/// What the keys that an image has begin with, ascending.
+pub const CARRIED: [&str; 12] = [
+    "mapreduce/active/",
+    "mapreduce/done/",
+    "mapreduce/garbage/",
+    "mapreduce/next",
+    "mapreduce/plan/",
+    "mapreduce/spec/",
+    "mapreduce/split/",
+    "mapreduce/state/",
+    "mapreduce/token/",
+    "s3/",
+    "security/user",
+    "services/",
+];
+
+/// Those of them that nodes act on. In a cluster that is closed they lie under [`HELD`], so that nothing runs.
+pub const LIVE: [&str; 3] = ["mapreduce/active/", "mapreduce/garbage/", "services/"];
+
+/// In front of keys that are held back. Less than all that are carried.
+pub const HELD: &str = "image/held/";
+
+/// Exists, with an [`Unfinished`], while the cluster is being loaded.
+pub const UNFINISHED: &str = "image/unfinished";
+
+/// Its revisions are the epochs of loaders.
+pub const EPOCH: &str = "image/epoch";
+
+/// Exists while the cluster follows another one.
+pub const ORDER: &str = "standby/order";
+
+/// What the keys of jobs and of services begin with, one for each.
+pub const WORK: [&str; 2] = ["mapreduce/spec/", SERVICES];
+
+/// What is deployed.
+pub const SERVICES: &str = "services/entry/";
+
+/// Who serves a service.
+pub const VIEWS: &str = "services/view/";
+
+pub(crate) const USERS: &str = "security/users/";
+pub(crate) const COORDINATOR: &str = "mapreduce/coordinator";
+
+/// What a load has left to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Unfinished {
+    /// A restore fills the cluster.
+    Restore,
+    /// A restore has filled it, and opens it.
+    Opening,
+    /// It is filled as a standby.
+    Copy,
+    /// It has all steps from one moment to the next, and takes them.
+    Round,
+}
+
+/// Whether a key begins with one of some prefixes.
+pub fn is_among(key: &[u8], prefixes: &[&str]) -> bool {
+    prefixes.iter().any(|prefix| key.starts_with(prefix.as_bytes()))
+}
+
+/// Where a key lies in a cluster that is closed.
+pub(crate) fn held(key: &[u8]) -> Bytes {
+    let prefix = if is_among(key, &LIVE) { HELD } else { "" };
+    [prefix.as_bytes(), key].concat().into()
+}
+
+/// All records of an image.
+///
+/// # Errors
+/// When they cannot be read, or one is none that images have.
+pub async fn read(source: &dyn Source) -> Result<BTreeMap<Bytes, Bytes>, ImageError> {
+    let mut entries = Entries::<(Bytes, Bytes)>::new(Some(source.pages(&Part::Records)));
+    let mut records = BTreeMap::new();
+    while let Some((key, value)) = entries.take().await? {
+        if !is_among(&key, &CARRIED) {
+            return Err(ImageError::Damaged(
+                "it has a record that belongs to a cluster's nodes".to_owned(),
+            ));
+        }
+        records.insert(key, value);
+    }
+    Ok(records)
+}
+
+/// The keys of a target's administrators whom a source does not know. Without them nobody could log in there.
+///
+/// # Errors
+/// When the records cannot be read.
+pub async fn own_admins(
+    source: &dyn Source,
+    target: &dyn Source,
+) -> Result<BTreeSet<String>, ImageError> {
+    let (theirs, mut own) = (read(source).await?, BTreeSet::new());
+    let parse = |value: &Bytes| serde_json::from_slice::<Value>(value).unwrap_or_default();
+    for (key, value) in read(target).await?.iter().filter(|(key, _)| is_among(key, &[USERS])) {
+        let user = parse(value);
+        let is_known = theirs.get(key).is_some_and(|it| parse(it)["number"] == user["number"]);
+        if user["user"]["role"] == "admin" && !is_known {
+            own.insert(String::from_utf8_lossy(key).into_owned());
+        }
+    }
+    Ok(own)
+}

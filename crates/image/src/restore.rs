@@ -1,0 +1,305 @@
+//! Loading an image, or a part of it, where nothing is.
+
+use std::collections::BTreeMap;
+
+use onefold_admin::{KeyspaceLimits, NewKeyspace};
+use onefold_files::image::{HIDDEN, LoadStep as FilesStep};
+use onefold_kv::{Kv, LoadStep, TxnRequest};
+use onefold_types::{Revision, Timestamp};
+use serde::Serialize;
+
+use crate::plan::Wanted;
+use crate::records::{self, Unfinished};
+use crate::take::is_blank;
+use crate::{
+    Cluster, Copier, DEFAULT_KEYSPACE, Image, ImageError, Loader, Manifest, Part, Plan, Source,
+    Step,
+};
+
+/// What clients are told meanwhile.
+const REASON: &str = "a restore has begun and not ended; wait for it, or run it again";
+
+/// What is loaded, and how.
+#[derive(Clone, Debug, Default)]
+pub struct LoadOptions {
+    /// What of the image.
+    pub selection: Selection,
+    /// Keyspaces begin so many revisions later, with no earlier one readable: watches of before end as
+    /// compacted, and their clients read everything anew.
+    pub bump_revision: Option<u64>,
+}
+
+/// What of an image is loaded.
+#[derive(Clone, Debug, Default)]
+pub enum Selection {
+    /// All of it, into a cluster without keys, keyspaces, buckets, jobs and services. Its administrators stay,
+    /// and the other users and access keys whose names the image does not have.
+    #[default]
+    Everything,
+    /// A keyspace, into one that does not exist or was never written.
+    Keyspace {
+        /// Its name in the image.
+        name: String,
+        /// Another name for it; then it gets no port of its own.
+        to: Option<String>,
+        /// An earlier state than the image's. Users and roles are the image's all the same.
+        at: Option<At>,
+    },
+    /// A bucket's settings and the files in one of its folders, into a bucket that does not exist.
+    Files {
+        /// Its name in the image.
+        bucket: String,
+        /// What the keys begin with; empty for all.
+        folder: String,
+        /// Another name for the bucket.
+        to: Option<String>,
+    },
+}
+
+/// A point in the history of a keyspace.
+#[derive(Clone, Copy, Debug)]
+pub enum At {
+    /// This revision.
+    Revision(Revision),
+    /// The last revision that it noted by this time. It does so 16 times in the time that its history is kept.
+    Moment(Timestamp),
+}
+
+/// What a load has made.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Loaded {
+    /// The keyspaces, with their revisions.
+    pub keyspaces: BTreeMap<String, Revision>,
+    /// How many buckets.
+    pub buckets: u64,
+    /// How many files they have, with all versions.
+    pub files: u64,
+    /// Bytes of blobs that this run has copied.
+    pub bytes: u64,
+}
+
+/// Loads an image. What an earlier load has left unfinished is gone on from.
+///
+/// # Errors
+/// When the target has data in its place, the image cannot be read, or the cluster does not answer.
+pub async fn load(
+    target: &Cluster,
+    source: &dyn Source,
+    options: &LoadOptions,
+) -> Result<Loaded, ImageError> {
+    source.manifest().check()?;
+    let before = Image::look(target).await?;
+    if before.condition().is_standby {
+        return refused(
+            "the cluster is a standby; restore at its primary, or into another cluster",
+        );
+    }
+    if before.condition().unfinished.is_some()
+        && !matches!(options.selection, Selection::Everything)
+    {
+        return refused(REASON);
+    }
+    let restore =
+        Restore { target, source, copier: Copier::new(target), bump: options.bump_revision };
+    let work = async {
+        match &options.selection {
+            Selection::Everything => restore.everything(before).await,
+            Selection::Keyspace { name, to, at } => {
+                restore.keyspace(before, name, to.as_deref(), *at).await
+            }
+            Selection::Files { bucket, folder, to } => {
+                restore.files(before, bucket, folder, to.as_deref().unwrap_or(bucket)).await
+            }
+        }
+    };
+    let loaded = restore.copier.keeping(work).await?;
+    Ok(Loaded { bytes: restore.copier.bytes(), ..loaded })
+}
+
+/// Gives back the room of the buckets that loads of [files](Selection::Files) have left unfinished. Says how many
+/// there were.
+///
+/// # Errors
+/// When the cluster takes no writes, or does not answer.
+pub async fn discard_unfinished(target: &Cluster) -> Result<u64, ImageError> {
+    let (image, copier) = (Image::look(target).await?, Copier::new(target));
+    let mut loader = Loader::claim(target).await?.of_hidden_buckets();
+    let plan = Plan { source: &image, target: &image, copier: &copier, reason: REASON };
+    let mut count = 0;
+    for bucket in &image.manifest().buckets {
+        if bucket.name.starts_with(HIDDEN) {
+            plan.drop_bucket(&bucket.name, &mut loader).await?;
+            count += 1;
+        }
+    }
+    image.release().await;
+    Ok(count)
+}
+
+fn refused<T>(reason: impl Into<String>) -> Result<T, ImageError> {
+    Err(ImageError::Refused(reason.into()))
+}
+
+fn lacks(part: Part) -> ImageError {
+    ImageError::Refused(format!("the image lacks {part}"))
+}
+
+struct Restore<'a> {
+    target: &'a Cluster,
+    source: &'a dyn Source,
+    copier: Copier,
+    bump: Option<u64>,
+}
+
+impl Restore<'_> {
+    fn plan<'a>(&'a self, target: &'a Image) -> Plan<'a> {
+        Plan { source: self.source, target, copier: &self.copier, reason: REASON }
+    }
+
+    async fn everything(&self, before: Image) -> Result<Loaded, ImageError> {
+        let check = |image: &Image| match (image.condition().unfinished, image.data()) {
+            (None, Some(data)) => refused(format!(
+                "the cluster has data ({data}); restore into a new cluster, or restore one keyspace or bucket"
+            )),
+            _ => Ok(()),
+        };
+        check(&before)?;
+        let mut wanted: Vec<_> =
+            self.source.manifest().keyspaces.iter().map(Wanted::same).collect();
+        if let Some(by) = self.bump {
+            wanted.iter_mut().try_for_each(|it| it.bump(by))?;
+        }
+        let mut loader = Loader::claim(self.target).await?;
+        loader.close(REASON).await?;
+        let closed = Image::look(self.target).await?;
+        if let Err(error) = check(&closed) {
+            loader.open().await?;
+            return Err(error);
+        }
+        // Once it has begun to open, clients may have written.
+        if closed.condition().unfinished != Some(Unfinished::Opening) {
+            loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Restore))])).await?;
+            let (plan, own) =
+                (self.plan(&closed), records::own_admins(self.source, &closed).await?);
+            plan.all(&wanted, true, true, &mut loader).await?;
+            plan.records(&own, false, &mut loader).await?;
+            loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Opening))])).await?;
+        }
+        loader.open().await?;
+        let done = TxnRequest { success: vec![Unfinished::note(None)], ..TxnRequest::default() };
+        self.target.system().txn(done).await?;
+        closed.release().await;
+        let buckets = &self.source.manifest().buckets;
+        Ok(Loaded {
+            keyspaces: wanted
+                .into_iter()
+                .map(|it| (it.keyspace.name, it.keyspace.head.revision))
+                .collect(),
+            buckets: buckets.len() as u64,
+            files: buckets.iter().map(|bucket| bucket.files).sum(),
+            bytes: 0,
+        })
+    }
+
+    async fn keyspace(
+        &self,
+        before: Image,
+        from: &str,
+        to: Option<&str>,
+        at: Option<At>,
+    ) -> Result<Loaded, ImageError> {
+        let (mut wanted, name) = (rewound(self.source.manifest(), from, at)?, to.unwrap_or(from));
+        if let Some(by) = self.bump {
+            wanted.bump(by)?;
+        }
+        if name != from {
+            (wanted.keyspace.name, wanted.keyspace.port) = (name.to_owned(), None);
+        }
+        if name == DEFAULT_KEYSPACE {
+            wanted.keyspace.limits = KeyspaceLimits::default();
+        }
+        let check = |image: &Image| match image.manifest().keyspace(name) {
+            Some(it) if !is_blank(&it.head) && !it.head.is_copy => {
+                refused(format!("the keyspace {name:?} has data; restore under another name"))
+            }
+            _ => Ok(()),
+        };
+        check(&before)?;
+        let mut loader = Loader::claim(self.target).await?;
+        let new = NewKeyspace {
+            name: name.to_owned(),
+            port: wanted.keyspace.port,
+            limits: wanted.keyspace.limits,
+        };
+        loader.apply(Step::Keyspace(new)).await?;
+        loader.apply(Step::close(name, REASON)).await?;
+        let closed = Image::look(self.target).await?;
+        let checked = check(&closed);
+        if checked.is_ok() {
+            self.plan(&closed).begin_keyspace(&wanted, &mut loader).await?;
+            self.plan(&closed).fill_keyspace(&wanted, &mut loader).await?;
+        }
+        loader.apply(Step::Keys(name.to_owned(), LoadStep::Open(rand::random()))).await?;
+        closed.release().await;
+        let keyspaces = [(name.to_owned(), wanted.keyspace.head.revision)].into();
+        checked.map(|()| Loaded { keyspaces, ..Loaded::default() })
+    }
+
+    async fn files(
+        &self,
+        before: Image,
+        from: &str,
+        folder: &str,
+        name: &str,
+    ) -> Result<Loaded, ImageError> {
+        let manifest = self.source.manifest();
+        let bucket = manifest.bucket(from).ok_or_else(|| lacks(Part::Bucket(from.to_owned())))?;
+        onefold_files::validate_bucket_name(name).or_else(|error| refused(error.to_string()))?;
+        if before.manifest().bucket(name).is_some() {
+            return refused(format!("the bucket {name:?} exists; restore under another name"));
+        }
+        // Two loads of different things never share a bucket.
+        let what = format!("{} {} {from} {folder}", manifest.cluster, manifest.taken);
+        let begin = format!("{HIDDEN}{name}{HIDDEN}");
+        let hidden = format!("{begin}{:016x}", xxhash_rust::xxh3::xxh3_64(what.as_bytes()));
+        let (plan, mut loader) =
+            (self.plan(&before), Loader::claim(self.target).await?.of_hidden_buckets());
+        for other in &before.manifest().buckets {
+            if other.name.starts_with(&begin) && other.name != hidden {
+                plan.drop_bucket(&other.name, &mut loader).await?;
+            }
+        }
+        plan.numbers(&mut loader).await?;
+        plan.bucket(bucket, folder, &hidden, &mut loader).await?;
+        let after = Image::look(self.target).await?;
+        let files = after.manifest().bucket(&hidden).map_or(0, |it| it.files);
+        if files == 0 && !folder.is_empty() {
+            self.plan(&after).drop_bucket(&hidden, &mut loader).await?;
+            return refused(format!("the image has no file in {folder:?} of the bucket {from:?}"));
+        }
+        loader.apply(Step::Files(vec![FilesStep::Reveal(hidden, name.to_owned())])).await?;
+        futures::join!(before.release(), after.release());
+        Ok(Loaded { buckets: 1, files, ..Loaded::default() })
+    }
+}
+
+/// A keyspace of an image as it was at some point.
+fn rewound(manifest: &Manifest, name: &str, at: Option<At>) -> Result<Wanted, ImageError> {
+    let keyspace = manifest.keyspace(name).ok_or_else(|| lacks(Part::Keyspace(name.to_owned())))?;
+    let mut wanted = Wanted::same(keyspace);
+    match at {
+        Some(At::Revision(revision)) => wanted.rewind(revision)?,
+        Some(At::Moment(moment)) if moment < manifest.taken => {
+            let Some((_, revision)) = keyspace.head.times.iter().rfind(|(time, _)| *time <= moment)
+            else {
+                return refused(format!(
+                    "the image does not know at which revision {name:?} was then; name a revision, or use an \
+                     earlier image"
+                ));
+            };
+            wanted.rewind(*revision)?;
+        }
+        Some(At::Moment(_)) | None => {}
+    }
+    Ok(wanted)
+}

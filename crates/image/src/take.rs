@@ -1,0 +1,178 @@
+//! The image of a running cluster.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use onefold_files::image::HIDDEN;
+use onefold_transport::Class;
+use onefold_types::{NodeId, Revision};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::methods::{Condition, Cursor, Hold, Read, ReadBlob, ReadRequest, Take, Taken};
+use crate::records::Unfinished;
+use crate::{Blob, Cluster, ImageError, Manifest, Part, Source};
+
+/// How often the nodes hear that the image is still needed.
+const HOLD_INTERVAL: Duration = Duration::from_secs(15);
+
+/// How long they are told that it is not. They forget it anyway.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long the end of a standby's round is waited for, and the pause between two looks.
+const ROUND_PATIENCE: Duration = Duration::from_secs(60);
+const ROUND_PAUSE: Duration = Duration::from_millis(300);
+
+/// An image that a cluster's nodes hold, with the bytes of its files, for as long as this lives.
+pub struct Image {
+    cluster: Cluster,
+    taken: Taken,
+    holding: JoinHandle<()>,
+    needed: DropGuard,
+}
+
+impl Image {
+    /// Takes one. Writes wait meanwhile, for a few round trips within the cluster.
+    ///
+    /// # Errors
+    /// When a group has no leader, or the cluster is half loaded itself.
+    pub async fn take(cluster: &Cluster) -> Result<Self, ImageError> {
+        let give_up = Instant::now() + ROUND_PATIENCE;
+        loop {
+            let image = Self::hold(cluster, cluster.ask::<Take>(&false).await?);
+            match image.condition().unfinished {
+                None | Some(Unfinished::Opening) => return Ok(image.without_hidden()),
+                Some(Unfinished::Round) if Instant::now() < give_up => {}
+                Some(_) => {
+                    let reason = "the cluster is being filled by a restore or as a standby, and is not \
+                                  whole; wait until that is done";
+                    return Err(ImageError::Refused(reason.to_owned()));
+                }
+            }
+            image.release().await;
+            sleep(ROUND_PAUSE).await;
+        }
+    }
+
+    /// Takes one whatever the cluster's [condition](Self::condition) is, with its hidden buckets.
+    ///
+    /// # Errors
+    /// When a group has no leader.
+    pub async fn look(cluster: &Cluster) -> Result<Self, ImageError> {
+        Ok(Self::hold(cluster, cluster.ask::<Take>(&true).await?))
+    }
+
+    fn hold(cluster: &Cluster, taken: Taken) -> Self {
+        let holders = [&taken.system, &taken.files].into_iter().chain(taken.keyspaces.values());
+        let nodes: BTreeSet<NodeId> = holders.map(|(node, _)| *node).collect();
+        let (id, nodes, over) = (taken.id, Vec::from_iter(nodes), CancellationToken::new());
+        let (needed, asked) = (over.clone().drop_guard(), cluster.clone());
+        let holding = tokio::spawn(async move {
+            let renewing = async {
+                loop {
+                    sleep(HOLD_INTERVAL).await;
+                    if let Err(error) = asked.ask::<Hold>(&(id, nodes.clone(), true)).await {
+                        tracing::debug!("an image may be lost: {error}");
+                    }
+                }
+            };
+            over.run_until_cancelled(renewing).await;
+            let _ = timeout(RELEASE_TIMEOUT, asked.ask::<Hold>(&(id, nodes, false))).await;
+        });
+        Self { cluster: cluster.clone(), taken, holding, needed }
+    }
+
+    /// The same without the buckets that loads have not finished.
+    #[must_use]
+    pub fn without_hidden(mut self) -> Self {
+        self.taken.manifest.buckets.retain(|bucket| !bucket.name.starts_with(HIDDEN));
+        self
+    }
+
+    /// How the cluster was.
+    pub fn condition(&self) -> Condition {
+        self.taken.condition
+    }
+
+    /// What the cluster has that a load of everything would replace. Users and access keys do not count.
+    pub fn data(&self) -> Option<String> {
+        let Manifest { keyspaces, buckets, .. } = &self.taken.manifest;
+        let keyspace =
+            keyspaces.iter().find(|it| it.name != crate::DEFAULT_KEYSPACE || !is_blank(&it.head));
+        let keyspace = keyspace.map(|it| Part::Keyspace(it.name.clone()).to_string());
+        let bucket = buckets.iter().find(|it| !it.name.starts_with(HIDDEN));
+        keyspace
+            .or_else(|| bucket.map(|it| Part::Bucket(it.name.clone()).to_string()))
+            .or_else(|| self.condition().has_work.then(|| "jobs or services".to_owned()))
+    }
+
+    /// Lets go of it, and waits until the nodes have heard that.
+    pub async fn release(self) {
+        drop(self.needed);
+        // It ends by itself.
+        let _ = self.holding.await;
+    }
+
+    fn read(
+        &self,
+        part: &Part,
+        since: Option<Revision>,
+    ) -> BoxStream<'_, Result<Bytes, ImageError>> {
+        let holder = match part {
+            Part::Records => Some(self.taken.system),
+            Part::Keyspace(name) => self.taken.keyspaces.get(name).copied(),
+            Part::Bucket(_) => Some(self.taken.files),
+        };
+        let Some(holder) = holder else {
+            return stream::iter([Err(ImageError::Refused(format!("the image lacks {part}")))])
+                .boxed();
+        };
+        let first =
+            ReadRequest { id: self.taken.id, holder, part: part.clone(), since, cursor: None };
+        let answers = stream::try_unfold(Some(first), move |request| async move {
+            let Some(request) = request else { return Ok(None) };
+            let answer = match self.cluster.call::<Read>(Class::Bulk, &request, Bytes::new()).await
+            {
+                Ok((answer, _)) => answer,
+                Err(ImageError::Cluster(reason)) => return Err(ImageError::Lost(reason)),
+                Err(error) => return Err(error),
+            };
+            let next = |cursor: Cursor| ReadRequest { cursor: Some(cursor), ..request };
+            Ok(Some((stream::iter(answer.pages).map(Ok), answer.next.map(next))))
+        });
+        answers.try_flatten().boxed()
+    }
+}
+
+/// Whether nothing was ever written to a keyspace.
+pub(crate) fn is_blank(head: &onefold_kv::StoreHead) -> bool {
+    head.revision <= Revision(1) && head.digest == 0 && !head.is_filling
+}
+
+#[async_trait]
+impl Source for Image {
+    fn manifest(&self) -> &Manifest {
+        &self.taken.manifest
+    }
+
+    fn pages(&self, part: &Part) -> BoxStream<'_, Result<Bytes, ImageError>> {
+        self.read(part, None)
+    }
+
+    fn pages_since(
+        &self,
+        part: &Part,
+        revision: Revision,
+    ) -> BoxStream<'_, Result<Bytes, ImageError>> {
+        self.read(part, Some(revision))
+    }
+
+    async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
+        Ok(self.cluster.call::<ReadBlob>(Class::Bulk, &blob, Bytes::new()).await?.1)
+    }
+}

@@ -1,0 +1,140 @@
+//! What the views of an image show.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use onefold_files::Query;
+use onefold_image::Part;
+use onefold_image::methods::{Condition, Cursor, Pages, Read, ReadRequest};
+use onefold_image::pages::Pager;
+use onefold_image::records::{CARRIED, HELD, ORDER, UNFINISHED, WORK, is_among};
+use onefold_kv::{KeySpan, KeyValue, KvError, StoreImage};
+use onefold_node_core::catalog::KeyspaceRecord;
+use onefold_node_core::records::Record;
+use onefold_table::SpaceView;
+use onefold_transport::{Class, RemoteCode, RemoteError, Router};
+use onefold_types::GroupId;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::cut::Head;
+use super::{blocking, of_call, of_files, of_keys};
+use crate::node::Node;
+
+/// How long the node that holds a view may take for some pages.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+
+pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
+    router.answer(Read, node, async |node, request| {
+        let (holder, group) = request.holder;
+        if holder != node.id {
+            let passed =
+                node.peers.call::<Read>(holder, Class::Bulk, &request, Bytes::new(), READ_TIMEOUT);
+            return Ok(passed.await.map_err(of_call)?.0);
+        }
+        let view = node.pins.view(request.id, group)?;
+        blocking(move || pages(&view, request)).await
+    });
+}
+
+pub(super) fn head(
+    group: GroupId,
+    view: &SpaceView,
+    between: (u64, u64),
+) -> Result<Head, RemoteError> {
+    match group {
+        GroupId::SYSTEM => system(&StoreImage(view)).map_err(of_keys),
+        GroupId::NAMESPACE => Ok(Head::Files {
+            buckets: Query(view).bucket_images().map_err(of_files)?,
+            last_number: Query(view).counters().map_err(of_files)?.last_id,
+            is_closed: Query(view).check_open().is_err(),
+            between,
+        }),
+        _ => StoreImage(view).head().map(Head::Keyspace).map_err(of_keys),
+    }
+}
+
+fn system(store: &StoreImage<'_>) -> Result<Head, KvError> {
+    let value = |key: &'static str| store.currents(&KeySpan::One(key.into())).next().transpose();
+    let unfinished = value(UNFINISHED)?.map(|it| serde_json::from_slice(&it.value)).transpose();
+    let mut condition = Condition {
+        is_standby: value(ORDER)?.is_some(),
+        is_closed: store.head()?.is_closed,
+        unfinished: unfinished
+            .map_err(|error| KvError::Internal { reason: format!("{UNFINISHED}: {error}") })?,
+        ..Condition::default()
+    };
+    for record in records(store, Bytes::new()) {
+        let record = record?;
+        let key = carried_key(&record);
+        condition.has_work |= is_among(&key, &WORK);
+        condition.records =
+            condition.records.wrapping_add(xxh3_64_with_seed(&record.value, xxh3_64(&key)));
+    }
+    let catalog =
+        store.currents(&span(KeyspaceRecord::PREFIX, &Bytes::new())).map(|it| Ok(it?.value));
+    Ok(Head::System(condition, catalog.collect::<Result<_, KvError>>()?))
+}
+
+/// The keys with a prefix, from one on.
+fn span(prefix: &'static str, from: &Bytes) -> KeySpan {
+    KeySpan::Between {
+        start: Bytes::from(prefix).max(from.clone()),
+        end: KeySpan::prefix_end(prefix.as_bytes()),
+    }
+}
+
+/// The records that an image has, from a key on.
+fn records<'a>(
+    store: &'a StoreImage<'_>,
+    from: Bytes,
+) -> impl Iterator<Item = Result<KeyValue, KvError>> + 'a {
+    [HELD].into_iter().chain(CARRIED).flat_map(move |prefix| store.currents(&span(prefix, &from)))
+}
+
+fn carried_key(record: &KeyValue) -> Bytes {
+    record.key.slice(if is_among(&record.key, &[HELD]) { HELD.len() } else { 0 }..)
+}
+
+fn pages(view: &SpaceView, request: ReadRequest) -> Result<Pages, RemoteError> {
+    let (mut pager, mut next) = (Pager::default(), None);
+    match (request.part, request.holder.1, request.cursor) {
+        (Part::Records, GroupId::SYSTEM, cursor) => {
+            let from = match cursor {
+                Some(Cursor::Records(last)) => [&last[..], &[0]].concat().into(),
+                _ => Bytes::new(),
+            };
+            for record in records(&StoreImage(view), from) {
+                let record = record.map_err(of_keys)?;
+                if !pager.push(&(carried_key(&record), &record.value)) {
+                    next = Some(Cursor::Records(record.key));
+                    break;
+                }
+            }
+        }
+        (Part::Bucket(bucket), GroupId::NAMESPACE, cursor) => {
+            let from = if let Some(Cursor::Bucket(place)) = &cursor { Some(place) } else { None };
+            let visiting = Query(view).visit(&bucket, from, &mut |entry| {
+                next = (!pager.push(&entry)).then(|| Cursor::Bucket(entry.place()));
+                next.is_none()
+            });
+            visiting.map_err(of_files)?;
+        }
+        (Part::Keyspace(_), group, cursor) if group == GroupId::KV || group.is_keyspace() => {
+            let after =
+                if let Some(Cursor::Keyspace(entry)) = &cursor { Some(entry) } else { None };
+            let visiting = StoreImage(view).visit(request.since, after, &mut |entry| {
+                next = (!pager.push(&entry)).then(|| Cursor::Keyspace(entry.place()));
+                next.is_none()
+            });
+            visiting.map_err(of_keys)?;
+        }
+        (part, group, _) => {
+            return Err(RemoteError::new(
+                RemoteCode::Invalid,
+                format!("group {group} lacks {part}"),
+            ));
+        }
+    }
+    Ok(Pages { pages: pager.finish(), next })
+}
