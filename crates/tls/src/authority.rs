@@ -8,7 +8,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PublicKeyData, SignatureAlgorithm,
 };
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sha2::{Digest, Sha256};
 
 use crate::keys::{certificates, certified, private_key};
@@ -35,6 +35,31 @@ impl Authority {
         let params = authority_params(format!("Onefold authority {:016x}", rand::random::<u64>()));
         let certificate = params.self_signed(&key)?.der().clone();
         Ok(Self { certificate, issuer: Issuer::new(params, key) })
+    }
+
+    /// The authority of the RSA key in a file. Whoever has the key makes the same one, byte for byte,
+    /// as tokens need: of the signatures that all clients accept, only RSA's are not random.
+    ///
+    /// # Errors
+    /// When the file cannot be read, is open to others, or holds no such key.
+    pub fn of_key(path: &Path) -> Result<Self, TlsError> {
+        file::read(path, |text| {
+            let key = KeyPair::try_from(&as_pkcs8(private_key(text)?)).ok();
+            let key = key.filter(|key| key.algorithm() == &rcgen::PKCS_RSA_SHA256);
+            let key = key.ok_or(TlsError::Missing("RSA key of 2,048 to 4,096 bits"))?;
+            let digest = Sha256::digest(key.public_key_raw());
+            let number = digest.iter().take(8).fold(0, |all, byte| all << 8 | u64::from(*byte));
+            let mut params = authority_params(format!("Onefold authority {number:016x}"));
+            params.not_before = rcgen::date_time_ymd(2020, 1, 1);
+            params.not_after = rcgen::date_time_ymd(2120, 1, 1);
+            let certificate = params.self_signed(&key)?.der().clone();
+            Ok(Self { certificate, issuer: Issuer::new(params, key) })
+        })
+    }
+
+    /// Whether what one of them signs is as good as the other's.
+    pub fn has_key_of(&self, other: &Self) -> bool {
+        self.issuer.key().public_key_raw() == other.issuer.key().public_key_raw()
     }
 
     /// Reads what [`secret_pem`](Self::secret_pem) gave.
@@ -159,6 +184,23 @@ fn authority_params(name: String) -> CertificateParams {
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
+}
+
+/// Helm and older versions of OpenSSL write RSA keys bare; ring reads them wrapped (RFC 5208, section 5).
+fn as_pkcs8(key: PrivateKeyDer<'static>) -> PrivateKeyDer<'static> {
+    const RSA_ENCRYPTION: [u64; 7] = [1, 2, 840, 113_549, 1, 1, 1];
+    let PrivateKeyDer::Pkcs1(bare) = &key else { return key };
+    let wrapped = yasna::construct_der(|all| {
+        all.write_sequence(|fields| {
+            fields.next().write_u8(0);
+            fields.next().write_sequence(|algorithm| {
+                algorithm.next().write_oid(&RSA_ENCRYPTION.to_vec().into());
+                algorithm.next().write_null();
+            });
+            fields.next().write_bytes(bare.secret_pkcs1_der());
+        });
+    });
+    PrivateKeyDer::Pkcs8(wrapped.into())
 }
 
 pub(crate) fn pem(label: &str, der: &[u8]) -> String {

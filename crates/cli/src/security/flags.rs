@@ -24,6 +24,11 @@ pub struct SecurityArgs {
     #[arg(long, env = "ONEFOLD_TOKEN", hide_env_values = true, conflicts_with = "peer_cert_file")]
     token: Option<String>,
 
+    /// Make the cluster's authority from this RSA key, as `openssl genrsa` writes one. Nodes that have the
+    /// same key need no tokens: they form a cluster and join it by --join.
+    #[arg(long, env = "ONEFOLD_AUTHORITY_KEY_FILE", value_name = "FILE", conflicts_with_all = ["token", "peer_cert_file"])]
+    authority_key_file: Option<PathBuf>,
+
     /// Listen beyond loopback although nothing is encrypted or authenticated between nodes. A node that
     /// is encrypted stays so.
     #[arg(long, env = "ONEFOLD_ALLOW_PLAINTEXT")]
@@ -115,12 +120,14 @@ impl SecurityArgs {
         let encryption = match (brought, &self.token) {
             (Some(files), _) => Encryption::Brought(files),
             (None, Some(token)) => Encryption::Invited(token.parse()?),
+            _ if let Some(key) = &self.authority_key_file => Encryption::Keyed(key.clone()),
             _ if self.tls => Encryption::Asked,
             _ if is_exposed && !self.allow_plaintext => Encryption::Needed,
             _ => Encryption::Off,
         };
         let secrets = [settings, &self.peer_key_file, &self.key_file, &self.https_key_file];
-        let secrets = secrets.into_iter().chain(self.at_rest.files()).flatten().cloned().collect();
+        let secrets = secrets.into_iter().chain([&self.authority_key_file]);
+        let secrets = secrets.chain(self.at_rest.files()).flatten().cloned().collect();
         Ok(SecurityConfig {
             at_rest: self.at_rest.keys()?,
             jobs: Some(self.sandbox.config(data_dir, secrets)),

@@ -44,6 +44,7 @@ pub(super) async fn obtain(
         _ if path.exists() => Authority::read(&path)?,
         _ if let Some(pem) = &sealed => Authority::from_pem(pem)?,
         Encryption::Invited(token) => ask(token).await?,
+        Encryption::Keyed(key) => Authority::of_key(key)?,
         _ if folder.part(MARK_FILE).exists() => return Err(SecurityError::Lost(path)),
         Encryption::Off => return Ok(None),
         _ if is_new && has_others => return Err(SecurityError::Uninvited),
@@ -52,6 +53,11 @@ pub(super) async fn obtain(
     };
     if matches!(encryption, Encryption::Invited(token) if !token.is_of(&authority)) {
         return Err(SecurityError::OtherCluster);
+    }
+    if let Encryption::Keyed(key) = encryption
+        && !Authority::of_key(key)?.has_key_of(&authority)
+    {
+        return Err(SecurityError::OtherKey);
     }
     match folder.vault().key() {
         None if !path.exists() => write_secret(&path, &authority.secret_pem())?,

@@ -22,6 +22,8 @@ pub enum Encryption {
     Invited(Token),
     /// It has certificates of somebody else's authority.
     Brought(KeyFiles),
+    /// It makes the authority from the key in this file, as all other nodes do.
+    Keyed(PathBuf),
 }
 
 /// How a node is protected.
@@ -89,6 +91,12 @@ pub enum SecurityError {
         "the token is of another cluster than this data folder; leave it out, or start on an empty folder"
     )]
     OtherCluster,
+    /// Key and folder do not go together.
+    #[error(
+        "--authority-key-file is not the key that this data folder's cluster was formed with; give \
+         that one, or leave the flag out"
+    )]
+    OtherKey,
     /// The cluster refuses the token, or is not the token's.
     #[error("the token does not let this node in: {0}")]
     Refused(CallError),
