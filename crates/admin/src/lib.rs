@@ -1,15 +1,17 @@
 //! What operators ask of a node: how it and its cluster are, which nodes belong to it, which
 //! keyspaces, services and S3 access keys there are.
 //!
-//! Only the types and the numbers of the calls are here; `onefold-node` answers them and
-//! `onefold-client` makes them.
+//! The types and the numbers of the calls are here, and in [`doctor`] what their answers mean;
+//! `onefold-node` answers them and `onefold-client` makes them.
 
 mod access;
 mod cluster;
+pub mod doctor;
 mod keys;
 mod services;
 mod status;
 mod upgrade;
+pub mod words;
 
 pub use access::{
     AddUser, ChangeRights, Claim, Claimant, CreateUserKey, Holder, HolderInfo, InviteNode,

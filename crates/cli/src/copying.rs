@@ -1,8 +1,7 @@
 //! What is being copied between nodes, in words.
 
+use onefold_admin::words::{bytes, duration};
 use onefold_files::Usage;
-
-use crate::output::bytes;
 
 /// What is under way and when it will be over; nothing when nothing is.
 pub fn copying(usage: &Usage) -> Option<String> {
@@ -24,16 +23,6 @@ pub fn copying(usage: &Usage) -> Option<String> {
         parts.push(format!("{}/s, about {} left", bytes(rate), duration(left / rate)));
     }
     Some(parts.join(", "))
-}
-
-/// Seconds as people say them.
-fn duration(seconds: u64) -> String {
-    match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7_200 => format!("{} min", seconds / 60),
-        7_200..172_800 => format!("{} h", seconds / 3_600),
-        _ => format!("{} days", seconds / 86_400),
-    }
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ mod bench;
 mod copying;
 mod demo;
 mod dev;
+mod doctor;
 mod engine;
 mod etcd_options;
 mod fs;
@@ -37,6 +38,7 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::sync::OnceLock;
 
+use anyhow::Context;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use log_output::LogOutput;
@@ -44,6 +46,8 @@ use onefold_client::Client;
 use output::{Format, Output};
 use reach::Asked;
 use settings::FileSettings;
+use tracing_subscriber::fmt::writer::MakeWriterExt;
+use tracing_subscriber::prelude::*;
 
 /// Requests allocate on one thread and free on another; the system's allocator spends an eighth of
 /// a put's time on that.
@@ -145,6 +149,8 @@ enum Command {
     Start(Box<start::StartArgs>),
     /// Show the cluster's nodes, groups and files at a glance.
     Status,
+    /// Say what is wrong or soon will be, one line each with the remedy.
+    Doctor(doctor::DoctorArgs),
     /// List, add, drain and remove nodes.
     #[command(subcommand)]
     Node(node::NodeCommand),
@@ -182,6 +188,12 @@ enum Command {
     Completions {
         /// For which shell.
         shell: clap_complete::Shell,
+    },
+    /// Write the man pages, one for each verb.
+    Man {
+        /// The folder that gets them, such as /usr/local/share/man/man1.
+        #[arg(value_name = "DIR")]
+        folder: std::path::PathBuf,
     },
 }
 
@@ -260,6 +272,7 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         Command::Dev(arguments) => dev::run(arguments, global.format()).await?,
         Command::Start(arguments) => start::run(*arguments, global.config.clone()).await?,
         Command::Status => return status::run(&global.client().await?, global.format()).await,
+        Command::Doctor(arguments) => return doctor::run(arguments, global).await,
         Command::Node(command) => node::run(command, global).await?,
         Command::Login(arguments) => {
             security::login::run(arguments, global.login.as_deref(), global.format()).await?
@@ -292,6 +305,12 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
             clap_complete::generate(shell, &mut Cli::command(), "onefold", &mut script);
             std::io::stdout().write_all(&script)?;
         }
+        Command::Man { folder } => {
+            let described = settings::with_environment(Cli::command());
+            std::fs::create_dir_all(&folder)
+                .and_then(|()| clap_mangen::generate_to(described, &folder))
+                .with_context(|| format!("cannot write in {folder:?}; choose another folder"))?;
+        }
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -307,10 +326,17 @@ fn start_logging(is_node: bool) -> std::io::Result<LogOutput> {
     let filter = quiet.fold(filter, |filter, quiet| filter.add_directive(quiet));
     let color = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     let output = LogOutput::start(std::io::stderr())?;
+    // What libraries say, and all debugging, may quote requests.
+    let is_harmless = |line: &tracing::Metadata<'_>| {
+        line.target().starts_with("onefold") && *line.level() <= tracing::Level::INFO
+    };
+    let for_bundles = onefold_node::RecentLog::default.with_filter(is_harmless);
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(output.clone())
         .with_ansi(color)
+        .finish()
+        .with(tracing_subscriber::fmt::layer().with_ansi(false).with_writer(for_bundles))
         .init();
     Ok(output)
 }

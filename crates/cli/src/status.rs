@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use onefold_admin::doctor::judge_status;
 use onefold_admin::{ClusterStatus, NodeReport, Role, ServiceInfo, ServiceState};
 use onefold_client::Client;
 use onefold_types::GroupId;
@@ -12,13 +13,10 @@ use crate::output::{Format, bytes, print_json, print_rows};
 /// Keyspaces that a row names; further ones are only counted.
 const KEYSPACES_SHOWN_MAX: usize = 4;
 
-/// Seconds that a disk may take for one write before somebody should look at it.
-const WRITING_S_MAX: u64 = 3;
-
 /// Runs the verb. The exit code is 0 when every node answers and every group has a leader.
 pub async fn run(client: &Client, format: Format) -> anyhow::Result<ExitCode> {
     let status = client.status().await?;
-    let troubles = troubles(&status);
+    let troubles = judge_status(&status);
     match format {
         Format::Json => {
             let mut value = serde_json::to_value(&status)?;
@@ -113,75 +111,4 @@ pub fn names(groups: impl Iterator<Item = GroupId>, name: impl Fn(GroupId) -> St
         names.push(format!("+{}", groups.len() - shown));
     }
     names.join(" ")
-}
-
-/// What a person should look at.
-fn troubles(status: &ClusterStatus) -> Vec<String> {
-    let mut troubles = Vec::new();
-    for node in status.nodes.iter().filter(|node| node.status.is_none()) {
-        let reason = node.error.as_deref().unwrap_or("no reason given");
-        troubles.push(format!("node {} does not answer: {reason}", node.node));
-    }
-    for status in status.nodes.iter().filter_map(|node| node.status.as_ref()) {
-        if status.log_writing_s >= WRITING_S_MAX {
-            troubles.push(format!(
-                "the disk of node {} has not finished a write for {} s; the node leads nothing until it \
-                 does",
-                status.node, status.log_writing_s
-            ));
-        }
-    }
-    for group in status.groups() {
-        if status.leader(group).is_none() {
-            let name = status.group_name(group);
-            troubles.push(format!("{name} has no leader: a majority of the nodes must run"));
-        }
-        troubles.extend(lost_state(status, group));
-    }
-    match &status.files {
-        None => troubles.push("the file system does not answer".to_owned()),
-        Some(files) if files.chunks_unavailable > 0 => troubles.push(format!(
-            "{} chunks have no replica on a running node; start the nodes that hold them",
-            files.chunks_unavailable
-        )),
-        Some(files) if files.chunks_under_replicated > 0 => troubles.push(format!(
-            "{} chunks are short of replicas; they are copied while there are nodes to copy to",
-            files.chunks_under_replicated
-        )),
-        Some(_) => {}
-    }
-    let servers = status.files.iter().flat_map(|files| &files.servers);
-    for server in servers.filter(|server| server.is_full) {
-        troubles.push(format!(
-            "the disk of node {} is full, {} are free: it takes no new chunks; make room there, or \
-             add nodes",
-            server.node,
-            bytes(server.free_bytes)
-        ));
-    }
-    troubles
-}
-
-/// Which nodes have lost what a group had stored, and what becomes of it.
-fn lost_state(status: &ClusterStatus, group: GroupId) -> Option<String> {
-    let nodes = status.nodes.iter().filter_map(|node| node.status.as_ref());
-    let members = nodes.filter_map(|node| {
-        let report = node.groups.iter().find(|report| report.group == group)?;
-        report.members.contains(node.node).then_some((node.node, report.is_state_lost))
-    });
-    let (lost, whole): (Vec<_>, Vec<_>) = members.partition(|(_, is_lost)| *is_lost);
-    let (first, _) = lost.first()?;
-    let name = status.group_name(group);
-    Some(match whole.is_empty() {
-        true => format!(
-            "no node that answers has the data of {name} any more; start one that has it, with its \
-             whole data folder"
-        ),
-        false => format!(
-            "{} of {} nodes have lost the data of {name}, node {first} for one; they get it from the \
-             others",
-            lost.len(),
-            lost.len() + whole.len()
-        ),
-    })
 }

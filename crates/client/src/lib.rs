@@ -23,6 +23,8 @@
 //! Retries are safe: what a client repeats travels with a session and a sequence number and is
 //! executed once.
 
+mod doctor;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;

@@ -46,6 +46,8 @@ pub const QUIET_DIRECTIVES: [&str; 2] =
 
 pub use onefold_etcd::Options as EtcdOptions;
 
+pub use admin::doctor::dossier::RecentLog;
+pub use admin::doctor::machine::disk_of;
 pub use config::{NodeConfig, NodeError, NodeEvent};
 pub use folder::key::{LockError, MasterKeys};
 pub use folder::mending::{Repair, RepairOptions, repair, repair_as};

@@ -19,6 +19,7 @@ use onefold_table::Table;
 use onefold_transport::{IdentityCell, Peers, TransportStatus};
 use onefold_types::{ClusterId, GroupId, NodeId};
 
+use crate::admin::doctor::machine::DiskHistory;
 use crate::admin::keys::S3Keys;
 use crate::config::NodeConfig;
 use crate::etcd::ports::ShownPorts;
@@ -38,6 +39,7 @@ pub(crate) struct Node {
     pub(crate) config: NodeConfig,
     pub(crate) open_files: OpenFiles,
     pub(crate) started: Instant,
+    pub(crate) disk_history: DiskHistory,
     /// The cluster as the data folder knew it at the start.
     pub(crate) formed: Formed,
 

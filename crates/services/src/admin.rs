@@ -225,7 +225,7 @@ impl ServicesNode {
     }
 
     /// How all services are.
-    pub(crate) async fn list(&self) -> Vec<ServiceInfo> {
+    pub async fn list(&self) -> Vec<ServiceInfo> {
         let context = &self.keeper.context;
         let nodes = self.keeper.neighbourhood.lock().nodes.clone();
         let count = nodes.len();

@@ -33,6 +33,13 @@ pub(crate) fn render(gateway: &Gateway) -> String {
     page.0 + &gateway.cluster.own_metrics()
 }
 
+/// What the system says about this process, in Prometheus' text format and under its usual names.
+pub fn process_metrics() -> String {
+    let mut page = Page::default();
+    process::add(&mut page);
+    page.0
+}
+
 /// The text of a page.
 #[derive(Default)]
 pub(super) struct Page(String);

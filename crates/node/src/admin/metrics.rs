@@ -5,10 +5,11 @@
 //! a test keeps that list true.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 use std::sync::Arc;
 
-use onefold_admin::{KeyspaceUsage, ServiceReport, group_name};
+use onefold_admin::doctor::{Disk, Syncs};
+use onefold_admin::{KeyspaceUsage, LEVEL, ServiceReport, group_name};
 use onefold_files::FilesMetrics;
 use onefold_log::LogStatus;
 use onefold_node_core::catalog::DEFAULT_NAME;
@@ -24,6 +25,8 @@ pub(crate) struct Reading {
     pub(crate) node: NodeId,
     pub(crate) uptime_s: u64,
     pub(crate) certificate_expiry_s: Option<u64>,
+    pub(crate) clock_s: u64,
+    pub(crate) disk: Option<Disk>,
     pub(crate) log: LogStatus,
     pub(crate) table_bytes: u64,
     pub(crate) host: HostMetrics,
@@ -53,6 +56,7 @@ pub(crate) fn render(reading: &Reading) -> String {
         let help = "When the first of the certificates in use ends, since 1970.";
         page.add("onefold_node_certificate_expiry_seconds", help, &[], expiry);
     }
+    machine(&mut page, reading);
     log(&mut page, &reading.log);
     if let Some(inbound) = &reading.inbound {
         transport(&mut page, inbound, "inbound");
@@ -88,18 +92,24 @@ struct Page {
 struct Family {
     name: String,
     help: &'static str,
-    samples: Vec<(String, u64)>,
+    samples: Vec<(String, String)>,
 }
 
 impl Page {
     /// Adds a sample; `help` is that of the family.
-    fn add(&mut self, name: &str, help: &'static str, labels: &[(&str, &str)], value: u64) {
+    fn add(
+        &mut self,
+        name: &str,
+        help: &'static str,
+        labels: &[(&str, &str)],
+        value: impl Display,
+    ) {
         let mut text = format!("node=\"{}\"", self.node);
         for (label, value) in labels {
             // Values are names of this program's own, which need no escapes.
             let _ = write!(text, ",{label}=\"{value}\"");
         }
-        let sample = (text, value);
+        let sample = (text, value.to_string());
         match self.families.iter_mut().find(|family| family.name == name) {
             Some(family) => family.samples.push(sample),
             None => {
@@ -123,7 +133,26 @@ impl Page {
     }
 }
 
+fn machine(page: &mut Page, reading: &Reading) {
+    page.add("onefold_node_level", "The level of records that this build knows.", &[], LEVEL);
+    page.add("onefold_node_time_seconds", "The node's clock, since 1970.", &[], reading.clock_s);
+    if let Some(disk) = reading.disk {
+        let size = "Bytes of the file system that holds the data folder.";
+        page.add("onefold_node_disk_size_bytes", size, &[], disk.size_bytes);
+        page.add(
+            "onefold_node_disk_free_bytes",
+            "Bytes that are free there.",
+            &[],
+            disk.free_bytes,
+        );
+    }
+}
+
 fn log(page: &mut Page, log: &LogStatus) {
+    let syncs = Syncs::from(log.fsync_durations);
+    let time = "Seconds that syncs of the log took.";
+    page.add("onefold_log_fsync_seconds_total", time, &[], syncs.time.as_secs_f64());
+    page.add("onefold_log_slow_fsyncs_total", "Syncs that took over 256 ms.", &[], syncs.slow);
     let numbers = [
         ("segments", "Segment files of the write-ahead log.", log.segments),
         (
@@ -424,6 +453,8 @@ mod tests {
             node: NodeId(1),
             certificate_expiry_s: Some(1),
             uptime_s: 5,
+            clock_s: 6,
+            disk: Some(Disk { size_bytes: 8, free_bytes: 7 }),
             log: LogStatus { bytes: 4096, is_poisoned: true, ..LogStatus::default() },
             table_bytes: 2,
             host,

@@ -1,5 +1,6 @@
 //! Answers to operators: how this node and the cluster are, and the access keys.
 
+pub(crate) mod doctor;
 pub(crate) mod http;
 pub(crate) mod keys;
 pub(crate) mod metrics;
@@ -35,6 +36,7 @@ pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
         let addresses = node.registry.get().members().map(|it| it.address.clone()).collect();
         Ok(Members { cluster: node.cluster, addresses })
     });
+    doctor::register(node, router);
     router.answer(GetKeyspaceUsage, node, async |node, ()| Ok(usage(&node)));
     router.answer(ScrubFiles, node, async |node, ()| {
         let began = node.files.files().scrub().await;
@@ -126,6 +128,8 @@ pub(crate) fn reading(node: &Node) -> Reading {
         node: node.id,
         uptime_s: node.started.elapsed().as_secs(),
         certificate_expiry_s: node.security.ports.expiry(),
+        clock_s: doctor::clock_ms() / 1000,
+        disk: doctor::machine::disk_of(&node.config.data_dir),
         log: node.log.status(),
         table_bytes: node.table.size_bytes(),
         host: node.host.metrics(),

@@ -205,6 +205,7 @@ fn serve_clients(node: &Node, listeners: Listeners, tasks: &mut Tasks) {
 /// Starts what keeps the node and its cluster in line with each other.
 fn follow_cluster(tasks: &mut Tasks) {
     tasks.endless("following the members", async |node| node.addresses.follow(&node).await);
+    tasks.endless("following the disk", async |node| admin::doctor::machine::follow(&node).await);
     tasks.endless("following the registry", async |node| following::registry::follow(&node).await);
     tasks.endless("following the keyspaces", async |node| node.catalog.follow(None).await);
     tasks.endless("telling where the node stands", async |node| {

@@ -98,6 +98,7 @@ impl Node {
             refuses_clients: false.into(),
             addresses: Default::default(),
             pins: Default::default(),
+            disk_history: Default::default(),
             moves: Default::default(),
             served: Default::default(),
             ports: Default::default(),

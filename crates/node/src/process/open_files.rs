@@ -1,12 +1,9 @@
 //! How many files this process may have open, and what for. A connection counts as one: without
 //! bounds that fit together, clients that only connect would keep the table from its files.
 
+use onefold_admin::doctor::{OPEN_FILES_SCARCE as SCARCE, OPEN_FILES_WANTED as WANTED};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// As many as a node can use.
-const WANTED: usize = 48 << 10;
-/// Below this a node serves few clients at once, and says so.
-const SCARCE: usize = 4 << 10;
 /// What the node needs for its table, chunks and log, if there is enough.
 const OWN: usize = 2048;
 

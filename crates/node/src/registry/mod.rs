@@ -83,7 +83,11 @@ async fn list(node: &Node) -> Result<Vec<NodeInfo>, Denial> {
         // Without a majority, what this node knows is better than nothing.
         Err(_) => look(node).await.0,
     };
-    Ok(world.registry.all.values().map(|record| info(&world, record)).collect())
+    Ok(infos(&world))
+}
+
+pub(crate) fn infos(world: &World) -> Vec<NodeInfo> {
+    world.registry.all.values().map(|record| info(world, record)).collect()
 }
 
 fn info(world: &World, record: &NodeRecord) -> NodeInfo {

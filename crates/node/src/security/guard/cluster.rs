@@ -14,6 +14,7 @@ impl Visit<'_> {
             GetMembers::ID => {}
             GetNodeStatus::ID | GetClusterStatus::ID | ListNodes::ID | GetUpgrade::ID
                 if self.permit.oversees() => {}
+            doctor::GetFacts::ID | doctor::GetHealth::ID if self.permit.oversees() => {}
             DrainNode::ID | RemoveNode::ID | ScrubFiles::ID
                 if self.permit.role == Role::Operator => {}
             FindKeyspace::ID => {

@@ -1,0 +1,242 @@
+//! What the nodes are together: votes, quotas, ports, versions, services.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use onefold_types::{GroupId, NodeId};
+
+use super::Severity::{Failure, Note, Warning};
+use super::{Check, Facts, Finding, nodes};
+use crate::words::bytes;
+use crate::{ClusterStatus, GroupReport, NodeState, NodeStatus, ServiceState};
+
+/// Entries that a replica may be behind. Nodes are not asked at one moment, so a busy group shows some.
+const LAG_ENTRIES_MAX: u64 = 50_000;
+/// How much of its quota a keyspace may take.
+const QUOTA_PERCENT_MAX: u64 = 80;
+
+pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
+    let groups = newest_reports(&facts.status);
+    let mut found = Vec::new();
+    states(facts, &mut found);
+    votes(facts, &groups, &mut found);
+    lag(&facts.status, &groups, &mut found);
+    quotas(facts, &mut found);
+    ports(facts, &mut found);
+    versions(facts, &mut found);
+    services(facts, &mut found);
+    found
+}
+
+fn answering(status: &ClusterStatus) -> impl Iterator<Item = &NodeStatus> {
+    status.nodes.iter().filter_map(|node| node.status.as_ref())
+}
+
+type Groups<'a> = BTreeMap<GroupId, &'a GroupReport>;
+
+/// Of each group, what the replica says that knows most.
+fn newest_reports(status: &ClusterStatus) -> Groups<'_> {
+    let mut newest = Groups::new();
+    for report in answering(status).flat_map(|node| &node.groups) {
+        let known = newest.entry(report.group).or_insert(report);
+        if report.commit > known.commit {
+            *known = report;
+        }
+    }
+    newest
+}
+
+/// The first of some groups by name, and how many more: a node is in hundreds.
+fn named(status: &ClusterStatus, groups: &[GroupId]) -> Option<String> {
+    let first = status.group_name(*groups.first()?);
+    Some(match groups.len() - 1 {
+        0 => first,
+        1 => format!("{first} and one more group"),
+        more => format!("{first} and {more} more groups"),
+    })
+}
+
+fn states(facts: &Facts, found: &mut Vec<Finding>) {
+    for member in &facts.members {
+        let node = member.node;
+        let remedy = match member.state {
+            NodeState::Active | NodeState::Removed => continue,
+            NodeState::Invited => format!("start it, or run `onefold node remove {node}`"),
+            NodeState::Draining => format!("`onefold node drain {node} --undo` ends that"),
+            NodeState::Joining | NodeState::Removing => {
+                "`onefold node list` shows how far it is".to_owned()
+            }
+        };
+        let problem = format!("node {node} is {}", member.state.name());
+        found.push(Finding::new(Note, Check::Nodes, problem, &remedy).at(node));
+    }
+}
+
+/// Groups that the loss of one node or zone would stop.
+fn votes(facts: &Facts, groups: &Groups<'_>, found: &mut Vec<Finding>) {
+    let status = &facts.status;
+    let up: BTreeSet<NodeId> = answering(status).map(|node| node.node).collect();
+    let members = facts.members.iter().filter(|member| member.state.is_member());
+    let zones: BTreeMap<NodeId, &str> =
+        members.map(|member| (member.node, member.location.zone.as_str())).collect();
+    let has_zones = zones.values().collect::<BTreeSet<_>>().len() > 1;
+    let (mut few, mut bare, mut in_zone) = (Vec::new(), Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    for (group, report) in groups {
+        let voters = &report.members.voters;
+        let majority = voters.len() / 2 + 1;
+        if voters.len() == majority {
+            few.push(*group);
+            continue;
+        }
+        if voters.intersection(&up).count() == majority {
+            bare.push(*group);
+        }
+        let of_voters = || voters.iter().filter_map(|voter| zones.get(voter).copied());
+        let outside = |zone: &str| voters.len() - of_voters().filter(|it| *it == zone).count();
+        if let Some(zone) = of_voters().find(|zone| has_zones && outside(zone) < majority) {
+            in_zone.entry(zone).or_default().push(*group);
+        }
+    }
+    if let Some(groups) = named(status, &bare) {
+        let problem = format!("the loss of one more node can stop {groups}");
+        let remedy = "stop none until those that do not answer are back or replaced";
+        found.push(Finding::new(Warning, Check::Replicas, problem, remedy));
+    }
+    if let Some(groups) = named(status, &few) {
+        let problem = format!("with fewer than three voters, the loss of one stops {groups}");
+        found.push(Finding::new(Note, Check::Replicas, problem, "add nodes until there are three"));
+    }
+    for (zone, groups) in in_zone {
+        let Some(groups) = named(status, &groups) else { continue };
+        let problem = format!("the loss of zone {zone:?} stops {groups}");
+        let remedy = "spread the nodes that vote over three zones";
+        found.push(Finding::new(Note, Check::Replicas, problem, remedy));
+    }
+}
+
+fn lag(status: &ClusterStatus, groups: &Groups<'_>, found: &mut Vec<Finding>) {
+    for node in answering(status) {
+        let behind = node.groups.iter().filter_map(|report| {
+            let newest = groups.get(&report.group)?;
+            let entries = newest.commit.get().saturating_sub(report.applied.get());
+            let counts = newest.members.voters.contains(&node.node) && !report.is_state_lost;
+            (counts && entries > LAG_ENTRIES_MAX).then_some((entries, report.group))
+        });
+        if let Some((entries, group)) = behind.max() {
+            let (node, name) = (node.node, status.group_name(group));
+            let problem = format!("node {node} is {entries} entries behind in {name}");
+            let remedy = "if that does not fall, its disk or network is too slow for the load";
+            found.push(Finding::new(Warning, Check::Replicas, problem, remedy).at(node));
+        }
+    }
+}
+
+fn quotas(facts: &Facts, found: &mut Vec<Finding>) {
+    // Two nodes may both think that they lead.
+    let led = facts.health.values().flat_map(|it| &it.health.keyspaces);
+    let led: BTreeMap<_, _> = led.map(|usage| (usage.group, usage)).collect();
+    for usage in led.values().filter(|usage| usage.quota_bytes > 0) {
+        let name = match usage.group {
+            GroupId::KV => "default".to_owned(),
+            group => facts.status.group_name(group),
+        };
+        let taken = usage.live_bytes.saturating_add(usage.history_bytes);
+        let (severity, how) = match taken.saturating_mul(100) / usage.quota_bytes {
+            _ if usage.is_full => (Failure, "refuses to grow".to_owned()),
+            percent if percent > QUOTA_PERCENT_MAX => (Warning, format!("is {percent} % full")),
+            _ => continue,
+        };
+        let (taken, quota) = (bytes(taken), bytes(usage.quota_bytes));
+        let problem = format!("keyspace {name} {how}: it takes {taken} of {quota}");
+        let remedy = "delete keys, compact its history, or raise its quota";
+        found.push(Finding::new(severity, Check::Space, problem, remedy));
+    }
+}
+
+fn ports(facts: &Facts, found: &mut Vec<Finding>) {
+    let status = &facts.status;
+    let of_keyspaces = answering(status).flat_map(|node| {
+        node.client_ports.iter().map(|port| {
+            (node.node, format!("keyspace {}", status.group_name(port.group)), &port.problem)
+        })
+    });
+    let up: BTreeSet<NodeId> = answering(status).map(|node| node.node).collect();
+    let of_services = facts.services.iter().flat_map(|service| {
+        let endpoints = service.endpoints.iter().filter(|endpoint| up.contains(&endpoint.node));
+        endpoints.map(|it| (it.node, format!("service {}", service.name), &it.problem))
+    });
+    for (node, what, reason) in of_keyspaces.chain(of_services) {
+        let Some(reason) = reason else { continue };
+        let problem = format!("node {node} does not listen for {what}: {reason}");
+        let remedy = "free the port; nodes that share a host need their own --keyspace-port-offset";
+        found.push(Finding::new(Warning, Check::Ports, problem, remedy).at(node));
+    }
+    for (node, examined) in &facts.health {
+        let cut_off: Vec<_> = examined.health.unheard.intersection(&up).copied().collect();
+        if !cut_off.is_empty() {
+            let problem = format!(
+                "node {node} hears nothing of {}, which node {} reaches",
+                nodes(cut_off),
+                status.answered_by
+            );
+            let remedy = "open the peer ports between all nodes, in both directions";
+            found.push(Finding::new(Warning, Check::Ports, problem, remedy).at(*node));
+        }
+    }
+    for port in facts.visitor.iter().flat_map(|visitor| &visitor.closed_ports) {
+        let problem = format!(
+            "the {} port of node {}, {}, is not reached from this machine: {}",
+            port.purpose, port.node, port.address, port.reason
+        );
+        let remedy = "open it in the firewall if clients here shall use it";
+        found.push(Finding::new(Note, Check::Ports, problem, remedy).at(port.node));
+    }
+}
+
+fn versions(facts: &Facts, found: &mut Vec<Finding>) {
+    let mut builds = BTreeMap::<_, Vec<NodeId>>::new();
+    for node in answering(&facts.status) {
+        let level = facts.health.get(&node.node).map(|it| it.health.level);
+        builds.entry((node.version.as_str(), level)).or_default().push(node.node);
+    }
+    if builds.len() > 1 {
+        let each = builds.iter().map(|((version, level), all)| {
+            let level = level.map(|it| format!(" (level {it})")).unwrap_or_default();
+            format!("{version}{level} on {}", nodes(all.iter().copied()))
+        });
+        let problem = format!("the builds differ: {}", each.collect::<Vec<_>>().join(" and "));
+        let remedy = "upgrade the older nodes, one after another";
+        found.push(Finding::new(Warning, Check::Versions, problem, remedy));
+    }
+    let untold = builds.iter().filter(|((_, level), _)| level.is_none()).flat_map(|(_, all)| all);
+    let untold: BTreeSet<_> = untold.copied().collect();
+    if !untold.is_empty() {
+        let problem = format!(
+            "clock, disk, open files and certificates of {} are not checked",
+            nodes(untold)
+        );
+        let remedy = "an older build does not tell of them: upgrade it";
+        found.push(Finding::new(Note, Check::Versions, problem, remedy));
+    }
+    let known = |node: NodeId| facts.health.get(&node).map(|it| it.health.level);
+    let lowest = facts.status.nodes.iter().map(|node| known(node.node)).min().flatten();
+    if let Some((used, known)) = facts.level.zip(lowest).filter(|(used, known)| used < known) {
+        let problem = format!("every node knows level {known}, and the cluster uses level {used}");
+        let remedy = "once no node shall go back, run `onefold upgrade finish`";
+        found.push(Finding::new(Note, Check::Versions, problem, remedy));
+    }
+}
+
+fn services(facts: &Facts, found: &mut Vec<Finding>) {
+    for service in &facts.services {
+        let (severity, how) = match service.state {
+            ServiceState::Protected => continue,
+            ServiceState::Starting => (Note, "is starting"),
+            ServiceState::Alone => (Warning, "runs without a backup"),
+            ServiceState::Unavailable => (Failure, "does not answer"),
+        };
+        let name = &service.name;
+        let problem = format!("service {name} {how}");
+        let remedy = format!("it needs two nodes that run; see `onefold service status {name}`");
+        found.push(Finding::new(severity, Check::Services, problem, &remedy));
+    }
+}

@@ -1,0 +1,95 @@
+//! What the status alone shows.
+
+use onefold_files::Usage;
+use onefold_types::GroupId;
+
+use super::Severity::{Failure, Warning};
+use super::{Check, Finding};
+use crate::ClusterStatus;
+use crate::words::bytes;
+
+/// Seconds that a disk may take for one write before somebody should look at it.
+const WRITING_S_MAX: u64 = 3;
+
+/// What `onefold status` names. Its exit code is 1 for each, so scripts rely on what is not here.
+pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for node in status.nodes.iter().filter(|node| node.status.is_none()) {
+        let (node, reason) = (node.node, node.error.as_deref().unwrap_or("no reason given"));
+        let problem = format!("node {node} does not answer: {reason}");
+        let remedy = format!("start it; if it is gone for good, run `onefold node remove {node}`");
+        found.push(Finding::new(Failure, Check::Nodes, problem, &remedy).at(node));
+    }
+    let answering = status.nodes.iter().filter_map(|node| node.status.as_ref());
+    for node in answering.filter(|node| node.log_writing_s >= WRITING_S_MAX) {
+        let problem = format!(
+            "the disk of node {} has not finished a write for {} s; the node leads nothing until it \
+             does",
+            node.node, node.log_writing_s
+        );
+        let remedy = "look for errors of that disk in the kernel's log";
+        found.push(Finding::new(Failure, Check::Disk, problem, remedy).at(node.node));
+    }
+    for group in status.groups() {
+        if status.leader(group).is_none() {
+            let name = status.group_name(group);
+            let problem = format!("{name} has no leader: a majority of the nodes must run");
+            let remedy = "start them, and see that they reach each other";
+            found.push(Finding::new(Failure, Check::Leaders, problem, remedy));
+        }
+        found.extend(lost_state(status, group));
+    }
+    found.extend(chunks(status.files.as_ref()));
+    let servers = status.files.iter().flat_map(|files| &files.servers);
+    for server in servers.filter(|server| server.is_full) {
+        let (node, free) = (server.node, bytes(server.free_bytes));
+        let problem =
+            format!("the disk of node {node} is full, {free} are free: it takes no new chunks");
+        let remedy = "make room there, or add nodes";
+        found.push(Finding::new(Failure, Check::Space, problem, remedy).at(node));
+    }
+    found
+}
+
+fn chunks(files: Option<&Usage>) -> Option<Finding> {
+    let (severity, problem, remedy) = match files {
+        None => (
+            Failure,
+            "the file system does not answer".to_owned(),
+            "it does once the group files has a leader",
+        ),
+        Some(files) if files.chunks_unavailable > 0 => (
+            Failure,
+            format!("{} chunks have no replica on a running node", files.chunks_unavailable),
+            "start the nodes that hold them",
+        ),
+        Some(files) if files.chunks_under_replicated > 0 => (
+            Warning,
+            format!("{} chunks are short of replicas", files.chunks_under_replicated),
+            "they are copied while there are nodes to copy to",
+        ),
+        Some(_) => return None,
+    };
+    Some(Finding::new(severity, Check::Replicas, problem, remedy))
+}
+
+/// Which nodes have lost what a group had stored, and what becomes of it.
+fn lost_state(status: &ClusterStatus, group: GroupId) -> Option<Finding> {
+    let nodes = status.nodes.iter().filter_map(|node| node.status.as_ref());
+    let members = nodes.filter_map(|node| {
+        let report = node.groups.iter().find(|report| report.group == group)?;
+        report.members.contains(node.node).then_some((node.node, report.is_state_lost))
+    });
+    let (lost, whole): (Vec<_>, Vec<_>) = members.partition(|(_, is_lost)| *is_lost);
+    let (first, _) = lost.first()?;
+    let name = status.group_name(group);
+    if whole.is_empty() {
+        let problem = format!("no node that answers has the data of {name} any more");
+        let remedy = "start one that has it, with its whole data folder";
+        return Some(Finding::new(Failure, Check::Replicas, problem, remedy));
+    }
+    let (lost, all) = (lost.len(), lost.len() + whole.len());
+    let problem =
+        format!("{lost} of {all} nodes have lost the data of {name}, node {first} for one");
+    Some(Finding::new(Warning, Check::Replicas, problem, "they get it from the others"))
+}

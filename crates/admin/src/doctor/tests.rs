@@ -1,0 +1,240 @@
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use onefold_files::Usage;
+use onefold_types::{ClusterId, DurationHistogram, GroupId, Location, LogIndex, NodeId, Term};
+
+use super::Severity::{Failure, Note, Warning};
+use super::*;
+use crate::{
+    ClusterStatus, GroupMembers, GroupReport, KeyspaceUsage, NodeInfo, NodeReport, NodeState,
+    NodeStatus, Role,
+};
+
+const GIB: u64 = 1 << 30;
+const HOUR: Duration = Duration::from_secs(3600);
+const DAY_S: u64 = 24 * 3600;
+const NOW_MS: u64 = 1_800_000_000_000;
+
+fn node_status(node: NodeId, voters: &BTreeSet<NodeId>) -> NodeStatus {
+    let group = |group| GroupReport {
+        group,
+        role: if node == NodeId(1) { Role::Leader } else { Role::Follower },
+        term: Term(1),
+        leader: Some(NodeId(1)),
+        commit: LogIndex(100_000),
+        applied: LogIndex(100_000),
+        members: GroupMembers { voters: voters.clone(), ..GroupMembers::default() },
+        is_state_lost: false,
+    };
+    NodeStatus {
+        node,
+        version: "1.0.0".to_owned(),
+        uptime_s: 1,
+        etcd: String::new(),
+        s3: String::new(),
+        http: String::new(),
+        groups: [GroupId::SYSTEM, GroupId::KV, GroupId::NAMESPACE].map(group).into(),
+        client_ports: Vec::new(),
+        serving: BTreeSet::new(),
+        held: BTreeSet::new(),
+        log_bytes: 0,
+        log_writing_s: 0,
+        table_bytes: 0,
+    }
+}
+
+fn healthy(count: u64) -> Facts {
+    let all: BTreeSet<_> = (1..=count).map(NodeId).collect();
+    let report = |&node| NodeReport {
+        node,
+        address: String::new(),
+        status: Some(node_status(node, &all)),
+        error: None,
+    };
+    let member = |&node| NodeInfo {
+        node,
+        address: String::new(),
+        state: NodeState::Active,
+        replaces: None,
+        location: Location::default(),
+        up: true,
+        groups: Vec::new(),
+        chunks_left: None,
+    };
+    let machine = Machine {
+        disk: Some(Disk { size_bytes: 100 * GIB, free_bytes: 50 * GIB }),
+        filled: Some((GIB, HOUR)),
+        syncs: Syncs { count: 1000, slow: 9, time: Duration::from_secs(4) },
+        open_files: OpenFiles { open: 100, limit: Some(49_152) },
+    };
+    let certificate = Some(Certificate { left_s: 20 * DAY_S, own_lifetime_s: 30 * DAY_S });
+    let health = Health { clock_ms: NOW_MS, level: 2, machine, certificate, ..Health::default() };
+    let examined = Examined { health, asked_ms: NOW_MS, answered_ms: NOW_MS };
+    Facts {
+        members: all.iter().map(member).collect(),
+        health: all.iter().map(|node| (*node, examined.clone())).collect(),
+        level: Some(2),
+        ..Facts::from(ClusterStatus {
+            cluster: ClusterId(7),
+            answered_by: NodeId(1),
+            nodes: all.iter().map(report).collect(),
+            files: Some(Usage::default()),
+            keyspaces: BTreeMap::new(),
+        })
+    }
+}
+
+fn examined(facts: &mut Facts, node: u64) -> &mut Examined {
+    facts.health.get_mut(&NodeId(node)).expect("it answers")
+}
+
+fn status(facts: &mut Facts, node: usize) -> &mut NodeStatus {
+    facts.status.nodes[node - 1].status.as_mut().expect("it answers")
+}
+
+fn stop(facts: &mut Facts, node: usize) {
+    facts.status.nodes[node - 1].status = None;
+    facts.health.remove(&NodeId(node as u64));
+}
+
+/// Exactly these are found, in this order, each with these words in its problem.
+#[track_caller]
+fn finds(facts: &Facts, expected: &[(Severity, &str)]) {
+    let found = judge(facts);
+    assert_eq!(found.len(), expected.len(), "{found:#?}");
+    for (finding, (severity, words)) in found.iter().zip(expected) {
+        assert!(finding.severity == *severity && finding.problem.contains(words), "{finding:?}");
+    }
+}
+
+/// The same for three healthy nodes, of which the second has changed.
+#[track_caller]
+fn second(change: impl FnOnce(&mut Health), expected: &[(Severity, &str)]) {
+    let mut facts = healthy(3);
+    change(&mut examined(&mut facts, 2).health);
+    finds(&facts, expected);
+}
+
+#[test]
+fn a_lost_node_endangers_three_and_not_five() {
+    let (mut three, mut five) = (healthy(3), healthy(5));
+    finds(&three, &[]);
+    stop(&mut three, 3);
+    stop(&mut five, 3);
+    let silent = (Failure, "node 3 does not answer");
+    finds(&three, &[silent, (Warning, "one more node can stop system and 2 more groups")]);
+    finds(&five, &[silent]);
+    finds(&healthy(1), &[(Note, "fewer than three voters")]);
+    assert!(judge_status(&healthy(1).status).is_empty(), "`onefold status` ends with 0");
+}
+
+#[test]
+fn a_zone_with_too_many_votes_is_named() {
+    let mut facts = healthy(3);
+    for (member, zone) in facts.members.iter_mut().zip(["a", "b", "c"]) {
+        member.location.zone = zone.to_owned();
+    }
+    finds(&facts, &[]);
+    facts.members[0].location.zone = "c".to_owned();
+    finds(&facts, &[(Note, "the loss of zone \"c\" stops system")]);
+}
+
+#[test]
+fn replicas_that_lag_are_damaged_or_cut_off_are_named() {
+    let mut facts = healthy(3);
+    status(&mut facts, 2).groups[1].applied = LogIndex(1);
+    finds(&facts, &[(Warning, "node 2 is 99999 entries behind in kv")]);
+    second(|it| it.replicas_damaged = 2, &[(Warning, "wrong bytes for 2 chunks")]);
+    second(|it| it.unheard = [NodeId(3)].into(), &[(Warning, "node 2 hears nothing of node 3")]);
+}
+
+#[test]
+fn the_wrong_clock_is_named_even_if_it_is_that_of_who_asks() {
+    second(|it| it.clock_ms -= 5000, &[(Warning, "node 2 is 5 s behind")]);
+    second(|it| it.clock_ms += 20 * 60_000, &[(Failure, "node 2 is 20 min ahead of")]);
+    second(|it| it.clock_ms = u64::MAX, &[(Failure, "ahead of")]);
+    let mut facts = healthy(3);
+    for node in [2, 3] {
+        examined(&mut facts, node).health.clock_ms += 9000;
+    }
+    finds(&facts, &[(Warning, "node 1 is 9 s behind")]);
+}
+
+#[test]
+fn a_slow_answer_is_no_wrong_clock() {
+    let mut facts = healthy(3);
+    let late = examined(&mut facts, 2);
+    late.health.clock_ms += 1900;
+    late.answered_ms += 1900;
+    finds(&facts, &[]);
+}
+
+#[test]
+fn space_is_named_before_it_runs_out() {
+    let disk = Some(Disk { size_bytes: 100 * GIB, free_bytes: 9 * GIB });
+    let filled = Some((10 * GIB, HOUR));
+    second(|it| it.machine.filled = filled, &[(Warning, "is full in 5 h at this pace")]);
+    second(
+        |it| (it.machine.disk, it.machine.filled) = (disk, Some((0, HOUR))),
+        &[(Warning, "only 9.0 GiB of 100.0 GiB free")],
+    );
+    let usage = |live_bytes, quota_bytes, is_full| {
+        vec![KeyspaceUsage {
+            group: GroupId::KV,
+            keys: 1,
+            revision: 1,
+            compacted: 0,
+            live_bytes,
+            history_bytes: 10,
+            quota_bytes,
+            is_full,
+            watchers: 0,
+            leases: 0,
+        }]
+    };
+    second(|it| it.keyspaces = usage(70, 100, false), &[]);
+    second(|it| it.keyspaces = usage(70, 0, false), &[]);
+    second(|it| it.keyspaces = usage(75, 100, false), &[(Warning, "default is 85 % full")]);
+    second(|it| it.keyspaces = usage(90, 100, true), &[(Failure, "refuses to grow")]);
+}
+
+#[test]
+fn slow_syncs_are_named_and_a_single_one_is_not() {
+    let syncs = |milliseconds: &[u64]| {
+        let histogram = DurationHistogram::default();
+        milliseconds.iter().for_each(|it| histogram.add(Duration::from_millis(*it)));
+        Syncs::from(histogram.counts())
+    };
+    second(|it| it.machine.syncs = syncs(&[1, 256, 900]), &[]);
+    second(|it| it.machine.syncs = syncs(&[1, 257, 900]), &[(Warning, "for 2 of 3 syncs")]);
+    second(|it| it.machine.syncs = syncs(&[30; 20]), &[(Note, "takes 30 ms")]);
+}
+
+#[test]
+fn open_files_are_named_when_few_are_allowed_or_left() {
+    second(|it| it.machine.open_files.limit = None, &[]);
+    second(|it| it.machine.open_files.limit = Some(0), &[(Warning, "only 0 files")]);
+    second(|it| it.machine.open_files.open = 45_000, &[(Warning, "45000 of at most 49152")]);
+}
+
+#[test]
+fn certificates_are_named_unless_they_are_renewed_in_time() {
+    let ending = |left_s, own_lifetime_s| Some(Certificate { left_s, own_lifetime_s });
+    second(|it| it.certificate = ending(2400, 3600), &[]);
+    second(|it| it.certificate = ending(3 * DAY_S, 30 * DAY_S), &[(Warning, "ends in 3 days")]);
+    second(|it| it.certificate = ending(0, 30 * DAY_S), &[(Failure, "has ended")]);
+    let visitor = Some(Visitor { login_left_s: Some(DAY_S), ..Visitor::default() });
+    finds(&Facts { visitor, ..healthy(3) }, &[(Warning, "this login ends in 24 h")]);
+}
+
+#[test]
+fn each_step_of_an_upgrade_says_the_next() {
+    let mut facts = Facts { level: Some(1), ..healthy(3) };
+    finds(&facts, &[(Note, "every node knows level 2, and the cluster uses level 1")]);
+    facts.health.remove(&NodeId(3));
+    status(&mut facts, 3).version = "0.1.0".to_owned();
+    let differ = (Warning, "0.1.0 on node 3 and 1.0.0 (level 2) on nodes 1, 2");
+    finds(&facts, &[differ, (Note, "of node 3 are not checked")]);
+    finds(&Facts::from(healthy(3).status), &[(Note, "of nodes 1, 2, 3 are not checked")]);
+}

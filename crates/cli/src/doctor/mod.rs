@@ -1,0 +1,162 @@
+//! `onefold doctor`: what is wrong or soon will be, one line each with the remedy.
+
+mod bundle;
+mod gather;
+mod machine;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::{Args, ValueEnum};
+use onefold_admin::doctor::{Check, Facts, Finding, Severity, judge};
+use serde::Serialize;
+
+use crate::Global;
+use crate::output::{Format, print_outcome};
+
+/// Lines of one check in a table; JSON has all.
+const LINES_SHOWN_MAX: usize = 10;
+
+/// The flags.
+#[derive(Args)]
+pub struct DoctorArgs {
+    /// The least finding that ends with exit code 1.
+    #[arg(long, default_value = "warning", value_name = "SEVERITY")]
+    fail_on: FailOn,
+
+    /// Also write a support bundle, a .tar.gz with the findings and each node's settings, metrics and
+    /// recent log. It has no secrets and none of the stored data. The exit code then says whether it was written.
+    #[arg(long, value_name = "FILE")]
+    bundle: Option<PathBuf>,
+
+    /// Ask no cluster, and check whether this machine suits a node with its data in this folder:
+    /// syncs, space, open files.
+    #[arg(long, value_name = "DIR", conflicts_with = "bundle")]
+    machine: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum FailOn {
+    /// What may be meant so.
+    Note,
+    /// What works, and may not for long.
+    Warning,
+    /// What does not work.
+    Failure,
+}
+
+impl From<FailOn> for Severity {
+    fn from(chosen: FailOn) -> Self {
+        match chosen {
+            FailOn::Note => Self::Note,
+            FailOn::Warning => Self::Warning,
+            FailOn::Failure => Self::Failure,
+        }
+    }
+}
+
+/// What is printed.
+#[derive(Serialize)]
+struct Report {
+    /// What was looked at, in words.
+    subject: String,
+    findings: Vec<Finding>,
+    /// Checks that looked, and found nothing.
+    passed: Vec<Check>,
+}
+
+impl Report {
+    fn new(subject: String, findings: Vec<Finding>, checks: &[Check]) -> Self {
+        let is_passed = |check: &Check| findings.iter().all(|finding| finding.check != *check);
+        Self { subject, passed: checks.iter().copied().filter(is_passed).collect(), findings }
+    }
+
+    fn of_cluster(facts: &Facts) -> Self {
+        let status = &facts.status;
+        let answering = status.nodes.iter().filter(|node| node.status.is_some()).count();
+        let subject = format!(
+            "cluster {}: {answering} of {} nodes answer",
+            status.cluster,
+            status.nodes.len()
+        );
+        let checks = match facts.health.is_empty() {
+            true => &[Check::Nodes, Check::Leaders, Check::Replicas],
+            false => Check::ALL,
+        };
+        Self::new(subject, judge(facts), checks)
+    }
+
+    fn of_silence(error: &anyhow::Error) -> Self {
+        let remedy = "a node that does not start says why in its log (`journalctl -u onefold`), \
+                      one that waits at /readyz of its HTTP port";
+        let finding = Finding::new(Severity::Failure, Check::Nodes, error.to_string(), remedy);
+        Self::new("no node could be asked".to_owned(), vec![finding], &[])
+    }
+
+    fn text(&self) -> String {
+        let mut lines = vec![self.subject.clone(), String::new()];
+        for alike in self.findings.chunk_by(|a, b| (a.severity, a.check) == (b.severity, b.check)) {
+            let head = format!("{:8} {:13}", alike[0].severity.name(), alike[0].check.name());
+            let shown = alike.iter().take(LINES_SHOWN_MAX);
+            lines.extend(shown.map(|finding| format!("{head} {}", plain(&finding.to_string()))));
+            if let Some(more @ 1..) = alike.len().checked_sub(LINES_SHOWN_MAX) {
+                lines.push(format!("{head} and {more} more, which --output json lists"));
+            }
+        }
+        if !self.passed.is_empty() {
+            let names: Vec<_> = self.passed.iter().map(|check| check.name()).collect();
+            lines.push(format!("{:8} {}", "ok", names.join(", ")));
+        }
+        lines.join("\n")
+    }
+}
+
+/// Findings quote other machines, and a terminal must not obey those.
+fn plain(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
+/// Runs the verb.
+pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitCode> {
+    // Before the cluster is troubled.
+    let bundle = arguments.bundle.as_deref().map(bundle::Bundle::begin).transpose()?;
+    let (report, cluster) = match &arguments.machine {
+        Some(folder) => (machine::examine(folder)?, None),
+        None => match gather::facts(global).await {
+            Ok((client, facts)) => (Report::of_cluster(&facts), Some((client, facts))),
+            Err(error) => (Report::of_silence(&error), None),
+        },
+    };
+    if let Some(bundle) = bundle {
+        let written = bundle.write(&report, cluster).await?;
+        print_outcome(global.format(), &report, &report.text())?;
+        match global.format() {
+            Format::Table => println!("\n{written}"),
+            Format::Json => eprintln!("{written}"),
+        }
+        return Ok(ExitCode::SUCCESS);
+    }
+    print_outcome(global.format(), &report, &report.text())?;
+    let fails = report.findings.iter().any(|it| it.severity >= arguments.fail_on.into());
+    Ok(if fails { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_finding_is_one_line_and_many_alike_are_counted() {
+        let problem = "a\n\u{1b}[2Jb".to_owned();
+        let finding = Finding::new(Severity::Warning, Check::Ports, problem, "c");
+        let text =
+            Report::new("x".to_owned(), vec![finding; 12], &[Check::Ports, Check::Disk]).text();
+        let lines: Vec<_> = text.lines().skip(2 + LINES_SHOWN_MAX - 1).collect();
+        let expected = [
+            "warning  ports         a  [2Jb; c",
+            "warning  ports         and 2 more, which --output json lists",
+            "ok       disk",
+        ];
+        assert_eq!(lines, expected);
+    }
+}

@@ -1,0 +1,92 @@
+//! `onefold doctor` names what was done to a real cluster, and its bundle keeps the secrets.
+
+use std::net::TcpListener;
+
+use serde_json::Value;
+
+use crate::encrypted::site::Site;
+
+#[test]
+fn troubles_are_named_with_their_remedies_until_no_node_is_left() {
+    let mut site = Site::of_three("");
+    // A busy machine may well deserve a warning.
+    site.until("onefold doctor --fail-on failure");
+    let report: Value =
+        serde_json::from_str(&site.must("onefold doctor --fail-on failure --output json"))
+            .expect("JSON");
+    for check in ["nodes", "leaders", "clock", "versions", "certificates"] {
+        assert!(report["passed"].as_array().expect("a list").contains(&check.into()), "{report}");
+    }
+
+    let port = site.base_port + 60;
+    let _taken = TcpListener::bind(("127.0.0.1", port + 2)).expect("it is free");
+    site.must(&format!("onefold kv keyspace create small --port {port} --quota 100KiB"));
+    site.must("head -c 88000 /dev/zero | tr '\\0' x | onefold kv --keyspace small put key");
+    site.until("(onefold doctor || :) | grep 'warning *space *keyspace small is 8. % full'");
+    site.refuses("onefold doctor", "node 2 does not listen for keyspace small");
+
+    site.kill(3);
+    site.refuses("onefold doctor --fail-on failure", "run `onefold node remove 3`");
+    site.refuses("onefold doctor", "the loss of one more node can stop system and 3 more groups");
+    site.kill(2);
+    site.until("(onefold doctor || :) | grep 'failure *leaders *system has no leader'");
+    let said = site.must("onefold doctor --bundle b.tar.gz && tar -tf b.tar.gz");
+    for words in ["not in it: node 2", "node-1/log.txt", "node-3/missing.txt"] {
+        assert!(said.contains(words), "{said}");
+    }
+    site.refuses("onefold doctor --bundle b.tar.gz", "exists");
+    site.kill(1);
+    site.refuses("onefold doctor --output json", "\"problem\": \"no cluster answers");
+}
+
+#[test]
+fn a_machine_is_checked_without_a_cluster() {
+    let site = Site::new();
+    site.refuses("ulimit -n 1000; onefold doctor --machine .", "may have only 1000 files open");
+    site.refuses("onefold doctor --machine nowhere", "cannot write in \"nowhere\"");
+    assert_eq!(site.must("ls -A"), "");
+}
+
+#[test]
+fn a_bundle_has_none_of_the_secrets_that_went_through_the_nodes() {
+    let mut site = Site::new();
+    site.must("umask 077; head -c 32 /dev/urandom | base64 >key");
+    let flags = "--encryption-key-command 'cat key # planted-command'";
+    site.start(1, "--tls");
+    site.until("grep 'first S3 access key' n1.log && onefold node invite >token");
+    site.start(2, &format!("--token $(<token) {flags}"));
+    site.until("[ $(onefold node list | grep -c active) = 2 ]");
+    site.must(
+        "onefold kv put planted-key planted-value
+         echo planted-password | onefold kv user add ann
+         onefold s3 key create --access-key backups --secret-key planted-secret-of-s3
+         onefold fs mkdir /texts; echo planted-content | onefold fs put - /texts/in
+         ! onefold mr run --mapper 'echo planted-output >&2; exit 1' --input /texts/in --output /texts/out
+         onefold user add olga --role operator >login-token
+         onefold login --login olga.pem <login-token",
+    );
+    site.must("ONEFOLD_TOKEN=planted-variable onefold doctor --bundle b.tar.gz; tar -xf b.tar.gz");
+    let bundle = site.must("cat onefold-bundle/*.* onefold-bundle/*/*");
+    for words in
+        ["listens at", "onefold_log_fsyncs_total{node=\"2\"}", "\"encrypted-at-rest\": \"true\""]
+    {
+        assert!(bundle.contains(words), "{words}");
+    }
+    let secrets = site.must(
+        "cat key token login-token; sed -n 's/.*secret: \\([^ ]*\\).*/\\1/p' n1.log
+         sed -s -n '/BEGIN PRIVATE/{n;n;p}' n1/tls/authority.pem n1/tls/admin.pem",
+    );
+    assert_eq!(secrets.lines().count(), 6, "{secrets}");
+    for secret in secrets.lines().chain(["planted"]) {
+        assert!(!bundle.contains(secret), "{secret} is in\n{bundle}");
+    }
+    assert_eq!(
+        site.must("stat -c %a b.tar.gz; grep -c node.dossier n1/audit/changes.jsonl"),
+        "600\n4\n"
+    );
+    let said = site.must("onefold doctor --login olga.pem --bundle olga.tar.gz");
+    assert!(
+        said.contains("2 of 2 nodes") && said.contains("does not allow node.dossier"),
+        "{said}"
+    );
+}

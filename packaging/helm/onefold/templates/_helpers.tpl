@@ -1,0 +1,34 @@
+{{/* Short enough for the labels that a StatefulSet derives from it. */}}
+{{- define "onefold.name" -}}
+{{- ternary .Release.Name (printf "%s-onefold" .Release.Name) (contains "onefold" .Release.Name) | trunc 52 | trimSuffix "-" -}}
+{{- end }}
+
+{{- define "onefold.selector" -}}
+app.kubernetes.io/name: onefold
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "onefold.labels" -}}
+{{ include "onefold.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{/* What follows a pod's name in its peer address. */}}
+{{- define "onefold.peerSuffix" -}}
+{{ include "onefold.name" . }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:7000
+{{- end }}
+
+{{/* The first three pods form the cluster, and the others join it. So growing restarts nobody. */}}
+{{- define "onefold.founders" -}}
+{{- range $number := until (int (min .Values.replicas 3)) -}}
+{{ if $number }},{{ end }}{{ include "onefold.name" $ }}-{{ $number }}.{{ include "onefold.peerSuffix" $ }}
+{{- end -}}
+{{- end }}
+
+{{/* What clients call the Service. */}}
+{{- define "onefold.names" -}}
+{{- $name := include "onefold.name" . -}}
+{{- $long := printf "%s.%s" $name .Release.Namespace -}}
+{{- concat (list $name $long (printf "%s.svc" $long) (printf "%s.svc.%s" $long .Values.clusterDomain)) .Values.tls.names | join "," -}}
+{{- end }}
