@@ -3,11 +3,14 @@
 import argparse
 import json
 import re
+import sys
 import tarfile
 import tempfile
 import time
 import uuid
 from base64 import b64decode, b64encode
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from urllib.parse import quote, unquote
 
@@ -107,7 +110,11 @@ def write(node: Node, other: Node, program: str) -> None:
     must(node, program, "fs", "mv", f"/{name}/first", f"/{name}/in/a")
     same("an upload", node.s3("PUT", f"/{name}/in/b", body=text).status, 200)
     same("its download", other.s3("GET", f"/{name}/in/b").body, text)
-    must(node, program, "mr", "run", "wordcount", f"--input=/{name}/in/", f"--output=/{name}/out")
+    job = ["mr", "run", "wordcount", f"--input=/{name}/in/", f"--output=/{name}/out"]
+    must(node, program, *job)
+    must(node, program, *job, "--overwrite")
+    must(node, program, "fs", "rm", f"/{name}/in/a")
+    must(node, program, "fs", "undelete", f"/{name}/in/a")
     same("a job", must(other, program, "fs", "cat", f"/{name}/out/part-*"), b"word\t40000\n")
 
 
@@ -126,29 +133,32 @@ def check(nodes: list[Node], programs: list[str]) -> None:
     must(nodes[0], programs[0], "status")
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program")
-    parser.add_argument("--previous", help="the program whose nodes are replaced one by one")
-    parser.add_argument("--base-port", type=int, default=24700)
-    given = parser.parse_args()
-    programs = [it for it in (given.program, given.previous) if it]
+@contextmanager
+def released_nodes(program: str, base_port: int) -> Iterator[list[Node]]:
     with tempfile.TemporaryDirectory(prefix="onefold-released-") as folder:
         with tarfile.open(HERE / "data.tar.xz") as archive:
             archive.extractall(folder)
-        nodes = [Node(number, Path(folder), given.base_port) for number in (1, 2, 3)]
+        nodes = [Node(number, Path(folder), base_port) for number in (1, 2, 3)]
         try:
             for node in nodes:
-                node.start(programs[-1], nodes)
-            check(nodes, programs)
-            for node in nodes if given.previous else []:
-                node.stop(in_order=True)
-                node.start(given.program, nodes)
-                check(nodes, programs)
-                print(f"node {node.number} is replaced")
+                node.start(program, nodes)
+            yield nodes
+        except BaseException:
+            for node in nodes:
+                print(f"node {node.number}: {node.log().read_text()[-3000:]}", file=sys.stderr)
+            raise
         finally:
             for node in nodes:
                 node.stop(in_order=False)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program")
+    parser.add_argument("--base-port", type=int, default=24700)
+    given = parser.parse_args()
+    with released_nodes(given.program, given.base_port) as nodes:
+        check(nodes, [given.program])
     print("everything is as it was released")
 
 

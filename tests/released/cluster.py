@@ -72,16 +72,22 @@ class Node:
         )
 
     def request(
-        self, port: str, method: str, path: str, head: dict[str, str], body: bytes
+        self,
+        port: str,
+        method: str,
+        path: str,
+        head: dict[str, str],
+        body: bytes,
+        attempts: int = 60,
     ) -> Answer:
         """Asks again while the node says that it is not available, as clients do."""
-        for _ in range(60):
+        for left in reversed(range(attempts)):
             connection = http.client.HTTPConnection(self.address(port), timeout=PATIENCE_SECONDS)
             connection.request(method, path, body, head)
             got = connection.getresponse()
             answer = Answer(got.status, {k.lower(): v for k, v in got.getheaders()}, got.read())
             connection.close()
-            if answer.status != 503:
+            if answer.status != 503 or not left:
                 break
             time.sleep(0.5)
         return answer
@@ -101,6 +107,7 @@ class Node:
         body: bytes = b"",
         access: str = "onefold",
         secret: str = "onefold-secret",
+        attempts: int = 60,
     ) -> Answer:
         """A request with Signature Version 4."""
         now, path = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), quote(path)
@@ -121,4 +128,6 @@ class Node:
             f"AWS4-HMAC-SHA256 Credential={access}/{scope}, "
             f"SignedHeaders={names}, Signature={key.hex()}"
         )
-        return self.request("s3-listen", method, f"{path}?{query}" if query else path, head, body)
+        return self.request(
+            "s3-listen", method, f"{path}?{query}" if query else path, head, body, attempts
+        )
