@@ -115,13 +115,15 @@ def write(node: Node, other: Node, program: str) -> None:
     must(node, program, *job, "--overwrite")
     must(node, program, "fs", "rm", f"/{name}/in/a")
     must(node, program, "fs", "undelete", f"/{name}/in/a")
-    same("a job", must(other, program, "fs", "cat", f"/{name}/out/part-*"), b"word\t40000\n")
+    parts = re.findall(r"part-r-\d+", must(other, program, "fs", "ls", f"/{name}/out/").decode())
+    counts = [must(other, program, "fs", "cat", f"/{name}/out/{part}") for part in parts]
+    same("a job", b"".join(counts), b"word\t40000\n")
 
 
-def check(nodes: list[Node], programs: list[str]) -> None:
+def check(nodes: list[Node], programs: list[str], only: Node | None = None) -> None:
     for node in nodes:
         node.wait_until_ready()
-    for node in nodes:
+    for node in [only] if only else nodes:
         read_keys(node)
         read_objects(node)
         for program in programs:

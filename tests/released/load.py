@@ -13,6 +13,8 @@ from cluster import PATIENCE_SECONDS, Node
 # As in the standard mode of AWS's SDKs.
 ATTEMPTS_MAX = 3
 PAUSE_SECONDS = 0.05
+# Longer requests are named.
+SLOW_SECONDS = 2
 # One that lies in the namespace, and one in chunks.
 SIZES = (1000, 300_000)
 
@@ -49,6 +51,9 @@ class Load:
                 problem = repr(error)
                 self.repeated += not isinstance(error, ConnectionRefusedError)
                 continue
+            finally:
+                if (seconds := time.monotonic() - began) > SLOW_SECONDS:
+                    print(f"{time.strftime('%T')} {method} at node {node.number}: {seconds:.1f} s")
             if answer.status == 200:
                 self.s3.done += 1
                 self.s3.gap_seconds = max(self.s3.gap_seconds, time.monotonic() - began)

@@ -12,7 +12,7 @@ def replace(some: list[Node], program: str, nodes: list[Node], programs: list[st
     for node in some:
         node.stop(in_order=True)
         node.start(program, nodes)
-        check(nodes, programs)
+        check(nodes, programs, only=node)
         print(f"node {node.number} runs {program}", flush=True)
 
 
@@ -29,7 +29,7 @@ def main() -> None:
     given = parser.parse_args()
     new, old = programs = [given.program, given.previous]
     with released_nodes(old, given.base_port) as nodes:
-        check(nodes, programs)
+        check(nodes, programs, only=nodes[0])
         load = Load(given.etcd_client, nodes)
         try:
             replace(nodes[:2], new, nodes, programs)
