@@ -15,6 +15,7 @@ pub(crate) mod mending;
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -45,6 +46,8 @@ const ASIDE: &str = "set-aside";
 /// What stands between the identity and its checksum, a CRC32C of all text before this.
 const CHECKSUM_FIELD: &str = ",\n  \"checksum\": ";
 const LOCK_FILE: &str = "lock";
+/// What holds users' data and secrets. The folder itself stays open, for `tls/ca.pem`.
+const PRIVATE_PARTS: [&str; 5] = ["log", "table", "chunks", "mapreduce", "services"];
 
 /// Why a data folder can't be used.
 #[derive(Debug, thiserror::Error)]
@@ -276,7 +279,7 @@ impl Folder {
     /// Makes the folder that of a node that nobody knows and that made no promise, which joins the
     /// cluster of these members. All that was in it is kept where nobody uses it.
     pub(crate) fn renew(&mut self, members: BTreeSet<String>) -> Result<PathBuf, FolderError> {
-        let aside = self.set_aside(&["log", "table", "chunks", "mapreduce", "services"])?;
+        let aside = self.set_aside(&PRIVATE_PARTS)?;
         let former =
             serde_json::to_vec_pretty(&self.identity).expect("plain data always serializes");
         let kept = aside.join(IDENTITY_FILE);
@@ -312,6 +315,22 @@ impl Folder {
         write_identity(&self.path, &identity)?;
         self.identity = identity;
         Ok(())
+    }
+
+    /// Keeps the machine's other users out of the data. A mode that does so already is the operator's choice.
+    pub(crate) fn close_to_others(&self) {
+        for path in PRIVATE_PARTS.map(|name| self.part(name)) {
+            let close = || match fs::metadata(&path)?.permissions().mode() & 0o007 {
+                0 => Ok(()),
+                _ => fs::set_permissions(&path, fs::Permissions::from_mode(0o700)),
+            };
+            if let Err(error) = fs::create_dir_all(&path).and_then(|()| close()) {
+                tracing::warn!(
+                    "run `chmod 700` on {}, which others may read: {error}",
+                    path.display()
+                );
+            }
+        }
     }
 
     /// How data is kept in it, once it is unlocked.

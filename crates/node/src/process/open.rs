@@ -66,6 +66,7 @@ impl Node {
         let files = start_files(config, &joined, &host, &level).await?;
         let mapreduce = start_mapreduce(config, &joined, &system, &files).await?;
         let services = services::start(config, &host, &joined, &system, &kv, &files);
+        joined.folder.close_to_others();
 
         let Joined { id, folder, formed, peers, identity, introduction, security } = joined;
         Ok(Self {
