@@ -41,6 +41,14 @@ impl Deed {
         )
     }
 
+    /// Names what came of it, such as an access key.
+    pub(super) fn made(mut self, name: Option<String>) -> Self {
+        if let Some(name) = name {
+            self.0["made"] = name.into();
+        }
+        self
+    }
+
     /// Names a user who showed no certificate.
     pub(super) fn or_by(mut self, user: Option<&str>) -> Self {
         if self.0["user"].is_null() {

@@ -11,9 +11,9 @@ use crate::security::users;
 impl Visit<'_> {
     pub(super) async fn cluster(&self, call: HeldCall) -> Outcome {
         match call.method {
-            GetMembers::ID => {}
-            GetNodeStatus::ID | GetClusterStatus::ID | ListNodes::ID | GetUpgrade::ID
-                if self.permit.oversees() => {}
+            // A node shows its status to everybody at its HTTP port, too.
+            GetMembers::ID | GetNodeStatus::ID => {}
+            GetClusterStatus::ID | ListNodes::ID | GetUpgrade::ID if self.permit.oversees() => {}
             doctor::GetFacts::ID | doctor::GetHealth::ID if self.permit.oversees() => {}
             DrainNode::ID | RemoveNode::ID | ScrubFiles::ID
                 if self.permit.role == Role::Operator => {}

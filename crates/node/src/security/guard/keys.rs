@@ -8,6 +8,15 @@ use onefold_transport::{HeldCall, Method, RemoteCode, RemoteError};
 use onefold_types::GroupId;
 
 use super::{Outcome, Visit};
+use crate::node::Node;
+
+/// The name of the users' keyspace that a group holds.
+pub(super) fn keyspace_of(node: &Node, group: GroupId) -> Option<String> {
+    if group == GroupId::KV {
+        return Some(DEFAULT_NAME.to_owned());
+    }
+    node.catalog.get().of_group(group).filter(|_| group.is_keyspace()).map(|it| it.name.clone())
+}
 
 impl Visit<'_> {
     pub(super) async fn keys(&self, mut call: HeldCall) -> Outcome {
@@ -36,10 +45,9 @@ impl Visit<'_> {
             |error: postcard::Error| RemoteError::new(RemoteCode::Invalid, error.to_string());
         let ((group, _), rest) =
             postcard::take_from_bytes::<Addressed>(&call.head).map_err(malformed)?;
-        let keyspace = match self.node.catalog.get().of_group(group) {
-            _ if group == GroupId::KV => DEFAULT_NAME.to_owned(),
-            _ if !group.is_keyspace() => return self.beyond_role("the cluster's own records"),
-            Some(record) => record.name.clone(),
+        let keyspace = match keyspace_of(self.node, group) {
+            Some(name) => name,
+            None if !group.is_keyspace() => return self.beyond_role("the cluster's own records"),
             None => {
                 return Err(RemoteError::new(
                     RemoteCode::Unavailable,

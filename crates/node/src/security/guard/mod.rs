@@ -23,8 +23,8 @@ use crate::node::Node;
 type Outcome = Result<HeldAnswer, RemoteError>;
 
 /// What nodes call before they have a number, or through a client of their own. The router keeps the rest.
-const OF_NODES: [&str; 4] =
-    ["node.probe", "node.join", "kv.lease_keep_alive_here", "kv.lease_left_here"];
+const OF_NODES: [&str; 5] =
+    ["node.probe", "node.join", "node.exchange", "kv.lease_keep_alive_here", "kv.lease_left_here"];
 
 pub(super) struct PeerGuard {
     node: Arc<Node>,
@@ -79,7 +79,7 @@ impl Guard for PeerGuard {
     async fn pass(&self, visitor: &Visitor, call: HeldCall) -> Outcome {
         let (audit, name) = (&self.node.security.door.audit, call.name());
         let deed = |target| Deed::new(visitor.subject.as_ref(), visitor.address, name, target);
-        let change = targets::of(&call).map(deed);
+        let change = targets::of(&self.node, &call).map(deed);
         if let Some(change) =
             change.as_ref().filter(|_| matches!(visitor.role(), Some(Role::Admin | Role::Operator)))
         {
@@ -91,6 +91,7 @@ impl Guard for PeerGuard {
             .as_ref()
             .is_err_and(|it| it.code == RemoteCode::Denied || visitor.role().is_none());
         if let Some(deed) = change.or_else(|| is_refused.then(|| deed(Default::default()))) {
+            let deed = deed.made(targets::made(method, &outcome));
             audit.ended(&deed, targets::failure(method, &outcome).as_deref(), is_refused);
         }
         outcome

@@ -5,15 +5,17 @@ use onefold_admin::*;
 use onefold_files::Request;
 use onefold_files::methods::Call;
 use onefold_image::methods::{Claim as ClaimLoad, Take};
-use onefold_kv::AuthChange;
-use onefold_kv::methods::ChangeAuth;
+use onefold_kv::methods::{Addressed, ChangeAuth, Import};
+use onefold_kv::{AuthChange, ImportStep};
 use onefold_mapreduce::methods::{CancelMethod, SubmitMethod};
 use onefold_transport::{HeldCall, Method, MethodId};
 use serde_json::{Value, json};
 
 use super::Outcome;
+use super::keys::keyspace_of;
+use crate::node::Node;
 
-pub(super) fn of(call: &HeldCall) -> Option<Value> {
+pub(super) fn of(node: &Node, call: &HeldCall) -> Option<Value> {
     macro_rules! of {
         ($($method:ident($request:pat) => $target:expr,)*) => {
             match call.method {
@@ -33,6 +35,7 @@ pub(super) fn of(call: &HeldCall) -> Option<Value> {
         DrainNode(drain) => drain,
         RemoveNode(removal) => removal,
         FinishUpgrade(()) => (),
+        ScrubFiles(()) => (),
         AddUser((user, _)) => user,
         RemoveUser(name) => name,
         RemoveGroup(name) => name,
@@ -40,7 +43,8 @@ pub(super) fn of(call: &HeldCall) -> Option<Value> {
         CreateKeyspace(new) => new.name,
         SetKeyspace(change) => change,
         DeleteKeyspace(name) => name,
-        ChangeAuth(once) => without_password(&once.request),
+        ChangeAuth(once) => in_keyspace(node, call, without_password(&once.request)),
+        Import(once) => matches!(once.request, ImportStep::Begin(_)).then(|| in_keyspace(node, call, Value::Null))?,
         CreateS3Key(new) => new.access_key,
         CreateAccountKey(new) => (new.account, new.key.access_key),
         CreateUserKey((user, new)) => (user, new.access_key),
@@ -56,6 +60,11 @@ pub(super) fn of(call: &HeldCall) -> Option<Value> {
         Take(is_routine) => (!is_routine).then_some(())?,
         ClaimLoad(()) => (),
     }
+}
+
+fn in_keyspace(node: &Node, call: &HeldCall, change: Value) -> Value {
+    let addressed = postcard::from_bytes::<Addressed>(&call.head).ok();
+    json!({ "keyspace": addressed.and_then(|(group, _)| keyspace_of(node, group)), "change": change })
 }
 
 fn is_about_bucket(request: &Request) -> bool {
@@ -77,6 +86,18 @@ fn without_password(change: &AuthChange) -> Value {
         fields.retain(|field, _| ["name", "user", "role"].contains(&field.as_str()));
     }
     value
+}
+
+/// The name that a call gave to what it made.
+pub(super) fn made(method: MethodId, outcome: &Outcome) -> Option<String> {
+    let answer = outcome.as_ref().ok()?;
+    match method {
+        CreateS3Key::ID | CreateAccountKey::ID | CreateUserKey::ID => {
+            Some(answer.response::<CreateS3Key>().ok()?.access_key)
+        }
+        SubmitMethod::ID => Some(answer.response::<SubmitMethod>().ok()?.to_string()),
+        _ => None,
+    }
 }
 
 /// Why a call failed. Those on files say so within their answer.
