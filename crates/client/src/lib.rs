@@ -238,6 +238,14 @@ impl Client {
         self.ask::<GetClusterStatus>(&()).await
     }
 
+    /// How the first node that answers is.
+    ///
+    /// # Errors
+    /// When no node answers.
+    pub async fn node_status(&self) -> Result<admin::NodeStatus, ClientError> {
+        self.ask::<admin::GetNodeStatus>(&()).await
+    }
+
     /// Which cluster it is and where its nodes are, as the first node knows it that answers.
     ///
     /// # Errors

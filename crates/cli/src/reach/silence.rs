@@ -1,9 +1,10 @@
-//! Why a cluster that answers does not do what it was asked: most of its nodes are gone.
+//! Why a cluster that answers does not do what it was asked: most of its nodes are gone, or the user
+//! has no right.
 
 use anyhow::anyhow;
 use onefold_client::{CallError, Client, ClientError, RemoteCode};
 use onefold_files::{ErrorKind, FilesError};
-use onefold_kv::KvError;
+use onefold_kv::{AuthError, KvError};
 use onefold_mapreduce::MapReduceError;
 use onefold_types::GroupId;
 
@@ -16,8 +17,14 @@ enum Silence {
     Doubtful,
 }
 
-/// The error of a verb, or what is behind it if that is a majority that is missing.
+/// The error of a verb, or what is behind it if that is a majority or a right that is missing.
 pub async fn explain(client: &Client, error: anyhow::Error) -> anyhow::Error {
+    if let Some(KvError::Auth(AuthError::PermissionDenied)) = error.downcast_ref() {
+        return anyhow!(
+            "permission denied: no grant of this login covers that, or the keyspace's etcd roles \
+             narrow it; `onefold user list` shows the grants"
+        );
+    }
     let Some(silence) = silence(&error) else { return error };
     let Ok(status) = client.status().await else { return error };
     let silent: Vec<String> = status

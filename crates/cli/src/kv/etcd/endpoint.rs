@@ -1,11 +1,15 @@
 //! A connection to an etcd, or to a node's etcd API.
 
+use std::error::Error;
+use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use hyper_util::rt::TokioIo;
-use onefold_client::Client;
+use onefold_client::{Client, Members};
 use onefold_etcd::KEYSPACE_METADATA;
 use onefold_etcd::proto::etcdserverpb::AuthenticateRequest;
 use onefold_etcd::proto::etcdserverpb::auth_client::AuthClient;
@@ -67,20 +71,11 @@ impl EtcdEndpoint {
         tls: Option<Connector>,
         user: Option<&str>,
     ) -> anyhow::Result<Self> {
-        Self::connect_to(addresses, tls, None, user).await
-    }
-
-    async fn connect_to(
-        addresses: &[String],
-        tls: Option<Connector>,
-        keyspace: Option<MetadataValue<Ascii>>,
-        user: Option<&str>,
-    ) -> anyhow::Result<Self> {
         let mut refused = anyhow::anyhow!("no address of an etcd was given; give one as HOST:PORT");
         for address in addresses {
             match connect(address, tls.clone()).await {
                 Ok(channel) => {
-                    return Self { channel, token: None, keyspace }.login(user).await;
+                    return Self { channel, token: None, keyspace: None }.login(user).await;
                 }
                 Err(error) => refused = error,
             }
@@ -96,17 +91,25 @@ impl EtcdEndpoint {
         user: Option<&str>,
     ) -> anyhow::Result<Self> {
         let keyspace = keyspace.map(str::parse).transpose().context("no name of a keyspace")?;
-        let nodes = client.status().await?.nodes;
-        let addresses: Vec<String> = nodes
-            .into_iter()
-            .filter_map(|node| {
-                Some(onefold_node::client_address(&node.address, &node.status?.etcd))
-            })
-            .collect();
-        ensure!(!addresses.is_empty(), "no node of the cluster answers; see `onefold status`");
         let of_login =
             client.keys().map(|keys| Connector::new(Protocol::Grpc, keys)).transpose()?;
-        Self::connect_to(&addresses, tls.or(of_login), keyspace, user).await
+        // Each node by itself: the owner of a keyspace may not see the status of the cluster.
+        let Members { cluster, addresses } = client.members().await?;
+        let find = async |peer: &String| {
+            let status = client.at(Some(cluster), vec![peer.clone()])?.node_status().await?;
+            anyhow::Ok(onefold_node::client_address(peer, &status.etcd))
+        };
+        let mut found: FuturesUnordered<_> = addresses.iter().map(find).collect();
+        let mut refused = anyhow::anyhow!("no node of the cluster answers; see `onefold status`");
+        let tls = tls.or(of_login);
+        while let Some(address) = found.next().await {
+            let Ok(address) = address else { continue };
+            match connect(&address, tls.clone()).await {
+                Ok(channel) => return Self { channel, token: None, keyspace }.login(user).await,
+                Err(error) => refused = error,
+            }
+        }
+        Err(refused)
     }
 
     /// A request of this user to this keyspace.
@@ -156,19 +159,36 @@ async fn connect(address: &str, tls: Option<Connector>) -> anyhow::Result<Channe
         }
     };
     channel.map_err(|error| {
-        let cause = anyhow::Error::new(error).root_cause().to_string();
-        anyhow::anyhow!("cannot connect to the etcd at {address}: {cause}; is it running?")
+        let error = anyhow::Error::new(error);
+        let is_tls = |it: &io::Error| it.kind() == io::ErrorKind::InvalidData;
+        let is_explained = error.chain().any(|it| it.downcast_ref().is_some_and(is_tls));
+        let hint = if is_explained { "" } else { "; is it running?" };
+        anyhow::anyhow!("cannot connect to the etcd at {address}: {}{hint}", error.root_cause())
     })
 }
 
-async fn dial(tls: Connector, address: String) -> std::io::Result<TokioIo<onefold_tls::Stream>> {
+async fn dial(tls: Connector, address: String) -> io::Result<TokioIo<onefold_tls::Stream>> {
     let socket = TcpStream::connect(address.trim_end_matches('/')).await?;
     socket.set_nodelay(true)?;
-    let explained = |error| onefold_tls::explain(&error).map_or(error, std::io::Error::other);
+    let explained = |error| {
+        onefold_tls::explain(&error)
+            .map_or(error, |text| io::Error::new(io::ErrorKind::InvalidData, text))
+    };
     tls.connect(&address, socket).await.map(TokioIo::new).map_err(explained)
 }
 
 /// What a server answered instead.
 pub fn told(status: &tonic::Status) -> anyhow::Error {
-    anyhow::anyhow!("the server says: {} ({:?})", status.message(), status.code())
+    anyhow::Error::msg(told_by("server", status))
+}
+
+/// The same as text. A server that refuses TLS, or its lack, shows it only by breaking the first call.
+pub fn told_by(who: &str, status: &tonic::Status) -> String {
+    match std::iter::successors(status.source(), |&it| it.source()).last() {
+        Some(cause) => format!(
+            "the connection to the {who} broke ({cause}); if it is encrypted, give --cacert, and \
+             a --cert and --key that it trusts"
+        ),
+        None => format!("the {who} says: {} ({:?})", status.message(), status.code()),
+    }
 }

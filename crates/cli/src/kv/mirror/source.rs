@@ -14,7 +14,7 @@ use onefold_tls::Connector;
 use thiserror::Error;
 use tonic::{Code, Status, Streaming};
 
-use crate::kv::etcd::endpoint::{EtcdEndpoint, MESSAGE_BYTES_MAX};
+use crate::kv::etcd::endpoint::{EtcdEndpoint, MESSAGE_BYTES_MAX, told_by};
 
 /// Keys in one page of a copy. A page of keys with the largest values fits a message.
 const PAGE_KEYS: i64 = 256;
@@ -26,7 +26,7 @@ pub struct SourceError(String);
 
 impl From<Status> for SourceError {
     fn from(status: Status) -> Self {
-        Self(format!("the source says: {} ({:?})", status.message(), status.code()))
+        Self(told_by("source", &status))
     }
 }
 
