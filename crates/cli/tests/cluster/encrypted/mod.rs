@@ -1,6 +1,7 @@
 //! Encrypted clusters: how they come about, whom they refuse, and real clients at them.
 
 mod at_rest;
+mod bad_input;
 mod programs;
 mod rights;
 mod sandbox;
@@ -56,7 +57,12 @@ fn users_may_do_what_their_role_says_until_they_are_removed() {
     let site = Site::of_three("");
     site.must("for role in admin operator client; do onefold user add $role --role $role | onefold login --login $role; done");
     site.must("onefold --login admin kv put a 1; onefold --login operator node list; onefold --login operator fs scrub");
-    site.refuses("onefold --login operator kv get a", "permi");
+    site.refuses("onefold --login operator fs mkdir /data", "operator may not do s3:CreateBucket");
+    site.must("onefold s3 key create --output json | grep -oE '[A-Za-z0-9]{20}' | sed -n 1p >made; [ -z \"$(find n1/{log,table,chunks,mapreduce,services} -prune -perm /077)\" ]");
+    site.until(
+        "cat n?/audit/changes.jsonl >changes; grep -Ff made changes; grep node.scrub_files changes",
+    );
+    site.refuses("onefold --login operator kv get a", "onefold user list");
     for verb in ["s3 key create --user admin", "node invite", "user add eve"] {
         site.refuses(&format!("onefold --login operator {verb}"), "role operator does not allow");
     }
@@ -107,12 +113,16 @@ fn every_port_serves_while_its_certificates_are_renewed() {
           "Action":"s3:GetObject","Resource":"arn:aws:s3:::data/*","Condition":{{"Bool":{{"aws:SecureTransport":true}}}}}}}}'
         $aws s3 cp --quiet large s3://data/large
         # Until every certificate of the beginning has expired.
+        for load in 'kv put --keys 100' 'fs create'; do
+            onefold bench $load --clients 2 --seconds 32 --output json >"load-${{load%% *}}" &
+        done
         while :; do
             cp n2/tls/admin.pem now; ctl now put time $SECONDS; onefold kv get time; {counter}
             /usr/bin/curl -fsS --cacert n1/tls/ca.pem https://$S33/data/large | cmp - large
             [ $(grep -c 'new certificates' n3.log) -lt 4 ] || break
             sleep 1
-        done"#
+        done
+        for job in $(jobs -p); do wait $job; done; grep -E '"failed": ?0' load-kv; grep -E '"failed": ?0' load-fs"#
     ));
     site.must("/usr/bin/curl -fsS --cacert n1/tls/ca.pem https://$HTTP1/metrics | grep certificate_expiry");
     site.must("/usr/bin/curl -s http://$S31/ | grep 'use https'");
@@ -156,6 +166,11 @@ fn certificates_of_another_authority_work_and_are_read_again() {
          onefold kv mirror --once --from https://$ETCD2 --cacert ca.crt --cert web.crt --key web.key --prefix a/ --dest-prefix b/
          onefold kv get b/1 | grep blue",
     );
+    for flags in ["", "--cacert ca.crt"] {
+        let mirror =
+            format!("onefold --login ann --endpoint $PEER1 kv mirror --once --from $ETCD2 {flags}");
+        site.refuses(&mirror, "--cert and --key");
+    }
     let shows = |name| {
         format!(
             "/usr/bin/curl -sv --cacert ca.crt https://$HTTP1/livez 2>&1 | grep 'subject.*{name}'"

@@ -29,17 +29,20 @@ fn boto3_and_rclone_encrypt_objects_as_a_user() {
 fn kubernetes_stores_and_prometheus_scrapes() {
     Site::of_three("").must(
         r#"onefold user add kube | onefold login --login kube; onefold user grant kube write:keyspace/default
-           openssl genrsa -out accounts.key; echo token,tester,1,system:masters >tokens; trap 'kill -9 $(jobs -p)' EXIT
+           openssl genrsa -out accounts.key; echo token,tester,1,system:masters >tokens; trap 'kill -9 $(jobs -p) || true' EXIT
            kube-apiserver --etcd-servers https://$ETCD1,https://$ETCD2,https://$ETCD3 --etcd-cafile kube.ca.pem --etcd-certfile kube \
              --etcd-keyfile kube --cert-dir . --bind-address 127.0.0.1 --advertise-address 127.0.0.1 --endpoint-reconciler-type none \
              --secure-port ${HTTP4#*:} --token-auth-file tokens --service-account-issuer test \
              --service-account-{,signing-}key-file=accounts.key >kube.log 2>&1 &
-           echo "scrape_configs: [{job_name: onefold, scheme: https, scrape_interval: 1s, tls_config: {ca_file: kube.ca.pem},
+           echo "scrape_configs: [{job_name: onefold, scheme: https, scrape_interval: 10s, tls_config: {ca_file: kube.ca.pem},
              static_configs: [{targets: ['$HTTP1', '$HTTP2', '$HTTP3']}]}]" >prometheus.yml
            prometheus --config.file prometheus.yml --storage.tsdb.path series --web.listen-address $S34 >prometheus.log 2>&1 &
            curl -fk --retry 60 --retry-delay 1 --retry-all-errors -H 'Authorization: Bearer token' --json '{"metadata":{"name":"a"}}' \
              https://$HTTP4/api/v1/namespaces/default/configmaps
            onefold kv get /registry/configmaps/default/a | grep -a ConfigMap
-           until curl -s "http://$S34/api/v1/query?query=sum(up)" | grep '"3"'; do [ $SECONDS -lt 120 ]; sleep 1; done"#,
+           kill -9 %1; SECONDS=0
+           until curl -s "http://$S34/api/v1/query?query=sum(up)" | grep '"3"'; do
+             [ $SECONDS -lt 120 ] || { curl -s http://$S34/api/v1/targets; exit 1; }; sleep 1
+           done"#,
     );
 }

@@ -24,6 +24,7 @@ fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
            onefold user policy bob policy; onefold fs mkdir /shared; onefold fs mkdir /homes; onefold kv put a 1; seq 400000 >large
            as ann fs mkdir /ann-data; as ann fs put large /ann-data/a; as ann fs cp /ann-data/a /shared/in/hr/a
            as ann kv keyspace create ann-keys; as ann kv --keyspace ann-keys put b 2
+           as ann kv --keyspace ann-keys snapshot save saved; as ann kv keyspace create ann-copy; as ann kv --keyspace ann-copy snapshot restore saved
            as ann mr run wordcount /ann-data/ /ann-data/out; as ann mr list | grep wordcount; as ann s3 key create
            as rita fs cat /ann-data/a | cmp - large; s3 rita GET ann-data/a | cmp - large; as rita kv --keyspace ann-keys get b
            as bob fs mkdir -p /shared/b; as bob fs put large /shared/b/; s3 bob PUT homes/bob/a -T large; as bob fs cat /homes/bob/a | cmp - large
@@ -46,7 +47,8 @@ fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
         ("as rita fs rm /ann-data/a", "DeleteObject"),
         ("as ann fs mkdir /other", "CreateBucket"),
         ("as bob kv --keyspace ann-keys get b", "read:keyspace/ann-keys"),
-        ("as bob kv put a 2", "permi"),
+        ("as bob kv put a 2", "permission denied"),
+        ("as bob kv snapshot save stolen", "permission denied"),
         ("ctl bob put a 2", "permission denied"),
         (r"printf '\nput a 2\n\n\n' | ctl bob txn", "permission denied"),
         ("ctl bob --user ann-keys/x:x get b", "permission denied"),
@@ -86,6 +88,7 @@ fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
     site.until(&shell("(s3 ann GET ann-data/a || true) | grep InvalidAccessKeyId"));
     site.until(
         "cat n?/audit/refusals.jsonl >refused; grep etcd.Put refused | grep bob; grep s3.GetObject refused | grep bob
+         cat n?/audit/changes.jsonl | grep kv.import | grep ann-copy
          grep etcd.UserAdd n2/audit/changes.jsonl | grep eve; ! grep -rE 'her-password|bob-secret' n?/audit n?.log",
     );
 }

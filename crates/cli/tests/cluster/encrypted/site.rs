@@ -47,10 +47,17 @@ impl Site {
     }
 
     pub fn start(&mut self, node: u16, flags: &str) {
+        self.start_after(":", node, flags);
+    }
+
+    /// The same in a shell that has run these commands.
+    pub fn start_after(&mut self, commands: &str, node: u16, flags: &str) {
         self.kill(node);
         let log = File::create(self.folder.path().join(format!("n{node}.log"))).expect("a log");
-        let mut command =
-            self.command(&(Self::start_command(node, flags) + " --stop-with-stdin 2>&1"));
+        let mut command = self.command(&format!(
+            "{commands}; {} --stop-with-stdin 2>&1",
+            Self::start_command(node, flags)
+        ));
         self.nodes
             .insert(node, command.stdin(Stdio::piped()).stdout(log).spawn().expect("it starts"));
     }
