@@ -6,6 +6,7 @@
 
 mod access;
 mod cluster;
+mod console;
 pub mod doctor;
 mod keys;
 mod services;
@@ -23,6 +24,7 @@ pub use cluster::{
     GetKeyspaceUsage, GetMembers, GetNodeStatus, ListKeyspaces, ListNodes, RemoveNode, ScrubFiles,
     SetKeyspace,
 };
+pub use console::{ConsoleLink, OpenConsole};
 pub use keys::{
     CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewAccountKey, NewS3Key,
     RemoveS3Key, S3Account, S3Key, S3KeyName, SetObjectOwnership,

@@ -168,9 +168,8 @@ fn print_endpoints(cluster: &LocalCluster, format: Format) -> anyhow::Result<()>
         let peers: Vec<String> = cluster.entries().into_iter().map(|node| node.peer).collect();
         println!("\nIn other terminals, `onefold` finds these nodes after this line:");
         println!("export ONEFOLD_ENDPOINT={}", peers.join(","));
-        println!(
-            "\nS3 access key {S3_ACCESS_KEY}, secret {S3_SECRET_KEY}. Ctrl-C stops the nodes."
-        );
+        println!("\nThe console is at each http address; sign in with the S3 access key.");
+        println!("S3 access key {S3_ACCESS_KEY}, secret {S3_SECRET_KEY}. Ctrl-C stops the nodes.");
     }
     Ok(())
 }

@@ -8,6 +8,7 @@
 #![allow(unreachable_pub)]
 
 mod bench;
+mod console;
 mod copying;
 mod demo;
 mod dev;
@@ -151,6 +152,8 @@ enum Command {
     Status,
     /// Say what is wrong or soon will be, one line each with the remedy.
     Doctor(doctor::DoctorArgs),
+    /// Print a link that signs a browser in to the web console, once.
+    Console,
     /// List, add, drain and remove nodes.
     #[command(subcommand)]
     Node(node::NodeCommand),
@@ -273,6 +276,7 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         Command::Start(arguments) => start::run(*arguments, global.config.clone()).await?,
         Command::Status => return status::run(&global.client().await?, global.format()).await,
         Command::Doctor(arguments) => return doctor::run(arguments, global).await,
+        Command::Console => console::run(&global.client().await?, global.format()).await?,
         Command::Node(command) => node::run(command, global).await?,
         Command::Login(arguments) => {
             security::login::run(arguments, global.login.as_deref(), global.format()).await?

@@ -524,6 +524,14 @@ impl Client {
         self.ask::<RemoveService>(&service.to_owned()).await
     }
 
+    /// A link with which a browser signs in to the console once, as this client's user.
+    ///
+    /// # Errors
+    /// When no node answers, or the one that does has no console.
+    pub async fn console_link(&self) -> Result<admin::ConsoleLink, ClientError> {
+        self.ask::<admin::OpenConsole>(&()).await
+    }
+
     /// Asks one node after the other. Everything asked this way can be asked twice.
     async fn ask<M: Method>(&self, request: &M::Request) -> Result<M::Response, ClientError> {
         self.ask_with::<M>(request, Bytes::new(), ADMIN_TIMEOUT).await

@@ -56,7 +56,7 @@ impl Gateway {
     ) -> Self {
         let own = kv.on_behalf_of(Caller::Trusted);
         let kv = kv.on_behalf_of(Caller::Anonymous);
-        let (admission, metrics) = (Admission::new(room), Arc::default());
+        let (admission, metrics) = (Admission::new(room), Arc::new(Metrics::new(room)));
         Self { kv, own, cluster, control, admission, metrics, options, shutdown }
     }
 

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 pub(crate) use onefold_types::share::{Pool, Share, Taken};
+use onefold_types::{DurationCounts, DurationHistogram};
 use tokio::sync::Semaphore;
 
 /// Most bytes of requests of all keyspaces in work, twice what one of them alone may have.
@@ -31,6 +32,7 @@ pub struct Room {
     pub(crate) range_streams: Pool,
     /// Connections that may still be made.
     pub(crate) connections: Arc<Semaphore>,
+    pub(crate) durations: Arc<DurationHistogram>,
 }
 
 impl Default for Room {
@@ -49,6 +51,12 @@ impl Room {
             watches: Pool::new(WATCHES_MAX),
             snapshots: Pool::new(SNAPSHOTS_MAX),
             range_streams: Pool::new(RANGE_STREAMS_MAX),
+            durations: Arc::default(),
         }
+    }
+
+    /// How long the calls with one answer took, of all keyspaces.
+    pub fn durations(&self) -> DurationCounts {
+        self.durations.counts()
     }
 }

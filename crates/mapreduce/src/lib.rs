@@ -33,9 +33,9 @@ mod worker;
 use onefold_mapreduce_core::job;
 
 pub use api::{
-    AttemptFailure, AttemptLog, Counters, InputFormat, JobId, JobPage, JobSpec, JobStatus,
-    JobSummary, LogRequest, MapReduce, MapReduceError, Phase, Program, ShippedFile, TaskCounts,
-    TaskKind, TaskName, Words, limits, wait,
+    AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, InputFormat, JobId, JobPage,
+    JobSpec, JobStatus, JobSummary, JobTimeline, LogRequest, MapReduce, MapReduceError, Phase,
+    Program, ShippedFile, TaskCounts, TaskKind, TaskName, Words, limits, wait,
 };
 pub use input::pattern::leads_through_hidden;
 pub use local::{LocalOptions, local_etag, run_local};

@@ -69,6 +69,7 @@ pub(crate) struct Node {
     pub(crate) services: Option<ServicesNode>,
     pub(crate) keys: S3Keys,
     pub(crate) pins: crate::image::Pins,
+    pub(crate) charted: crate::admin::console::Charted,
 
     pub(crate) registry: Followed<NodeRecord>,
     pub(crate) catalog: Followed<KeyspaceRecord>,

@@ -1,6 +1,9 @@
 //! Bounds on what clients can make a node hold and wait for.
 
+use std::sync::Arc;
 use std::time::Duration;
+
+use crate::traffic::Traffic;
 
 /// Limits of one S3 listener. Every queue and wait of this crate has its bound here.
 #[derive(Clone, Debug)]
@@ -33,6 +36,8 @@ pub struct Config {
     pub xml_bytes_max: usize,
     /// Time for open requests to end at shutdown.
     pub shutdown_grace: Duration,
+    /// Where requests are counted.
+    pub traffic: Arc<Traffic>,
 }
 
 impl Default for Config {
@@ -50,6 +55,7 @@ impl Default for Config {
             response_stall_timeout: Duration::from_secs(60),
             xml_bytes_max: 4 << 20,
             shutdown_grace: Duration::from_secs(10),
+            traffic: Arc::default(),
         }
     }
 }

@@ -176,6 +176,29 @@ impl ConnectionAuth {
         self.peer
     }
 
+    /// Makes a key that of the request at hand.
+    ///
+    /// # Errors
+    /// When it does not work for this client, or is damaged.
+    pub(crate) fn hold(&self, access_key: &str, secret: Secret) -> S3Result<SecretKey> {
+        if secret.loopback_only && !self.peer.address.to_canonical().is_loopback() {
+            return Err(s3_error!(
+                AccessDenied,
+                "this access key works only on the machine of the node itself; \
+                 create one for remote clients with `onefold s3 key create`"
+            ));
+        }
+        let policy = secret.policy.map(|text| Policy::of_key(&text)).transpose();
+        let policy = policy.map_err(|error| {
+            tracing::warn!(access_key, %error, "the policy of an access key is damaged");
+            s3_error!(InternalError, "the policy of the access key is damaged; create it again")
+        })?;
+        let (access_key, account) = (access_key.to_owned(), secret.account);
+        let found = Found { access_key, account, user: secret.user, policy: policy.map(Arc::new) };
+        *self.found.lock().unwrap_or_else(PoisonError::into_inner) = Some(found);
+        Ok(SecretKey::from(secret.key))
+    }
+
     /// Whoever holds the key whose secret was just looked up and verified.
     ///
     /// # Errors
@@ -253,22 +276,7 @@ impl S3Auth for ConnectionAuth {
         let found = self.credentials.secret(access_key).await;
         let secret =
             found.map_err(|error| s3_error!(ServiceUnavailable, "{error}"))?.ok_or_else(unknown)?;
-        if secret.loopback_only && !self.peer.address.to_canonical().is_loopback() {
-            return Err(s3_error!(
-                AccessDenied,
-                "this access key works only on the machine of the node itself; \
-                 create one for remote clients with `onefold s3 key create`"
-            ));
-        }
-        let policy = secret.policy.map(|text| Policy::of_key(&text)).transpose();
-        let policy = policy.map_err(|error| {
-            tracing::warn!(access_key, %error, "the policy of an access key is damaged");
-            s3_error!(InternalError, "the policy of the access key is damaged; create it again")
-        })?;
-        let (access_key, account) = (access_key.to_owned(), secret.account);
-        let found = Found { access_key, account, user: secret.user, policy: policy.map(Arc::new) };
-        *self.found.lock().unwrap_or_else(PoisonError::into_inner) = Some(found);
-        Ok(SecretKey::from(secret.key))
+        self.hold(access_key, secret)
     }
 }
 

@@ -4,7 +4,8 @@ use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
+use std::time::Instant;
 
 use bytes::Bytes;
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
@@ -28,6 +29,7 @@ use crate::cors::Rules;
 use crate::credentials::ConnectionAuth;
 use crate::forms::{Forms, is_form};
 use crate::relaxed::join_repeated;
+use crate::traffic::Traffic;
 use crate::{carried, errors, settings};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
@@ -62,6 +64,7 @@ impl Front {
         request: Request<Incoming>,
     ) -> Result<Response<AnswerBody>, Infallible> {
         let id = format!("{:016X}", self.shared.next_request.fetch_add(1, Ordering::Relaxed));
+        let (began, traffic) = (Instant::now(), Arc::clone(&self.shared.config.traffic));
         let resource = Resource::of(&request, &self.shared.addressing);
         let method = request.method().clone();
         self.auth.note_operation(method.as_str());
@@ -99,7 +102,8 @@ impl Front {
                 headers.insert(name, id);
             }
         }
-        Ok(response.map(|body| AnswerBody { body, _place: place }))
+        traffic.durations.add(began.elapsed());
+        Ok(response.map(|body| AnswerBody { body, traffic, _place: place }))
     }
 
     /// Answers a browser that asks what a page may do. It needs no signature, and learns nothing
@@ -308,6 +312,7 @@ fn complete_error(response: &mut Response<Body>, resource: &Resource, id: &str) 
 /// An answer's body, which keeps its request's place until it was sent.
 pub(crate) struct AnswerBody {
     body: Body,
+    traffic: Arc<Traffic>,
     _place: Option<Place>,
 }
 
@@ -319,7 +324,11 @@ impl hyper::body::Body for AnswerBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, StdError>>> {
-        Pin::new(&mut self.body).poll_frame(context)
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        if let Some(bytes) = frame.iter().flatten().find_map(Frame::data_ref) {
+            self.traffic.sent_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        }
+        Poll::Ready(frame)
     }
 
     fn is_end_stream(&self) -> bool {

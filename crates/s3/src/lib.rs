@@ -44,6 +44,7 @@ mod server;
 mod settings;
 mod stall;
 mod tags;
+mod traffic;
 
 pub use access::{NotAllowed, Scope, User};
 pub use acl::{Account, InvalidAccount, InvalidObjectOwnership, ObjectOwnership};
@@ -51,7 +52,9 @@ pub use config::Config;
 pub use credentials::{AuditEvent, Credentials, CredentialsUnavailable, Secret};
 pub use lifecycle::sweep::{expire, sweep};
 pub use policy::{BucketAccess, PolicyError, check_key_policy};
-pub use server::serve;
+pub use server::{Embedded, serve};
+pub use stall::StallGuard;
+pub use traffic::Traffic;
 
 /// The region that buckets report. Requests may be signed for any.
 pub const REGION: &str = "us-east-1";

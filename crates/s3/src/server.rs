@@ -1,10 +1,12 @@
 //! The listener and its connections.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use bytes::Bytes;
+use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -18,14 +20,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::access::Access;
+use crate::access::{Access, NotAllowed};
 use crate::addressing::Addressing;
 use crate::admission::Admission;
 use crate::config::Config;
-use crate::credentials::{ConnectionAuth, Credentials, Peer};
+use crate::credentials::{ConnectionAuth, Credentials, Peer, Secret};
 use crate::front::{Front, Shared};
 use crate::gateway::Gateway;
-use crate::relaxed::Relaxed;
+use crate::relaxed::{Relaxed, Verified};
 use crate::stall::StallGuard;
 
 /// Bytes of a connection's read buffer, and so the bound on a request's headers.
@@ -85,6 +87,46 @@ async fn accept(
             tokio::time::sleep(ACCEPT_PAUSE).await;
             None
         }
+    }
+}
+
+/// The gateway without a port, for a server that finds out in its own way who asks.
+pub struct Embedded(Listening);
+
+impl Embedded {
+    /// One with bounds of its own.
+    pub fn new(
+        files: Arc<dyn VersionedFiles>,
+        credentials: Arc<dyn Credentials>,
+        config: Config,
+    ) -> Self {
+        Self(Listening::new(files, credentials, config))
+    }
+
+    /// Answers an unsigned request as if that key had signed it: the same rules hold, and the audit log
+    /// hears the same.
+    ///
+    /// # Errors
+    /// When the key does not work for a client at `address`, or is damaged.
+    pub async fn answer(
+        &self,
+        mut request: hyper::Request<Incoming>,
+        (address, is_encrypted): (IpAddr, bool),
+        (access_key, secret): (&str, Secret),
+    ) -> Result<
+        hyper::Response<impl Body<Data = Bytes, Error = s3s::StdError> + Send + Unpin + use<>>,
+        NotAllowed,
+    > {
+        let client = Peer { address, is_encrypted };
+        let front = self.0.front(client);
+        let held = front.auth.hold(access_key, secret);
+        let requester = held.and_then(|_| front.auth.requester(access_key, "REST-HEADER"));
+        let requester = requester
+            .map_err(|error| NotAllowed::Denied(error.message().unwrap_or_default().to_owned()))?;
+        request.extensions_mut().insert(client);
+        request.extensions_mut().insert(Verified::from(requester));
+        let Ok(response) = front.handle(request).await;
+        Ok(response)
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::time::{Instant, Sleep};
 
 /// A stream whose writes fail once the peer took no byte for a while: a client that stops reading
 /// an answer must not hold its buffers forever.
-pub(crate) struct StallGuard {
+pub struct StallGuard {
     stream: Stream,
     timeout: Duration,
     /// Runs while a write waits.
@@ -19,7 +19,8 @@ pub(crate) struct StallGuard {
 }
 
 impl StallGuard {
-    pub(crate) fn new(stream: Stream, timeout: Duration) -> Self {
+    /// Gives `stream` up when a write has waited for `timeout`.
+    pub fn new(stream: Stream, timeout: Duration) -> Self {
         Self { stream, timeout, stalled: None }
     }
 

@@ -69,6 +69,7 @@ mod session;
 mod status;
 mod traffic;
 mod wire;
+mod within;
 
 pub use complaints::Complaints;
 pub use error::{CallError, RemoteCode, RemoteError, ServeError};

@@ -13,7 +13,10 @@ use crate::connection::Request;
 use crate::frame::head_after_header;
 use crate::link::{Context, Link};
 use crate::wire::lock;
-use crate::{CallError, Class, IdentityCell, Limits, Method, MethodId, TransportStatus};
+use crate::within::Within;
+use crate::{
+    CallError, Class, IdentityCell, Limits, Method, MethodId, Router, TransportStatus, Visitor,
+};
 
 /// Most addresses without a node that are remembered; the one unused for longest is forgotten.
 const ADDRESS_LINKS_MAX: usize = 256;
@@ -29,6 +32,7 @@ pub type Routes = BTreeMap<String, String>;
 pub struct Peers {
     context: Arc<Context>,
     book: Arc<Mutex<Book>>,
+    within: Option<Arc<Within>>,
 }
 
 #[derive(Default)]
@@ -68,7 +72,15 @@ impl Peers {
             complaints: Arc::default(),
             runtime: tokio::runtime::Handle::current(),
         };
-        Self { context: Arc::new(context), book: Arc::default() }
+        Self { context: Arc::new(context), book: Arc::default(), within: None }
+    }
+
+    /// Peers that know no node, and for which every address is `router`. Its guard judges each call as
+    /// one that `visitor` made over an encrypted connection.
+    #[must_use]
+    pub fn within(&self, router: Arc<Router>, visitor: Visitor) -> Self {
+        let within = Some(Arc::new(Within { router, visitor }));
+        Self { context: Arc::clone(&self.context), book: Arc::default(), within }
     }
 
     /// Enters or changes a node's address, `host:port`. A change closes the connections to the old
@@ -176,6 +188,9 @@ impl Peers {
         body: Bytes,
         timeout: Duration,
     ) -> Result<(M::Response, Bytes), CallError> {
+        if let Some(within) = &self.within {
+            return within.call::<M>(request, body, timeout).await;
+        }
         let link = self.address_link(address, class);
         call::<M>(&link, request, body, timeout).await
     }

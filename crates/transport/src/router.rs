@@ -72,7 +72,7 @@ pub(crate) fn encode_response<M: Method>(response: &M::Response) -> Result<Vec<u
 }
 
 /// The handlers of a server.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Router {
     calls: BTreeMap<MethodId, Arc<CallHandler>>,
     one_ways: BTreeMap<MethodId, OneWayHandler>,

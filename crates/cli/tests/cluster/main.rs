@@ -5,6 +5,7 @@
 
 mod aws;
 mod bad_input;
+mod console;
 mod demo;
 mod dev;
 mod disk;

@@ -163,7 +163,11 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        self.metrics.calls.methods[self.place].end(self.code, self.began.elapsed());
+        let took = self.began.elapsed();
+        self.metrics.calls.methods[self.place].end(self.code, took);
+        if self.is_unary() {
+            self.metrics.durations_of_node.add(took);
+        }
     }
 }
 

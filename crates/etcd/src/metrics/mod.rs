@@ -6,7 +6,12 @@ mod calls;
 pub(crate) mod page;
 mod process;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+
+use onefold_types::DurationHistogram;
+
+use crate::room::Room;
 
 pub(crate) use calls::{CallCounters, CountCalls, Counting};
 
@@ -14,6 +19,8 @@ pub(crate) use calls::{CallCounters, CountCalls, Counting};
 #[derive(Default)]
 pub(crate) struct Metrics {
     pub(crate) calls: CallCounters,
+    /// Shared with the other keyspaces of the node.
+    durations_of_node: Arc<DurationHistogram>,
     /// Bytes read from the connections of clients.
     pub(crate) received_bytes: Counter,
     /// Bytes written to them.
@@ -27,6 +34,10 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
+    pub(crate) fn new(room: &Room) -> Self {
+        Self { durations_of_node: Arc::clone(&room.durations), ..Self::default() }
+    }
+
     /// Notes an answer of `/health`.
     pub(crate) fn health_asked(&self, is_good: bool) {
         self.health[usize::from(is_good)].add(1);
@@ -64,13 +75,13 @@ impl Counter {
 
 /// How many there are now of what takes and returns a [`Counted`].
 #[derive(Debug, Default)]
-pub(crate) struct Gauge(std::sync::Arc<AtomicU64>);
+pub(crate) struct Gauge(Arc<AtomicU64>);
 
 impl Gauge {
     /// One more, until the guard is dropped.
     pub(crate) fn count(&self) -> Counted {
         self.0.fetch_add(1, Ordering::Relaxed);
-        Counted(std::sync::Arc::clone(&self.0))
+        Counted(Arc::clone(&self.0))
     }
 
     pub(crate) fn get(&self) -> u64 {
@@ -80,7 +91,7 @@ impl Gauge {
 
 /// Counts in a [`Gauge`] as long as it lives.
 #[derive(Debug)]
-pub(crate) struct Counted(std::sync::Arc<AtomicU64>);
+pub(crate) struct Counted(Arc<AtomicU64>);
 
 impl Drop for Counted {
     fn drop(&mut self) {

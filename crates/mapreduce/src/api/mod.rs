@@ -3,8 +3,10 @@
 mod settings;
 mod spec;
 mod system;
+mod timeline;
 
 pub use onefold_mapreduce_core::api::*;
 pub use settings::{InputFormat, Words};
 pub use spec::{JobSpec, Program, ShippedFile};
 pub use system::{JobPage, LogRequest, MapReduce, wait};
+pub use timeline::{AttemptOutcome, AttemptSpan, JobTimeline};

@@ -10,10 +10,11 @@ use onefold_files::FileSystem;
 use onefold_transport::Peers;
 use onefold_types::NodeId;
 
-use super::methods::NodeLogsMethod;
+use super::methods::{NodeAttemptsMethod, NodeLogsMethod};
 use crate::api::limits::LOGS_ANSWER_BYTES_MAX;
 use crate::api::{
-    AttemptLog, JobId, JobPage, JobSpec, JobStatus, LogRequest, MapReduce, MapReduceError,
+    AttemptLog, JobId, JobPage, JobSpec, JobStatus, JobTimeline, LogRequest, MapReduce,
+    MapReduceError,
 };
 use crate::coordinator::{OutputFolder, Store, find_files};
 use crate::timing::wall_clock;
@@ -24,6 +25,9 @@ const LOGS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Nodes asked for logs at once.
 const LOGS_NODES: usize = 16;
+
+/// Attempts that a timeline shows: the latest.
+const TIMELINE_ATTEMPTS_MAX: usize = 10_000;
 
 /// The interface on a node.
 #[derive(Clone)]
@@ -58,6 +62,28 @@ impl LocalMapReduce {
             return Err(MapReduceError::OutputExists { path: spec.output.clone() });
         }
         self.store.submit(&spec, token, wall_clock()).await
+    }
+
+    /// The attempts at a job, from all nodes that answer.
+    pub(super) async fn timeline(&self, job: JobId) -> JobTimeline {
+        let mut timeline =
+            JobTimeline { attempts: self.worker.attempts(job), ..Default::default() };
+        let others = self.peers.addresses().into_keys().filter(|node| *node != self.node);
+        let ask = |node| async move {
+            (node, self.peers.ask::<NodeAttemptsMethod>(node, &job, LOGS_TIMEOUT).await)
+        };
+        let mut answers =
+            futures::stream::iter(Vec::from_iter(others)).map(ask).buffered(LOGS_NODES);
+        loop {
+            timeline.attempts.sort_by_key(|it| it.started);
+            let excess = timeline.attempts.len().saturating_sub(TIMELINE_ATTEMPTS_MAX);
+            timeline.left_out += timeline.attempts.drain(..excess).len() as u64;
+            match answers.next().await {
+                Some((_, Ok(attempts))) => timeline.attempts.extend(attempts),
+                Some((node, Err(_))) => timeline.silent.push(node),
+                None => return JobTimeline { now: wall_clock(), ..timeline },
+            }
+        }
     }
 
     async fn logs_of(&self, node: NodeId, request: LogRequest) -> Vec<AttemptLog> {

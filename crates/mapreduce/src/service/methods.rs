@@ -3,7 +3,10 @@
 use onefold_transport::{RemoteCode, RemoteError, methods};
 use serde::{Deserialize, Serialize};
 
-use crate::api::{AttemptLog, JobId, JobPage, JobSpec, JobStatus, LogRequest, MapReduceError};
+use crate::api::{
+    AttemptLog, AttemptSpan, JobId, JobPage, JobSpec, JobStatus, JobTimeline, LogRequest,
+    MapReduceError,
+};
 use crate::coordinator::HeartbeatReply;
 use crate::job::Heartbeat;
 use crate::worker::{FetchRequest, FetchResponse};
@@ -15,6 +18,8 @@ methods! {
     257 pub(crate) FetchMethod "mapreduce.fetch" FetchRequest => FetchResponse;
     /// From any node to each worker.
     258 pub(crate) NodeLogsMethod "mapreduce.node_logs" LogRequest => Vec<AttemptLog>;
+    /// From any node to each worker.
+    259 pub(crate) NodeAttemptsMethod "mapreduce.node_attempts" JobId => Vec<AttemptSpan>;
     /// From a client to any node.
     264 pub SubmitMethod "mapreduce.submit" SubmitRequest => JobId;
     /// From a client to any node.
@@ -25,6 +30,8 @@ methods! {
     267 pub CancelMethod "mapreduce.cancel" JobId => ();
     /// From a client to any node.
     268 pub LogsMethod "mapreduce.logs" LogRequest => Vec<AttemptLog>;
+    /// From a client to any node.
+    269 pub TimelineMethod "mapreduce.timeline" JobId => JobTimeline;
 }
 
 /// A job, and what tells its submission from another one of the same job.

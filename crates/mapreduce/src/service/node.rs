@@ -13,8 +13,8 @@ use tokio_util::task::TaskTracker;
 
 use super::local::LocalMapReduce;
 use super::methods::{
-    CancelMethod, FetchMethod, HeartbeatMethod, ListMethod, LogsMethod, NodeLogsMethod,
-    StatusMethod, SubmitMethod, to_remote,
+    CancelMethod, FetchMethod, HeartbeatMethod, ListMethod, LogsMethod, NodeAttemptsMethod,
+    NodeLogsMethod, StatusMethod, SubmitMethod, TimelineMethod, to_remote,
 };
 use crate::api::{JobId, MapReduce, MapReduceError};
 use crate::coordinator::{Coordinator, Store};
@@ -167,6 +167,12 @@ impl MapReduceNode {
         router.node_call::<NodeLogsMethod, _, _>(move |_, request, _| {
             let worker = worker.clone();
             async move { Ok((worker.logs(request).await, Bytes::new())) }
+        });
+        router.answer_node(NodeAttemptsMethod, &self.local.worker, |worker, _, job| async move {
+            Ok(worker.attempts(job))
+        });
+        router.answer(TimelineMethod, &self.local, |local, job| async move {
+            Ok(local.timeline(job).await)
         });
         router.answer(SubmitMethod, &self.local, |local, request| async move {
             local.submit_as(request.spec, request.token).await.map_err(to_remote)

@@ -18,8 +18,9 @@ use tokio_util::task::TaskTracker;
 use super::attempts::Workshop;
 use super::folder::Folder;
 use super::serve::{FetchRequest, FetchResponse, read_piece};
+use super::timeline::Timeline;
 use crate::api::limits::LOGS_ANSWER_BYTES_MAX;
-use crate::api::{AttemptLog, JobId, JobSpec, LogRequest, MapReduceError};
+use crate::api::{AttemptLog, AttemptSpan, JobId, JobSpec, LogRequest, MapReduceError};
 use crate::coordinator::{Coordinator, HeartbeatReply, WorkOrder};
 use crate::job::{AttemptName, AttemptReport, Heartbeat, Report, WorkerId};
 use crate::service::HeartbeatMethod;
@@ -58,6 +59,7 @@ pub(crate) struct WorkerConfig {
 pub(crate) struct Worker {
     me: WorkerId,
     folder: Folder,
+    timeline: Timeline,
 }
 
 impl Worker {
@@ -74,7 +76,9 @@ impl Worker {
         let me = WorkerId { node: config.node, incarnation: rand::random() };
         let timing = config.timing;
         let workshop = Workshop { me, folder: folder.clone(), files, peers, timing };
+        let timeline = Timeline::default();
         let lanes = Loop {
+            timeline: timeline.clone(),
             workshop,
             slots: config.slots,
             limits: config.limits,
@@ -87,7 +91,12 @@ impl Worker {
             attempts: JoinSet::new(),
         };
         tasks.spawn(lanes.run(stop));
-        Ok(Self { me, folder })
+        Ok(Self { me, folder, timeline })
+    }
+
+    /// The attempts at a job that this life of the worker has made.
+    pub(crate) fn attempts(&self, job: JobId) -> Vec<AttemptSpan> {
+        self.timeline.of(job)
     }
 
     /// Hands a piece of map output to a reducer.
@@ -120,6 +129,7 @@ struct KnownJob {
 }
 
 struct Loop {
+    timeline: Timeline,
     sandbox: Option<Arc<Sandbox>>,
     workshop: Workshop,
     slots: u32,
@@ -163,6 +173,7 @@ impl Loop {
         match ended {
             Ok((name, report)) => {
                 self.running.remove(&name);
+                self.timeline.end(name, &report);
                 self.over.insert(name, report);
             }
             Err(error) => tracing::error!(%error, "an attempt was lost"),
@@ -255,6 +266,7 @@ impl Loop {
             ..Attempt::new(name, spec, maps, reduces, scratch, self.limits)
         });
         tracing::debug!(attempt = attempt.name(), "starting an attempt");
+        self.timeline.begin(name, self.workshop.me.node);
         self.running.insert(name, Running::new(attempt.clone()));
         let workshop = self.workshop.clone();
         self.attempts.spawn(async move { (name, workshop.make(name, attempt, input).await) });

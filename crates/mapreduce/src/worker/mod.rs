@@ -15,6 +15,7 @@ mod folder;
 mod heartbeat;
 mod orphans;
 mod serve;
+mod timeline;
 
 pub use heartbeat::Protection;
 pub(crate) use heartbeat::{Worker, WorkerConfig};

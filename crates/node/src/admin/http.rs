@@ -1,9 +1,10 @@
-//! The node's HTTP port: whether it lives, whether it is ready, and its metrics.
+//! The node's HTTP port: whether it lives, whether it is ready, its metrics, and the console.
 //!
 //! It answers from the first moment of the process to the last, on a thread of its own: who watches
 //! over a node must not take one that waits, recovers or has a slow disk for a dead one.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -13,12 +14,15 @@ use axum::http::{Request, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{BoxError, Json, Router};
+use futures::FutureExt;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
-use hyper::service::Service;
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use onefold_admin::{GroupReport, NodeStatus, group_name};
+use onefold_console::Console;
+use onefold_s3::StallGuard;
 use onefold_tls::{Acceptor, Listener, Stream};
 use onefold_types::Seldom;
 use tokio::net::TcpListener;
@@ -32,6 +36,12 @@ use crate::process::life::Life;
 
 /// Longest time from a connection's start, or from its last answer, to a request's last header line.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
+/// Longest time in which a client takes no byte of an answer.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long an answer may go on once the port closes.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// What is not the console's.
+const PROBES: [&str; 4] = ["/livez", "/readyz", "/status", "/metrics"];
 /// Pause after the system could not accept a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long the node may take to say how it is.
@@ -56,7 +66,7 @@ impl HttpPort {
     pub(crate) fn open(
         listener: TcpListener,
         acceptor: Option<Acceptor>,
-        life: Life,
+        (life, console): (Life, Console),
         connections_max: usize,
     ) -> io::Result<Self> {
         let listener = listener.into_std()?;
@@ -70,7 +80,21 @@ impl HttpPort {
             let serving = async {
                 match TcpListener::from_std(listener) {
                     Ok(listener) => {
-                        let service = TowerToHyperService::new(router(life));
+                        let probes = TowerToHyperService::new(router(life.clone()));
+                        let service = |client, is_encrypted| {
+                            let (probes, life) = (probes.clone(), life.clone());
+                            let console = console.connection(client, is_encrypted);
+                            service_fn(move |request: Request<Incoming>| {
+                                if PROBES.contains(&request.uri().path()) {
+                                    return probes.call(request).boxed();
+                                }
+                                console
+                                    .clone()
+                                    .answer(request, life.phase().obstacle())
+                                    .map(Ok)
+                                    .boxed()
+                            })
+                        };
                         serve(&Listener::new(listener, acceptor), service, connections_max, &until)
                             .await;
                     }
@@ -104,15 +128,16 @@ fn router(life: Life) -> Router {
         .with_state(Port { life, questions })
 }
 
-/// Serves HTTP/1 until `shutdown` is cancelled and what was asked is answered.
+/// Serves HTTP/1 until `shutdown` is cancelled and what was asked is answered. `service` gets each
+/// connection's client, and whether it is encrypted.
 pub(crate) async fn serve<S>(
     listener: &Listener,
-    service: S,
+    service: impl Fn(SocketAddr, bool) -> S,
     connections_max: usize,
     shutdown: &CancellationToken,
 ) where
     S: Service<Request<Incoming>, Response = Response, Future: Send, Error: Into<BoxError>>,
-    S: Clone + Send + 'static,
+    S: Send + 'static,
 {
     let (not_accepted, mut connections) = (Seldom::new(), JoinSet::new());
     loop {
@@ -122,8 +147,9 @@ pub(crate) async fn serve<S>(
             accepted = listener.accept(), if connections.len() < connections_max => accepted,
         };
         match accepted {
-            Ok((stream, _)) => {
-                connections.spawn(connection(stream, service.clone(), shutdown.clone()));
+            Ok((stream, client)) => {
+                let service = service(client, stream.is_encrypted());
+                connections.spawn(connection(stream, service, shutdown.clone()));
             }
             Err(error) => {
                 if not_accepted.is_due() {
@@ -143,13 +169,13 @@ where
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEADER_TIMEOUT)
-        .serve_connection(TokioIo::new(stream), service);
+        .serve_connection(TokioIo::new(StallGuard::new(stream, STALL_TIMEOUT)), service);
     let mut connection = std::pin::pin!(connection);
     let outcome = tokio::select! {
         outcome = connection.as_mut() => outcome,
         () = shutdown.cancelled() => {
             connection.as_mut().graceful_shutdown();
-            connection.await
+            tokio::time::timeout(CLOSE_TIMEOUT, connection).await.unwrap_or(Ok(()))
         }
     };
     if let Err(error) = outcome {

@@ -226,19 +226,37 @@ impl S3Keys {
         Ok(self.kv.range(request).await?.kvs.into_iter().next().map(|record| record.value))
     }
 
-    /// What belongs to a key, and whose it is.
-    pub(crate) async fn secret(
-        &self,
-        access_key: &str,
-    ) -> Result<Option<(Secret, Option<KeyUser>)>, KeyError> {
+    async fn stored(&self, access_key: &str) -> Result<Option<StoredKey>, KeyError> {
         // Nearly every request names a key that this replica has; only for one that it lacks is
         // it worth asking whether there is a later state.
         let mut found = self.find(access_key, true).await?;
         if found.is_none() {
             found = self.find(access_key, false).await?;
         }
-        let Some(value) = found else { return Ok(None) };
-        let stored = parse(access_key, &value)?;
+        found.map(|value| parse(access_key, &value)).transpose()
+    }
+
+    /// A key as it was created, and its user.
+    pub(crate) async fn whole(
+        &self,
+        access_key: &str,
+    ) -> Result<Option<(S3Key, Option<KeyUser>)>, KeyError> {
+        Ok(self.stored(access_key).await?.map(
+            |StoredKey { secret_key, loopback_only, policy, user, .. }| {
+                (
+                    S3Key { access_key: access_key.to_owned(), secret_key, loopback_only, policy },
+                    user,
+                )
+            },
+        ))
+    }
+
+    /// What belongs to a key, and whose it is.
+    pub(crate) async fn secret(
+        &self,
+        access_key: &str,
+    ) -> Result<Option<(Secret, Option<KeyUser>)>, KeyError> {
+        let Some(stored) = self.stored(access_key).await? else { return Ok(None) };
         let account = stored.account(access_key)?;
         let secret = Secret::new(stored.secret_key, stored.loopback_only).with_account(account);
         Ok(Some((secret.with_policy(stored.policy), stored.user)))

@@ -1,5 +1,6 @@
 //! Answers to operators: how this node and the cluster are, and the access keys.
 
+pub(crate) mod console;
 pub(crate) mod doctor;
 pub(crate) mod http;
 pub(crate) mod keys;
@@ -30,6 +31,7 @@ pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Enters the methods into the node's router.
 pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
+    console::register(node, router);
     router.answer(GetNodeStatus, node, async |node, ()| Ok(node_status(&node)));
     router.answer(GetClusterStatus, node, async |node, ()| Ok(cluster_status(&node).await));
     router.answer(GetMembers, node, async |node, ()| {

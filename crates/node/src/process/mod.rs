@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use onefold_admin::S3Key;
+use onefold_console::Console;
 use onefold_node_core::catalog::DEFAULT_NAME;
 use onefold_replica::{GroupStatus, HostError};
 use onefold_tls::Listener;
@@ -62,11 +63,24 @@ pub async fn run(
         s3: Listener::new(s3, ports.https.clone()),
     };
     let life = Life::new(Phase::Opening("reading the data folder"));
-    let http = HttpPort::open(http, ports.https.clone(), life.clone(), open_files.http).map_err(
-        |error| NodeError::Ended { part: "the HTTP port", reason: format!(": {error}") },
-    )?;
-    let outcome =
-        live(&config, (folder, security), listeners, open_files, &life, &shutdown, notify).await;
+    // The other half of the connections is left to probes.
+    let console = Console::new(security::hosts(&config), open_files.http.div_ceil(2));
+    let http =
+        HttpPort::open(http, ports.https.clone(), (life.clone(), console.clone()), open_files.http)
+            .map_err(|error| NodeError::Ended {
+                part: "the HTTP port",
+                reason: format!(": {error}"),
+            })?;
+    let outcome = live(
+        &config,
+        (folder, security),
+        listeners,
+        open_files,
+        (&life, console),
+        &shutdown,
+        notify,
+    )
+    .await;
     http.close().await;
     outcome
 }
@@ -77,7 +91,7 @@ async fn live(
     (folder, security): (Folder, Security),
     listeners: Listeners,
     open_files: OpenFiles,
-    life: &Life,
+    (life, console): (&Life, Console),
     shutdown: &CancellationToken,
     notify: impl Fn(NodeEvent),
 ) -> Result<(), NodeError> {
@@ -86,7 +100,7 @@ async fn live(
         let server = listen_for_peers(config, open_files).await?;
         tracing::info!(
             "listens at {} for nodes and `onefold`, at {} for etcd clients, at {} for S3 clients, at {} \
-             for health and metrics",
+             for health and metrics, and the console",
             config.listen,
             config.etcd_listen,
             config.s3_listen,
@@ -104,7 +118,11 @@ async fn live(
     drop(security::read_users(&node).await);
     tasks.endless("following the users", async |node| security::follow_users(&node).await);
     let (identity, router) = (Arc::clone(&node.identity), router(&node, &tasks, life));
-    let mut peer_port = tokio::spawn(server.serve(identity, router, stop_hearing.clone()));
+    let mut peer_port = tokio::spawn(server.serve(identity, router.clone(), stop_hearing.clone()));
+    tasks.for_clients("the console", |node, until| {
+        admin::console::serve(node, console, router, until).map(Ok)
+    });
+    tasks.endless("keeping the history", admin::console::sample);
     serve_clients(&node, listeners, &mut tasks);
     follow_cluster(&mut tasks);
     life.set(Phase::Serving(Arc::clone(&node)));
@@ -184,7 +202,8 @@ fn serve_clients(node: &Node, listeners: Listeners, tasks: &mut Tasks) {
         let (files, keys) =
             (Arc::new(node.files.files()), Arc::new(security::S3Door(node.clone())));
         let (domain, connections_max) = (node.config.s3_domain.clone(), node.open_files.s3);
-        let config = onefold_s3::Config { domain, connections_max, ..Default::default() };
+        let traffic = node.charted.s3.clone();
+        let config = onefold_s3::Config { domain, connections_max, traffic, ..Default::default() };
         onefold_s3::serve(listeners.s3, files, keys, config, until).map(Ok).await
     });
     tasks.stopping_itself("the removal of what expired", |node, stop| {

@@ -100,6 +100,7 @@ impl Node {
             addresses: Default::default(),
             pins: Default::default(),
             disk_history: Default::default(),
+            charted: Default::default(),
             moves: Default::default(),
             served: Default::default(),
             ports: Default::default(),

@@ -44,11 +44,12 @@ pub(crate) async fn receive(
     }
     let service = |answer: fn(&str, &Phase, String) -> Result<Response, NotYet>| {
         let life = life.clone();
-        service_fn(move |request: Request<Incoming>| {
+        let service = service_fn(move |request: Request<Incoming>| {
             let phase = life.phase();
             let reason = phase.obstacle().unwrap_or_default();
             std::future::ready(answer(request.uri().path(), &phase, reason))
-        })
+        });
+        move |_, _| service.clone()
     };
     tokio::join!(
         serve(etcd, service(answer_etcd), CONNECTIONS_MAX, shutdown),

@@ -10,12 +10,14 @@
 //! permit      what one user may do
 //! doors       where that is checked: handshakes, the etcd API, S3
 //! guard       the same for each call at the peer port
+//! console     the same for browsers: links, and what an access key opens
 //! audit       who did what, and who was refused
 //! ```
 
 mod audit;
 mod authority;
 mod config;
+mod console;
 mod directory;
 mod doors;
 mod guard;
@@ -38,8 +40,10 @@ use ports::Ports;
 
 pub(crate) use authority::{connector_of_folder, forget};
 pub use config::{Encryption, SecurityConfig, SecurityError};
+pub(crate) use console::ConsoleDoor;
 pub(crate) use directory::{follow as follow_users, read as read_users};
 pub(crate) use doors::{S3Door, etcd_warden};
+pub(crate) use ports::hosts;
 
 /// What a node's jobs need of all this.
 pub(crate) struct Security {
@@ -47,6 +51,7 @@ pub(crate) struct Security {
     /// None in a plain cluster, and in one whose certificates somebody else makes.
     authority: Option<Arc<Authority>>,
     door: Arc<Door>,
+    links: console::Links,
 }
 
 impl Security {
@@ -60,7 +65,7 @@ impl Security {
         config.security.check_files()?;
         let authority = authority::obtain(config, folder).await?.map(Arc::new);
         let ports = Ports::open(config, authority.clone(), door.clone())?;
-        Ok(Self { ports, authority, door })
+        Ok(Self { ports, authority, door, links: Default::default() })
     }
 
     fn authority(&self) -> Result<&Authority, RemoteError> {
@@ -77,6 +82,7 @@ impl Security {
 /// Enters the methods into the node's router, and guards all of them.
 pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
     router.set_guard(Arc::new(guard::PeerGuard::new(node)));
+    console::register(node, router);
     tokens::register(node, router);
     users::register(node, router);
 }

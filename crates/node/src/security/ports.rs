@@ -208,7 +208,7 @@ impl Own {
 }
 
 /// All that clients may call this node.
-fn hosts(config: &NodeConfig) -> Vec<String> {
+pub(crate) fn hosts(config: &NodeConfig) -> Vec<String> {
     let addresses = [
         &config.advertise,
         &config.listen,

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -14,6 +16,7 @@ use super::checks::BodyChecks;
 use super::framing::Framing;
 use super::{Fault, FaultCell};
 use crate::config::Config;
+use crate::traffic::Traffic;
 
 /// How much of a refused body is still read, so that the client gets to see the answer: a
 /// connection closed with unread bytes is reset, and the answer lost with it.
@@ -31,6 +34,7 @@ pub(crate) struct RequestBody {
     /// Frames made by the framing and not passed on yet.
     ready: VecDeque<Bytes>,
     received: u64,
+    traffic: Arc<Traffic>,
     patience: Patience,
     /// The client sends nothing before it has seen that we read.
     expects_continue: bool,
@@ -52,6 +56,7 @@ impl RequestBody {
             checks,
             ready: VecDeque::new(),
             received: 0,
+            traffic: Arc::clone(&config.traffic),
             patience: Patience::new(config),
             expects_continue,
         }
@@ -65,6 +70,7 @@ impl RequestBody {
 
     fn accept(&mut self, bytes: Bytes) -> Result<(), Fault> {
         self.received += bytes.len() as u64;
+        self.traffic.received_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         if let Some(checks) = &mut self.checks {
             checks.update(&bytes);
         }

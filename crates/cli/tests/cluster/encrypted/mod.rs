@@ -2,6 +2,7 @@
 
 mod at_rest;
 mod bad_input;
+mod console;
 mod programs;
 mod rights;
 mod sandbox;

@@ -1,6 +1,7 @@
 //! Calls about nodes, keyspaces, services and access keys.
 
 use onefold_admin::*;
+use onefold_console::history::GetHistory;
 use onefold_node_core::catalog::DEFAULT_NAME;
 use onefold_tls::Role;
 use onefold_transport::{HeldAnswer, HeldCall, Method};
@@ -15,6 +16,7 @@ impl Visit<'_> {
             GetMembers::ID | GetNodeStatus::ID => {}
             GetClusterStatus::ID | ListNodes::ID | GetUpgrade::ID if self.permit.oversees() => {}
             doctor::GetFacts::ID | doctor::GetHealth::ID if self.permit.oversees() => {}
+            GetHistory::ID if self.permit.oversees() => {}
             DrainNode::ID | RemoveNode::ID | ScrubFiles::ID
                 if self.permit.role == Role::Operator => {}
             FindKeyspace::ID => {

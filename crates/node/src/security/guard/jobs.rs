@@ -22,10 +22,14 @@ impl Visit<'_> {
                 return call.run().await;
             }
             (_, Role::Admin)
-            | (ListMethod::ID | StatusMethod::ID | LogsMethod::ID, Role::Reader)
+            | (
+                ListMethod::ID | StatusMethod::ID | LogsMethod::ID | TimelineMethod::ID,
+                Role::Reader,
+            )
             | (ListMethod::ID | CancelMethod::ID, Role::Operator) => return call.run().await,
             (ListMethod::ID, _) => return self.own_jobs(call).await,
             (StatusMethod::ID, _) => call.request::<StatusMethod>()?,
+            (TimelineMethod::ID, _) => call.request::<TimelineMethod>()?,
             (CancelMethod::ID, _) => call.request::<CancelMethod>()?,
             (LogsMethod::ID, _) => call.request::<LogsMethod>()?.job,
             _ => return self.beyond_role(call.name()),

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use onefold_admin::{Access, Grant, Kind, Redeem};
+use onefold_admin::{Access, Grant, Kind, OpenConsole, Redeem};
 use onefold_cipher::Key;
 use onefold_tls::Role;
 use onefold_transport::{Guard, HeldAnswer, HeldCall, Method, RemoteCode, RemoteError, Visitor};
@@ -50,6 +50,11 @@ impl PeerGuard {
         let system = name.split('.').next();
         if OF_NODES.contains(&name) {
             return denied(format!("only nodes of the cluster may call {name}"));
+        }
+        if call.method == OpenConsole::ID
+            && let Some(subject) = visitor.subject.clone().filter(|it| it.role.is_some())
+        {
+            return HeldAnswer::new::<OpenConsole>(&super::console::link(node, subject));
         }
         // An administrator's jobs get a name, too.
         if call.method == Redeem::ID

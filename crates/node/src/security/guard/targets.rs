@@ -29,6 +29,7 @@ pub(super) fn of(node: &Node, call: &HeldCall) -> Option<Value> {
     }
     of! {
         InviteNode(_) => (),
+        OpenConsole(()) => (),
         Redeem(claim) => if matches!(claim.claimant, Claimant::Node(_)) { "node" } else { "login" },
         AddNode(node) => node,
         GetDossier(node) => node,

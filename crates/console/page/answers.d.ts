@@ -1,0 +1,277 @@
+// What the node's calls take and answer, as far as the page reads it. Only the type check uses this file.
+
+interface Me {
+  name: string;
+  role: string | null;
+  is_user: boolean;
+  ends_s: number;
+  cluster: string;
+  node: number;
+  version: string;
+}
+
+/** What a view is given. `signal` ends when another one takes its place. */
+interface Place {
+  root: HTMLElement;
+  query: URLSearchParams;
+  signal: AbortSignal;
+  me: Me;
+}
+
+type Tone = "good" | "warn" | "bad" | "info" | "plain";
+type Child = Node | string | number | null | undefined | false | Child[];
+
+interface Finding {
+  severity: "note" | "warning" | "failure";
+  check: string;
+  node: number | null;
+  problem: string;
+  remedy: string;
+}
+interface GroupReport {
+  group: number;
+  role: string;
+  term: number;
+  leader: number | null;
+  commit: number;
+  applied: number;
+}
+interface NodeStatus {
+  version: string;
+  uptime_s: number;
+  etcd: string;
+  s3: string;
+  http: string;
+  groups: GroupReport[];
+  log_bytes: number;
+  table_bytes: number;
+}
+interface Server {
+  node: number;
+  alive: boolean;
+  free_bytes: number;
+  used_bytes: number;
+  is_full: boolean;
+  chunks: number;
+  scrub: { began: number; runs: boolean; bytes: number; verified_bytes: number; damaged: number };
+}
+interface Usage {
+  buckets: number;
+  files: number;
+  file_bytes: number;
+  chunks: number;
+  chunks_under_replicated: number;
+  chunks_unavailable: number;
+  repairs_running: number;
+  moves_running: number;
+  missing_bytes: number;
+  uneven_bytes: number;
+  copied_bytes_per_second: number;
+  servers: Server[];
+}
+interface Member {
+  node: number;
+  address: string;
+  state: string;
+  location: { zone: string; rack: string };
+  chunks_left: number | null;
+}
+interface Health {
+  findings: Finding[];
+  members: Member[];
+  status: {
+    nodes: { node: number; address: string; status: NodeStatus | null; error: string | null }[];
+    files: Usage | null;
+    keyspaces: Record<string, string>;
+  };
+}
+
+type Times = [median: number, worstPercent: number] | null;
+interface Point {
+  from_s: number;
+  etcd_rate: number;
+  s3_rate: number;
+  command_rate: number;
+  s3_received_rate: number;
+  s3_sent_rate: number;
+  peer_rate: number;
+  etcd_times: Times;
+  s3_times: Times;
+  sync_times: Times;
+  used_bytes: number;
+}
+interface Chart {
+  window: { from_s: number; until_s: number; step_s: number };
+  points: Point[];
+  silent: number[];
+}
+
+interface Totals {
+  files: number;
+  bytes: number;
+}
+interface Bucket {
+  name: string;
+  created: number;
+  used?: Totals;
+  quota?: { bytes: number | null };
+  versioning?: string;
+}
+
+interface Keyspace {
+  name: string;
+  state: string;
+  leader: number | null;
+  members: number[];
+  port: number | null;
+  usage: { keys: number; revision: number; live_bytes: number; history_bytes: number; quota_bytes: number } | null;
+}
+interface KeyRecord {
+  key: string;
+  value: string;
+  bytes: number;
+  created: number;
+  revision: number;
+  version: number;
+  lease: string | null;
+  is_deleted?: boolean;
+}
+interface KeyAsked {
+  keyspace: string;
+  key: string;
+  from?: string | null;
+  value?: string;
+  revision?: number;
+}
+
+interface Task {
+  kind: "Map" | "Reduce";
+  index: number;
+}
+interface TaskCounts {
+  total: number;
+  done: number;
+  running: number;
+  permille: number;
+}
+interface Job {
+  job: number;
+  name: string;
+  phase: string;
+  maps: TaskCounts;
+  reduces: TaskCounts;
+  submitted: number;
+  started: number | null;
+  ended: number | null;
+}
+interface JobStatus {
+  summary: Job;
+  output: string;
+  input_bytes: number;
+  counters: Record<string, Record<string, number>>;
+  failed_attempts: number;
+  failures: { task: Task; attempt: string; node: number; reason: string }[];
+  error: string | null;
+}
+interface Attempt {
+  task: Task;
+  attempt: string;
+  node: number;
+  started: number;
+  ended: number | null;
+  outcome: "running" | "succeeded" | "failed" | "stopped";
+}
+interface Timeline {
+  attempts: Attempt[];
+  left_out: number;
+  silent: number[];
+  now: number;
+}
+
+interface Service {
+  name: string;
+  state: string;
+  mode: string;
+  port: number;
+  module: string;
+  deployed: number;
+  primary: number;
+  backup: number | null;
+  problem: string | null;
+  endpoints: { node: number; address: string; problem: string | null }[];
+  running: {
+    position: number;
+    lag_bytes: number;
+    memory_bytes: number;
+    connections: number;
+    faults: number;
+    fail_overs: number;
+    snapshot: number | null;
+  } | null;
+}
+
+interface Holder {
+  user?: string;
+  group?: string;
+}
+interface HolderInfo {
+  holder: Holder;
+  role: string | null;
+  rights: { grants: string[]; policy: string | null };
+  memberships: string[];
+  access_keys: string[];
+}
+interface NewKey {
+  loopback_only: boolean;
+}
+interface AccessKey {
+  access_key: string;
+  loopback_only: boolean;
+  policy: string | null;
+}
+interface Duration {
+  secs: number;
+  nanos: number;
+}
+
+interface Calls {
+  "call/health": [null, Health];
+  "call/console.history": [{ seconds: number; node: number | null }, Chart];
+  "call/node.drain": [{ node: number; undo: boolean }, null];
+  "call/node.remove": [{ node: number; force: boolean }, null];
+  "call/node.invite": [Duration, string];
+  "call/node.scrub_files": [null, unknown];
+  "call/files.buckets": [null, Bucket[]];
+  "call/files.totals": [string, Totals];
+  "call/keyspace.list": [null, Keyspace[]];
+  "call/keyspace.create": [{ name: string; limits: {} }, Keyspace];
+  "call/keyspace.delete": [string, null];
+  "call/mapreduce.list": [number | null, { jobs: Job[]; next: number | null }];
+  "call/mapreduce.status": [number, JobStatus];
+  "call/mapreduce.timeline": [number, Timeline];
+  "call/mapreduce.logs": [
+    { job: number; task: Task | null },
+    { task: Task; attempt: string; node: number; text: string }[],
+  ];
+  "call/mapreduce.cancel": [number, null];
+  "call/service.list": [null, Service[]];
+  "call/service.log": [string, { time: number; text: string }[]];
+  "call/service.move": [string, Service];
+  "call/service.remove": [string, null];
+  "call/rights.list": [Holder | null, HolderInfo[]];
+  "call/rights.change": [[Holder, Record<string, string[] | string | null>], null];
+  "call/user.add": [[{ name: string; role: string }, Duration], string];
+  "call/user.remove": [string, boolean];
+  "call/group.remove": [string, boolean];
+  "call/s3.key_list": [null, AccessKey[]];
+  "call/s3.key_create": [NewKey, AccessKey & { secret_key: string }];
+  "call/s3.user_key_create": [[string, NewKey], AccessKey & { secret_key: string }];
+  "call/s3.key_remove": [string, boolean];
+  "kv/list": [KeyAsked, { records: KeyRecord[]; next: string | null; revision: number }];
+  "kv/get": [KeyAsked, KeyRecord | null];
+  "kv/put": [KeyAsked, number];
+  "kv/delete": [KeyAsked, number];
+  "kv/watch": [KeyAsked, { events: KeyRecord[]; next: number }];
+  share: [[{ bucket: string; key: string; version: string | null }, number], { path: string; ends_s: number }];
+  session: [{ link: string } | { key: { access_key: string; secret_key: string } }, { proof: string }];
+}

@@ -1,0 +1,79 @@
+// Asking the node.
+
+/** The half of a session that no other port of this host gets to see. */
+const PROOF = "onefold-proof";
+
+export class Refusal extends Error {
+  /**
+   * @param {number} status 0 if there was no answer.
+   * @param {string} reason
+   * @param {string} [code] S3's.
+   */
+  constructor(status, reason, code = "") {
+    super(reason);
+    this.status = status;
+    this.code = code;
+  }
+}
+
+export const proof = () => localStorage.getItem(PROOF) ?? "";
+
+export const unanswered = () => new Refusal(0, "this node does not answer; wait, or open the console of another one");
+
+/**
+ * @param {string} path Below `api/`.
+ * @param {RequestInit & { headers?: Record<string, string> }} [init]
+ */
+export async function request(path, init = {}) {
+  const response = await fetch(`api/${path}`, { ...init, headers: { ...init.headers, [PROOF]: proof() } }).catch(
+    (error) => {
+      throw init.signal?.aborted ? error : unanswered();
+    },
+  );
+  if (response.status === 401 && path !== "session") dispatchEvent(new Event("session-ended"));
+  return response;
+}
+
+/** @param {Response} response */
+async function json(response) {
+  if (!response.ok) throw new Refusal(response.status, (await response.text()).trim());
+  return response.json();
+}
+
+/**
+ * @template {keyof Calls} C
+ * @param {C} path
+ * @param {Calls[C][0]} asked
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<Calls[C][1]>}
+ */
+export async function call(path, asked, signal) {
+  const headers = { "content-type": "application/json" };
+  return json(await request(path, { method: "POST", headers, body: JSON.stringify(asked), signal }));
+}
+
+/** @param {Calls["session"][0]} shown */
+export async function signIn(shown) {
+  localStorage.setItem(PROOF, (await call("session", shown)).proof);
+}
+
+/** @returns {Promise<Me>} */
+export const whoAmI = async () => json(await request("session"));
+
+/** The browser forgets the session even when the cluster cannot note its end. */
+export async function signOut() {
+  const asked = request("session", { method: "DELETE" });
+  localStorage.removeItem(PROOF);
+  await json(await asked);
+}
+
+// What is offered follows the role. What is allowed, the node decides.
+
+/** @param {Me} me */
+export const isAdmin = (me) => me.role === "admin";
+
+/** @param {Me} me */
+export const operates = (me) => isAdmin(me) || me.role === "operator";
+
+/** @param {Me} me */
+export const oversees = (me) => operates(me) || me.role === "reader";

@@ -1,0 +1,221 @@
+// Nodes by zone, their disks, and what is being repaired.
+
+import { call, isAdmin, operates } from "../lib/api.js";
+import { ask, confirm, copyable } from "../lib/dialog.js";
+import { fill, h, href } from "../lib/dom.js";
+import { bytes, count, duration, moment, whole } from "../lib/format.js";
+import {
+  actions,
+  badge,
+  button,
+  card,
+  empty,
+  facts,
+  heading,
+  link,
+  live,
+  meter,
+  muted,
+  table,
+  toast,
+} from "../lib/widgets.js";
+import { historyCharts } from "./history.js";
+
+/** @type {Record<number, string>} */
+const OWN_GROUPS = { 1: "system", 2: "kv", 3: "files" };
+
+/** All that is known of each node. @param {Health} health */
+function joined({ status, members }) {
+  return status.nodes.map((report) => ({
+    ...report,
+    member: members.find((it) => it.node === report.node),
+    server: status.files?.servers.find((it) => it.node === report.node),
+  }));
+}
+
+/** @typedef {ReturnType<typeof joined>[0]} Known */
+
+/** @param {number} node */
+export const nodeLink = (node) => link(href("node", { node }), `Node ${node}`);
+
+/** @param {Known} node */
+function state({ status, member }) {
+  const name = member?.state ?? "active";
+  if (!status) return badge("bad", name === "active" ? "no answer" : `${name}, no answer`);
+  const left = member?.chunks_left ? `, ${count(member.chunks_left, "chunk")} left` : "";
+  return badge(name === "active" ? "good" : "warn", name + left);
+}
+
+/** @param {Known} node */
+function disk({ server, status }) {
+  if (!server || !status) return muted("–");
+  const used = server.used_bytes + status.log_bytes + status.table_bytes;
+  const bar = meter(
+    used / (used + server.free_bytes),
+    "Share of its room that is used",
+    server.is_full ? "bad" : "info",
+  );
+  return h("span", { class: "measured" }, bar, muted(`${bytes(used)} used, ${bytes(server.free_bytes)} free`));
+}
+
+/** @param {Known} node */
+function verified({ server }) {
+  if (!server?.scrub.began) return muted("not yet");
+  const { runs, verified_bytes, began, damaged } = server.scrub;
+  const text = runs ? `${bytes(verified_bytes)} of ${bytes(server.scrub.bytes)}` : moment(began);
+  return [text, " ", damaged > 0 && badge("bad", `${whole(damaged)} damaged`)];
+}
+
+/**
+ * @param {Usage} files
+ * @param {Child[]} offered
+ */
+export function repairs(files, ...offered) {
+  const {
+    chunks_under_replicated: short,
+    chunks_unavailable: lost,
+    missing_bytes,
+    copied_bytes_per_second: rate,
+  } = files;
+  const isCalm = short + lost + files.repairs_running + files.moves_running + files.uneven_bytes === 0;
+  const rest = missing_bytes > 0 && rate > 0 ? `, about ${duration(Math.ceil(missing_bytes / rate))}` : "";
+  const content = isCalm
+    ? empty(`Nothing to repair: each of ${count(files.chunks, "chunk")} has its replicas.`)
+    : facts([
+        ["Short of replicas", `${whole(short)} of ${count(files.chunks, "chunk")}`],
+        lost > 0 && ["Without a live replica", badge("bad", count(lost, "chunk"))],
+        [
+          "Being copied",
+          `${count(files.repairs_running, "replica")} for repair, ${whole(files.moves_running)} for balance, at ${bytes(rate)}/s`,
+        ],
+        [
+          "Still to copy",
+          short > 0 && missing_bytes === 0
+            ? "nothing can be, until another node has room for a replica"
+            : bytes(missing_bytes) + rest,
+        ],
+        files.uneven_bytes > 0 && ["To even out the disks", bytes(files.uneven_bytes)],
+      ]);
+  return card("Repair", content, offered);
+}
+
+async function invite() {
+  const token = await call("call/node.invite", { secs: 3600, nanos: 0 });
+  const how = h(
+    "p",
+    {},
+    "Give it to ",
+    h("code", {}, "onefold start"),
+    " on the new machine, in ",
+    h("code", {}, "ONEFOLD_TOKEN"),
+    ". It is good once, for an hour.",
+  );
+  await ask("Add a node", [copyable("Token", token), how], null);
+}
+
+/** @param {Place} place */
+export function showNodes({ root, signal, me }) {
+  const content = live(signal, 3, async () => {
+    const health = await call("call/health", null, signal);
+    const nodes = joined(health);
+    const zoneOf = (/** @type {Known} */ it) => it.member?.location.zone ?? "";
+    const zones = [...new Set(nodes.map(zoneOf))].sort().map((zone) =>
+      card(
+        zone ? `Zone ${zone}` : "No zone named",
+        table(
+          [
+            ["Node", (it) => nodeLink(it.node)],
+            ["State", state],
+            ["Address", (it) => it.address, "wide"],
+            ["Rack", (it) => it.member?.location.rack || muted("–"), "wide"],
+            ["Disk", disk],
+            ["Replicas", (it) => (it.server ? whole(it.server.chunks) : muted("–")), "number wide"],
+            [
+              "Leads",
+              (it) => (it.status ? it.status.groups.filter((group) => group.role === "leader").length : muted("–")),
+              "number wide",
+            ],
+            ["Up for", (it) => (it.status ? duration(it.status.uptime_s) : muted("–")), "number wide"],
+            ["Version", (it) => it.status?.version ?? muted("–"), "wide"],
+          ],
+          nodes.filter((it) => zoneOf(it) === zone),
+        ),
+      ),
+    );
+    const verify = () =>
+      call("call/node.scrub_files", null).then(() => toast("good", "every node reads and verifies its replicas"));
+    return [
+      zones,
+      health.status.files &&
+        repairs(health.status.files, operates(me) && button("Verify all replicas", verify, "small")),
+    ];
+  });
+  fill(root, heading("Nodes", [], isAdmin(me) && button("Add a node", invite)), content.element);
+}
+
+/**
+ * @param {Known} known
+ * @param {() => unknown} refresh
+ */
+function upkeep({ node, member }, refresh) {
+  const undo = member?.state === "draining";
+  const meaning = undo
+    ? "It leads and takes chunks again."
+    : "It stops leading and its chunks are copied to other nodes. It keeps its votes, and this can be taken back.";
+  const verb = undo ? "Stop draining" : "Drain";
+  const drain = () =>
+    ask(`${verb} node ${node}?`, h("p", {}, meaning), verb, () => call("call/node.drain", { node, undo })).then(
+      refresh,
+    );
+  const remove = () =>
+    confirm(
+      `Remove node ${node}?`,
+      "Its data goes to other nodes; then it leaves for good.",
+      "Remove",
+      () => call("call/node.remove", { node, force: false }),
+      String(node),
+    ).then(refresh);
+  return actions(button(verb, drain, "small"), button("Remove", remove, "small danger"));
+}
+
+/** @param {Place} place */
+export function showNode({ root, query, signal, me }) {
+  const id = Number(query.get("node"));
+  const content = live(signal, 3, async (refresh) => {
+    const health = await call("call/health", null, signal);
+    const node = joined(health).find((it) => it.node === id);
+    if (!node) return card(null, empty("The cluster has no such node."));
+    const { status, member } = node;
+    const about = facts([
+      ["State", state(node)],
+      node.error !== null && ["Reason", node.error],
+      [
+        "Place",
+        [member?.location.zone, member?.location.rack].filter(Boolean).join(", rack ") ||
+          muted("no zone or rack named"),
+      ],
+      ["Peer port", node.address],
+      !!status && ["Client ports", `etcd ${status.etcd}, S3 ${status.s3}, HTTP ${status.http}`],
+      !!status && ["Running", `version ${status.version}, for ${duration(status.uptime_s)}`],
+      ["Disk", disk(node)],
+      !!status && [
+        "Of that",
+        `${bytes(node.server?.used_bytes ?? 0)} chunks, ${bytes(status.log_bytes)} log, ${bytes(status.table_bytes)} table`,
+      ],
+      ["Replicas verified", verified(node)],
+    ]);
+    const groups = table(
+      [
+        ["Group", (it) => OWN_GROUPS[it.group] ?? health.status.keyspaces[it.group] ?? it.group],
+        ["Role", (it) => badge(it.role === "leader" ? "info" : it.role === "follower" ? "plain" : "warn", it.role)],
+        ["Leader", (it) => (it.leader === null ? badge("bad", "none") : nodeLink(it.leader))],
+        ["Term", (it) => whole(it.term), "number wide"],
+        ["Committed", (it) => whole(it.commit), "number wide"],
+        ["To apply", (it) => whole(Math.max(it.commit - it.applied, 0)), "number"],
+      ],
+      status?.groups ?? [],
+    );
+    return [card("Machine", about, operates(me) && upkeep(node, refresh)), status && card("Raft groups", groups)];
+  });
+  fill(root, heading(`Node ${id}`, [["Nodes", href("nodes")]]), content.element, historyCharts(id, signal));
+}

@@ -1,0 +1,26 @@
+//! The console: a web page that every node serves, and the calls that the page makes.
+//!
+//! ```text
+//! front      which requests are heard at all, and where each goes
+//!   assets   the page itself, from `page/`
+//!   session  who asks                       the node answers for users and keys: `Door`
+//!   calls    the cluster's calls, in JSON   ─► the peer port's router, through its guard
+//!   keys     the key-value store            ─► the same
+//!   objects  files, and links to them       ─► the S3 gateway
+//! history    a node's last hours, for charts
+//! ```
+//!
+//! What this room must never do: decide who may do what (guard and gateway do, as for any command), let
+//! a browser run what a user has stored, or keep the port from its probes.
+
+mod assets;
+mod calls;
+mod front;
+pub mod history;
+mod keys;
+mod objects;
+mod reply;
+mod session;
+
+pub use front::{Backend, Connection, Console};
+pub use session::{AccessKey, Door, Standing};

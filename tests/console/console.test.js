@@ -1,0 +1,303 @@
+// The console as a person uses it, in Chromium, on real nodes. The tests run in order.
+
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, afterEach, before, test } from "node:test";
+import { ODD_NAMES, Site, launch, newTab } from "./site.js";
+
+const site = new Site();
+const browser = await launch();
+const page = await newTab(browser);
+/** Scripts that ran or failed, what the policy blocked, and requests to others. @type {string[]} */
+const mishaps = [];
+page.on("dialog", (dialog) => (mishaps.push(`a script ran: ${dialog.message()}`), dialog.dismiss()));
+page.on("pageerror", (error) => mishaps.push(String(error)));
+page.on(
+  "console",
+  (line) => line.type() === "error" && !line.text().startsWith("Failed to load resource") && mishaps.push(line.text()),
+);
+page.on("request", (request) => request.url().startsWith(site.url) || mishaps.push(request.url()));
+
+const open = (/** @type {string} */ view) => page.goto(`${site.url}#/${view}`);
+const see = (/** @type {string | RegExp} */ text) => page.getByText(text).first().waitFor();
+const follow = (/** @type {string} */ name) => page.getByRole("link", { name, exact: true }).click();
+const press = (/** @type {string} */ name) => page.getByRole("button", { name, exact: true }).last().click();
+
+/**
+ * Fills the topmost dialog in, and waits until it has been taken.
+ * @param {string} verb
+ * @param {Record<string, string>} [fields] By their labels.
+ */
+async function answer(verb, fields = {}) {
+  const dialog = page.locator("dialog[open]").last();
+  const shown = await dialog.elementHandle();
+  for (const [label, value] of Object.entries(fields)) await dialog.getByLabel(label).first().fill(value);
+  await dialog.getByRole("button", { name: verb, exact: true }).click();
+  await shown?.waitForElementState("hidden");
+}
+
+/**
+ * With `SCREENS`, keeps pictures in that folder. Nothing may be wider than a phone.
+ * @param {string} name
+ */
+async function look(name) {
+  for (const [kind, width, height, colorScheme] of /** @type {const} */ ([
+    ["phone", 390, 800, "light"],
+    ["dark", 1360, 860, "dark"],
+    ["light", 1360, 860, "light"],
+  ])) {
+    await page.setViewportSize({ width, height });
+    await page.emulateMedia({ colorScheme });
+    if (process.env.SCREENS)
+      await page.screenshot({ path: join(process.env.SCREENS, `${name}-${kind}.png`), fullPage: true });
+    assert.ok(
+      await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
+      `${name} is too wide for ${kind}`,
+    );
+  }
+}
+
+/**
+ * @param {string} name
+ * @param {string} text
+ */
+async function drop(name, text) {
+  const dataTransfer = await page.evaluateHandle(
+    ([name, text]) => {
+      const dropped = new DataTransfer();
+      dropped.items.add(new File([text], name));
+      return dropped;
+    },
+    [name, text],
+  );
+  await page.dispatchEvent(".view", "drop", { dataTransfer });
+}
+
+before(() => site.open());
+afterEach(() => assert.deepEqual(mishaps.splice(0), []));
+after(() => Promise.all([browser.close(), site.close()]));
+
+test("a link signs in once", async () => {
+  await page.goto(site.url);
+  await see("Secret key");
+  await look("sign-in");
+  const link = (await site.run("console")).replace(/^.*#/, `${site.url}#`);
+  await page.goto(link);
+  await see("Nodes that answer");
+  await see(/^200,\d{3}$/);
+  assert.ok(!page.url().includes("link"));
+  const other = await newTab(browser);
+  await other.goto(link);
+  await other.getByText("used already").waitFor();
+  await other.close();
+});
+
+test("10,000 files are a few rows, which the keyboard goes through", async () => {
+  await follow("Files");
+  await see("200,000");
+  await look("buckets");
+  await follow("sensors");
+  await follow("day-07/");
+  await see("10,000 listed");
+  assert.ok((await page.getByRole("row").count()) < 60);
+  await look("folder");
+  await page.getByRole("link", { name: "reading-00000.json" }).focus();
+  for (const key of ["End", "ArrowUp", "Enter"]) await page.keyboard.press(key);
+  await see('{"celsius": 38}');
+  await page.goBack();
+  await see("listed");
+  await page.keyboard.press("/");
+  await page.keyboard.type("reading-0777");
+  await see(/^10 listed$/);
+});
+
+test("odd names stay text, and lead to their files", async () => {
+  for (const shown of ODD_NAMES.values()) {
+    await open("folder?bucket=texts&prefix=odd/");
+    await follow(shown);
+    await see("<script>alert(1)</script>‹U+202E›");
+    assert.equal(await page.locator("h1").textContent(), shown);
+    assert.equal(await page.title(), `${shown} · Onefold`);
+  }
+  await page.goBack();
+  await see("5 listed");
+  await look("odd-names");
+  await follow("texts");
+  await page.getByLabel("Select odd/").check();
+  await press("Delete 1 item");
+  await answer("Delete");
+  assert.doesNotMatch(await site.run("fs ls /texts"), /odd/);
+});
+
+test("files are dropped, replaced, restored, shared, and given rules", async () => {
+  await open("lifecycle?bucket=inbox");
+  await press("Keep versions");
+  await answer("Keep versions");
+  await see("is kept as a version");
+  await press("New rule");
+  await answer("Add the rule", {
+    "Name of the rule": "<old>",
+    "For names": "tmp/",
+    "Delete files": "30",
+    "Delete older": "7",
+  });
+  await see("files expire after 30 days; older versions go after 7 days");
+  await look("settings");
+
+  await follow("inbox");
+  await see("Nothing here");
+  await drop("note.txt", "first");
+  await see("1 file uploaded");
+  await drop("note.txt", "second");
+  await press("Replace 1 file");
+  await see("2 files uploaded");
+  await press("Close");
+  await follow("note.txt");
+  await see("second");
+  await press("Restore");
+  await see("first");
+  await see("latest");
+  await look("file");
+  await press("Share");
+  await answer("Make the link");
+  assert.equal(await (await fetch(await page.getByLabel("Link", { exact: true }).inputValue())).text(), "first");
+  await answer("Done");
+  await page.locator(".heading").getByRole("button", { name: "Delete" }).click();
+  await answer("Delete");
+  await see("Nothing here");
+  await page.getByLabel("Show deleted").check();
+  await follow("note.txt");
+  await press("Restore");
+  await see("first");
+});
+
+test("a large file goes in parts and comes back the same; a picture runs nothing", async () => {
+  const [path, content] = [join(site.folder, "large.bin"), randomBytes(40 << 20)];
+  writeFileSync(path, content);
+  await open("folder?bucket=inbox");
+  await page.locator("input[type=file]").setInputFiles(path);
+  await drop(
+    "mark.svg",
+    '<svg xmlns="http://www.w3.org/2000/svg" width="90" height="90"><script>alert(1)</script><circle cx="45" cy="45" r="40"/></svg>',
+  );
+  await see("2 files uploaded");
+  await press("Close");
+  await follow("large.bin");
+  const [download] = await Promise.all([page.waitForEvent("download"), follow("Download")]);
+  assert.ok(content.equals(readFileSync(await download.path())));
+  await open("file?bucket=inbox&key=mark.svg");
+  await page.waitForFunction(
+    () => /** @type {HTMLImageElement | null} */ (document.querySelector(".media img"))?.naturalWidth === 90,
+  );
+  const source = await page.locator(".media img").evaluate((/** @type {HTMLImageElement} */ it) => it.src);
+  await assert.rejects(page.goto(source), /Download is starting/);
+});
+
+test("keys are looked up, changed and watched", async () => {
+  await follow("Key-value");
+  await see("team-a");
+  await look("keyspaces");
+  await follow("default");
+  await see("<b>‹U+202E›key</b>");
+  await page.getByLabel("Watch").check();
+  await see("Nothing has changed yet");
+  await site.run("kv put config/colour blue");
+  await page.locator(".changes").getByText("blue").waitFor();
+  await press("config/replicas");
+  await press("The version before");
+  await page.locator("dialog pre").getByText("3").waitFor();
+  await press("The latest");
+  await press("Change");
+  await answer("Save", { Value: "seven" });
+  await page.locator(".changes").getByText("seven").waitFor();
+  assert.match(await site.run("kv get config/replicas"), /seven/);
+  await look("keys");
+});
+
+test("a running job shows its retry, its straggler and its logs", async () => {
+  await site.startJob();
+  await follow("Jobs");
+  await see("<i>lines</i>");
+  await look("jobs");
+  await follow("job-000001");
+  for (const kind of ["failed", "repeated", "straggler.running"])
+    await page.locator(`.lane .bar.${kind}`).first().waitFor();
+  await look("job");
+  await press("m-00003");
+  await page.locator("dialog").getByText("<b>no space</b>").waitFor();
+  await answer("Done");
+  await page.locator(".tile").getByText("succeeded").waitFor();
+  await look("job-ended");
+});
+
+test("a service is moved to its backup", async () => {
+  await follow("Services");
+  await see("protected");
+  await look("services");
+  await follow("counter");
+  const [primary, backup] = [1, 2].map((place) => page.locator(".tile strong").nth(place));
+  const next = (await backup.textContent()) ?? "";
+  await press("Move");
+  await answer("Move");
+  await primary.getByText(next).waitFor();
+  await look("service");
+});
+
+test("users, rights and keys are made", async () => {
+  await follow("Access");
+  await press("New user");
+  await answer("Add", { Name: "bob" });
+  await page.getByRole("row", { name: /^bob/ }).getByRole("button", { name: "Rights" }).click();
+  await answer("Save", { Grants: "write:bucket/inbox\nread:keyspace/team-*" });
+  await see("read:keyspace/team-*");
+  await press("New access key");
+  await page.getByLabel("For").selectOption("bob");
+  await answer("Create");
+  const key = await page.getByLabel("Access key", { exact: true }).inputValue();
+  await answer("Done");
+  await page.getByRole("row", { name: `${key} bob` }).waitFor();
+  await look("access");
+});
+
+test("a broken node is told of, with what to do", async () => {
+  await follow("Overview");
+  await see("3 of 3");
+  await page.locator(".chart path[d^=M]").first().waitFor({ state: "attached" });
+  await look("overview");
+  site.kill(3);
+  await see("2 of 3");
+  await page.locator(".findings").getByText("does not answer").first().waitFor();
+  await page.locator(".findings").getByText("short of replicas").first().waitFor();
+  await look("broken");
+  await follow("Nodes");
+  await see("no answer");
+  await look("nodes");
+  await follow("Node 1");
+  await see("Raft groups");
+  await look("node");
+});
+
+test("an old cookie leads to the sign-in, and a member sees only what is granted", async () => {
+  const [cookies, proof] = [
+    await page.context().cookies(),
+    await page.evaluate(() => localStorage.getItem("onefold-proof") ?? ""),
+  ];
+  await press("Sign out");
+  await see("Secret key");
+  await page.context().addCookies(cookies);
+  await page.evaluate((proof) => localStorage.setItem("onefold-proof", proof), proof);
+  await page.reload();
+  await see("The session has ended");
+  await page.getByLabel("Access key").fill("ann");
+  await page.getByLabel("Secret key").fill("ann-secret");
+  await page.keyboard.press("Enter");
+  await see("texts");
+  assert.equal(await page.getByRole("link", { name: /sensors|Nodes/ }).count(), 0);
+  await open("folder?bucket=sensors");
+  await page.getByRole("alert").waitFor();
+  await site.run("user remove ann");
+  await page.getByRole("navigation", { name: "Sections" }).getByText("Jobs").click();
+  await see("The session has ended");
+});
