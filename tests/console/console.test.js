@@ -5,6 +5,7 @@ import { randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
+import { fileURLToPath } from "node:url";
 import { ODD_NAMES, Site, launch, newTab } from "./site.js";
 
 const site = new Site();
@@ -261,6 +262,66 @@ test("users, rights and keys are made", async () => {
   await look("access");
 });
 
+test("buckets, folders, keyspaces and groups are made, a job is cancelled, a node is drained", async () => {
+  await open("buckets");
+  await press("New bucket");
+  await answer("Create", { Name: "fresh" });
+  await press("New folder");
+  await answer("Create", { Name: "here" });
+  await follow("here/");
+  await see("Nothing here");
+  // A folder of the disk, as a file manager drops it.
+  const data = {
+    items: [],
+    files: [fileURLToPath(new URL("../../docs/security", import.meta.url))],
+    dragOperationsMask: 1,
+  };
+  const pointer = await page.context().newCDPSession(page);
+  for (const type of /** @type {const} */ (["dragEnter", "dragOver", "drop"]))
+    await pointer.send("Input.dispatchDragEvent", { type, x: 700, y: 400, data });
+  await see(/\d+ files uploaded/);
+  await press("Close");
+  assert.match(await site.run("fs cat /fresh/here/security/rights.md"), /^# Rights/);
+
+  await open("keyspaces");
+  await press("New keyspace");
+  await answer("Create", { Name: "team-b" });
+  await follow("team-b");
+  await press("New key");
+  await answer("Create", { Key: "größe", Value: "7" });
+  await press("größe");
+  await press("Delete");
+  await answer("Delete");
+  await see("There are no keys");
+  await open("keyspaces");
+  await page
+    .getByRole("row", { name: /^team-b/ })
+    .getByRole("button")
+    .click();
+  await answer("Delete", { Type: "team-b" });
+
+  await open("access");
+  await press("New group");
+  await answer("Add", { Name: "editors", Users: "ann" });
+  await see("analysts, editors");
+
+  await site.run("mr run --detach --name long --input /fresh/here/ --output /fresh/out --mapper", "sleep 600");
+  await open("jobs");
+  await page.getByRole("row", { name: /long/ }).getByRole("link").click();
+  await press("Cancel");
+  await answer("Cancel the job");
+  await page.locator(".tile").getByText("cancelled").waitFor();
+
+  await open("node?node=2");
+  for (const verb of ["Drain", "Stop draining"]) {
+    await press(verb);
+    await answer(verb);
+  }
+  await open("nodes");
+  await press("Verify all replicas");
+  await see("verifies its replicas");
+});
+
 test("a broken node is told of, with what to do", async () => {
   await follow("Overview");
   await see("3 of 3");
@@ -300,4 +361,12 @@ test("an old cookie leads to the sign-in, and a member sees only what is granted
   await site.run("user remove ann");
   await page.getByRole("navigation", { name: "Sections" }).getByText("Jobs").click();
   await see("The session has ended");
+});
+
+test("without a majority one still gets in, and is told", async () => {
+  site.kill(2);
+  await page.goto(await site.until("console"));
+  await see("1 of 3");
+  await page.locator(".findings").getByText("no leader").first().waitFor();
+  await look("no-majority");
 });

@@ -5,7 +5,7 @@ import { clock } from "./format.js";
 
 /** @typedef {[name: string, value: (point: Point) => number | undefined]} Series */
 
-const [HEIGHT, LEFT, RIGHT, TOP, BOTTOM] = [170, 66, 14, 10, 24];
+const [HEIGHT, LEFT, RIGHT, TOP, BOTTOM] = [170, 74, 14, 10, 24];
 
 /**
  * A round number that is at least `least`.

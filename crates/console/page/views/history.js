@@ -61,7 +61,8 @@ export function historyCharts(node, signal) {
     const chart = await call("call/console.history", { seconds, node }, signal);
     for (const it of charts) it.show(chart);
     return (
-      chart.silent.length > 0 && muted(`Without what node ${chart.silent.join(", ")} measured: no answer from there.`)
+      chart.silent.length > 0 &&
+      muted(`The charts lack what these nodes measured, since they do not answer: ${chart.silent.join(", ")}.`)
     );
   });
   const spans = SPANS.map(([span, name]) => {

@@ -157,7 +157,7 @@ async function watch(asked, into, signal) {
         trouble !== undefined && failure(trouble),
         table(
           [
-            ["Revision", (it) => whole(it.revision), "number"],
+            ["Revision", (it) => whole(it.revision)],
             ["", (it) => (it.is_deleted ? badge("warn", "delete") : badge("info", "put"))],
             ["Key", (it) => h("bdi", {}, keyOf(it)), "text mono"],
             ["Value", glimpse, "text wide mono"],

@@ -36,7 +36,7 @@ function joined({ status, members }) {
 /** @typedef {ReturnType<typeof joined>[0]} Known */
 
 /** @param {number} node */
-export const nodeLink = (node) => link(href("node", { node }), `Node ${node}`);
+const nodeLink = (node) => link(href("node", { node }), `Node ${node}`);
 
 /** @param {Known} node */
 function state({ status, member }) {
@@ -118,34 +118,30 @@ export function showNodes({ root, signal, me }) {
   const content = live(signal, 3, async () => {
     const health = await call("call/health", null, signal);
     const nodes = joined(health);
-    const zoneOf = (/** @type {Known} */ it) => it.member?.location.zone ?? "";
-    const zones = [...new Set(nodes.map(zoneOf))].sort().map((zone) =>
-      card(
-        zone ? `Zone ${zone}` : "No zone named",
-        table(
-          [
-            ["Node", (it) => nodeLink(it.node)],
-            ["State", state],
-            ["Address", (it) => it.address, "wide"],
-            ["Rack", (it) => it.member?.location.rack || muted("–"), "wide"],
-            ["Disk", disk],
-            ["Replicas", (it) => (it.server ? whole(it.server.chunks) : muted("–")), "number wide"],
-            [
-              "Leads",
-              (it) => (it.status ? it.status.groups.filter((group) => group.role === "leader").length : muted("–")),
-              "number wide",
-            ],
-            ["Up for", (it) => (it.status ? duration(it.status.uptime_s) : muted("–")), "number wide"],
-            ["Version", (it) => it.status?.version ?? muted("–"), "wide"],
-          ],
-          nodes.filter((it) => zoneOf(it) === zone),
-        ),
-      ),
+    const placeOf = (/** @type {Known} */ it) =>
+      [it.member?.location.zone, it.member?.location.rack].filter(Boolean).join(" / ");
+    const all = table(
+      [
+        ["Node", (it) => nodeLink(it.node)],
+        ["State", state],
+        ["Zone / rack", (it) => placeOf(it) || muted("–")],
+        ["Address", (it) => it.address, "wide"],
+        ["Disk", disk],
+        ["Replicas", (it) => (it.server?.alive ? whole(it.server.chunks) : muted("–")), "number wide"],
+        [
+          "Leads",
+          (it) => (it.status ? it.status.groups.filter((group) => group.role === "leader").length : muted("–")),
+          "number wide",
+        ],
+        ["Up for", (it) => (it.status ? duration(it.status.uptime_s) : muted("–")), "number wide"],
+        ["Version", (it) => it.status?.version ?? muted("–"), "wide"],
+      ],
+      nodes.sort((a, b) => placeOf(a).localeCompare(placeOf(b))),
     );
     const verify = () =>
       call("call/node.scrub_files", null).then(() => toast("good", "every node reads and verifies its replicas"));
     return [
-      zones,
+      card(null, all),
       health.status.files &&
         repairs(health.status.files, operates(me) && button("Verify all replicas", verify, "small")),
     ];
