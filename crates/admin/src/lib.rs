@@ -5,6 +5,7 @@
 //! `onefold-node` answers them and `onefold-client` makes them.
 
 mod access;
+mod backups;
 mod cluster;
 mod console;
 pub mod doctor;
@@ -18,6 +19,10 @@ pub use access::{
     AddUser, ChangeRights, Claim, Claimant, CreateUserKey, Holder, HolderInfo, InviteNode,
     ListRights, ListUsers, Redeem, RemoveGroup, RemoveUser, RightsChange, TOKEN_LIFETIME_MAX, User,
     redeem,
+};
+pub use backups::{
+    BackupFailure, BackupPlan, BackupSchedule, BackupSuccess, BackupTarget, GetBackupSchedule,
+    RemoveBackupSchedule, Retention, S3Target, Secret, SetBackupSchedule,
 };
 pub use cluster::{
     AddNode, CreateKeyspace, DeleteKeyspace, DrainNode, FindKeyspace, GetClusterStatus,

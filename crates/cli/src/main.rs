@@ -7,6 +7,7 @@
 // Nothing of a program can be reached from outside it.
 #![allow(unreachable_pub)]
 
+mod backup;
 mod bench;
 mod console;
 mod copying;
@@ -168,6 +169,9 @@ enum Command {
     /// Switch on a new release once every node has it.
     #[command(subcommand)]
     Upgrade(upgrade::UpgradeCommand),
+    /// Back everything up, to a folder or to S3, and restore it.
+    #[command(subcommand)]
+    Backup(Box<backup::BackupCommand>),
     /// Read and write the key-value store.
     Kv(kv::KvArgs),
     /// Work with files; a path is /BUCKET/KEY.
@@ -290,6 +294,7 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         Command::Upgrade(command) => {
             upgrade::run(command, &global.client().await?, global.format()).await?
         }
+        Command::Backup(command) => backup::run(*command, global).await?,
         Command::Kv(command) => {
             return kv::run(command, &global.client().await?, global.format()).await;
         }

@@ -64,6 +64,9 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a service may take to begin, to be upgraded or to move.
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(90);
 
+/// How long the nodes may take to try the target of backups.
+const SCHEDULE_TIMEOUT: Duration = Duration::from_secs(90);
+
 /// How long one of several nodes may take to greet.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -359,6 +362,30 @@ impl Client {
     /// When the cluster refuses it, or no node answers.
     pub async fn finish_upgrade(&self) -> Result<Upgrade, ClientError> {
         self.ask::<FinishUpgrade>(&()).await
+    }
+
+    /// The schedule of backups and what came of it, if there is one.
+    ///
+    /// # Errors
+    /// When the cluster refuses it, or no node answers.
+    pub async fn backup_schedule(&self) -> Result<Option<admin::BackupSchedule>, ClientError> {
+        self.ask::<admin::GetBackupSchedule>(&()).await
+    }
+
+    /// Has the cluster back itself up regularly, instead of as it did so far.
+    ///
+    /// # Errors
+    /// When a node cannot use the target, the cluster refuses it, or no node answers.
+    pub async fn set_backup_schedule(&self, plan: admin::BackupPlan) -> Result<(), ClientError> {
+        self.ask_with::<admin::SetBackupSchedule>(&plan, Bytes::new(), SCHEDULE_TIMEOUT).await
+    }
+
+    /// Ends the schedule of backups, and one that it is making; says whether there was a schedule.
+    ///
+    /// # Errors
+    /// When the cluster refuses it, or no node answers.
+    pub async fn remove_backup_schedule(&self) -> Result<bool, ClientError> {
+        self.ask::<admin::RemoveBackupSchedule>(&()).await
     }
 
     /// Begins to remove a node; [`nodes`](Self::nodes) tells when it is removed.

@@ -19,6 +19,7 @@
 //! | `following` | learning both, and doing this node's part of it |
 //! | `upgrade` | using new forms only once every node knows them |
 //! | `image` | giving all data at one moment, and taking that of another cluster |
+//! | `backups` | making backups by the cluster's schedule |
 //! | [`folder`] | whose the data folder is, and mending it |
 //! | `admin`, `etcd` | what operators and etcd clients see of all that |
 //!
@@ -26,6 +27,7 @@
 //! who votes: the groups do.
 
 mod admin;
+mod backups;
 mod config;
 mod etcd;
 pub mod folder;

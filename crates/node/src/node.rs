@@ -75,6 +75,7 @@ pub(crate) struct Node {
     pub(crate) catalog: Followed<KeyspaceRecord>,
     pub(crate) addresses: ClientAddresses,
     pub(crate) moves: Moves,
+    pub(crate) backups: crate::backups::Seen,
 
     /// What all keyspaces share when they serve etcd clients.
     pub(crate) room: Room,

@@ -76,7 +76,8 @@ impl AtRestArgs {
     }
 }
 
-fn fetch(file: Option<&Path>, command: Option<&str>) -> anyhow::Result<Option<Key>> {
+/// The key in a file, or that which a command prints.
+pub fn fetch(file: Option<&Path>, command: Option<&str>) -> anyhow::Result<Option<Key>> {
     let (content, origin) = match (file, command) {
         (Some(file), _) => (onefold_tls::read_secret(file)?, file.display().to_string()),
         (_, Some(command)) => (output_of(command)?, "the output of the key's command".to_owned()),

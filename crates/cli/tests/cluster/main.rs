@@ -4,6 +4,7 @@
 #![allow(unreachable_pub)]
 
 mod aws;
+mod backups;
 mod bad_input;
 mod console;
 mod demo;

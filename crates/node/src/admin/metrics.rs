@@ -9,7 +9,7 @@ use std::fmt::{Display, Write as _};
 use std::sync::Arc;
 
 use onefold_admin::doctor::{Disk, Syncs};
-use onefold_admin::{KeyspaceUsage, LEVEL, ServiceReport, group_name};
+use onefold_admin::{BackupSchedule, KeyspaceUsage, LEVEL, ServiceReport, group_name};
 use onefold_files::FilesMetrics;
 use onefold_log::LogStatus;
 use onefold_node_core::catalog::DEFAULT_NAME;
@@ -39,6 +39,7 @@ pub(crate) struct Reading {
     pub(crate) files: FilesMetrics,
     /// The services that this node is the primary of.
     pub(crate) services: Vec<(String, ServiceReport)>,
+    pub(crate) backups: Option<BackupSchedule>,
     /// What other processes opened; none before the peer port is served.
     pub(crate) inbound: Option<Arc<TransportStatus>>,
     /// What this process opened.
@@ -75,6 +76,11 @@ pub(crate) fn render(reading: &Reading) -> String {
     }
     for (name, report) in &reading.services {
         service(&mut page, name, report);
+    }
+    for (name, help, value) in
+        reading.backups.iter().flat_map(|it| crate::backups::metrics(it, reading.node))
+    {
+        page.add(&format!("onefold_backup_{name}"), help, &[], value);
     }
     for (name, help, value) in reading.host.node.each() {
         page.add(&format!("onefold_replica_{name}"), help, &[], value);
@@ -463,6 +469,7 @@ mod tests {
             keyspaces: [GroupId::KV, GroupId(77), GroupId(78)].map(usage).into(),
             files: FilesMetrics { chunks_short: 4, ..FilesMetrics::default() },
             services: vec![("bank".to_owned(), ServiceReport::default())],
+            backups: Some(BackupSchedule::default()),
             inbound: Some(Arc::default()),
             outbound: Arc::default(),
         }

@@ -182,6 +182,7 @@ fn router(node: &Arc<Node>, tasks: &Tasks, life: &Life) -> Router {
     placement::controller::register(node, &mut router);
     following::registry::register(node, &mut router);
     admin::register(node, &mut router);
+    crate::backups::register(node, &mut router);
     security::register(node, &mut router);
     upgrade::register(node, &mut router);
     image::register(node, &mut router);
@@ -233,6 +234,7 @@ fn follow_cluster(tasks: &mut Tasks) {
     tasks.endless("telling others where the node is", async |node| {
         joining::greeting::greet(&node).await
     });
+    tasks.endless("the schedule of backups", async |node| crate::backups::follow(&node).await);
     tasks.endless("following the level", async |node| upgrade::follow(&node).await);
     tasks.endless("tending images", async |node| image::tend(&node).await);
     tasks.endless("the controller", async |node| placement::controller::run(&node).await);

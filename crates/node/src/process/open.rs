@@ -102,6 +102,7 @@ impl Node {
             disk_history: Default::default(),
             charted: Default::default(),
             moves: Default::default(),
+            backups: Default::default(),
             served: Default::default(),
             ports: Default::default(),
         })

@@ -41,6 +41,11 @@ pub struct Revisions {
 }
 
 impl Revisions {
+    /// By how much they are raised.
+    pub fn bump(self) -> Option<u64> {
+        self.bump_revision
+    }
+
     /// What the keyspace will be, instead of what the file is.
     fn apply(self, contents: &mut Contents) -> anyhow::Result<()> {
         if let Some(amount) = self.bump_revision {

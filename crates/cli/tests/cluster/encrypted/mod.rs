@@ -15,9 +15,9 @@ use site::Site;
 const CTL: &str = r#"ctl() { /usr/bin/etcdctl --endpoints https://$ETCD2 --cacert ${CA:-n1/tls/ca.pem} --cert $1 --key $1 "${@:2}"; };"#;
 
 /// `s3 USER METHOD PATH ARGUMENTS` is curl at node 2, with the access key of that name.
-const S3: &str = r#"s3() { /usr/bin/curl -sS --fail-with-body --cacert n1/tls/ca.pem --aws-sigv4 aws:amz:us-east-1:s3 -u $1:$1-secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -X $2 "https://$S32/$3" "${@:4}"; };"#;
+pub const S3: &str = r#"s3() { /usr/bin/curl -sS --fail-with-body --cacert n1/tls/ca.pem --aws-sigv4 aws:amz:us-east-1:s3 -u $1:$1-secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -X $2 "https://$S32/$3" "${@:4}"; };"#;
 
-fn has(programs: &[&str]) -> bool {
+pub fn has(programs: &[&str]) -> bool {
     programs.iter().all(|name| client_program(&format!("/usr/bin/{name}"), name).is_some())
 }
 

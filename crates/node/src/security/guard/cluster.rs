@@ -17,6 +17,7 @@ impl Visit<'_> {
             GetClusterStatus::ID | ListNodes::ID | GetUpgrade::ID if self.permit.oversees() => {}
             doctor::GetFacts::ID | doctor::GetHealth::ID if self.permit.oversees() => {}
             GetHistory::ID if self.permit.oversees() => {}
+            GetBackupSchedule::ID if self.permit.oversees() => {}
             DrainNode::ID | RemoveNode::ID | ScrubFiles::ID
                 if self.permit.role == Role::Operator => {}
             FindKeyspace::ID => {

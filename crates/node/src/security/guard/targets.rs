@@ -37,6 +37,8 @@ pub(super) fn of(node: &Node, call: &HeldCall) -> Option<Value> {
         RemoveNode(removal) => removal,
         FinishUpgrade(()) => (),
         ScrubFiles(()) => (),
+        SetBackupSchedule(plan) => plan.target.to_string(),
+        RemoveBackupSchedule(()) => (),
         AddUser((user, _)) => user,
         RemoveUser(name) => name,
         RemoveGroup(name) => name,

@@ -1,0 +1,208 @@
+//! The small object whose existence makes a backup, and finding backups by theirs.
+
+use std::fmt;
+use std::str::FromStr;
+
+use bytes::{Buf, Bytes};
+use futures::{StreamExt, stream};
+use jiff::civil::DateTime;
+use onefold_image::Manifest;
+use onefold_types::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::piece::{Digest, PIECE_BYTES_MAX, Piece, compute};
+use crate::repository::{BACKUPS, FORMAT};
+use crate::{Error, Repository};
+
+const MAGIC: &str = "onefold backup ";
+const HEADS_AT_ONCE: usize = 16;
+
+/// The name of a backup: when it was begun, in UTC, like `20261225T182602.123Z`. Later ones sort later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct BackupName(jiff::Timestamp);
+
+impl BackupName {
+    /// For one that begins now, whatever the clock was when the newest began.
+    pub(crate) fn after(newest: Option<Self>) -> Self {
+        let least = newest.map_or(0, |newest| newest.0.as_millisecond() + 1);
+        let now = jiff::Timestamp::now();
+        Self(jiff::Timestamp::from_millisecond(now.as_millisecond().max(least)).unwrap_or(now))
+    }
+}
+
+impl fmt::Display for BackupName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.strftime("%Y%m%dT%H%M%S%.3fZ").fmt(f)
+    }
+}
+
+impl FromStr for BackupName {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let time = text.strip_suffix('Z').and_then(|time| time.parse::<DateTime>().ok());
+        let name = time.and_then(|time| jiff::tz::Offset::UTC.to_timestamp(time).ok()).map(Self);
+        name.filter(|name| name.to_string() == text)
+            .ok_or("a backup's name is like 20261225T182602.123Z; `onefold backup list` shows them")
+    }
+}
+
+impl TryFrom<String> for BackupName {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        text.parse()
+    }
+}
+
+impl From<BackupName> for String {
+    fn from(name: BackupName) -> Self {
+        name.to_string()
+    }
+}
+
+/// One backup, as its head describes it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Backup {
+    /// Its name in the repository.
+    pub name: BackupName,
+    /// What it holds, of which cluster and which moment.
+    pub image: Manifest,
+    /// Its pages and file data, uncompressed.
+    pub bytes: u64,
+    /// What of that was read from the cluster.
+    pub read_bytes: u64,
+    /// What it added to the repository.
+    pub stored_bytes: u64,
+    /// How long that took.
+    pub duration_ms: u64,
+    pub(crate) index: Vec<Piece>,
+}
+
+/// A backup in a listing.
+#[derive(Debug)]
+pub struct Found {
+    /// Its name.
+    pub name: BackupName,
+    /// Its head, or why that is [damaged](Error::Damaged) or [too new](Error::Newer).
+    pub backup: Result<Backup, Error>,
+}
+
+/// Which backup is meant.
+#[derive(Clone, Copy, Debug)]
+pub enum Choice {
+    /// The newest. If that is damaged, no older one stands in unasked.
+    Newest,
+    /// This one.
+    Named(BackupName),
+    /// The newest that holds nothing later than this moment.
+    Before(Timestamp),
+    /// The oldest whose history can include this moment; else the newest.
+    Including(Timestamp),
+}
+
+impl Repository {
+    /// The backups, oldest first.
+    ///
+    /// # Errors
+    /// When the target fails.
+    pub async fn backups(&self) -> Result<Vec<Found>, Error> {
+        let mut heads = stream::iter(self.names(BACKUPS).await?)
+            .map(|name| async move { (name, self.head(BACKUPS, name).await) })
+            .buffered(HEADS_AT_ONCE);
+        let mut found = Vec::new();
+        while let Some((name, backup)) = heads.next().await {
+            match backup {
+                // Pruned since the listing.
+                Err(Error::NoBackup(_)) => {}
+                Err(error @ Error::Store { .. }) => return Err(error),
+                backup => found.push(Found { name, backup }),
+            }
+        }
+        Ok(found)
+    }
+
+    pub(crate) async fn choose(&self, choice: Choice) -> Result<Backup, Error> {
+        let none = |which: &str| Error::NoBackup(which.to_owned());
+        let readable = async || {
+            let found = self.backups().await?.into_iter();
+            Ok::<_, Error>(found.filter_map(|found| found.backup.ok()))
+        };
+        let name = match choice {
+            Choice::Named(name) => Some(name),
+            Choice::Newest => None,
+            Choice::Before(moment) => {
+                let before = readable().await?.rfind(|backup| backup.image.taken <= moment);
+                return before.ok_or_else(|| none("backup of that moment or an earlier one"));
+            }
+            Choice::Including(moment) => {
+                readable().await?.find(|backup| backup.image.taken >= moment).map(|it| it.name)
+            }
+        };
+        let name = match name {
+            Some(name) => name,
+            None => self.names(BACKUPS).await?.pop().ok_or_else(|| none("whole backup yet"))?,
+        };
+        self.head(BACKUPS, name).await
+    }
+
+    /// The heads in a folder, oldest first.
+    pub(crate) async fn names(&self, folder: &str) -> Result<Vec<BackupName>, Error> {
+        let listed = self.list(folder).await?;
+        let mut names: Vec<_> = listed.iter().filter_map(|it| it.name.parse().ok()).collect();
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    pub(crate) async fn head(&self, folder: &str, name: BackupName) -> Result<Backup, Error> {
+        let object = format!("{folder}/{name}");
+        let stored = self.get(&object).await?;
+        let stored = stored.ok_or_else(|| Error::NoBackup(format!("backup {name}")))?;
+        let damaged = || Error::damaged(&object, "is cut off or does not match its checksum");
+        let (format, rest) = split_format(stored).ok_or_else(damaged)?;
+        if format > FORMAT {
+            return Err(Error::Newer(object));
+        }
+        let (digest, plain_bytes, rest) = split_check(rest).ok_or_else(damaged)?;
+        let codec = self.codec.clone();
+        let plain = compute(move || codec.decode(&digest, plain_bytes, rest)).await;
+        let head: serde_json::Value =
+            plain.and_then(|plain| serde_json::from_slice(&plain).ok()).ok_or_else(damaged)?;
+        if head["image"]["format"].as_u64() > Some(onefold_image::FORMAT.into()) {
+            return Err(Error::Newer(object));
+        }
+        let backup: Backup = serde_json::from_value(head).map_err(|_| damaged())?;
+        match backup.name == name {
+            true => Ok(backup),
+            false => Err(Error::damaged(object, "is another backup under this name")),
+        }
+    }
+
+    pub(crate) async fn write_head(&self, folder: &str, backup: &Backup) -> Result<(), Error> {
+        let plain = serde_json::to_vec(backup).expect("its maps have text as keys");
+        if plain.len() > PIECE_BYTES_MAX {
+            let reason = "the cluster has more buckets and keyspaces than one backup can list";
+            return Err(onefold_image::ImageError::Refused(reason.into()).into());
+        }
+        let codec = self.codec.clone();
+        let stored = compute(move || {
+            let (line, digest) = (format!("{MAGIC}{FORMAT}\n"), codec.digest(&plain));
+            let length = (plain.len() as u32).to_le_bytes();
+            [line.as_bytes(), &digest, &length, &codec.encode(&digest, &plain)].concat()
+        });
+        self.put(&format!("{folder}/{}", backup.name), stored.await.into()).await
+    }
+}
+
+fn split_format(mut stored: Bytes) -> Option<(u32, Bytes)> {
+    let line = stored.split_to(stored.iter().position(|byte| *byte == b'\n')? + 1);
+    let format = str::from_utf8(&line).ok()?.strip_prefix(MAGIC)?.trim_end().parse().ok()?;
+    Some((format, stored))
+}
+
+fn split_check(mut stored: Bytes) -> Option<(Digest, u32, Bytes)> {
+    let mut digest = Digest::default();
+    stored.try_copy_to_slice(&mut digest).ok()?;
+    Some((digest, stored.try_get_u32_le().ok()?, stored))
+}

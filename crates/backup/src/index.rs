@@ -1,0 +1,179 @@
+//! Which pieces a backup consists of, and where in them each blob lies.
+
+use std::collections::{BTreeMap, HashMap};
+
+use futures::{StreamExt, stream};
+use onefold_image::{Blob, Part};
+use serde::{Deserialize, Serialize};
+
+use crate::piece::{Digest, Piece};
+use crate::{Backup, Error, Repository};
+
+const PIECES_AT_ONCE: usize = 8;
+/// A piece with more has several entries.
+const ENTRY_BLOBS_MAX: usize = 8192;
+
+/// What the pieces of a stored index consist of. Entries refer to no others, so that a stretch of
+/// them that did not change is the same piece again.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Entry {
+    /// The pages that follow are this part's.
+    Part(Part),
+    Page(Piece),
+    /// Blobs, each with its offset in the piece.
+    Data(Piece, Vec<(Blob, u32)>),
+}
+
+impl Entry {
+    pub(crate) fn piece(&self) -> Option<&Piece> {
+        match self {
+            Self::Part(_) => None,
+            Self::Page(piece) | Self::Data(piece, _) => Some(piece),
+        }
+    }
+}
+
+/// The place of a piece in [`Index::pieces`].
+pub(crate) type Number = u32;
+
+/// Where a blob begins.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Place {
+    pub(crate) piece: Number,
+    pub(crate) offset: u32,
+}
+
+/// Pieces by number and by content.
+#[derive(Default)]
+pub(crate) struct Pieces {
+    all: Vec<Piece>,
+    /// By the beginning of their digest, to save memory.
+    numbers: HashMap<u64, Number>,
+}
+
+fn short(digest: &Digest) -> u64 {
+    u64::from_le_bytes(*digest.first_chunk().expect("it has 32 bytes"))
+}
+
+impl Pieces {
+    pub(crate) fn get(&self, number: Number) -> Piece {
+        self.all[number as usize]
+    }
+
+    pub(crate) fn all(&self) -> &[Piece] {
+        &self.all
+    }
+
+    pub(crate) fn find(&self, digest: &Digest) -> Option<Number> {
+        self.numbers.get(&short(digest)).copied().filter(|it| self.get(*it).digest == *digest)
+    }
+
+    pub(crate) fn add(&mut self, piece: Piece) -> Number {
+        if let Some(number) = self.find(&piece.digest).filter(|it| self.get(*it) == piece) {
+            return number;
+        }
+        let number = Number::try_from(self.all.len()).expect("memory ends before 2^32 pieces");
+        self.all.push(piece);
+        self.numbers.insert(short(&piece.digest), number);
+        number
+    }
+
+    /// Lets [`find`](Self::find) forget pieces; their numbers stay.
+    pub(crate) fn hide(&mut self, is_hidden: impl Fn(&Piece) -> bool) {
+        self.numbers.retain(|_, number| !is_hidden(&self.all[*number as usize]));
+    }
+}
+
+/// An index in memory.
+#[derive(Default)]
+pub(crate) struct Index {
+    pub(crate) pieces: Pieces,
+    pub(crate) pages: BTreeMap<Part, Vec<Number>>,
+    pub(crate) blobs: BTreeMap<Blob, Place>,
+}
+
+impl Index {
+    /// The index of a backup, its own pieces included.
+    pub(crate) async fn of(repository: &Repository, backup: &Backup) -> Result<Self, Error> {
+        let mut index = Self::default();
+        index.read(repository, backup, true).await?;
+        Ok(index)
+    }
+
+    /// Adds what a backup has; its blobs only if `with_blobs`.
+    pub(crate) async fn read(
+        &mut self,
+        repository: &Repository,
+        backup: &Backup,
+        with_blobs: bool,
+    ) -> Result<(), Error> {
+        let mut part = None;
+        read_entries(repository, backup, |entry| {
+            match entry {
+                Entry::Part(next) => {
+                    self.pages.insert(next.clone(), Vec::new());
+                    part = Some(next);
+                }
+                Entry::Page(piece) => {
+                    self.pages.get_mut(part.as_ref()?)?.push(self.pieces.add(piece));
+                }
+                Entry::Data(piece, blobs) => {
+                    let number = self.pieces.add(piece);
+                    for (blob, offset) in blobs.into_iter().filter(|_| with_blobs) {
+                        offset.checked_add(blob.length).filter(|end| *end <= piece.plain_bytes)?;
+                        self.blobs.insert(blob, Place { piece: number, offset });
+                    }
+                }
+            }
+            Some(())
+        })
+        .await?;
+        for piece in &backup.index {
+            self.pieces.add(*piece);
+        }
+        Ok(())
+    }
+
+    /// What is stored of it: the pages and the blobs, and no piece that neither refers to.
+    pub(crate) fn entries(&self) -> Vec<Entry> {
+        let mut entries = Vec::new();
+        for (part, pages) in &self.pages {
+            entries.push(Entry::Part(part.clone()));
+            entries.extend(pages.iter().map(|page| Entry::Page(self.pieces.get(*page))));
+        }
+        // Numbers keep the order of the index before, with what is new behind it.
+        let mut data: BTreeMap<Number, Vec<(Blob, u32)>> = BTreeMap::new();
+        for (blob, place) in &self.blobs {
+            data.entry(place.piece).or_default().push((*blob, place.offset));
+        }
+        for (piece, blobs) in data {
+            let piece = self.pieces.get(piece);
+            entries.extend(blobs.chunks(ENTRY_BLOBS_MAX).map(|it| Entry::Data(piece, it.to_vec())));
+        }
+        entries
+    }
+}
+
+/// Passes the entries of a backup's index to `take`, which answers nothing to one that makes no sense.
+pub(crate) async fn read_entries(
+    repository: &Repository,
+    backup: &Backup,
+    mut take: impl FnMut(Entry) -> Option<()>,
+) -> Result<(), Error> {
+    let senseless = || Error::damaged(format!("the index of {}", backup.name), "makes no sense");
+    let mut pieces = stream::iter(backup.index.clone())
+        .map(|piece| repository.read(piece))
+        .buffered(PIECES_AT_ONCE);
+    while let Some(piece) = pieces.next().await {
+        let mut rest = &piece?[..];
+        while !rest.is_empty() {
+            let entry: Entry;
+            (entry, rest) = postcard::take_from_bytes(rest).map_err(|_| senseless())?;
+            if entry.piece().is_some_and(|piece| piece.stored_bytes == 0) {
+                return Err(senseless());
+            }
+            take(entry).ok_or_else(senseless)?;
+        }
+    }
+    Ok(())
+}

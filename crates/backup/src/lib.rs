@@ -1,0 +1,42 @@
+//! Backups: images of a cluster, kept in a folder or a bucket.
+//!
+//! ```text
+//!   backups/NAME ──▶ index ──▶ pieces: pages and file data,      create   verify
+//!   (the head)                 compressed, sealed, in packs/     restore  prune
+//! ```
+//!
+//! Packs never change, and backups share them. The head is written last, so a backup exists whole or
+//! not at all. `docs/formats/backup.md` has the bytes; what an image holds is `onefold-image`'s matter.
+//!
+//! What this room must never do: hand out a byte that does not match its digest, remove a pack that a
+//! backup may refer to, or show a secret in an error.
+
+mod create;
+mod error;
+mod head;
+mod index;
+mod lock;
+mod meter;
+mod pack;
+mod piece;
+mod prune;
+mod repository;
+mod restore;
+mod retention;
+mod schedule;
+mod store;
+mod verify;
+
+pub use create::CreateOptions;
+pub use error::Error;
+pub use head::{Backup, BackupName, Choice, Found};
+pub use meter::Meter;
+pub use prune::Pruned;
+pub use repository::Repository;
+pub use restore::Stored;
+pub use schedule::next_run;
+pub use store::{S3Flags, parse_target};
+pub use verify::{Depth, Verdict};
+
+#[cfg(test)]
+mod tests;

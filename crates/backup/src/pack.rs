@@ -1,0 +1,76 @@
+//! Gathering pieces into packs, and writing those while the next one fills.
+
+use bytes::Bytes;
+use tokio::task::JoinSet;
+
+use crate::index::{Number, Pieces};
+use crate::piece::{PIECE_BYTES_MAX, PackId, Piece, compute};
+use crate::{Error, Repository};
+
+/// A pack ends with the piece that takes it beyond this.
+const PACK_BYTES: usize = 8 << 20;
+const WRITES_AT_ONCE: usize = 4;
+
+/// After an error, nothing that it was given may be referred to.
+pub(crate) struct Packer {
+    repository: Repository,
+    id: PackId,
+    pack: Vec<u8>,
+    writes: JoinSet<Result<(), Error>>,
+    pub(crate) stored_bytes: u64,
+}
+
+impl Packer {
+    pub(crate) fn new(repository: &Repository) -> Self {
+        let (repository, id) = (repository.clone(), PackId::random());
+        Self { repository, id, pack: Vec::new(), writes: JoinSet::new(), stored_bytes: 0 }
+    }
+
+    /// Stores bytes, unless `pieces` has them.
+    pub(crate) async fn add(&mut self, pieces: &mut Pieces, plain: Bytes) -> Result<Number, Error> {
+        if plain.len() > PIECE_BYTES_MAX {
+            let reason = format!("the cluster sent a page of {} bytes", plain.len());
+            return Err(onefold_image::ImageError::Damaged(reason).into());
+        }
+        let (codec, bytes) = (self.repository.codec.clone(), plain.clone());
+        let digest = compute(move || codec.digest(&bytes)).await;
+        if let Some(number) = pieces.find(&digest) {
+            return Ok(number);
+        }
+        let (codec, plain_bytes) = (self.repository.codec.clone(), plain.len() as u32);
+        let stored = compute(move || codec.encode(&digest, &plain)).await;
+        let (offset, stored_bytes) = (self.pack.len() as u32, stored.len() as u32);
+        let number = pieces.add(Piece { pack: self.id, offset, stored_bytes, plain_bytes, digest });
+        self.pack.extend_from_slice(&stored);
+        self.stored_bytes += u64::from(stored_bytes);
+        if self.pack.len() >= PACK_BYTES {
+            self.end_pack().await?;
+        }
+        Ok(number)
+    }
+
+    /// Returns when all that was added is durable.
+    pub(crate) async fn flush(&mut self) -> Result<(), Error> {
+        if !self.pack.is_empty() {
+            self.end_pack().await?;
+        }
+        self.wait_until(0).await
+    }
+
+    async fn end_pack(&mut self) -> Result<(), Error> {
+        self.wait_until(WRITES_AT_ONCE - 1).await?;
+        let (repository, pack) = (self.repository.clone(), std::mem::take(&mut self.pack));
+        let object = std::mem::replace(&mut self.id, PackId::random()).object();
+        self.writes.spawn(async move { repository.put(&object, pack.into()).await });
+        Ok(())
+    }
+
+    async fn wait_until(&mut self, writes_left: usize) -> Result<(), Error> {
+        while self.writes.len() > writes_left
+            && let Some(written) = self.writes.join_next().await
+        {
+            written.map_err(|error| Error::of_store("write", "a pack", error.into()))??;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,197 @@
+//! A target that holds backups: opening it, and its objects by kind.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use onefold_admin::BackupTarget;
+use onefold_cipher::Key;
+use onefold_image::{Blob, ImageError, Part};
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use crate::Error;
+use crate::piece::{Codec, PackId, Piece, compute};
+use crate::store::{self, Listed, Store};
+
+/// The version of the layout, and of all objects in it.
+pub(crate) const FORMAT: u32 = 1;
+
+pub(crate) const MARKER: &str = "onefold-backups.json";
+pub(crate) const BACKUPS: &str = "backups";
+pub(crate) const UNFINISHED: &str = "unfinished";
+pub(crate) const PACKS: &str = "packs";
+pub(crate) const DAMAGED: &str = "damaged";
+pub(crate) const LOCKS: &str = "locks";
+/// Of files that are being written, or were when their process ended.
+pub(crate) const UNNAMED_PREFIX: &str = ".unnamed-";
+
+/// What tells a repository from any other place, and a wrong key from damage. Backups can be read
+/// without it.
+#[derive(Serialize, Deserialize)]
+struct Marker {
+    format: u32,
+    id: String,
+    /// A random key, wrapped in that of the backups.
+    key_check: Option<String>,
+}
+
+/// The backups in one folder, or under one prefix. Cheap to clone.
+#[derive(Clone)]
+pub struct Repository {
+    store: Arc<dyn Store>,
+    pub(crate) codec: Codec,
+    /// What a page refers to. Tests have pages of their own.
+    pub(crate) blobs_of: fn(&Part, &[u8]) -> Result<Vec<Blob>, ImageError>,
+    id: Option<String>,
+    /// Has a receiver for each lock that is not removed yet.
+    pub(crate) locks: watch::Sender<()>,
+}
+
+impl Repository {
+    /// Opens the backups that are in a target.
+    ///
+    /// # Errors
+    /// When there are none, they are of a newer release, or the key is not theirs.
+    pub async fn open(target: &BackupTarget, key: Option<&Key>) -> Result<Self, Error> {
+        Self::open_in(store::open(target)?, key, false).await
+    }
+
+    /// The same, and makes a repository where there is none: an encrypted one if a key is given.
+    ///
+    /// # Errors
+    /// As [`open`](Self::open), and when the target cannot be written.
+    pub async fn open_or_make(target: &BackupTarget, key: Option<&Key>) -> Result<Self, Error> {
+        Self::open_in(store::open(target)?, key, true).await
+    }
+
+    pub(crate) async fn open_in(
+        store: Arc<dyn Store>,
+        key: Option<&Key>,
+        may_make: bool,
+    ) -> Result<Self, Error> {
+        let mut this = Self {
+            store,
+            codec: Codec::new(key),
+            blobs_of: onefold_image::blobs,
+            id: None,
+            locks: Default::default(),
+        };
+        let marker = match this.get(MARKER).await? {
+            Some(marker) => marker,
+            None => {
+                let found = this.backups().await?;
+                if !found.is_empty() && found.iter().all(|found| found.backup.is_err()) {
+                    let problem = "is missing and no backup opens; check the key";
+                    return Err(Error::damaged(MARKER, problem));
+                }
+                if !may_make {
+                    return if found.is_empty() { Err(Error::NoRepository) } else { Ok(this) };
+                }
+                this.mark(key).await?
+            }
+        };
+        let unreadable =
+            |_| Error::damaged(MARKER, "is damaged; remove it: backups open without it");
+        let marker: serde_json::Value = serde_json::from_slice(&marker).map_err(unreadable)?;
+        if marker["format"].as_u64() > Some(FORMAT.into()) {
+            return Err(Error::Newer(MARKER.into()));
+        }
+        let marker: Marker = serde_json::from_value(marker).map_err(unreadable)?;
+        match (marker.key_check, key) {
+            (Some(_), None) => return Err(Error::Locked),
+            (None, Some(_)) => return Err(Error::Plain),
+            (Some(check), Some(key)) if key.unwrap_key(&check).is_none() => {
+                return Err(Error::WrongKey);
+            }
+            _ => {}
+        }
+        this.id = Some(marker.id);
+        Ok(this)
+    }
+
+    /// Writes the marker; answers that which stands, since somebody else may be faster.
+    async fn mark(&self, key: Option<&Key>) -> Result<Bytes, Error> {
+        let marker = Marker {
+            format: FORMAT,
+            id: format!("{:032x}", rand::random::<u128>()),
+            key_check: key.map(|key| key.wrap(&Key::random())),
+        };
+        let text = serde_json::to_string_pretty(&marker).expect("it has only text and numbers");
+        let written = self.store.put_new(MARKER, format!("{text}\n").into()).await;
+        written.map_err(|error| Error::of_store("write", MARKER, error))?;
+        self.get(MARKER).await?.ok_or(Error::NoRepository)
+    }
+
+    /// What tells it from other repositories at the same path; none if its marker is gone.
+    pub fn id(&self) -> Option<&str> {
+        self.id.as_deref()
+    }
+
+    /// Waits until the locks of operations that were dropped are removed.
+    pub async fn close(&self) {
+        self.locks.closed().await;
+    }
+
+    pub(crate) async fn get(&self, object: &str) -> Result<Option<Bytes>, Error> {
+        match self.store.get(object, None).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) if error.kind() == ErrorKind::FileTooLarge => {
+                Err(Error::damaged(object, "is larger than any that Onefold writes"))
+            }
+            read => read.map(Some).map_err(|error| Error::of_store("read", object, error)),
+        }
+    }
+
+    pub(crate) async fn put(&self, object: &str, content: Bytes) -> Result<(), Error> {
+        self.store.put(object, content).await.map_err(|it| Error::of_store("write", object, it))
+    }
+
+    pub(crate) async fn list(&self, folder: &str) -> Result<Vec<Listed>, Error> {
+        self.store.list(folder).await.map_err(|error| Error::of_store("list", folder, error))
+    }
+
+    pub(crate) async fn delete(&self, object: &str) -> Result<(), Error> {
+        self.store.delete(object).await.map_err(|error| Error::of_store("remove", object, error))
+    }
+
+    /// The packs that a folder names, with their sizes.
+    pub(crate) async fn packs(&self, folder: &str) -> Result<Packs, Error> {
+        let listed = self.list(folder).await?.into_iter();
+        Ok(Packs(listed.filter_map(|it| Some((PackId::parse(&it.name)?, it.bytes))).collect()))
+    }
+
+    /// The bytes of a piece, checked.
+    pub(crate) async fn read(&self, piece: Piece) -> Result<Bytes, Error> {
+        let object = piece.pack.object();
+        let stored = match self.store.get(&object, Some(piece.offset.into()..piece.end())).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                return Err(Error::damaged(object, "is missing"));
+            }
+            read => read.map_err(|error| Error::of_store("read", &object, error))?,
+        };
+        if stored.len() < piece.stored_bytes as usize {
+            return Err(Error::damaged(object, "is cut off"));
+        }
+        let codec = self.codec.clone();
+        let plain = compute(move || codec.decode(&piece.digest, piece.plain_bytes, stored)).await;
+        plain.ok_or_else(|| Error::damaged(object, "does not match its checksum"))
+    }
+}
+
+/// Packs and their sizes, as a listing showed them.
+pub(crate) struct Packs(pub(crate) BTreeMap<PackId, u64>);
+
+impl Packs {
+    /// Whether a piece can be there.
+    pub(crate) fn check(&self, piece: &Piece) -> Result<(), Error> {
+        match self.0.get(&piece.pack) {
+            None => Err(Error::damaged(piece.pack.object(), "is missing")),
+            Some(bytes) if *bytes < piece.end() => {
+                Err(Error::damaged(piece.pack.object(), "is cut off"))
+            }
+            Some(_) => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! A backup as an image that a cluster can load.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::future::{BoxFuture, Shared};
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, stream};
+use onefold_image::{Blob, ImageError, Manifest, Part, Source};
+
+use crate::index::{Index, Number};
+use crate::lock::Lock;
+use crate::repository::PACKS;
+use crate::{Backup, Choice, Error, Meter, Repository};
+
+const PAGES_AHEAD: usize = 8;
+/// Pieces of gathered blobs that are kept. Files in their order come from as many pieces in turn as
+/// backups added to them.
+const CACHED_PIECES: usize = 128;
+
+type Reading = Shared<BoxFuture<'static, Result<Bytes, String>>>;
+
+/// An opened backup. No prune takes its packs while it is open, if the target can be written.
+pub struct Stored {
+    repository: Repository,
+    backup: Backup,
+    index: Index,
+    meter: Arc<Meter>,
+    /// What was used last comes first.
+    cache: Mutex<VecDeque<(Number, Reading)>>,
+    _lock: Option<Lock>,
+}
+
+impl Repository {
+    /// Opens a backup, to be passed to [`onefold_image::load`].
+    ///
+    /// # Errors
+    /// When there is no such backup, or its head or index is damaged.
+    pub async fn stored(&self, choice: Choice, meter: Arc<Meter>) -> Result<Stored, Error> {
+        let _lock = Lock::for_reading(self).await;
+        let backup = self.choose(choice).await?;
+        let index = Index::of(self, &backup).await?;
+        meter.begin(backup.bytes);
+        Ok(Stored {
+            repository: self.clone(),
+            backup,
+            index,
+            meter,
+            cache: Mutex::default(),
+            _lock,
+        })
+    }
+}
+
+impl Stored {
+    /// Its head.
+    pub fn backup(&self) -> &Backup {
+        &self.backup
+    }
+
+    /// Looks whether all its packs are there, so that a restore does not fail half way for that.
+    ///
+    /// # Errors
+    /// When one is missing or cut off.
+    pub async fn check_packs(&self) -> Result<(), Error> {
+        let packs = self.repository.packs(PACKS).await?;
+        self.index.pieces.all().iter().try_for_each(|piece| packs.check(piece))
+    }
+
+    fn read(&self, number: Number) -> BoxFuture<'static, Result<Bytes, String>> {
+        let (repository, piece) = (self.repository.clone(), self.index.pieces.get(number));
+        async move { repository.read(piece).await.map_err(|error| explain(&error)) }.boxed()
+    }
+
+    fn read_cached(&self, number: Number) -> Reading {
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = cache.iter().position(|(cached, _)| *cached == number);
+        let reading = match found.and_then(|at| cache.remove(at)) {
+            Some((_, reading)) => reading,
+            None => self.read(number).shared(),
+        };
+        cache.push_front((number, reading.clone()));
+        cache.truncate(CACHED_PIECES);
+        reading
+    }
+
+    fn lacks(&self, what: impl std::fmt::Display) -> ImageError {
+        ImageError::Damaged(format!("backup {} lacks {what}", self.backup.name))
+    }
+}
+
+fn explain(error: &Error) -> String {
+    match error.is_damage() {
+        true => format!("{error}; `onefold backup verify` shows which backups are whole"),
+        false => error.to_string(),
+    }
+}
+
+#[async_trait]
+impl Source for Stored {
+    fn manifest(&self) -> &Manifest {
+        &self.backup.image
+    }
+
+    fn pages(&self, part: &Part) -> BoxStream<'_, Result<Bytes, ImageError>> {
+        let Some(pages) = self.index.pages.get(part) else {
+            return stream::iter([Err(self.lacks(part))]).boxed();
+        };
+        let read = move |page: Number| async move {
+            self.meter.pass(self.index.pieces.get(page).plain_bytes.into()).await;
+            self.read(page).await.map_err(ImageError::Source)
+        };
+        stream::iter(pages.clone()).map(read).buffered(PAGES_AHEAD).boxed()
+    }
+
+    async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
+        let place = self.index.blobs.get(&blob).ok_or_else(|| self.lacks("the data of a file"))?;
+        self.meter.pass(blob.length.into()).await;
+        let piece = match self.index.pieces.get(place.piece).plain_bytes == blob.length {
+            true => self.read(place.piece).await,
+            false => self.read_cached(place.piece).await,
+        };
+        let start = place.offset as usize;
+        Ok(piece.map_err(ImageError::Source)?.slice(start..start + blob.length as usize))
+    }
+}

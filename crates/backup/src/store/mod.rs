@@ -1,0 +1,57 @@
+//! Where a repository's objects lie. An object is written whole and durably or not at all, and a
+//! listing shows every write that has ended.
+
+mod aws;
+mod folder;
+mod s3;
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use onefold_admin::BackupTarget;
+
+pub use aws::{S3Flags, parse_target};
+
+use crate::Error;
+
+/// No object is larger, whatever a target says.
+pub(crate) const OBJECT_BYTES_MAX: usize = 64 << 20;
+
+/// An object in a listing.
+#[derive(Clone, Debug)]
+pub(crate) struct Listed {
+    /// Without its folder.
+    pub(crate) name: String,
+    pub(crate) bytes: u64,
+    /// When it was written, in milliseconds of the store's own clock.
+    pub(crate) written_ms: i64,
+}
+
+/// Objects by name: `NAME` or `FOLDER/NAME`. What is not there fails as [`io::ErrorKind::NotFound`].
+#[async_trait]
+pub(crate) trait Store: Send + Sync {
+    /// Writes or replaces an object.
+    async fn put(&self, name: &str, content: Bytes) -> io::Result<()>;
+
+    /// Writes an object unless there is one, in which case that stays.
+    async fn put_new(&self, name: &str, content: Bytes) -> io::Result<()>;
+
+    /// The object, or as much of a range of it as there is.
+    async fn get(&self, name: &str, range: Option<Range<u64>>) -> io::Result<Bytes>;
+
+    /// The objects of a folder, in any order.
+    async fn list(&self, folder: &str) -> io::Result<Vec<Listed>>;
+
+    /// Removes an object if it is there.
+    async fn delete(&self, name: &str) -> io::Result<()>;
+}
+
+pub(crate) fn open(target: &BackupTarget) -> Result<Arc<dyn Store>, Error> {
+    Ok(match target {
+        BackupTarget::Folder(path) => Arc::new(folder::Folder::new(path)?),
+        BackupTarget::S3(s3) => Arc::new(s3::S3::new(s3)?),
+    })
+}

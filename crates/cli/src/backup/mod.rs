@@ -1,0 +1,294 @@
+//! `onefold backup`: making backups, looking at them, and removing them.
+
+mod flags;
+mod restore;
+mod schedule;
+
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use clap::Subcommand;
+use onefold_backup::{Backup, BackupName, CreateOptions, Depth, Meter, Repository};
+use onefold_image::Cluster;
+use onefold_types::Timestamp;
+use serde::Serialize;
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::Global;
+use crate::output::{Format, Progress, Unit, bytes, print_outcome, print_rows, time};
+use flags::{KeepArgs, Place, RateArgs, TargetArgs};
+
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the removal of a lock may hold up the end. One that stays goes stale.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What can be done.
+#[derive(Subcommand)]
+pub enum BackupCommand {
+    /// Back up keys with their history, files with their versions, jobs, services and users. Only
+    /// what the target lacks is stored.
+    Create {
+        #[command(flatten)]
+        target: TargetArgs,
+        #[command(flatten)]
+        rate: RateArgs,
+        /// Read and store everything anew, sharing nothing with earlier backups.
+        #[arg(long)]
+        full: bool,
+        /// Go on in a target whose newest backup is of another cluster, which this one replaces.
+        #[arg(long)]
+        take_over: bool,
+    },
+    /// Show the backups in a target. Needs no cluster.
+    List {
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+    /// Read backups and compare them with their checksums. Needs no cluster.
+    Verify {
+        #[command(flatten)]
+        target: TargetArgs,
+        #[command(flatten)]
+        rate: RateArgs,
+        /// Only this one.
+        #[arg(long, value_name = "NAME")]
+        backup: Option<BackupName>,
+        /// Only look whether all data is there, without reading it.
+        #[arg(long)]
+        quick: bool,
+    },
+    /// Fill an empty cluster from a backup, or bring back one keyspace, bucket or folder.
+    Restore(restore::RestoreArgs),
+    /// Give back the room of buckets whose restore was interrupted and shall not go on.
+    Discard,
+    /// Remove backups, and the data that no other needs. Needs no cluster.
+    Prune {
+        #[command(flatten)]
+        target: TargetArgs,
+        #[command(flatten)]
+        keep: KeepArgs,
+        /// Remove this backup, whatever its age or state.
+        #[arg(long, value_name = "NAME")]
+        remove: Vec<BackupName>,
+        /// Only say which backups would go.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Have the cluster back itself up regularly.
+    #[command(subcommand)]
+    Schedule(schedule::ScheduleCommand),
+}
+
+/// Runs the verb.
+pub async fn run(command: BackupCommand, global: &Global) -> anyhow::Result<()> {
+    let format = global.format();
+    match command {
+        BackupCommand::Create { target, rate, full, take_over } => {
+            let options = CreateOptions { is_full: full, takes_over: take_over };
+            let (place, meter) = (target.place()?, Meter::new(rate.bytes_per_second));
+            create(&cluster(global).await?, &place, options, &meter, format).await
+        }
+        BackupCommand::List { target } => list(&target.place()?, format).await,
+        BackupCommand::Verify { target, rate, backup, quick } => {
+            let depth = if quick { Depth::Packs } else { Depth::Bytes };
+            verify(&target.place()?, backup, depth, &Meter::new(rate.bytes_per_second), format)
+                .await
+        }
+        BackupCommand::Restore(arguments) => restore::run(arguments, global).await,
+        BackupCommand::Discard => {
+            let buckets = onefold_image::discard_unfinished(&cluster(global).await?).await?;
+            let text = format!("{buckets} unfinished buckets are discarded");
+            print_outcome(format, &serde_json::json!({ "buckets": buckets }), &text)
+        }
+        BackupCommand::Prune { target, keep, remove, dry_run } => {
+            prune(&target.place()?, &keep, &remove, dry_run, format).await
+        }
+        BackupCommand::Schedule(command) => schedule::run(command, global).await,
+    }
+}
+
+async fn cluster(global: &Global) -> anyhow::Result<Cluster> {
+    Ok(Cluster::new(global.client().await?.any_node().clone()))
+}
+
+/// Does work on a repository with its progress shown, and leaves no lock there, even at Ctrl-C.
+async fn attend<T, E: Into<anyhow::Error>>(
+    repository: &Repository,
+    shown: Option<(&str, &Meter)>,
+    work: impl Future<Output = Result<T, E>>,
+) -> anyhow::Result<T> {
+    let mut progress = shown.map(|(what, meter)| (Progress::new(what, Unit::Bytes, 0), meter));
+    let show = async {
+        loop {
+            tokio::time::sleep(PROGRESS_INTERVAL).await;
+            if let Some((progress, meter)) = &mut progress {
+                let (done, total) = meter.progress();
+                progress.set(done, total);
+            }
+        }
+    };
+    let (mut interrupt, mut terminate) =
+        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let outcome = tokio::select! {
+        outcome = work => Some(outcome.map_err(Into::into)),
+        never = show => never,
+        _ = interrupt.recv() => None,
+        _ = terminate.recv() => None,
+    };
+    if let Some((progress, _)) = progress {
+        progress.finish();
+    }
+    drop(tokio::time::timeout(CLOSE_TIMEOUT, repository.close()).await);
+    outcome.context("interrupted; run the same command again to go on")?
+}
+
+/// A backup as it is printed.
+#[derive(Serialize)]
+struct Summary {
+    taken: Timestamp,
+    cluster: String,
+    /// With the revision of each.
+    keyspaces: std::collections::BTreeMap<String, u64>,
+    buckets: Vec<String>,
+    keys: u64,
+    files: u64,
+    bytes: u64,
+    read_bytes: u64,
+    stored_bytes: u64,
+    duration_ms: u64,
+}
+
+#[derive(Serialize)]
+struct Row {
+    name: BackupName,
+    #[serde(flatten)]
+    summary: Option<Summary>,
+    problem: Option<String>,
+}
+
+impl From<&Backup> for Summary {
+    fn from(backup: &Backup) -> Self {
+        let (keyspaces, buckets) = (&backup.image.keyspaces, &backup.image.buckets);
+        Self {
+            taken: backup.image.taken,
+            cluster: backup.image.cluster.to_string(),
+            keyspaces: keyspaces
+                .iter()
+                .map(|it| (it.name.clone(), it.head.revision.get()))
+                .collect(),
+            buckets: buckets.iter().map(|it| it.name.clone()).collect(),
+            keys: keyspaces.iter().map(|it| it.head.keys).sum(),
+            files: buckets.iter().map(|it| it.files).sum(),
+            bytes: backup.bytes,
+            read_bytes: backup.read_bytes,
+            stored_bytes: backup.stored_bytes,
+            duration_ms: backup.duration_ms,
+        }
+    }
+}
+
+async fn create(
+    cluster: &Cluster,
+    Place { target, key }: &Place,
+    options: CreateOptions,
+    meter: &Meter,
+    format: Format,
+) -> anyhow::Result<()> {
+    let failed = || format!("no backup was made in {target}");
+    let repository = Repository::open_or_make(target, key.as_ref()).await.with_context(failed)?;
+    let work = repository.back_up(cluster, options, meter);
+    let backup =
+        attend(&repository, Some(("backing up", meter)), work).await.with_context(failed)?;
+    let summary = Summary::from(&backup);
+    let mut text = format!(
+        "backup {} is in {target}: {} keys and {} files, {}; {} read, {} added",
+        backup.name,
+        summary.keys,
+        summary.files,
+        bytes(backup.bytes),
+        bytes(backup.read_bytes),
+        bytes(backup.stored_bytes),
+    );
+    if key.is_none() {
+        text += "\nit is not encrypted, and holds the cluster's access keys";
+    }
+    print_outcome(format, &Row { name: backup.name, summary: Some(summary), problem: None }, &text)
+}
+
+async fn list(place: &Place, format: Format) -> anyhow::Result<()> {
+    let found = place.open().await?.backups().await.with_context(|| place.target.to_string())?;
+    let rows: Vec<_> = found
+        .iter()
+        .map(|found| Row {
+            name: found.name,
+            summary: found.backup.as_ref().ok().map(Summary::from),
+            problem: found.backup.as_ref().err().map(ToString::to_string),
+        })
+        .collect();
+    let head = ["backup", "taken (UTC)", "cluster", "keys", "files", "size", "added", ""];
+    print_rows(format, &head, &rows, |row| {
+        let cells = row.summary.as_ref().map_or_else(Default::default, |it| {
+            let (keys, files) = (it.keys.to_string(), it.files.to_string());
+            let (size, added) = (bytes(it.bytes), bytes(it.stored_bytes));
+            [time(it.taken.get()), it.cluster.clone(), keys, files, size, added]
+        });
+        [row.name.to_string()].into_iter().chain(cells).chain(row.problem.clone()).collect()
+    })
+}
+
+async fn verify(
+    place: &Place,
+    only: Option<BackupName>,
+    depth: Depth,
+    meter: &Meter,
+    format: Format,
+) -> anyhow::Result<()> {
+    let repository = place.open().await?;
+    let work = repository.verify(only, depth, meter);
+    let verdicts = attend(&repository, Some(("verifying", meter)), work).await;
+    let rows: Vec<_> = verdicts
+        .with_context(|| place.target.to_string())?
+        .into_iter()
+        .map(|it| Row {
+            name: it.name,
+            summary: None,
+            problem: it.problem.map(|it| it.to_string()),
+        })
+        .collect();
+    let good = if depth == Depth::Bytes { "whole" } else { "all there" };
+    print_rows(format, &["backup", "state"], &rows, |row| {
+        vec![row.name.to_string(), row.problem.clone().unwrap_or_else(|| good.into())]
+    })?;
+    let bad = rows.iter().filter(|row| row.problem.is_some()).count();
+    ensure!(
+        bad == 0,
+        "{bad} of {} backups cannot be restored whole; make a new one, which does not rely on what is damaged",
+        rows.len()
+    );
+    Ok(())
+}
+
+async fn prune(
+    place: &Place,
+    keep: &KeepArgs,
+    named: &[BackupName],
+    is_dry_run: bool,
+    format: Format,
+) -> anyhow::Result<()> {
+    let (repository, target) = (place.open().await?, || place.target.to_string());
+    let removed = repository.expired(keep.retention(), named).await.with_context(target)?;
+    let verb = if is_dry_run { "would remove" } else { "removed" };
+    let mut text: String = removed.iter().map(|name| format!("{verb} {name}\n")).collect();
+    let pruned = match is_dry_run {
+        true => onefold_backup::Pruned { removed, freed_bytes: None },
+        false => attend(&repository, None, repository.prune(removed)).await.with_context(target)?,
+    };
+    text += &match pruned.freed_bytes {
+        Some(freed) => format!("{} are free again", bytes(freed)),
+        None if is_dry_run => "nothing was changed".into(),
+        None => "the target is in use, or was by a process that was killed in the last 5 minutes; \
+                 the next prune gives the room back"
+            .into(),
+    };
+    print_outcome(format, &pruned, &text)
+}

@@ -1,0 +1,122 @@
+//! `onefold backup restore`: which backup, what of it, and where to.
+
+use std::sync::Arc;
+
+use anyhow::Context;
+use clap::{ArgGroup, Args};
+use onefold_backup::{BackupName, Choice, Meter};
+use onefold_image::{At, LoadOptions, Loaded, Selection};
+use onefold_types::{Revision, Timestamp};
+use serde::Serialize;
+
+use super::flags::{RateArgs, TargetArgs, moment};
+use super::{attend, cluster};
+use crate::Global;
+use crate::kv::etcd::import::Revisions;
+use crate::output::{bytes, print_outcome, time};
+
+/// What is restored.
+#[derive(Args)]
+#[command(group(ArgGroup::new("part").args(["keyspace", "path"])))]
+pub struct RestoreArgs {
+    #[command(flatten)]
+    target: TargetArgs,
+    /// Which backup [default: the newest, or that which --at needs].
+    #[arg(long, value_name = "NAME")]
+    backup: Option<BackupName>,
+    /// Only this keyspace, into a cluster that may be in use.
+    #[arg(long, value_name = "NAME")]
+    keyspace: Option<String>,
+    /// Only this bucket or folder, into a bucket that does not exist yet.
+    #[arg(long, value_name = "/BUCKET[/FOLDER]", value_parser = path, conflicts_with = "bump_revision")]
+    path: Option<(String, String)>,
+    /// Give the keyspace or the bucket this name.
+    #[arg(long, value_name = "NAME", requires = "part")]
+    to: Option<String>,
+    /// As it was at this time: a keyspace by its history, anything else by the last backup before.
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    at: Option<Timestamp>,
+    /// The keyspace as it was at this revision.
+    #[arg(long, value_name = "N", requires = "keyspace", conflicts_with_all = ["at", "path"])]
+    revision: Option<u64>,
+    #[command(flatten)]
+    revisions: Revisions,
+    #[command(flatten)]
+    rate: RateArgs,
+}
+
+#[derive(Serialize)]
+struct Report {
+    backup: BackupName,
+    taken: Timestamp,
+    #[serde(flatten)]
+    loaded: Loaded,
+}
+
+/// The bucket, and the folder with its slash.
+fn path(text: &str) -> Result<(String, String), &'static str> {
+    let text = text.strip_prefix('/').unwrap_or(text);
+    let (bucket, folder) = text.split_once('/').unwrap_or((text, ""));
+    let slash = if folder.is_empty() || folder.ends_with('/') { "" } else { "/" };
+    match bucket {
+        "" => Err("write /BUCKET or /BUCKET/FOLDER"),
+        _ => Ok((bucket.to_owned(), format!("{folder}{slash}"))),
+    }
+}
+
+/// Runs the verb.
+pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> {
+    let RestoreArgs { target, backup, keyspace, path, to, at, revision, revisions, rate } =
+        arguments;
+    let choice = match (backup, at, &keyspace) {
+        (Some(_), Some(_), None) => {
+            anyhow::bail!(
+                "--backup and --at both choose the backup; give one, or name a --keyspace"
+            )
+        }
+        (Some(name), ..) => Choice::Named(name),
+        (None, None, _) => Choice::Newest,
+        (None, Some(moment), None) => Choice::Before(moment),
+        (None, Some(moment), Some(_)) => Choice::Including(moment),
+    };
+    let place = target.place()?;
+    let (repository, cluster) = (place.open().await?, cluster(global).await?);
+    let meter = Arc::new(Meter::new(rate.bytes_per_second));
+    let work = async {
+        let stored = repository.stored(choice, Arc::clone(&meter)).await?;
+        let (backup, taken) = (stored.backup().name, stored.backup().image.taken);
+        let selection = match (keyspace, path) {
+            (Some(name), _) => {
+                let moment = at.filter(|moment| *moment < taken).map(At::Moment);
+                let at = revision.map(|revision| At::Revision(Revision(revision))).or(moment);
+                Selection::Keyspace { name, to, at }
+            }
+            (None, Some((bucket, folder))) => Selection::Files { bucket, folder, to },
+            (None, None) => {
+                // A part may be whole in a backup that is not.
+                stored.check_packs().await.with_context(|| {
+                    format!("backup {backup} is damaged, and the cluster was not touched")
+                })?;
+                Selection::Everything
+            }
+        };
+        let options = LoadOptions { selection, bump_revision: revisions.bump() };
+        let loaded = onefold_image::load(&cluster, &stored, &options).await?;
+        anyhow::Ok(Report { backup, taken, loaded })
+    };
+    let report = attend(&repository, Some(("restoring", &meter)), work).await;
+    let report = report.with_context(|| format!("cannot restore from {}", place.target))?;
+    print_outcome(global.format(), &report, &describe(&report))
+}
+
+fn describe(Report { backup, taken, loaded }: &Report) -> String {
+    let mut text = format!("restored from backup {backup}, taken {} UTC", time(taken.get()));
+    for (name, revision) in &loaded.keyspaces {
+        text += &format!("\nkeyspace {} is at revision {revision}", name.escape_debug());
+    }
+    if loaded.buckets > 0 {
+        let Loaded { buckets, files, .. } = loaded;
+        text += &format!("\n{files} files in {buckets} buckets, {} copied", bytes(loaded.bytes));
+    }
+    text
+}

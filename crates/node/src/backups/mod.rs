@@ -1,0 +1,230 @@
+//! The schedule of backups: one record in the system group, which its leader acts on.
+
+mod run;
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use futures::future::join_all;
+use onefold_admin::{
+    BackupFailure, BackupPlan, BackupSchedule, BackupSuccess, GetBackupSchedule,
+    RemoveBackupSchedule, SetBackupSchedule,
+};
+use onefold_backup::{Repository, next_run};
+use onefold_cipher::Key;
+use onefold_kv::{DeleteRangeRequest, Kv, KvError, PutRequest, RangeRequest};
+use onefold_transport::{CallError, RemoteCode, RemoteError, Router, methods};
+use onefold_types::{NodeId, Revision, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::node::Node;
+use crate::upgrade;
+
+const PREFIX: &str = "backup/";
+const SCHEDULE: &str = "backup/schedule";
+/// The number of the node that makes a backup, under a lease.
+const RUNNING: &str = "backup/running";
+
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// How long a node may try a target before a schedule is set.
+const TRY_TIMEOUT: Duration = Duration::from_secs(30);
+
+methods! {
+    /// Has a node open the target of a schedule; answers why it cannot.
+    443 TryTarget "backup.try_target" Record => Option<String>;
+}
+
+/// What is stored, as JSON.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Record {
+    plan: BackupPlan,
+    /// The repository that was in the target when the schedule was set.
+    repository: Option<String>,
+    since: Timestamp,
+    last_success: Option<BackupSuccess>,
+    last_failure: Option<BackupFailure>,
+}
+
+/// The schedule at one revision.
+struct Found {
+    record: Record,
+    /// Of the record's last change.
+    revision: Revision,
+    running_on: Option<NodeId>,
+}
+
+/// The schedule as this node saw it last.
+#[derive(Default)]
+pub(crate) struct Seen(Mutex<Option<BackupSchedule>>);
+
+impl Seen {
+    pub(crate) fn get(&self) -> Option<BackupSchedule> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+impl Record {
+    /// Never makes a repository: a folder that is not mounted must fail, not fill the node's disk.
+    async fn open(&self) -> Result<Repository, String> {
+        let repository = Repository::open(&self.plan.target, key(&self.plan)?.as_ref()).await;
+        let repository = repository.map_err(|error| error.to_string())?;
+        match repository.id() == self.repository.as_deref() {
+            true => Ok(repository),
+            false => Err("it holds other backups than when the schedule was set".into()),
+        }
+    }
+
+    fn put(&self) -> PutRequest {
+        PutRequest::new(SCHEDULE, serde_json::to_vec(self).expect("it has only text and numbers"))
+    }
+}
+
+impl Found {
+    fn shown(&self) -> BackupSchedule {
+        let Record { plan, since, last_success, last_failure, .. } = self.record.clone();
+        let succeeded = last_success.as_ref().map(|success| success.began);
+        let failed = last_failure.as_ref().map(|failure| failure.at);
+        BackupSchedule {
+            target: plan.target.to_string(),
+            encrypted: plan.key.is_some(),
+            interval_seconds: plan.interval.as_secs(),
+            retention: plan.retention,
+            bytes_per_second: plan.bytes_per_second,
+            since,
+            next: next_run(plan.first.unwrap_or(since), plan.interval, succeeded, failed),
+            running_on: self.running_on,
+            last_success,
+            last_failure,
+        }
+    }
+}
+
+fn key(plan: &BackupPlan) -> Result<Option<Key>, &'static str> {
+    plan.key.as_ref().map(|key| Key::parse(key.0.as_bytes()).ok_or("its key is none")).transpose()
+}
+
+fn now() -> Timestamp {
+    Timestamp(SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64))
+}
+
+fn unavailable(error: KvError) -> RemoteError {
+    RemoteError::new(RemoteCode::Unavailable, error.to_string())
+}
+
+pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
+    router.answer(GetBackupSchedule, node, async |node, ()| {
+        Ok(read(&node, false).await?.map(|found| found.shown()))
+    });
+    router.answer(SetBackupSchedule, node, async |node, plan| set(&node, plan).await);
+    router.answer(RemoveBackupSchedule, node, async |node, ()| {
+        let removed = node.system.delete_range(DeleteRangeRequest::key(SCHEDULE)).await;
+        Ok(removed.map_err(unavailable)?.deleted > 0)
+    });
+    router.answer_node(TryTarget, &(), async |(), _, record| Ok(record.open().await.err()));
+}
+
+async fn read(node: &Node, serializable: bool) -> Result<Option<Found>, RemoteError> {
+    let request = RangeRequest { serializable, ..RangeRequest::prefix(PREFIX) };
+    let found = node.system.range(request).await.map_err(unavailable)?.kvs;
+    let find = |key: &str| found.iter().find(|it| it.key == key.as_bytes());
+    let Some(stored) = find(SCHEDULE) else { return Ok(None) };
+    let record = serde_json::from_slice(&stored.value).map_err(|_| {
+        RemoteError::new(RemoteCode::Corrupt, "the schedule of backups cannot be read; set it anew")
+    })?;
+    let running_on = find(RUNNING).and_then(|it| serde_json::from_slice(&it.value).ok());
+    Ok(Some(Found { record, revision: stored.mod_revision, running_on }))
+}
+
+async fn set(node: &Node, plan: BackupPlan) -> Result<(), RemoteError> {
+    upgrade::require(node, "a schedule of backups").await?;
+    if plan.interval < INTERVAL_MIN {
+        return Err(RemoteError::new(RemoteCode::Invalid, "backups are at least a second apart"));
+    }
+    let target = plan.target.to_string();
+    let unusable = |id: NodeId, why: &dyn std::fmt::Display| {
+        RemoteError::new(RemoteCode::Invalid, format!("node {id} cannot use {target}: {why}"))
+    };
+    let key = key(&plan).map_err(|why| unusable(node.id, &why))?;
+    let opened = tokio::time::timeout(TRY_TIMEOUT, async {
+        let repository = Repository::open_or_make(&plan.target, key.as_ref()).await?;
+        repository.check_owner(node.cluster).await.map(|()| repository)
+    });
+    let opened = opened.await.map_err(|_| unusable(node.id, &"it does not answer"))?;
+    let repository = opened.map_err(|error| unusable(node.id, &error))?.id().map(Into::into);
+    let before = read(node, false).await.ok().flatten().map(|found| found.record);
+    let last_success =
+        before.filter(|it| it.repository == repository).and_then(|it| it.last_success);
+    let record = Record { plan, repository, since: now(), last_success, last_failure: None };
+
+    let others: Vec<_> =
+        node.registry.get().members().map(|it| it.id).filter(|id| *id != node.id).collect();
+    let tries = others.iter().map(|id| node.peers.ask::<TryTarget>(*id, &record, TRY_TIMEOUT));
+    for (id, tried) in others.iter().zip(join_all(tries).await) {
+        match tried {
+            Ok(Some(why)) => {
+                return Err(unusable(*id, &format!("{why} (every node needs the same target)")));
+            }
+            Err(CallError::Remote(error)) => return Err(error),
+            // One that is down must not keep a cluster from being backed up.
+            Ok(None) | Err(_) => {}
+        }
+    }
+    node.system.put(record.put()).await.map(drop).map_err(unavailable)
+}
+
+/// Keeps up with the schedule, and makes its backups while this node leads. Never ends.
+pub(crate) async fn follow(node: &Node) {
+    let look = async {
+        loop {
+            if let Ok(found) = read(node, true).await {
+                let shown = found.map(|found| found.shown());
+                *node.backups.0.lock().unwrap_or_else(PoisonError::into_inner) = shown;
+            }
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
+    };
+    tokio::join!(look, run::when_due(node));
+}
+
+/// Name, help and value of each metric of a schedule.
+pub(crate) fn metrics(
+    schedule: &BackupSchedule,
+    node: NodeId,
+) -> [(&'static str, &'static str, u64); 7] {
+    let success = |of: fn(&BackupSuccess) -> u64| schedule.last_success.as_ref().map_or(0, of);
+    [
+        (
+            "interval_seconds",
+            "How often the schedule asks for a backup.",
+            schedule.interval_seconds,
+        ),
+        (
+            "scheduled_since_seconds",
+            "When the schedule was set, since 1970.",
+            schedule.since.get() / 1000,
+        ),
+        (
+            "last_success_seconds",
+            "When its last whole backup was begun, since 1970; 0 before the first.",
+            success(|it| it.began.get() / 1000),
+        ),
+        (
+            "last_failure_seconds",
+            "When one of its runs failed last, since 1970; 0 if none did.",
+            // Rounded up, so that it is later than the beginning of the same run.
+            schedule.last_failure.as_ref().map_or(0, |it| it.at.get() / 1000 + 1),
+        ),
+        (
+            "last_duration_seconds",
+            "How long its last whole backup took.",
+            success(|it| it.duration_ms.div_ceil(1000)),
+        ),
+        ("last_stored_bytes", "What that added to the target.", success(|it| it.stored_bytes)),
+        (
+            "running",
+            "1 on the node that makes a backup.",
+            (schedule.running_on == Some(node)).into(),
+        ),
+    ]
+}

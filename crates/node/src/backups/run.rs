@@ -1,0 +1,129 @@
+//! One run of the schedule. It holds a key with a lease, so that no second one begins beside it, and
+//! another node makes the backup when this one dies.
+
+use std::time::Duration;
+
+use onefold_admin::{BackupFailure, BackupSchedule, BackupSuccess};
+use onefold_backup::{CreateOptions, Error, Meter};
+use onefold_kv::{
+    Compare, CompareResult, CompareTarget, Kv, LeaseGrantRequest, LeaseId, Operation, PutRequest,
+    TxnRequest,
+};
+use onefold_transport::RemoteError;
+use onefold_types::{GroupId, Revision, Timestamp};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::{Found, LOOK_INTERVAL, RUNNING, Record, SCHEDULE, now, read, unavailable};
+use crate::node::Node;
+
+const LEASE: Duration = Duration::from_secs(10);
+const RENEW_INTERVAL: Duration = Duration::from_secs(1);
+
+fn is_due(schedule: &BackupSchedule) -> bool {
+    schedule.running_on.is_none() && schedule.next <= now()
+}
+
+/// Never ends. A run goes on when the leadership moves.
+pub(super) async fn when_due(node: &Node) {
+    loop {
+        sleep(LOOK_INTERVAL).await;
+        if node.backups.get().as_ref().is_some_and(is_due)
+            && node.host.group(GroupId::SYSTEM).is_some_and(|system| system.is_leader())
+            && let Err(error) = claim_and_run(node).await
+        {
+            tracing::warn!("the scheduled backup has to wait: {error}");
+            sleep(LEASE).await;
+        }
+    }
+}
+
+async fn claim_and_run(node: &Node) -> Result<(), RemoteError> {
+    let found = read(node, false).await?.filter(|found| is_due(&found.shown()));
+    let Some(Found { mut record, revision, .. }) = found else { return Ok(()) };
+    let granted = Instant::now();
+    let request = LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds: LEASE.as_secs() as i64 };
+    let lease = node.system.lease_grant(request).await.map_err(unavailable)?.id;
+    let put_if_unchanged = async |put: PutRequest, also: Option<Compare>| {
+        let target = CompareTarget::ModRevision(revision.get() as i64);
+        let unchanged = Compare::new(SCHEDULE, CompareResult::Equal, target);
+        let compare = also.into_iter().chain([unchanged]).collect();
+        let txn = TxnRequest { compare, success: vec![Operation::Put(put)], failure: Vec::new() };
+        node.system.txn(txn).await.map(|answer| answer.succeeded).map_err(unavailable)
+    };
+    let claim = PutRequest { lease, ..PutRequest::new(RUNNING, node.id.to_string()) };
+    if put_if_unchanged(claim, Some(Compare::absent(RUNNING))).await? {
+        let ended = tokio::select! {
+            () = run(node, &mut record) => Ok(()),
+            why = hold(node, lease, granted, revision) => Err(why),
+        };
+        match ended {
+            Ok(()) => drop(put_if_unchanged(record.put(), None).await?),
+            Err(why) => tracing::warn!("the scheduled backup is given up here: {why}"),
+        }
+    }
+    node.system.lease_revoke(lease).await.map(drop).map_err(unavailable)
+}
+
+/// Keeps the lease alive; returns when the run has to end, before the lease can have run out.
+async fn hold(
+    node: &Node,
+    lease: LeaseId,
+    mut renewed: Instant,
+    revision: Revision,
+) -> &'static str {
+    loop {
+        let renew = async {
+            sleep(RENEW_INTERVAL).await;
+            (Instant::now(), node.system.lease_keep_alive(lease).await)
+        };
+        match timeout_at(renewed + LEASE - RENEW_INTERVAL, renew).await {
+            Ok((asked, Ok(answer))) if answer.ttl_seconds > 0 => renewed = asked,
+            Ok((_, Err(_))) => {}
+            Ok(_) | Err(_) => return "its lease was lost",
+        }
+        if read(node, true).await.is_ok_and(|found| found.is_none_or(|it| it.revision != revision))
+        {
+            return "the schedule was changed";
+        }
+    }
+}
+
+/// Enters what came of it into the record.
+async fn run(node: &Node, record: &mut Record) {
+    if let Err(reason) = back_up_and_prune(node, record, now()).await {
+        tracing::error!("the scheduled backup to {} failed: {reason}", record.plan.target);
+        record.last_failure = Some(BackupFailure { at: now(), node: node.id, reason });
+    }
+}
+
+async fn back_up_and_prune(
+    node: &Node,
+    record: &mut Record,
+    began: Timestamp,
+) -> Result<(), String> {
+    let (repository, plan) = (record.open().await?, &record.plan);
+    let (cluster, meter) = (crate::image::own(node), Meter::new(plan.bytes_per_second));
+    let made = repository.back_up(&cluster, CreateOptions::default(), &meter).await;
+    // Else what the attempt left would fill the target for good.
+    if matches!(made, Err(Error::Full(_)))
+        && let Err(error) = repository.prune(Vec::new()).await
+    {
+        tracing::warn!("what the backup left in the full target stays: {error}");
+    }
+    let backup = made.map_err(|error| error.to_string())?;
+    tracing::info!("backup {} is in {}", backup.name, plan.target);
+    record.last_success = Some(BackupSuccess {
+        backup: backup.name.to_string(),
+        began,
+        duration_ms: backup.duration_ms,
+        stored_bytes: backup.stored_bytes,
+    });
+    if plan.retention.is_none() {
+        return Ok(());
+    }
+    let pruned = async { repository.prune(repository.expired(plan.retention, &[]).await?).await };
+    pruned
+        .await
+        .map(drop)
+        .map_err(|error| format!("the backup is whole, but pruning failed: {error}"))
+}
