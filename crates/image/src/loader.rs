@@ -215,9 +215,8 @@ impl Loader {
                     before.filter(|it| *it > 0).map_or(0, |it| it.saturating_add(EPOCHS_SKIPPED));
                 let none = || ImageError::Cluster("no node is active yet; try again".to_owned());
                 let primary = primaries.next().ok_or_else(none)?;
-                value = json!({ "epoch": epoch, "primary": primary, "backup": null })
-                    .to_string()
-                    .into();
+                // A view is replaced by comparing its bytes, so the order of its fields counts.
+                value = format!(r#"{{"epoch":{epoch},"primary":{primary},"backup":null}}"#).into();
             }
             moves.push(moved(key, value, from));
         }
