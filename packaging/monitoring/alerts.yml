@@ -166,3 +166,22 @@ groups:
         annotations:
           summary: The service {{ $labels.service }} keeps failing at requests.
           description: "`onefold service logs` says why."
+
+  - name: onefold-recovery
+    rules:
+      - alert: OnefoldBackupFailed
+        expr: max by (job) (onefold_backup_last_failure_seconds) > max by (job) (onefold_backup_last_success_seconds)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The last scheduled backup failed.
+          description: "`onefold backup schedule show` says why."
+      - alert: OnefoldBackupOverdue
+        expr: >-
+          time() - max by (job) (onefold_backup_last_success_seconds > 0 or onefold_backup_scheduled_since_seconds)
+          > max by (job) (2 * onefold_backup_interval_seconds + onefold_backup_last_duration_seconds)
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: Two scheduled backups in a row are missing.
+          description: "`onefold backup schedule show` says whether one runs, or why it failed."

@@ -8,7 +8,7 @@ use onefold_types::{DurationCounts, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::SLOW_SYNC;
-use crate::{ClusterStatus, KeyspaceUsage, NodeInfo, ServiceInfo};
+use crate::{BackupSchedule, ClusterStatus, KeyspaceUsage, NodeInfo, ServiceInfo};
 
 methods! {
     /// Asks a node about its machine.
@@ -30,6 +30,8 @@ pub struct Facts {
     pub health: BTreeMap<NodeId, Examined>,
     /// The services.
     pub services: Vec<ServiceInfo>,
+    /// The schedule of backups, if there is one.
+    pub backups: Option<BackupSchedule>,
     /// The level that the cluster uses.
     pub level: Option<u32>,
     /// What who asks adds of its own.
@@ -43,6 +45,7 @@ impl From<ClusterStatus> for Facts {
             members: Vec::new(),
             health: BTreeMap::new(),
             services: Vec::new(),
+            backups: None,
             level: None,
             visitor: None,
         }

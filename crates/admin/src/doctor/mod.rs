@@ -8,6 +8,7 @@
 //!
 //! Nodes gather; nothing here reads a clock, disk or socket. `docs/doctor.md` lists the bounds.
 
+mod backups;
 mod cluster;
 mod facts;
 mod machines;
@@ -33,6 +34,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     let mut findings = judge_status(&facts.status);
     findings.extend(cluster::judge(facts));
     findings.extend(machines::judge(facts));
+    findings.extend(backups::judge(facts));
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
     findings
 }
@@ -87,6 +89,8 @@ pub enum Check {
     Certificates,
     /// Whether they run, and have a backup.
     Services,
+    /// Whether those of the schedule are made.
+    Backups,
 }
 
 impl Check {
@@ -103,6 +107,7 @@ impl Check {
         Self::Versions,
         Self::Certificates,
         Self::Services,
+        Self::Backups,
     ];
 
     /// What a person calls it.
@@ -119,6 +124,7 @@ impl Check {
             Self::Versions => "versions",
             Self::Certificates => "certificates",
             Self::Services => "services",
+            Self::Backups => "backups",
         }
     }
 }

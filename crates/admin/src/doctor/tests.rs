@@ -2,13 +2,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use onefold_files::Usage;
-use onefold_types::{ClusterId, DurationHistogram, GroupId, Location, LogIndex, NodeId, Term};
+use onefold_types::{
+    ClusterId, DurationHistogram, GroupId, Location, LogIndex, NodeId, Term, Timestamp,
+};
 
 use super::Severity::{Failure, Note, Warning};
 use super::*;
 use crate::{
-    ClusterStatus, GroupMembers, GroupReport, KeyspaceUsage, NodeInfo, NodeReport, NodeState,
-    NodeStatus, Role,
+    BackupFailure, BackupSchedule, BackupSuccess, ClusterStatus, GroupMembers, GroupReport,
+    KeyspaceUsage, NodeInfo, NodeReport, NodeState, NodeStatus, Role,
 };
 
 const GIB: u64 = 1 << 30;
@@ -237,4 +239,37 @@ fn each_step_of_an_upgrade_says_the_next() {
     let differ = (Warning, "0.1.0 on node 3 and 1.0.0 (level 2) on nodes 1, 2");
     finds(&facts, &[differ, (Note, "of node 3 are not checked")]);
     finds(&Facts::from(healthy(3).status), &[(Note, "of nodes 1, 2, 3 are not checked")]);
+}
+
+#[test]
+fn backups_are_named_when_they_fail_or_stay_out() {
+    let ago = |minutes: u64| Timestamp(NOW_MS - minutes * 60_000);
+    let hourly = |succeeded: Option<u64>, failed: Option<u64>| Facts {
+        backups: Some(BackupSchedule {
+            target: String::new(),
+            encrypted: false,
+            interval_seconds: 3600,
+            retention: None,
+            bytes_per_second: 0,
+            since: ago(600),
+            next: ago(0),
+            running_on: None,
+            last_success: succeeded.map(|minutes| BackupSuccess {
+                backup: String::new(),
+                began: ago(minutes),
+                duration_ms: 1,
+                stored_bytes: 1,
+            }),
+            last_failure: failed.map(|minutes| BackupFailure {
+                at: ago(minutes),
+                node: NodeId(2),
+                reason: "no room".to_owned(),
+            }),
+        }),
+        ..healthy(3)
+    };
+    finds(&hourly(Some(110), Some(170)), &[]);
+    finds(&hourly(Some(70), Some(10)), &[(Warning, "failed on node 2: no room")]);
+    finds(&hourly(Some(180), None), &[(Failure, "no backup has been made for 3 h")]);
+    finds(&hourly(None, Some(10)), &[(Failure, "for 10 h, and the last backup failed")]);
 }

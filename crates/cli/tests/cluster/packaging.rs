@@ -31,13 +31,17 @@ fn nodes_run_on_the_sample_configuration_and_have_every_metric_that_is_watched()
     site.must("! grep secret n1.log");
     let port = site.base_port + 60;
     site.must(&format!("onefold service deploy --name counter --port {port} '{COUNTER}'"));
+    site.until("mkdir -p backups; onefold backup schedule set backups --every 1h");
 
     let watched = site.must(&format!("cd '{PACKAGING}/monitoring'; cat alerts.yml dashboard.json"));
-    let pages =
-        site.must("onefold doctor --bundle b.tar.gz >&2; tar -xf b.tar.gz; cat */*/metrics.txt");
-    let (watched, shown) = (metrics_in(&watched), metrics_in(&pages));
+    let watched = metrics_in(&watched);
     assert!(watched.len() > 40, "{watched:?}");
-    assert_eq!(watched.difference(&shown).collect::<Vec<_>>(), [] as [&&str; 0]);
+    site.until(
+        "rm -f b.tar.gz; onefold doctor --bundle b.tar.gz; tar -xf b.tar.gz
+         grep onefold_backup_ */*/metrics.txt",
+    );
+    let pages = site.must("cat */*/metrics.txt");
+    assert_eq!(watched.difference(&metrics_in(&pages)).collect::<Vec<_>>(), [] as [&&str; 0]);
 }
 
 #[test]

@@ -46,6 +46,7 @@ pub(crate) async fn facts(node: &Node) -> Facts {
         members: registry::infos(&world),
         health: health.into_iter().flatten().collect(),
         services,
+        backups: node.backups.get(),
         level: level.ok().and_then(Result::ok),
         ..status.into()
     }
