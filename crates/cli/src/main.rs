@@ -28,6 +28,7 @@ mod s3;
 mod security;
 mod service;
 mod settings;
+mod standby;
 mod start;
 mod status;
 mod store_options;
@@ -172,6 +173,9 @@ enum Command {
     /// Back everything up, to a folder or to S3, and restore it.
     #[command(subcommand)]
     Backup(Box<backup::BackupCommand>),
+    /// Keep a second site that follows this cluster, and switch to it.
+    #[command(subcommand)]
+    Standby(standby::StandbyCommand),
     /// Read and write the key-value store.
     Kv(kv::KvArgs),
     /// Work with files; a path is /BUCKET/KEY.
@@ -295,6 +299,9 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
             upgrade::run(command, &global.client().await?, global.format()).await?
         }
         Command::Backup(command) => backup::run(*command, global).await?,
+        Command::Standby(command) => {
+            standby::run(command, &global.client().await?, global.format()).await?
+        }
         Command::Kv(command) => {
             return kv::run(command, &global.client().await?, global.format()).await;
         }

@@ -27,6 +27,9 @@ pub async fn run(client: &Client, format: Format) -> anyhow::Result<ExitCode> {
         Format::Table => {
             print_table(&status)?;
             print_services(&client.services().await.unwrap_or_default());
+            if let Some(sites) = crate::standby::summary(client).await {
+                println!("{sites}");
+            }
             for trouble in &troubles {
                 println!("! {trouble}");
             }

@@ -20,6 +20,7 @@
 //! | `upgrade` | using new forms only once every node knows them |
 //! | `image` | giving all data at one moment, and taking that of another cluster |
 //! | `backups` | making backups by the cluster's schedule |
+//! | `standby` | following another cluster, and being followed |
 //! | [`folder`] | whose the data folder is, and mending it |
 //! | `admin`, `etcd` | what operators and etcd clients see of all that |
 //!
@@ -39,6 +40,7 @@ mod placement;
 mod process;
 mod registry;
 mod security;
+mod standby;
 mod upgrade;
 
 /// Directives for the process's log filter: a library below the S3 gateway logs every request that a

@@ -68,6 +68,7 @@ pub(crate) struct Node {
     pub(crate) mapreduce: MapReduceNode,
     pub(crate) services: Option<ServicesNode>,
     pub(crate) keys: S3Keys,
+    pub(crate) standby: crate::standby::Latest,
     pub(crate) pins: crate::image::Pins,
     pub(crate) charted: crate::admin::console::Charted,
 

@@ -20,6 +20,7 @@ mod bucket;
 mod catalog;
 mod context;
 pub mod front;
+mod halt;
 mod host;
 mod keeper;
 mod library;

@@ -26,6 +26,8 @@ methods! {
     407 pub(crate) Replace "service.replace" (String, ModuleId) => Option<String>;
     /// What the channels of a node's clients have in common, in the process that it is now.
     409 pub(crate) GetFront "service.front" () => u64;
+    /// Has a primary answer nobody, or with `false` go on. Says whether a snapshot has all that it answered.
+    410 pub(crate) Halt "service.halt" (String, bool) => bool;
     /// Has a primary hand over to its backup.
     408 pub(crate) HandOver "service.hand_over" String => ();
 }

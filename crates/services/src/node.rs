@@ -155,6 +155,7 @@ impl ServicesNode {
         });
         self.register_questions(router);
         self.register_admin(router);
+        crate::halt::register(&self.keeper, router);
     }
 
     /// Serves the clients of all services until `stop`, and then those whose requests are open.

@@ -54,7 +54,8 @@ impl Written {
     fn is_due(&self, member: &Member) -> bool {
         // The checkpoint of a snapshot is followed by the entry that compares it.
         let has_changed = member.report().position != self.mark.position.next();
-        self.next_at.is_none_or(|at| has_changed && Instant::now() >= at)
+        member.halted.wants_snapshot()
+            || self.next_at.is_none_or(|at| has_changed && Instant::now() >= at)
     }
 }
 
@@ -114,7 +115,7 @@ async fn tidy(keeper: &Keeper, services: &Services) {
 
 /// Writes a service's state into the cluster's files.
 async fn snapshot(keeper: &Keeper, member: &Arc<Member>, last: &mut Written) {
-    let service = &member.deployment.name;
+    let (service, halt) = (&member.deployment.name, member.halted.current());
     let Some(base) = member.image().await else { return };
     let (Some(view), mark) = (member.view(), base.state.mark()) else { return };
     // A state that a fail-over can still undo would not fit the log that the next primary writes.
@@ -127,6 +128,7 @@ async fn snapshot(keeper: &Keeper, member: &Arc<Member>, last: &mut Written) {
             Ok(bytes) => bytes,
             Err(error) => return tracing::warn!(service, "no snapshot is written: {error}"),
         };
+    member.halted.saved(halt);
     member.note_snapshot(Timestamp(wall_ms()));
     let seconds =
         (bytes / SNAPSHOT_BYTES_PER_SECOND).max(base.image.bytes() / CHECKED_BYTES_PER_SECOND);

@@ -138,7 +138,13 @@ impl LocalCluster {
         let running = self.slots.iter().filter(|slot| slot.process.is_some());
         let peers: Vec<&str> = running.map(|slot| slot.entry.peer.as_str()).collect();
         let serving = || async {
-            self.client()?.create_s3_key(key.clone()).await?;
+            let client = self.client()?;
+            // A standby has the keys of its primary.
+            if let Err(error) = client.create_s3_key(key.clone()).await
+                && client.s3_keys().await?.is_empty()
+            {
+                return Err(error.into());
+            }
             try_join_all(peers.iter().map(|peer| serves(peer, peers.len()))).await.map(drop)
         };
         patiently(READY_PATIENCE, serving).await.context("the nodes run, but do not serve")

@@ -39,5 +39,6 @@ mod released;
 mod s3_clients;
 mod services;
 mod services_page;
+mod standby;
 mod surface;
 mod torture;

@@ -40,6 +40,8 @@ pub(crate) struct Reading {
     /// The services that this node is the primary of.
     pub(crate) services: Vec<(String, ServiceReport)>,
     pub(crate) backups: Option<BackupSchedule>,
+    /// What the cluster is to another one.
+    pub(crate) standby: Option<onefold_standby::api::Status>,
     /// What other processes opened; none before the peer port is served.
     pub(crate) inbound: Option<Arc<TransportStatus>>,
     /// What this process opened.
@@ -82,11 +84,30 @@ pub(crate) fn render(reading: &Reading) -> String {
     {
         page.add(&format!("onefold_backup_{name}"), help, &[], value);
     }
+    if let Some(status) = &reading.standby {
+        standby(&mut page, status);
+    }
     for (name, help, value) in reading.host.node.each() {
         page.add(&format!("onefold_replica_{name}"), help, &[], value);
     }
     snapshots(&mut page, &reading.host.snapshots);
     page.write()
+}
+
+fn standby(page: &mut Page, status: &onefold_standby::api::Status) {
+    if let Some(following) = &status.following {
+        let help = "On a standby: the age of what it has of its primary.";
+        page.add("onefold_standby_lag_seconds", help, &[], following.lag_ms / 1000);
+        if let Some(most) = following.lag_max_ms {
+            let help =
+                "On a standby: the lag at which its primary refuses writes, if one was chosen.";
+            page.add("onefold_standby_lag_max_seconds", help, &[], most / 1000);
+        }
+    }
+    if !status.standbys.is_empty() {
+        let help = "On a primary: 1 while it refuses writes because a standby is too far behind.";
+        page.add("onefold_standby_writes_halted", help, &[], u8::from(status.is_halted));
+    }
 }
 
 /// The families of a page, in the order in which they were first added.
@@ -470,6 +491,13 @@ mod tests {
             files: FilesMetrics { chunks_short: 4, ..FilesMetrics::default() },
             services: vec![("bank".to_owned(), ServiceReport::default())],
             backups: Some(BackupSchedule::default()),
+            standby: serde_json::from_value(serde_json::json!({
+                "cluster": 1, "now": 9, "is_halted": false, "standbys": [{ "cluster": 3, "holds": 8 }],
+                "following": {
+                    "primary": 2, "addresses": [], "phase": "following", "lag_ms": 1, "interval_ms": 1, "lag_max_ms": 3
+                },
+            }))
+            .expect("a status"),
             inbound: Some(Arc::default()),
             outbound: Arc::default(),
         }

@@ -141,6 +141,7 @@ pub(crate) fn reading(node: &Node) -> Reading {
         files: node.files.files().metrics(),
         services: node.services.as_ref().map(ServicesNode::running).unwrap_or_default(),
         backups: node.backups.get(),
+        standby: node.standby.get(),
         inbound: Some(Arc::clone(&node.inbound)),
         outbound: node.peers.status(),
     }

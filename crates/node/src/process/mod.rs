@@ -33,7 +33,7 @@ use crate::process::listening::{Listeners, listen, listen_for_peers};
 use crate::process::open_files::OpenFiles;
 use crate::process::tasks::Tasks;
 use crate::security::{self, Security};
-use crate::{admin, following, image, joining, placement, registry, upgrade};
+use crate::{admin, following, image, joining, placement, registry, standby, upgrade};
 
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -186,6 +186,7 @@ fn router(node: &Arc<Node>, tasks: &Tasks, life: &Life) -> Router {
     security::register(node, &mut router);
     upgrade::register(node, &mut router);
     image::register(node, &mut router);
+    standby::register(node, &mut router);
     tasks.register(life, &mut router);
     router
 }
@@ -237,6 +238,8 @@ fn follow_cluster(tasks: &mut Tasks) {
     tasks.endless("the schedule of backups", async |node| crate::backups::follow(&node).await);
     tasks.endless("following the level", async |node| upgrade::follow(&node).await);
     tasks.endless("tending images", async |node| image::tend(&node).await);
+    tasks.endless("following the other site", async |node| standby::follow(&node).await);
+    tasks.endless("the work for the other site", async |node| standby::run(&node).await);
     tasks.endless("the controller", async |node| placement::controller::run(&node).await);
 }
 

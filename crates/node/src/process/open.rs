@@ -98,6 +98,7 @@ impl Node {
             services,
             refuses_clients: false.into(),
             addresses: Default::default(),
+            standby: Default::default(),
             pins: Default::default(),
             disk_history: Default::default(),
             charted: Default::default(),

@@ -102,6 +102,10 @@ async fn update<T: Serialize + DeserializeOwned>(
             before
                 .or_else(|_| invalid("the record cannot be read; remove it, and add it again"))?,
         )?;
+        // A standby takes no writes, and gives its users logins all the same.
+        if stored.as_ref().is_some_and(|it| it.value == json(&after)) {
+            return current(node).await.map(|_| after);
+        }
         let unchanged =
             CompareTarget::ModRevision(stored.map_or(0, |it| it.mod_revision.get().cast_signed()));
         let compare = vec![Compare::new(key.clone(), CompareResult::Equal, unchanged)];

@@ -21,6 +21,7 @@ use super::queue::{Asked, Order, Queue};
 use super::runner::Runner;
 use super::writer;
 use crate::context::Context;
+use crate::halt::Halted;
 use crate::library::Shelf;
 use crate::passage::PassageError;
 use crate::state::journal::Journal;
@@ -129,6 +130,7 @@ pub(crate) struct Member {
     /// The orders that wait, as of the last event, and up to where they are safe.
     pub(super) orders: watch::Sender<(Orders, Position)>,
     pub(crate) journal: Option<Journal>,
+    pub(crate) halted: Halted,
     /// The epoch in which this replica began to lead: the durable log is fenced with it.
     pub(super) fenced: AtomicU64,
     /// Raised when there is more for the durable log.
@@ -177,6 +179,7 @@ impl Member {
             counts: Counts::default(),
             orders: watch::Sender::new(orders),
             journal,
+            halted: Halted::default(),
             fenced: AtomicU64::new(epoch.0),
             unwritten: Notify::new(),
             end: watch::Sender::new(None),
@@ -202,6 +205,14 @@ impl Member {
     /// Passes a client's message to the program, and waits for replies for as long as `wait`. Whatever it
     /// says but a refusal means that the message is safe.
     pub(crate) async fn ask(&self, inbound: Inbound, wait: Duration) -> Answer {
+        let check = || self.halted.current().map_or(Ok(()), |_| Err(Refusal::NotHere));
+        check()?;
+        let answer = self.pass(inbound, wait).await;
+        // The last snapshot may have been made before the message was run.
+        check().and(answer)
+    }
+
+    async fn pass(&self, inbound: Inbound, wait: Duration) -> Answer {
         let is_question = inbound.sequence == 0;
         let (front, answer) = oneshot::channel();
         let taken_at = Arc::new(AtomicU64::new(u64::MAX));

@@ -3,6 +3,7 @@
 use onefold_admin::*;
 use onefold_console::history::GetHistory;
 use onefold_node_core::catalog::DEFAULT_NAME;
+use onefold_standby::api::GetStandby;
 use onefold_tls::Role;
 use onefold_transport::{HeldAnswer, HeldCall, Method};
 
@@ -18,6 +19,7 @@ impl Visit<'_> {
             doctor::GetFacts::ID | doctor::GetHealth::ID if self.permit.oversees() => {}
             GetHistory::ID if self.permit.oversees() => {}
             GetBackupSchedule::ID if self.permit.oversees() => {}
+            GetStandby::ID if self.permit.oversees() => {}
             DrainNode::ID | RemoveNode::ID | ScrubFiles::ID
                 if self.permit.role == Role::Operator => {}
             FindKeyspace::ID => {

@@ -8,6 +8,7 @@ use onefold_image::methods::{Claim as ClaimLoad, Take};
 use onefold_kv::methods::{Addressed, ChangeAuth, Import};
 use onefold_kv::{AuthChange, ImportStep};
 use onefold_mapreduce::methods::{CancelMethod, SubmitMethod};
+use onefold_standby::api::{Follow, Forget, GiveWay, Promote, Switch};
 use onefold_transport::{HeldCall, Method, MethodId};
 use serde_json::{Value, json};
 
@@ -62,6 +63,11 @@ pub(super) fn of(node: &Node, call: &HeldCall) -> Option<Value> {
         RemoveService(name) => name,
         Take(is_routine) => (!is_routine).then_some(())?,
         ClaimLoad(()) => (),
+        Follow(following) => following.primary.addresses,
+        GiveWay(following) => following.primary.addresses,
+        Switch(_) => (),
+        Promote(is_forced) => is_forced,
+        Forget(standby) => standby.to_string(),
     }
 }
 

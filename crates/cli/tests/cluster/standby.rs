@@ -1,0 +1,177 @@
+//! A second site follows the first, takes its place, and gives it back.
+
+use std::path::Path;
+
+use onefold_client::kv::PutRequest;
+
+use crate::encrypted::site::Site;
+use crate::images::{client, content, fill, reach, refuses, s3};
+use crate::local_cluster::{LocalCluster, client_program};
+use crate::readme::{bash, must};
+
+const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
+
+fn until(cluster: &mut LocalCluster, folder: &Path, commands: &str) {
+    cluster.wait_for(commands, |cluster| bash(cluster, folder, commands).status.success());
+}
+
+/// Waits until a standby has all that its primary has now.
+fn caught_up(standby: &mut LocalCluster, folder: &Path) {
+    let now = std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_millis() as u64;
+    let holds = |cluster: &mut LocalCluster| {
+        let status = bash(cluster, folder, "onefold standby status --output json").stdout;
+        serde_json::from_slice::<serde_json::Value>(&status).unwrap_or_default()["following"]["holds"].as_u64()
+    };
+    standby.wait_for("a round", |cluster| holds(cluster) > Some(now));
+}
+
+fn follow(primary: &LocalCluster, flags: &str) -> String {
+    format!("onefold standby follow --from {} --interval 300ms {flags}", primary.nodes[0].peer)
+}
+
+/// What each of two counters answers next.
+fn count(cluster: &mut LocalCluster, folder: &Path) -> String {
+    let ask = r#"for name in pair durable; do
+        address=$(onefold service status $name --output json | grep -m1 -oE '127.0.0.1:[0-9]+')
+        /usr/bin/curl -sSf --retry 30 --retry-all-errors --retry-delay 1 -H "idempotency-key: $$" -d '' http://$address/
+    done"#;
+    until(cluster, folder, "[ $(onefold service list | grep -cE 'protected|alone') = 2 ]");
+    must(cluster, folder, ask)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_standby_is_switched_to_and_back_and_promoted() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().expect("a temporary folder"));
+    let here = folders[0].path();
+    let (mut first, mut second) =
+        (LocalCluster::start(here, 1), LocalCluster::start(folders[1].path(), 3));
+    fill(&first, here);
+    let has_curl = client_program("/usr/bin/curl", "curl").is_some();
+    if has_curl {
+        for (name, port) in [("pair", 60), ("durable", 70)] {
+            let port = first.base_port() + port;
+            must(
+                &first,
+                here,
+                &format!(
+                    "onefold service deploy --name {name} --mode {name} --port {port} {COUNTER}"
+                ),
+            );
+        }
+        assert_eq!(count(&mut first, here), "1\n1\n");
+    }
+    refuses(&first, here, &follow(&second, ""), "has data");
+    must(&second, here, &follow(&first, ""));
+    caught_up(&mut second, here);
+    for write in ["kv put a 1", "fs put words /data/x", "kv keyspace create other", "s3 key create"]
+    {
+        refuses(&second, here, &format!("onefold {write}"), "is a standby");
+    }
+    refuses(&second, here, "onefold standby promote", "the primary answers");
+
+    // Another node goes on with the following.
+    let follower = second.leader(1);
+    second.act("kill", follower);
+    let changes = "onefold kv del colour; onefold kv keyspace create late; onefold kv --keyspace late put b 2
+        onefold kv keyspace delete team --force; onefold fs mv /data/monday /data/tuesday; echo x | onefold fs append /data/log";
+    must(&first, here, changes);
+    if let Some(s3) = s3(&first) {
+        must(&first, here, &(s3 + "s3 PUT kept/secret -d replaced"));
+    }
+    second.act("start", follower);
+    caught_up(&mut second, here);
+    assert_eq!(content(&reach(&second)).await, content(&reach(&first)).await);
+
+    // A planned switch under writes loses none that was acknowledged.
+    if has_curl {
+        assert_eq!(count(&mut first, here), "2\n2\n");
+    }
+    let kv = client(&first).kv();
+    let writing = tokio::spawn(async move {
+        let mut number = 0;
+        loop {
+            match kv.put(PutRequest::new("last", (number + 1).to_string())).await {
+                Ok(_) => number += 1,
+                Err(error) => return (number, error.to_string()),
+            }
+        }
+    });
+    assert!(must(&second, here, "onefold standby switch").contains("with all of it"));
+    let (last, refusal) = writing.await.expect("the writer ends");
+    assert!(refusal.contains("is a standby"), "{refusal}");
+    assert!(must(&second, here, "onefold kv get last").ends_with(&format!("{last}\n")));
+    if has_curl {
+        assert_eq!(count(&mut second, here), "3\n3\n");
+    }
+    must(
+        &second,
+        here,
+        "onefold kv put there 1; onefold mr run wordcount --input /data/in/words --output /data/there",
+    );
+    caught_up(&mut first, here);
+    must(&first, here, "onefold standby switch; onefold kv put back 1; onefold fs ls /data/there");
+    if has_curl {
+        assert_eq!(count(&mut first, here), "4\n4\n");
+    }
+    caught_up(&mut second, here);
+    assert_eq!(content(&reach(&second)).await, content(&reach(&first)).await);
+
+    // An unplanned one says what it lacks, and the old primary follows.
+    must(&second, here, "onefold standby promote --force");
+    must(
+        &first,
+        here,
+        "onefold kv put lost 1; onefold fs put words /data/lost; onefold fs rm /data/in/words",
+    );
+    must(&second, here, "onefold kv put new 1; onefold fs put words /data/new");
+    let missing =
+        must(&second, here, &format!("onefold standby missing --from {}", first.nodes[0].peer));
+    let lines: Vec<_> = missing.lines().filter(|line| !line.contains("services")).collect();
+    let wanted = [": put \"lost\"", "\"/data/in/words\"", "\"/data/lost\""];
+    assert!(
+        lines.len() == 3 && lines.iter().zip(wanted).all(|(line, it)| line.contains(it)),
+        "{missing}"
+    );
+    must(&first, here, &follow(&second, "--overwrite"));
+    caught_up(&mut first, here);
+    assert_eq!(content(&reach(&first)).await, content(&reach(&second)).await);
+
+    // With a bound, a primary takes no writes that its standby cannot get in time.
+    must(&first, here, &follow(&second, "--lag-max 1s"));
+    until(&mut second, here, "onefold standby status | grep 'at most'");
+    let standby =
+        must(&second, here, "onefold standby status | grep -oE '^standby [0-9a-f]+' | cut -c9-");
+    first.stop();
+    until(&mut second, here, "(onefold kv put a 1 2>&1 || true) | grep lag-max");
+    must(&second, here, &format!("onefold standby forget {standby}"));
+    until(&mut second, here, "onefold kv put a 1");
+}
+
+#[test]
+fn encrypted_sites_keep_their_own_administrators_and_share_the_other_users() {
+    let (mut first, mut second) = (Site::new(), Site::new());
+    for site in [&mut first, &mut second] {
+        site.start(1, "--tls");
+        site.until("grep 'is ready' n1.log");
+        site.must("onefold user add link --role admin | onefold login --login link.pem");
+    }
+    let (there, here) = (first.must("pwd"), second.must("pwd"));
+    let (there, here) = (there.trim(), here.trim());
+    first.must("onefold kv put colour blue; onefold user add ann --role reader | onefold login --login ann.pem");
+    second
+        .refuses(&format!("onefold standby follow --from-login {there}/ann.pem"), "does not allow");
+    second.must(&format!("onefold standby follow --from-login {there}/link.pem --interval 300ms"));
+    second.until("onefold standby status | grep following");
+    second.must("onefold user add ann --role reader | onefold login --login ann.pem; onefold kv get colour --login ann.pem | grep blue");
+    second.refuses("onefold user add bob", "is a standby");
+    second.refuses("onefold standby switch", "--login-back");
+    second.must(&format!(
+        "onefold standby switch --login-back {here}/link.pem; onefold kv put colour red"
+    ));
+    first.until("onefold kv get colour --login link.pem | grep red");
+    second.kill(1);
+    first.must("onefold standby promote | grep 'may be missing'; onefold kv put colour green");
+    first.must(
+        "grep standby.promote n1/audit/changes.jsonl; ! grep -r 'PRIVATE KEY' n1/audit n1.log",
+    );
+}

@@ -1,0 +1,109 @@
+//! Halting the services that keep their state in memory alone, so that another site can go on from all of it.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::try_join_all;
+use onefold_pair::Mode;
+use onefold_transport::{RemoteCode, RemoteError, Router};
+use parking_lot::Mutex;
+
+use crate::keeper::Keeper;
+use crate::methods::Halt;
+use crate::node::ServicesNode;
+use crate::store::{Deployment, ENTRIES, decode};
+
+/// How long a service stays halted that nobody ends or lets go on.
+const HALT_TIME: Duration = Duration::from_secs(300);
+
+/// How long its snapshot may take.
+const SAVE_PATIENCE: Duration = Duration::from_secs(60);
+
+const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+const ASK_PAUSE: Duration = Duration::from_millis(100);
+
+/// Until when a primary answers nobody, and whether a snapshot has all that it answered before.
+#[derive(Default)]
+pub(crate) struct Halted(Mutex<Option<(Instant, bool)>>);
+
+impl Halted {
+    /// Names the halt that holds now.
+    pub(crate) fn current(&self) -> Option<Instant> {
+        self.0.lock().map(|(until, _)| until).filter(|until| Instant::now() < *until)
+    }
+
+    /// Whether it is halted, and no snapshot was made since.
+    pub(crate) fn wants_snapshot(&self) -> bool {
+        self.0.lock().is_some_and(|(until, is_saved)| Instant::now() < until && !is_saved)
+    }
+
+    /// A snapshot is written that began during this halt.
+    pub(crate) fn saved(&self, during: Option<Instant>) {
+        if let Some((_, is_saved)) =
+            self.0.lock().as_mut().filter(|(until, _)| Some(*until) == during)
+        {
+            *is_saved = true;
+        }
+    }
+
+    fn set(&self, halts: bool) {
+        let (mut halted, now) = (self.0.lock(), Instant::now());
+        let begun = halted.filter(|(until, _)| now < *until);
+        *halted = halts.then(|| begun.unwrap_or((now + HALT_TIME, false)));
+    }
+}
+
+pub(crate) fn register(keeper: &Arc<Keeper>, router: &mut Router) {
+    router.answer_node(Halt, keeper, async |keeper, _, (service, halts)| {
+        let member = keeper.member(&service).filter(|member| member.leads());
+        let member =
+            member.ok_or_else(|| RemoteError::new(RemoteCode::Unavailable, "nobody runs it"))?;
+        member.halted.set(halts);
+        Ok(!member.halted.wants_snapshot())
+    });
+}
+
+impl ServicesNode {
+    /// Has all services of the mode `pair` answer nobody, and waits until their snapshots have all that they
+    /// answered; with `false`, has them go on. No view may change meanwhile.
+    ///
+    /// # Errors
+    /// When one is not served, or cannot write its snapshot.
+    pub async fn halt(&self, halts: bool) -> Result<(), String> {
+        let (records, _) =
+            self.keeper.context.store.all().await.map_err(|error| error.to_string())?;
+        let entries = records.iter().filter(|(key, _)| key.starts_with(ENTRIES.as_bytes()));
+        let deployed = entries.filter_map(|(_, value)| decode::<Deployment>(value));
+        let halting: Vec<_> = deployed
+            .filter(|it| it.mode == Mode::Pair)
+            .map(|it| self.halt_one(it.name, halts))
+            .collect();
+        match halts {
+            true => try_join_all(halting).await.map(drop),
+            false => futures::future::join_all(halting).await.into_iter().collect(),
+        }
+    }
+
+    async fn halt_one(&self, service: String, halts: bool) -> Result<(), String> {
+        let (context, give_up) = (&self.keeper.context, Instant::now() + SAVE_PATIENCE);
+        let failed = |reason: &dyn std::fmt::Display| {
+            format!("the service {service:?} is not saved: {reason}")
+        };
+        let Some(view) = context.store.view(&service).await.map_err(|it| failed(&it))? else {
+            return Ok(());
+        };
+        let request = (service.clone(), halts);
+        while !context
+            .peers
+            .ask::<Halt>(view.primary, &request, ASK_TIMEOUT)
+            .await
+            .map_err(|it| failed(&it))?
+        {
+            if Instant::now() >= give_up {
+                return Err(failed(&"its snapshot takes too long"));
+            }
+            tokio::time::sleep(ASK_PAUSE).await;
+        }
+        Ok(())
+    }
+}

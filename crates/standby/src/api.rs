@@ -1,0 +1,156 @@
+//! What operators and the other site ask (540 to 549).
+
+use std::collections::BTreeMap;
+
+use onefold_client::{Client, Login};
+use onefold_image::{Cluster, ImageError};
+use onefold_tls::Keys;
+use onefold_transport::methods;
+use onefold_types::{ClusterId, Revision, Timestamp};
+use serde::{Deserialize, Serialize};
+
+methods! {
+    /// What the cluster is to another one.
+    540 pub GetStandby "standby.status" () => Status;
+    /// Makes the cluster a standby, or changes how it follows.
+    541 pub Follow "standby.follow" Following => ();
+    /// Has a standby and its primary exchange their parts; the link is how that one will reach this one.
+    542 pub Switch "standby.switch" Link => ();
+    /// Has a standby take writes with what it has; with `true` even if its primary answers.
+    543 pub Promote "standby.promote" bool => ();
+    /// Has a primary forget a standby, and its bound.
+    544 pub Forget "standby.forget" ClusterId => ();
+    /// From a standby to its primary: how far it is.
+    545 pub Report "standby.report" Standby => ();
+    /// From a standby to its primary: refuse writes, and follow.
+    546 pub GiveWay "standby.give_way" Following => ();
+}
+
+/// The shortest time from one round to the next, in milliseconds.
+pub const INTERVAL_MS_MIN: u64 = 100;
+
+/// Most standbys of one primary.
+pub const STANDBYS_MAX: usize = 8;
+
+/// The way to another cluster. It holds a secret.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Link {
+    /// No other one is talked to, whoever listens at the addresses.
+    pub cluster: ClusterId,
+    /// Peer addresses of its nodes.
+    pub addresses: Vec<String>,
+    /// An administrator's login, if it is encrypted.
+    pub login: Option<String>,
+}
+
+impl Link {
+    /// A client of it.
+    ///
+    /// # Errors
+    /// When an address or the login is none.
+    pub fn client(&self) -> Result<Client, ImageError> {
+        let refused = |error: &dyn std::error::Error| ImageError::Refused(error.to_string());
+        let client =
+            Client::of_cluster(self.cluster, self.addresses.clone()).map_err(|it| refused(&it))?;
+        let Some(text) = &self.login else { return Ok(client) };
+        let keys = Keys::from_pem(text).map_err(|it| refused(&it))?;
+        client.with_login(&Login { addresses: Vec::new(), keys }).map_err(|it| refused(&it))
+    }
+
+    pub(crate) fn reach(&self) -> Result<Cluster, ImageError> {
+        Ok(Cluster::new(self.client()?.any_node().clone()))
+    }
+}
+
+/// Whom a standby follows, and how.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Following {
+    /// The primary.
+    pub primary: Link,
+    /// Milliseconds from the beginning of one round to the next.
+    pub interval_ms: u64,
+    /// The primary refuses writes while the standby is further behind.
+    pub lag_max_ms: Option<u64>,
+    /// Whether data that the cluster has may be replaced.
+    pub overwrites: bool,
+}
+
+/// What a cluster is to others.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Status {
+    /// Which it is.
+    pub cluster: ClusterId,
+    /// The time at the node that answers.
+    pub now: Timestamp,
+    /// If it is a standby.
+    pub following: Option<Progress>,
+    /// Those that follow it.
+    pub standbys: Vec<Standby>,
+    /// Whether it refuses writes because one of them is too far behind.
+    pub is_halted: bool,
+    /// How it became a primary, if it was a standby.
+    pub promotion: Option<Promotion>,
+    /// What keeps it from following, or why its last switch did not happen.
+    pub problem: Option<String>,
+}
+
+/// How a standby stands.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Progress {
+    /// Whom it follows.
+    pub primary: ClusterId,
+    /// Where that is.
+    pub addresses: Vec<String>,
+    /// What it is doing.
+    pub phase: Phase,
+    /// It has all that the primary acknowledged before this time, by that one's clock.
+    pub holds: Option<Timestamp>,
+    /// Milliseconds since then, by its own clock; before the first round has ended, since it was told to follow.
+    pub lag_ms: u64,
+    /// See [`Following::interval_ms`].
+    pub interval_ms: u64,
+    /// See [`Following::lag_max_ms`].
+    pub lag_max_ms: Option<u64>,
+}
+
+/// What a standby is doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Phase {
+    /// It stops taking writes.
+    Closing,
+    /// Its first round has not ended.
+    Copying,
+    /// One round after the other.
+    Following,
+    /// It has the primary stop, and fetches the rest.
+    Switching,
+    /// It begins to take writes.
+    Promoting,
+}
+
+/// A standby as its primary knows it.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Standby {
+    /// Which it is.
+    pub cluster: ClusterId,
+    /// It has all that was acknowledged here before this time.
+    pub holds: Timestamp,
+    /// See [`Following::lag_max_ms`].
+    pub lag_max_ms: Option<u64>,
+}
+
+/// With what a standby became a primary.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Promotion {
+    /// When.
+    pub at: Timestamp,
+    /// Whose place it took.
+    pub from: ClusterId,
+    /// Whether that one had stopped taking writes, so that nothing is missing.
+    pub is_planned: bool,
+    /// It had all that the other one acknowledged before this time; nothing if it never ended a round.
+    pub holds: Option<Timestamp>,
+    /// The last revision that it had of each keyspace.
+    pub revisions: BTreeMap<String, Revision>,
+}

@@ -1,0 +1,299 @@
+//! What a standby does about its order: rounds, a switch, a promotion.
+
+use std::time::Duration;
+
+use onefold_admin::GetMembers;
+use onefold_image::methods::Condition;
+use onefold_image::records::{self, ORDER, Unfinished};
+use onefold_image::{Cluster, Copier, Image, ImageError, Loader, Plan, Sink, Source, Step};
+use onefold_kv::{DeleteRangeRequest, Operation};
+use onefold_types::Revision;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::api::{Following, GetStandby, GiveWay, Link, Promotion, Report, Standby};
+use crate::orders::{check_whole, withdrawn};
+use crate::site::{
+    HALTED, Moment, Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put,
+};
+use crate::stage::{self, Stage};
+use crate::{LOOK_INTERVAL, RETRY_PAUSE, Services};
+
+/// What clients are told.
+const REASON: &str = "the cluster is a standby; write to its primary";
+
+/// How often the primary is asked where its nodes are.
+const MEMBERS_INTERVAL: Duration = Duration::from_secs(60);
+
+type Outcome<T = ()> = Result<T, ImageError>;
+
+struct Follower {
+    loader: Loader,
+    primary: Cluster,
+    order: Order,
+    ordered: Revision,
+    state: State,
+    copier: Copier,
+    /// How the primary was in the round before, if that went well.
+    before: Option<Condition>,
+}
+
+/// Carries out the order that this revision wrote. Ends when there is another one, or another follower.
+pub(crate) async fn obey(cluster: &Cluster, ordered: Revision, services: &dyn Services) -> Outcome {
+    let loader = Loader::claim(cluster).await?;
+    // Whoever acts on a later order has a later epoch.
+    let site = Site::read(cluster.system()).await?;
+    let Some(order) = site.order.filter(|_| site.ordered == ordered) else { return Ok(()) };
+    let (primary, copier) = (order.following.primary.reach()?, Copier::new(cluster));
+    let mut follower =
+        Follower { loader, primary, order, ordered, state: site.state, copier, before: None };
+    if !follower.close(services).await? {
+        return Ok(());
+    }
+    match follower.order.wish.clone() {
+        Wish::Follow => follower.follow().await,
+        Wish::Switch(back) => follower.switch(back).await,
+        Wish::Promote { is_planned } => follower.promote(is_planned).await,
+    }
+}
+
+impl Follower {
+    fn cluster(&self) -> &Cluster {
+        self.loader.cluster()
+    }
+
+    async fn change(&self, changes: Vec<Operation>) -> Outcome {
+        change(self.cluster().system(), self.ordered, changes).await
+    }
+
+    /// Writes a state, and with it other changes; fails if another follower has taken over.
+    async fn save(&mut self, state: State, mut changes: Vec<Operation>) -> Outcome {
+        changes.push(put(STATE, &state));
+        self.loader.apply(Step::txn(changes)).await?;
+        self.state = state;
+        Ok(())
+    }
+
+    /// False if the cluster was to give way, cannot, and stays the primary.
+    async fn close(&mut self, services: &dyn Services) -> Outcome<bool> {
+        let is_due = self.order.gives_way
+            && !self.state.is_closed
+            && matches!(self.order.wish, Wish::Follow);
+        if is_due {
+            // Who serves a service cannot change from now on, so that the state that is saved is the last.
+            self.loader.close_records(REASON).await?;
+            if let Err(reason) = services.halt(true).await {
+                self.loader.close_data(REASON).await?;
+                self.loader.open().await?;
+                if let Err(reason) = services.halt(false).await {
+                    tracing::warn!("a service is halted for a while longer: {reason}");
+                }
+                let state = State {
+                    problem: Some(format!("it did not give way: {reason}")),
+                    ..State::default()
+                };
+                return self.change(vec![delete(ORDER), put(STATE, &state)]).await.map(|()| false);
+            }
+        }
+        self.loader.close(REASON).await?;
+        let state = State { is_closed: true, ..self.state.clone() };
+        let standbys = Operation::DeleteRange(DeleteRangeRequest::prefix(STANDBYS));
+        self.save(state, vec![standbys, delete(HALTED)]).await.map(|()| true)
+    }
+
+    async fn follow(&mut self) -> Outcome {
+        let (interval, mut asked) =
+            (Duration::from_millis(self.order.following.interval_ms), Instant::now());
+        loop {
+            let began = Instant::now();
+            match self.ordinary_round().await {
+                Ok(()) => sleep_until(began.checked_add(interval).unwrap_or(began)).await,
+                Err(error) => self.note(&error).await?,
+            }
+            if asked.elapsed() > MEMBERS_INTERVAL && self.state.problem.is_none() {
+                asked = Instant::now();
+                if self.learn_members().await? {
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    /// Says whether the order has other addresses now.
+    async fn learn_members(&self) -> Outcome<bool> {
+        let (members, mut order) = (self.primary.ask::<GetMembers>(&()).await?, self.order.clone());
+        let known = &mut order.following.primary.addresses;
+        let new: Vec<_> = members.addresses.into_iter().filter(|it| !known.contains(it)).collect();
+        if new.is_empty() {
+            return Ok(false);
+        }
+        known.extend(new);
+        self.change(vec![put(ORDER, &order)]).await.map(|()| true)
+    }
+
+    async fn note(&mut self, error: &ImageError) -> Outcome {
+        // What failed may have been written all the same.
+        let state = Site::read(self.cluster().system()).await?.state;
+        let problem = Some(error.to_string());
+        if problem != state.problem {
+            tracing::warn!("the standby does not follow: {error}");
+        }
+        (self.before, self.copier) = (None, Copier::new(self.cluster()));
+        self.save(State { problem, ..state }, Vec::new()).await?;
+        sleep(RETRY_PAUSE).await;
+        Ok(())
+    }
+
+    async fn ordinary_round(&mut self) -> Outcome {
+        let standby = self.round(false).await?;
+        self.primary.ask::<Report>(&standby).await
+    }
+
+    /// The last round is that from a primary which has given way.
+    async fn round(&mut self, is_last: bool) -> Outcome<Standby> {
+        let own = self.settled().await?;
+        let here = now();
+        let source = Image::look(&self.primary).await?.without_hidden();
+        let (condition, moment) =
+            (source.condition(), Moment { there: source.manifest().taken, here });
+        if condition.is_standby != is_last
+            || condition.unfinished.is_some()
+            || is_last && !condition.is_closed
+        {
+            return Err(ImageError::Refused(
+                "waiting for the other site to be the primary".to_owned(),
+            ));
+        }
+        if self.state.own.is_none() {
+            let own = Some(records::own_admins(&source, &own).await?);
+            self.save(State { own, ..self.state.clone() }, Vec::new()).await?;
+        }
+        let done = State { holds: Some(moment), problem: None, ..self.state.clone() };
+        let is_whole = own.condition().unfinished.is_none()
+            && (self.state.holds.is_some() || own.data().is_some());
+        if is_whole {
+            let mut stage = Stage::new(&self.loader, &self.copier);
+            self.copier.keeping(self.plan(&source, &own, false, &mut stage)).await?;
+            let has_steps = stage.finish().await?;
+            self.save(done, vec![Unfinished::note(has_steps.then_some(Unfinished::Round))]).await?;
+            if has_steps {
+                self.play().await?;
+            }
+        } else {
+            // There is no moment to keep, so the steps need not wait.
+            self.save(
+                State { holds: None, ..done.clone() },
+                vec![Unfinished::note(Some(Unfinished::Copy))],
+            )
+            .await?;
+            self.copier.keeping(self.plan(&source, &own, true, &mut self.loader.clone())).await?;
+            self.save(done, vec![Unfinished::note(None)]).await?;
+        }
+        self.before = Some(condition);
+        let (cluster, lag_max_ms) = (own.manifest().cluster, self.order.following.lag_max_ms);
+        Ok(Standby { cluster, holds: moment.there, lag_max_ms })
+    }
+
+    async fn plan(
+        &self,
+        source: &Image,
+        target: &Image,
+        hides: bool,
+        sink: &mut dyn Sink,
+    ) -> Outcome {
+        let (plan, now) =
+            (Plan { source, target, copier: &self.copier, reason: REASON }, source.condition());
+        plan.data(self.before.is_none_or(|before| before.files.0 != now.files.1), hides, sink)
+            .await?;
+        if self.before.is_none_or(|before| before.records != now.records) {
+            plan.records(&self.state.own.clone().unwrap_or_default(), true, sink).await?;
+        }
+        Ok(())
+    }
+
+    /// The cluster's own image, once nothing is left of an earlier round.
+    async fn settled(&self) -> Outcome<Image> {
+        let own = Image::look(self.cluster()).await?;
+        if own.condition().unfinished == Some(Unfinished::Round) {
+            self.play().await?;
+        } else if own.manifest().bucket(stage::BUCKET).is_some() {
+            self.loader.apply(stage::clear()).await?;
+        } else {
+            return Ok(own);
+        }
+        Image::look(self.cluster()).await
+    }
+
+    async fn play(&self) -> Outcome {
+        let left = match stage::play(&self.loader).await {
+            Ok(()) => None,
+            // It would be refused for ever. The next round mends what it has left.
+            Err(error @ (ImageError::Refused(_) | ImageError::Damaged(_))) => Some(error),
+            Err(error) => return Err(error),
+        };
+        self.loader
+            .apply(Step::txn(vec![Unfinished::note(left.as_ref().map(|_| Unfinished::Copy))]))
+            .await?;
+        self.loader.apply(stage::clear()).await?;
+        left.map_or(Ok(()), Err)
+    }
+
+    async fn switch(&mut self, back: Link) -> Outcome {
+        if let Err(error) = self.have_way(back).await {
+            let (state, why) =
+                (Site::read(self.cluster().system()).await?.state, format!("no switch: {error}"));
+            self.change(withdrawn(&self.order, &state, &ImageError::Refused(why))).await?;
+            return Ok(());
+        }
+        // Nobody takes writes now: this is tried until it is done.
+        while let Err(error) = self.round(true).await {
+            self.note(&error).await?;
+        }
+        self.change(vec![put(
+            ORDER,
+            &Order { wish: Wish::Promote { is_planned: true }, ..self.order.clone() },
+        )])
+        .await
+    }
+
+    /// Returns when the primary takes no writes any more.
+    async fn have_way(&mut self, back: Link) -> Outcome {
+        if self.primary.ask::<GetStandby>(&()).await?.following.is_none() {
+            // So that little is left for the time without writes.
+            self.ordinary_round().await?;
+        }
+        let following =
+            Following { primary: back, overwrites: true, ..self.order.following.clone() };
+        self.primary.ask::<GiveWay>(&following).await?;
+        loop {
+            let site = Site::read(self.primary.system()).await?;
+            match site.order {
+                Some(_) if site.state.is_closed => return Ok(()),
+                Some(_) => sleep(LOOK_INTERVAL / 4).await,
+                None => return Err(ImageError::Refused(site.state.problem.unwrap_or_default())),
+            }
+        }
+    }
+
+    async fn promote(&mut self, is_planned: bool) -> Outcome {
+        let own = self.settled().await?;
+        if let Err(error) = check_whole(own.condition().unfinished) {
+            return self.change(withdrawn(&self.order, &self.state, &error)).await;
+        }
+        // Who comes after this one must not count what clients have written since.
+        if self.state.promotion.is_none() {
+            let revisions = own
+                .manifest()
+                .keyspaces
+                .iter()
+                .map(|it| (it.name.clone(), it.head.revision))
+                .collect();
+            let (from, holds) =
+                (self.order.following.primary.cluster, self.state.holds.map(|it| it.there));
+            let promotion = Some(Promotion { at: now(), from, is_planned, holds, revisions });
+            self.save(State { promotion, problem: None, ..self.state.clone() }, Vec::new()).await?;
+        }
+        self.loader.open().await?;
+        tracing::info!("the cluster is a standby no more, and takes writes");
+        self.change(vec![delete(ORDER), Unfinished::note(None)]).await
+    }
+}

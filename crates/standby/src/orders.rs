@@ -1,0 +1,194 @@
+//! The answers to operators and to the other site. Each checks, and writes a record that the follower acts on.
+
+use std::time::Duration;
+
+use onefold_admin::ListUsers;
+use onefold_image::records::{ORDER, Unfinished};
+use onefold_image::{Cluster, Image, ImageError, Source};
+use onefold_kv::{Kv, Operation};
+use onefold_types::ClusterId;
+use tokio::time::timeout;
+
+use crate::api::{
+    Following, GetStandby, INTERVAL_MS_MIN, Link, Phase, STANDBYS_MAX, Standby, Status,
+};
+use crate::site::{Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put};
+
+/// How long the other site may take to say how it is.
+const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+
+type Outcome = Result<(), ImageError>;
+
+fn refused<T>(reason: impl Into<String>) -> Result<T, ImageError> {
+    Err(ImageError::Refused(reason.into()))
+}
+
+/// How the other site is, if the link is good for following it.
+async fn ask(link: &Link) -> Result<Status, ImageError> {
+    let asking = async {
+        let other = link.reach()?;
+        if link.login.is_some() {
+            // Only administrators are answered.
+            other.ask::<ListUsers>(&()).await?;
+        }
+        other.ask::<GetStandby>(&()).await
+    };
+    let reason = match timeout(ASK_TIMEOUT, asking).await {
+        Ok(Ok(status)) => return Ok(status),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "no node answers".to_owned(),
+    };
+    refused(format!("the nodes cannot use the cluster at {}: {reason}", link.addresses.join(",")))
+}
+
+/// See [`Follow`](crate::api::Follow).
+///
+/// # Errors
+/// When that would lose data unasked, or the primary is none.
+pub async fn follow(cluster: &Cluster, following: Following) -> Outcome {
+    if following.interval_ms < INTERVAL_MS_MIN {
+        return refused(format!("give an interval of at least {INTERVAL_MS_MIN}ms"));
+    }
+    if following.lag_max_ms.is_some_and(|most| most / 3 < following.interval_ms) {
+        return refused("a lag of two intervals is ordinary; give a bound of at least three");
+    }
+    let (site, image) = (Site::read(cluster.system()).await?, Image::look(cluster).await?);
+    let primary = following.primary.cluster;
+    if primary == image.manifest().cluster {
+        return refused(
+            "a cluster cannot follow itself; name the standby with --endpoint or --login",
+        );
+    }
+    let same = site.order.filter(|order| order.following.primary.cluster == primary);
+    if same.as_ref().is_some_and(|order| !matches!(order.wish, Wish::Follow)) {
+        return refused("a switch is under way; wait for its end");
+    }
+    if ask(&following.primary).await?.following.is_some() {
+        return refused("that cluster is a standby itself; follow its primary, or promote it");
+    }
+    if let Some(data) = image.data().filter(|_| same.is_none() && !following.overwrites) {
+        return refused(format!(
+            "the cluster has data ({data}), and would lose what the primary lacks; see `onefold standby missing`, \
+             then give --overwrite"
+        ));
+    }
+    let (since, gives_way) = same.map_or((now(), false), |order| (order.since, order.gives_way));
+    let order = Order { since, following, gives_way, wish: Wish::Follow };
+    change(cluster.system(), site.ordered, vec![put(ORDER, &order)]).await
+}
+
+/// See [`GiveWay`](crate::api::GiveWay).
+///
+/// # Errors
+/// When the cluster follows a third one, or cannot reach who asks.
+pub async fn give_way(cluster: &Cluster, following: Following) -> Outcome {
+    let site = Site::read(cluster.system()).await?;
+    match site.order {
+        Some(order)
+            if order.gives_way && order.following.primary.cluster == following.primary.cluster =>
+        {
+            Ok(())
+        }
+        Some(_) => refused("the primary has become a standby meanwhile"),
+        None => {
+            ask(&following.primary).await?;
+            let order = Order { since: now(), following, gives_way: true, wish: Wish::Follow };
+            change(cluster.system(), site.ordered, vec![put(ORDER, &order)]).await
+        }
+    }
+}
+
+/// See [`Switch`](crate::api::Switch).
+///
+/// # Errors
+/// When the cluster is no standby that has ended a round, or its primary does not answer.
+pub async fn switch(cluster: &Cluster, back: Link) -> Outcome {
+    let Site { order: Some(order), ordered, state, .. } = Site::read(cluster.system()).await?
+    else {
+        return refused("the cluster is no standby; ask the one that shall take the writes");
+    };
+    if !matches!(order.wish, Wish::Follow) {
+        return Ok(());
+    }
+    if state.holds.is_none() {
+        return refused(
+            "the standby has not ended its first round; wait until its status says `following`",
+        );
+    }
+    if let Err(error) = ask(&order.following.primary).await {
+        return refused(format!("{error}; without it there is `onefold standby promote`"));
+    }
+    change(
+        cluster.system(),
+        ordered,
+        vec![put(ORDER, &Order { wish: Wish::Switch(back), ..order })],
+    )
+    .await
+}
+
+/// See [`Promote`](crate::api::Promote).
+///
+/// # Errors
+/// When the cluster is no standby or is not whole, or the other site takes writes.
+pub async fn promote(cluster: &Cluster, is_forced: bool) -> Outcome {
+    let Site { order: Some(order), ordered, .. } = Site::read(cluster.system()).await? else {
+        return refused("the cluster is no standby; it takes writes already");
+    };
+    if matches!(order.wish, Wish::Promote { .. }) {
+        return Ok(());
+    }
+    check_whole(Image::look(cluster).await?.condition().unfinished)?;
+    if !is_forced
+        && let Ok(other) = ask(&order.following.primary).await
+        && other.following.is_none_or(|it| matches!(it.phase, Phase::Switching | Phase::Promoting))
+    {
+        return refused(
+            "the primary answers, and both would take writes; `onefold standby switch` loses nothing, and --force \
+             promotes all the same",
+        );
+    }
+    let order = Order { wish: Wish::Promote { is_planned: false }, ..order };
+    change(cluster.system(), ordered, vec![put(ORDER, &order)]).await
+}
+
+pub(crate) fn check_whole(unfinished: Option<Unfinished>) -> Outcome {
+    match unfinished {
+        Some(Unfinished::Copy | Unfinished::Restore) => refused(
+            "the standby has no whole copy of its primary; let it end a round, or restore a backup elsewhere",
+        ),
+        _ => Ok(()),
+    }
+}
+
+/// See [`Report`](crate::api::Report).
+///
+/// # Errors
+/// When there are too many standbys.
+pub async fn report(system: &dyn Kv, standby: Standby) -> Outcome {
+    let site = Site::read(system).await?;
+    if site.standbys.iter().filter(|it| it.cluster != standby.cluster).count() >= STANDBYS_MAX {
+        return refused(format!(
+            "the primary has {STANDBYS_MAX} standbys; `onefold standby forget` one there"
+        ));
+    }
+    if site.order.is_some() {
+        return Ok(());
+    }
+    change(system, site.ordered, vec![put(format!("{STANDBYS}{}", standby.cluster), &standby)])
+        .await
+}
+
+/// See [`Forget`](crate::api::Forget).
+///
+/// # Errors
+/// When the cluster does not answer.
+pub async fn forget(system: &dyn Kv, standby: ClusterId) -> Outcome {
+    let site = Site::read(system).await?;
+    change(system, site.ordered, vec![delete(format!("{STANDBYS}{standby}"))]).await
+}
+
+/// The changes that take back a wish which cannot be met.
+pub(crate) fn withdrawn(order: &Order, state: &State, why: &ImageError) -> Vec<Operation> {
+    let state = State { problem: Some(why.to_string()), ..state.clone() };
+    vec![put(ORDER, &Order { wish: Wish::Follow, ..order.clone() }), put(STATE, &state)]
+}
