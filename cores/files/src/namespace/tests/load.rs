@@ -5,9 +5,7 @@ use crate::api::image::{BucketEntry, Load, LoadStep};
 
 impl Store {
     fn load(&mut self, epoch: u64, step: LoadStep) -> Result<Reply, FilesError> {
-        let reply = self.run(Command::Load(Load { epoch, steps: vec![step] }));
-        self.check();
-        reply
+        self.run(Command::Load(Load { epoch, steps: vec![step] }))
     }
 
     /// Each from the place of the one before.
@@ -80,6 +78,7 @@ fn steps_make_a_copy_that_is_seen_once_it_is_whole() {
     }
     assert!(copy.query().buckets().unwrap().is_empty() && copy.query().bucket("~new").is_err());
     copy.load(0, LoadStep::Reveal("~new".to_owned(), BUCKET.to_owned())).unwrap();
+    copy.check();
     assert_eq!(copy.entries(), source.entries());
     assert_eq!(
         source.entries().len(),
@@ -113,6 +112,7 @@ fn a_closed_namespace_takes_steps_of_its_last_loader_and_nothing_else() {
         }
     }
     store.load(2, LoadStep::DropBucket(BUCKET.to_owned())).unwrap();
+    store.check();
     assert_eq!(store.query().counters().unwrap().used, Totals::default());
     store.load(2, LoadStep::Open).unwrap();
     store.load(2, LoadStep::Close("late".to_owned())).unwrap_err();
