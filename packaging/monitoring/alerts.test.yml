@@ -199,3 +199,15 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 60m
         exp_samples: []
+  - name: a standby
+    interval: 1m
+    input_series:
+      - { series: 'onefold_standby_lag_seconds{job="onefold",node="1"}', values: 0+60x30 }
+      - { series: 'onefold_standby_lag_seconds{job="onefold-b",node="1"}', values: 2x30 }
+      - { series: 'onefold_standby_writes_halted{job="onefold-c",node="1"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="OnefoldStandbyBehind"}', value: 1 }
+          - { labels: '{alertname="OnefoldWritesHalted"}', value: 1 }

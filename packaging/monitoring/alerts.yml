@@ -185,3 +185,17 @@ groups:
         annotations:
           summary: Two scheduled backups in a row are missing.
           description: "`onefold backup schedule show` says whether one runs, or why it failed."
+      - alert: OnefoldStandbyBehind
+        expr: max by (job) (onefold_standby_lag_seconds) > 300
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The standby is over five minutes behind, which a switch would lose.
+          description: "`onefold standby status` there says why."
+      - alert: OnefoldWritesHalted
+        expr: max by (job) (onefold_standby_writes_halted) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster refuses writes, since its standby is further behind than it may be.
+          description: Let the standby catch up, or run `onefold standby forget`.
