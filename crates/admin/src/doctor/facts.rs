@@ -32,6 +32,10 @@ pub struct Facts {
     pub services: Vec<ServiceInfo>,
     /// The schedule of backups, if there is one.
     pub backups: Option<BackupSchedule>,
+    /// Why it takes no writes.
+    pub refusal: Option<String>,
+    /// Of a standby: how far it is behind, and what keeps it from following.
+    pub standby: Option<(Duration, Option<String>)>,
     /// The level that the cluster uses.
     pub level: Option<u32>,
     /// What who asks adds of its own.
@@ -46,6 +50,8 @@ impl From<ClusterStatus> for Facts {
             health: BTreeMap::new(),
             services: Vec::new(),
             backups: None,
+            refusal: None,
+            standby: None,
             level: None,
             visitor: None,
         }

@@ -15,6 +15,7 @@ mod machines;
 mod status;
 #[cfg(test)]
 mod tests;
+mod writes;
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -35,6 +36,7 @@ pub fn judge(facts: &Facts) -> Vec<Finding> {
     findings.extend(cluster::judge(facts));
     findings.extend(machines::judge(facts));
     findings.extend(backups::judge(facts));
+    findings.extend(writes::judge(facts));
     findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
     findings
 }
@@ -91,6 +93,8 @@ pub enum Check {
     Services,
     /// Whether those of the schedule are made.
     Backups,
+    /// Whether they are taken, or followed from a primary.
+    Writes,
 }
 
 impl Check {
@@ -108,6 +112,7 @@ impl Check {
         Self::Certificates,
         Self::Services,
         Self::Backups,
+        Self::Writes,
     ];
 
     /// What a person calls it.
@@ -125,6 +130,7 @@ impl Check {
             Self::Certificates => "certificates",
             Self::Services => "services",
             Self::Backups => "backups",
+            Self::Writes => "writes",
         }
     }
 }

@@ -4,16 +4,17 @@ pub(crate) mod dossier;
 pub(crate) mod machine;
 
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures::future::join_all;
 use onefold_admin::LEVEL;
 use onefold_admin::doctor::{
     Certificate, Examined, Facts, GetDossier, GetFacts, GetHealth, Health,
 };
+use onefold_files::Query;
 use onefold_node_core::placement::World;
 use onefold_transport::{RemoteCode, RemoteError, Router};
-use onefold_types::NodeId;
+use onefold_types::{GroupId, NodeId};
 
 use super::{STATUS_TIMEOUT, cluster_status, usage};
 use crate::node::Node;
@@ -47,6 +48,14 @@ pub(crate) async fn facts(node: &Node) -> Facts {
         health: health.into_iter().flatten().collect(),
         services,
         backups: node.backups.get(),
+        // Restores, standbys and their bounds close keys and files together.
+        refusal: Query(&node.group(GroupId::NAMESPACE).view())
+            .check_open()
+            .err()
+            .map(|it| it.to_string()),
+        standby: node.standby.get().and_then(|status| {
+            Some((Duration::from_millis(status.following?.lag_ms), status.problem))
+        }),
         level: level.ok().and_then(Result::ok),
         ..status.into()
     }
