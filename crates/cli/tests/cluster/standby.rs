@@ -143,6 +143,7 @@ async fn a_standby_is_switched_to_and_back_and_promoted() {
         must(&second, here, "onefold standby status | grep -oE '^standby [0-9a-f]+' | cut -c9-");
     first.stop();
     until(&mut second, here, "(onefold kv put a 1 2>&1 || true) | grep lag-max");
+    until(&mut second, here, "(onefold doctor || true) | grep 'failure *writes.*lag-max'");
     must(&second, here, &format!("onefold standby forget {standby}"));
     until(&mut second, here, "onefold kv put a 1");
 }
