@@ -123,6 +123,12 @@ impl Batch {
         self.len == 0
     }
 
+    /// How many of its writes delete.
+    pub fn deletions(&self) -> usize {
+        let operations = self.parts.iter().flat_map(|part| &part.operations);
+        operations.filter(|operation| matches!(operation, Operation::Delete { .. })).count()
+    }
+
     /// Bytes of all its keys and values.
     pub fn bytes(&self) -> usize {
         self.bytes

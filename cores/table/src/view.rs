@@ -37,7 +37,7 @@ pub trait Table: View {
     fn snapshot(&self) -> Arc<dyn View>;
 
     /// Applies a batch: all of it or nothing, also across a crash. Later operations of a batch
-    /// override earlier ones on the same key. Not synced: a crash of the machine may lose the
+    /// override earlier ones on the same key. Not synced: a crash, also of the process, may lose the
     /// newest batches, always whole ones, always from the end.
     ///
     /// # Errors

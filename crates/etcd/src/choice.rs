@@ -10,7 +10,6 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
 use axum::http::header::{self, HeaderName, HeaderValue};
 use axum::http::{HeaderMap, Request, Response};
@@ -19,15 +18,13 @@ use onefold_kv::{AuthError, AuthToken, KvError};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
-use tonic::service::Routes;
-use tower::Layer;
 
 use crate::errors;
 use crate::gateway::{Gateway, TOKEN_SCHEME, present};
 use crate::http::refusal;
 use crate::keyspace::{Directory, Keyspace};
-use crate::metrics::{CountCalls, Counting};
-use crate::warden::{Answering, Guarded};
+use crate::metrics::Counting;
+use crate::warden::Answering;
 
 /// Metadata with the name of the keyspace that a call is for.
 pub const KEYSPACE_METADATA: &str = "onefold-keyspace";
@@ -59,33 +56,43 @@ pub(crate) struct Choice {
     others: Arc<dyn Directory>,
 }
 
-/// Where a call goes.
-enum Place {
-    Own,
-    Other(Arc<Keyspace>),
-}
+type Answer = Result<Response<Body>, Infallible>;
 
 impl Choice {
     pub(crate) fn new(own: Arc<Keyspace>, others: Arc<dyn Directory>) -> Self {
         Self { own, others }
     }
 
-    fn find(&self, name: &str) -> Option<Place> {
-        if name == self.own.name() {
-            return Some(Place::Own);
+    /// Sends a call to the keyspace that it is for.
+    pub(crate) fn call(
+        &self,
+        mut request: Request<Body>,
+    ) -> Either<Counting<Answering>, Ready<Answer>> {
+        match self.keyspace(request.headers_mut()) {
+            Ok(keyspace) => {
+                if Arc::ptr_eq(&keyspace, &self.own) && AUTHENTICATE.contains(&request.uri().path())
+                {
+                    request.extensions_mut().insert(self.clone());
+                }
+                Either::Left(keyspace.served().service().call(request))
+            }
+            Err(status) => Either::Right(ready(Ok(refuse(request.headers(), &status)))),
         }
-        self.others.find(name).map(Place::Other)
+    }
+
+    fn find(&self, name: &str) -> Option<Arc<Keyspace>> {
+        if name == self.own.name() { Some(self.own.clone()) } else { self.others.find(name) }
     }
 
     /// Where the headers send a call. Takes out of them what the keyspace need not see.
-    fn place(&self, headers: &mut HeaderMap) -> Result<Place, Status> {
+    pub(crate) fn keyspace(&self, headers: &mut HeaderMap) -> Result<Arc<Keyspace>, Status> {
         let of_token = take_from_tokens(headers)?;
         let named = KEYSPACE
             .iter()
             .find_map(|name| headers.get(name))
             .map(|value| value.to_str().unwrap_or_default().to_owned());
         let name = match (of_token, named) {
-            (None, None) => return Ok(Place::Own),
+            (None, None) => return Ok(self.own.clone()),
             (Some(name), Some(other)) if name != other => {
                 return Err(Status::invalid_argument(format!(
                     "the token is of the keyspace {name:?}, and onefold-keyspace says {other:?}; \
@@ -119,10 +126,8 @@ impl Choice {
             let answer = gateway.authenticate(name, password).await.map_err(errors::status)?;
             return Ok((answer, gateway.clone()));
         };
-        let gateway = match self.find(keyspace) {
-            Some(Place::Own) => gateway.clone(),
-            Some(Place::Other(other)) => other.served().gateway.clone(),
-            None => return self.authenticate_here(gateway, name, password).await,
+        let Some(gateway) = self.find(keyspace).map(|it| it.served().gateway.clone()) else {
+            return self.authenticate_here(gateway, name, password).await;
         };
         let answer = match gateway.authenticate(user.to_owned(), password).await {
             Ok(AuthToken { header, token }) => {
@@ -174,52 +179,6 @@ fn take_from_tokens(headers: &mut HeaderMap) -> Result<Option<String>, Status> {
         }
     }
     Ok(chosen)
-}
-
-/// Puts [`Choose`] in front of what serves a port's own keyspace.
-#[derive(Clone)]
-pub(crate) struct ChooseLayer(pub(crate) Choice);
-
-impl Layer<Routes> for ChooseLayer {
-    type Service = Choose;
-
-    fn layer(&self, routes: Routes) -> Choose {
-        let own = self.0.own.served().gateway.front(routes);
-        Choose { choice: self.0.clone(), own }
-    }
-}
-
-/// Sends each call to the keyspace that it is for.
-#[derive(Clone)]
-pub(crate) struct Choose {
-    choice: Choice,
-    own: CountCalls<Guarded>,
-}
-
-type Answer = Result<Response<Body>, Infallible>;
-
-impl Service<Request<Body>> for Choose {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Either<Counting<Answering>, Ready<Answer>>;
-
-    fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // Routes are always ready.
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        match self.choice.place(request.headers_mut()) {
-            Ok(Place::Own) => {
-                if AUTHENTICATE.contains(&request.uri().path()) {
-                    request.extensions_mut().insert(self.choice.clone());
-                }
-                Either::Left(self.own.call(request))
-            }
-            Ok(Place::Other(other)) => Either::Left(other.served().service().call(request)),
-            Err(status) => Either::Right(ready(Ok(refuse(request.headers(), &status)))),
-        }
-    }
 }
 
 fn refuse(headers: &HeaderMap, status: &Status) -> Response<Body> {

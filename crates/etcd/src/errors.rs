@@ -47,15 +47,15 @@ pub(crate) fn status(error: KvError) -> Status {
         }
         KvError::RequestTooLarge { .. } => return request_too_large(),
         KvError::TimedOut { .. } => (Code::Unavailable, "etcdserver: request timed out"),
-        KvError::Unavailable { .. } => return no_leader(),
+        KvError::Unavailable { .. } if !error.is_closed() => return no_leader(),
+        KvError::Unavailable { .. } | KvError::Importing => {
+            return Status::unavailable(error.to_string());
+        }
         KvError::Overloaded { .. } => return too_many_requests(),
         KvError::KeyTooLong { .. } => return Status::invalid_argument(error.to_string()),
         KvError::Auth(error) => return auth_status(error),
         KvError::AnswerTooLarge | KvError::DeletionTooLarge => {
             return Status::resource_exhausted(error.to_string());
-        }
-        KvError::Importing | KvError::Closed { .. } => {
-            return Status::unavailable(error.to_string());
         }
         KvError::ImportRefused { .. } => return Status::failed_precondition(error.to_string()),
         KvError::Internal { .. } => {

@@ -11,9 +11,9 @@ use tonic::service::Routes;
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
 use crate::admission::{Admission, Permit};
-use crate::connections::Client;
 use crate::convert::number;
 use crate::metrics::{CountCalls, Metrics};
+use crate::port::Client;
 use crate::proto::etcdserverpb::ResponseHeader;
 use crate::room::Room;
 use crate::warden::{Guarded, Need, Watched};

@@ -7,7 +7,8 @@
 //! keyspace    what serves one keyspace, at however many ports
 //! choice      which keyspace a call is for, by its token or metadata
 //! room        what the keyspaces of a node share
-//! server      the listener: connections, HTTP, what is served, shutdown
+//! server      the listener: what is served, shutdown
+//! port        connections, HTTP/1.1 and HTTP/2, and the short way of calls on keys
 //! http        what plain HTTP clients get on the same port: JSON gateway, health, version, metrics
 //! metrics     what is counted, under etcd's names
 //! services    KV, Lease, Cluster, Maintenance, Auth, Health: one call in, one answer out
@@ -17,7 +18,6 @@
 //! convert     between the API's messages and the store's values
 //! errors      the store's errors as etcd's codes and texts; the only place that knows them
 //! admission   how much may be in work at once
-//! authority   repairs what old clients send as the authority of their calls
 //! ```
 //!
 //! This room translates. It keeps no data, takes no decision about it and knows no consensus; what
@@ -25,11 +25,9 @@
 //! node's ([`ClusterView`], [`ClusterControl`]).
 
 mod admission;
-mod authority;
 mod choice;
 mod cluster;
 mod concurrency;
-mod connections;
 mod control;
 mod convert;
 mod errors;
@@ -37,6 +35,7 @@ mod gateway;
 mod http;
 mod keyspace;
 mod metrics;
+mod port;
 pub mod proto;
 mod room;
 mod server;

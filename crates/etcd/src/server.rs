@@ -1,4 +1,4 @@
-//! The listener: connections, HTTP settings, what is served, shutdown.
+//! The listener: what is served, and the shutdown.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -10,18 +10,16 @@ use onefold_kv::limits::{REQUEST_BYTES_MAX, TXN_OPERATIONS_MAX};
 use onefold_tls::Listener;
 use thiserror::Error;
 use tokio::net::TcpListener;
+use tokio::task::JoinSet;
 use tokio::time;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
-use tonic::transport::Server;
-use tonic::transport::server::Router;
-use tower::layer::util::{Identity, Stack};
 use tracing::warn;
 
-use crate::choice::{Choice, ChooseLayer};
-use crate::connections;
+use crate::choice::Choice;
 use crate::gateway::Gateway;
 use crate::keyspace::{Directory, Keyspace, NoOther};
+use crate::port::{self, Visit};
 use crate::proto::etcdserverpb::auth_server::AuthServer;
 use crate::proto::etcdserverpb::cluster_server::ClusterServer;
 use crate::proto::etcdserverpb::kv_server::KvServer;
@@ -33,34 +31,6 @@ use crate::proto::v3electionpb::election_server::ElectionServer;
 use crate::proto::v3lockpb::lock_server::LockServer;
 use crate::room::Room;
 use crate::{ClusterControl, ClusterView};
-
-/// Most calls at once on a connection; a client waits with further ones.
-const STREAMS_PER_CONNECTION_MAX: u32 = 16_384;
-
-/// Bytes that a client may send ahead in one call. A client with thousands of leases asks for all of
-/// them again and again while there is no leader: this is what holds it back.
-const STREAM_WINDOW_BYTES: u32 = 128 << 10;
-
-/// Bytes that a client may send ahead on one connection. The HTTP/2 library counts each unread small
-/// frame as up to 256 bytes, and closes the connection when these are half of this window.
-const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
-
-/// The smallest frame of which a client sends many ahead: the keep-alive of a lease.
-const SMALL_FRAME_BYTES: u32 = 16;
-
-const _: () = assert!(
-    STREAM_WINDOW_BYTES / SMALL_FRAME_BYTES * 256 <= CONNECTION_WINDOW_BYTES / 2,
-    "no stream of small frames may have its connection closed"
-);
-
-/// Most bytes of a call's metadata.
-const METADATA_BYTES_MAX: u32 = 16 << 10;
-
-/// How long a connection may be silent before the client is asked whether it is there.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(30);
-
-/// How long a client may take to answer that.
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long calls in work may take to end after the shutdown.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
@@ -108,7 +78,7 @@ impl Default for Options {
 /// Why serving ended.
 #[derive(Debug, Error)]
 pub enum ServeError {
-    /// The HTTP/2 server failed.
+    /// For callers that serve with tonic themselves; [`serve`] does not end so.
     #[error("the etcd API on {address} cannot be served: {source}; restart the node")]
     Transport {
         /// Where it listened.
@@ -124,7 +94,7 @@ pub enum ServeError {
 /// Serves the etcd API on `listener` until `shutdown`, with the default [`Options`].
 ///
 /// # Errors
-/// When the listener or the server fails.
+/// When the listener fails.
 pub async fn serve(
     listener: TcpListener,
     kv: Arc<dyn Kv>,
@@ -138,7 +108,7 @@ pub async fn serve(
 /// Serves one keyspace on `listener` until `shutdown`, as [`serve_keyspace`] does.
 ///
 /// # Errors
-/// When the listener or the server fails.
+/// When the listener fails.
 pub async fn serve_with(
     listener: TcpListener,
     kv: Arc<dyn Kv>,
@@ -157,7 +127,7 @@ pub async fn serve_with(
 /// told that the server stopped once their keyspace is closed.
 ///
 /// # Errors
-/// When the listener or the server fails.
+/// When the listener fails.
 pub async fn serve_keyspace(
     listener: impl Into<Listener>,
     keyspace: Arc<Keyspace>,
@@ -168,41 +138,23 @@ pub async fn serve_keyspace(
     let address = listener.socket().local_addr()?;
     let metrics = Arc::clone(&keyspace.served().gateway.metrics);
     let room = Arc::clone(&keyspace.room().connections);
-    let served = router(keyspace, others).serve_with_incoming_shutdown(
-        connections::accept(listener, room, metrics),
-        shutdown.clone().cancelled_owned(),
-    );
-    let drained = async {
-        shutdown.cancelled().await;
-        time::sleep(DRAIN_TIME_MAX).await;
-    };
-    tokio::select! {
-        result = served => result.map_err(|source| ServeError::Transport { address, source }),
-        () = drained => {
-            warn!(%address, "calls of the etcd API were cut off at the shutdown");
-            Ok(())
-        }
+    let choice = Choice::new(keyspace, others);
+    // Dropping it ends them.
+    let mut connections = JoinSet::new();
+    while let Some((socket, client)) =
+        shutdown.run_until_cancelled(port::accept(&listener, &room, &metrics)).await
+    {
+        while connections.try_join_next().is_some() {}
+        // A token of its own, or all connections would share one lock.
+        let (visit, shutdown) = (Visit { client, choice: choice.clone() }, shutdown.child_token());
+        connections.spawn(port::serve(socket, visit, shutdown));
     }
-}
-
-fn router(
-    keyspace: Arc<Keyspace>,
-    others: Arc<dyn Directory>,
-) -> Router<Stack<ChooseLayer, Identity>> {
-    let routes = keyspace.served().routes.clone();
-    Server::builder()
-        // Plain HTTP clients mostly speak HTTP/1.1.
-        .accept_http1(true)
-        .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
-        .http2_max_header_list_size(METADATA_BYTES_MAX)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .max_concurrent_streams(STREAMS_PER_CONNECTION_MAX)
-        // A client may give up all that it asked for while this node did not run.
-        .http2_max_pending_accept_reset_streams(Some(STREAMS_PER_CONNECTION_MAX as usize))
-        .layer(ChooseLayer(Choice::new(keyspace, others)))
-        .add_routes(routes)
+    drop(listener);
+    let drained = async { while connections.join_next().await.is_some() {} };
+    if time::timeout(DRAIN_TIME_MAX, drained).await.is_err() {
+        warn!(%address, "calls of the etcd API were cut off at the shutdown");
+    }
+    Ok(())
 }
 
 /// The gRPC services of a keyspace.

@@ -17,8 +17,8 @@ use tonic::codegen::Service;
 use tonic::service::Routes;
 use tonic::{Code, Status};
 
-use crate::connections::Client;
 use crate::errors;
+use crate::port::Client;
 
 /// What a call needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,6 +96,25 @@ pub(crate) struct Watched {
 }
 
 impl Watched {
+    /// Nothing without a warden, and for a request that is no gRPC call.
+    pub(crate) fn begin(
+        warden: Option<&Arc<dyn Warden>>,
+        client: &Client,
+        uri: impl FnOnce() -> Uri,
+    ) -> Option<Arc<Self>> {
+        let (warden, uri) = (warden?.clone(), uri());
+        let (need, client) = (Need::of(method_of(&uri)?), client.clone());
+        let (user, target) = Default::default();
+        Some(Arc::new(Self { warden, client, uri, need, user, target }))
+    }
+
+    /// Refuses a client that lacks what the method needs, or puts itself where the handler finds it.
+    pub(crate) fn admit(self: &Arc<Self>, extensions: &mut Extensions) -> Result<(), Status> {
+        self.require(self.need)?;
+        extensions.insert(self.clone());
+        Ok(())
+    }
+
     pub(crate) fn of(extensions: &Extensions) -> Option<&Arc<Self>> {
         extensions.get()
     }
@@ -127,9 +146,9 @@ impl Watched {
         method_of(&self.uri).unwrap_or_default().1
     }
 
-    fn end(&self, status: Option<Status>) {
+    pub(crate) fn end(&self, status: Option<&Status>) {
         let error = status.filter(|it| it.code() != Code::Ok);
-        let is_refused = error.as_ref().is_some_and(|error| {
+        let is_refused = error.is_some_and(|error| {
             let is = |words| error.message().starts_with(words);
             matches!(error.code(), Code::PermissionDenied | Code::Unauthenticated)
                 || is("etcdserver: authentication failed")
@@ -142,7 +161,7 @@ impl Watched {
                 from: self.client.address,
                 method: self.method(),
                 target: self.target.get().map(String::as_str),
-                error: error.as_ref().map(Status::message),
+                error: error.map(Status::message),
                 is_refused,
             });
         }
@@ -169,30 +188,11 @@ impl Service<Request<Body>> for Guarded {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Answering {
-        let watched = self.warden.clone().and_then(|warden| {
-            let need = Need::of(method_of(request.uri())?);
-            let client = request
-                .extensions()
-                .get::<Client>()
-                .expect("every connection names its client")
-                .clone();
-            Some(Arc::new(Watched {
-                warden,
-                client,
-                uri: request.uri().clone(),
-                need,
-                user: OnceLock::new(),
-                target: OnceLock::new(),
-            }))
-        });
-        if let Some(it) = &watched {
-            if let Err(status) = it.require(it.need) {
-                return Answering {
-                    answer: Either::Right(futures::future::ok(status.into_http())),
-                    watched,
-                };
-            }
-            request.extensions_mut().insert(it.clone());
+        let client = request.extensions().get().expect("every connection names its client");
+        let watched = Watched::begin(self.warden.as_ref(), client, || request.uri().clone());
+        if let Some(Err(status)) = watched.as_ref().map(|it| it.admit(request.extensions_mut())) {
+            let answer = Either::Right(futures::future::ok(status.into_http()));
+            return Answering { answer, watched };
         }
         Answering { answer: Either::Left(self.routes.call(request)), watched }
     }
@@ -210,7 +210,7 @@ impl Future for Answering {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Answer> {
         let Ok(response) = ready!(Pin::new(&mut self.answer).poll(context));
         if let Some(watched) = self.watched.take() {
-            watched.end(Status::from_header_map(response.headers()));
+            watched.end(Status::from_header_map(response.headers()).as_ref());
         }
         Poll::Ready(Ok(response))
     }
@@ -219,7 +219,7 @@ impl Future for Answering {
 impl Drop for Answering {
     fn drop(&mut self) {
         if let Some(watched) = self.watched.take() {
-            watched.end(Some(Status::cancelled("the client left; it may be done all the same")));
+            watched.end(Some(&Status::cancelled("the client left; it may be done all the same")));
         }
     }
 }

@@ -65,6 +65,8 @@ impl Queue {
         }
         state.bytes += pending.bytes;
         state.waiting.push_back(pending);
+        // Not under the lock, which the log's thread would wait for at once.
+        drop(state);
         self.has_work.notify_one();
         Ok(())
     }

@@ -34,6 +34,9 @@ const GATHERED_BYTES_MAX: usize = 1 << 20;
 /// Fewer entries are not divided to answer some of them earlier.
 const ANSWERED_MIN: usize = 32;
 
+/// The part of what may be applied at once below which consensus hears of progress with its next round.
+const APPLYING_DIVISOR: usize = 32;
+
 /// One group's state on its apply thread, and those who see it from others.
 pub(crate) struct Replica {
     pub(crate) cell: Arc<GroupCell>,
@@ -213,7 +216,13 @@ fn round(shared: &Shared, replica: &mut Replica, backlog: &mut Backlog) -> Resul
     let (group, index) = (replica.cell.id, applied.index);
     let Applied { hash, bytes, checkpoints, .. } = applied;
     let last = Checkpoint { index, hash };
-    shared.inbox.report(Report::Applied { group, bytes, last, checkpoints });
+    let report = Report::Applied { group, bytes, last, checkpoints };
+    // Entries are held back only while many bytes are being applied.
+    if backlog.bytes < shared.config.limits.applying_bytes_max / APPLYING_DIVISOR {
+        shared.inbox.mention(report);
+    } else {
+        shared.inbox.report(report);
+    }
     Ok(())
 }
 

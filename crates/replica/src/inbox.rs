@@ -75,6 +75,8 @@ struct Waiting {
     checkpoints: usize,
     /// What waits of each group.
     by_group: BTreeMap<GroupId, Held>,
+    /// Whether the consensus thread waits, and nobody has woken it yet.
+    is_sleeping: bool,
     /// Why the inbox was closed.
     closed: Option<String>,
 }
@@ -148,7 +150,15 @@ impl Inbox {
         let mut waiting = self.lock();
         if waiting.closed.is_none() {
             waiting.round.events.push(event.into());
-            self.arrived.notify_one();
+            self.wake(waiting);
+        }
+    }
+
+    /// The same for what can wait until the next round, a tick away at most, and so wakes nobody.
+    pub(crate) fn mention(&self, report: Report) {
+        let mut waiting = self.lock();
+        if waiting.closed.is_none() {
+            waiting.round.events.push(report.into());
         }
     }
 
@@ -162,7 +172,7 @@ impl Inbox {
         }
         waiting.frame_bytes += frame.len();
         waiting.round.arrived.frames.push((from, frame));
-        self.arrived.notify_one();
+        self.wake(waiting);
         true
     }
 
@@ -205,7 +215,7 @@ impl Inbox {
         let mut waiting = self.lock();
         waiting.admit(&self.limits, &proposal)?;
         waiting.round.arrived.proposals.push(proposal);
-        self.arrived.notify_one();
+        self.wake(waiting);
         Ok(())
     }
 
@@ -214,7 +224,7 @@ impl Inbox {
         let mut waiting = self.lock();
         let mut admitted = waiting.admit_all(&self.limits, proposals);
         waiting.round.arrived.proposals.append(&mut admitted);
-        self.arrived.notify_one();
+        self.wake(waiting);
     }
 
     /// Queues proposals again that came with the last round, before all others: they come with the next
@@ -242,7 +252,7 @@ impl Inbox {
         }
         held.reads += 1;
         waiting.round.arrived.reads.push((group, reader));
-        self.arrived.notify_one();
+        self.wake(guard);
         Ok(())
     }
 
@@ -250,7 +260,7 @@ impl Inbox {
     pub(crate) fn close(&self, reason: &str) {
         let mut waiting = self.lock();
         waiting.closed.get_or_insert_with(|| reason.to_owned());
-        self.arrived.notify_one();
+        self.wake(waiting);
     }
 
     /// Why the inbox was closed, if it was.
@@ -266,8 +276,10 @@ impl Inbox {
             if left.is_zero() {
                 break;
             }
+            waiting.is_sleeping = true;
             let woken = self.arrived.wait_timeout(waiting, left);
             (waiting, _) = woken.unwrap_or_else(PoisonError::into_inner);
+            waiting.is_sleeping = false;
         }
         waiting.frame_bytes = 0;
         waiting.proposal_bytes = 0;
@@ -278,6 +290,14 @@ impl Inbox {
         proposals.append(&mut waiting.round.arrived.proposals);
         waiting.round.arrived.proposals = proposals;
         Round { is_closed, ..std::mem::take(&mut waiting.round) }
+    }
+
+    /// Waking is a system call, and one who is woken under the lock sleeps again at once.
+    fn wake(&self, mut waiting: MutexGuard<'_, Waiting>) {
+        if std::mem::take(&mut waiting.is_sleeping) {
+            drop(waiting);
+            self.arrived.notify_one();
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Waiting> {

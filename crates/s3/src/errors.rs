@@ -51,6 +51,7 @@ pub(crate) fn not_implemented(what: &str) -> S3Error {
 /// The error of the file system, as a client of S3 knows it.
 pub(crate) fn from_files(error: &FilesError) -> S3Error {
     let code = match error.kind() {
+        _ if error.is_closed() => S3ErrorCode::ServiceUnavailable,
         ErrorKind::NoSuchBucket => S3ErrorCode::NoSuchBucket,
         ErrorKind::BucketExists => S3ErrorCode::BucketAlreadyOwnedByYou,
         ErrorKind::BucketNotEmpty => S3ErrorCode::BucketNotEmpty,
@@ -64,7 +65,7 @@ pub(crate) fn from_files(error: &FilesError) -> S3Error {
         ErrorKind::PartTooSmall => S3ErrorCode::EntityTooSmall,
         ErrorKind::BadDigest => S3ErrorCode::BadDigest,
         ErrorKind::TooLarge => S3ErrorCode::EntityTooLarge,
-        ErrorKind::Unavailable | ErrorKind::Closed => S3ErrorCode::ServiceUnavailable,
+        ErrorKind::Unavailable => S3ErrorCode::ServiceUnavailable,
         ErrorKind::Overloaded => S3ErrorCode::SlowDown,
         ErrorKind::NoSuchVersion => S3ErrorCode::NoSuchVersion,
         ErrorKind::DeleteMarker => S3ErrorCode::MethodNotAllowed,

@@ -43,8 +43,7 @@ fn read_all(table: &dyn View) -> Result<Pairs, TableError> {
     table.scan(KeyRange::all(), Order::Ascending).collect()
 }
 
-/// Writes enough for tables of several levels and files of large values, and leaves some writes in the
-/// journal.
+/// Writes enough for tables of several levels and files of large values.
 fn populate(path: &Path) -> Pairs {
     let table = open(path).unwrap();
     for number in 0..600_u64 {
@@ -142,7 +141,7 @@ fn a_flipped_bit_anywhere_is_an_error_or_harmless() {
         }
     }
     let is_noticed = |part: &str| errors.keys().any(|file| file.to_string_lossy().contains(part));
-    for part in ["format", ".jnl", "version", "current", "/v", "tables/", "blobs/"] {
+    for part in ["format", "version", "current", "/v", "tables/", "blobs/"] {
         assert!(is_noticed(part), "no flip in {part} was noticed: {errors:?}");
     }
 }
@@ -173,38 +172,23 @@ fn a_truncated_or_missing_file_is_an_error_or_harmless() {
 }
 
 #[test]
-fn a_torn_tail_that_was_not_synced_is_cut_and_a_synced_one_is_an_error() {
+fn a_crash_leaves_what_was_synced_and_whole_batches_behind_it() {
     let folder = tempfile::tempdir().unwrap();
     let table = FjallTable::open(folder.path(), TableOptions::default()).unwrap();
     put(&table, "a", "synced");
     table.sync().unwrap();
-    put(&table, "b", "not synced");
-    let copies = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    for to in &copies {
-        copy(folder.path(), to.path());
-    }
-    drop(table);
-    let damage = |folder: &Path, needle: &[u8]| {
-        let is_journal = |file: &PathBuf| file.extension().is_some_and(|it| it == "jnl");
-        let journal = files(folder).into_iter().find(is_journal).unwrap();
-        let mut bytes = fs::read(&journal).unwrap();
-        let at = bytes.windows(needle.len()).position(|window| window == needle).unwrap();
-        bytes[at] ^= 1;
-        fs::write(&journal, bytes).unwrap();
-        journal
-    };
-    damage(copies[0].path(), b"not synced");
-    let table = open(copies[0].path()).unwrap();
-    assert_eq!(read_all(&table).unwrap(), [(Bytes::from("a"), Bytes::from("synced"))]);
-    put(&table, "c", "goes on");
-    drop(table);
-    assert_eq!(read_all(&open(copies[0].path()).unwrap()).unwrap().len(), 2);
+    let [early, late] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    put(&table, "b", "later");
+    copy(folder.path(), early.path());
+    table.sync().unwrap();
+    copy(folder.path(), late.path());
+    let keys = |path| read_all(&open(path).unwrap()).unwrap().len();
+    assert_eq!((keys(early.path()), keys(late.path())), (1, 2));
 
-    let journal = damage(copies[1].path(), b"synced");
-    for _ in 0..2 {
-        let error = open(copies[1].path()).err().unwrap();
-        assert!(matches!(&error, TableError::Corrupt { file, .. } if *file == journal), "{error}");
-    }
+    // The files of before, with the note of the later sync.
+    fs::copy(late.path().join("data/synced"), early.path().join("data/synced")).unwrap();
+    let error = open(early.path()).err().unwrap();
+    assert!(matches!(error, TableError::Corrupt { .. }), "{error}");
 }
 
 #[test]
@@ -270,6 +254,39 @@ fn a_table_of_another_owner_is_refused_and_one_without_an_owner_gets_one() {
     write_format(&folder.path().join("data/format"), 2, &8_u64.to_le_bytes());
     assert!(matches!(open(7), Err(TableError::OtherOwner { found: 8, .. })));
     assert_eq!(read_all(&open(8).unwrap()).unwrap().len(), 1);
+}
+
+#[test]
+fn every_snapshot_shows_its_own_values_while_the_cache_follows_flushes() {
+    let folder = tempfile::tempdir().unwrap();
+    let table = open(folder.path()).unwrap();
+    let number = |view: &dyn View, key: &str| {
+        let value = view.get(key.as_bytes()).unwrap().unwrap_or("0".into());
+        str::from_utf8(&value).unwrap().parse::<u32>().unwrap()
+    };
+    std::thread::scope(|scope| {
+        let writer = scope.spawn(|| {
+            for round in 1..=300 {
+                let mut batch = Batch::new();
+                ["a", "b"].into_iter().for_each(|key| batch.put(key, round.to_string()));
+                table.write(batch).unwrap();
+                if round % 3 > 0 {
+                    table.sync().unwrap();
+                }
+                assert_eq!(number(&table, "a"), round);
+            }
+        });
+        let mut before = (table.snapshot(), 0);
+        while !writer.is_finished() {
+            let now = table.snapshot();
+            let seen = number(&*now, "a");
+            assert!(seen >= before.1 && number(&*now, "b") == seen);
+            assert_eq!(number(&*before.0, "b"), before.1);
+            if seen > before.1 + 5 {
+                before = (now, seen);
+            }
+        }
+    });
 }
 
 /// Values of every size come, change and go while the table merges, with snapshots that outlive them.

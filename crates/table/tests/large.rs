@@ -1,12 +1,7 @@
-//! Batches so large that they are written in pieces: whole for readers and after a crash, and nobody else
-//! waits for their end.
+//! Large batches: whole for readers, and nobody else waits for their end.
 
 #![allow(clippy::unwrap_used)]
 
-mod folder;
-
-use std::fs;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -14,9 +9,7 @@ use bytes::Bytes;
 use onefold_table::{Batch, FjallTable, KeyRange, Order, Space, Table, TableOptions, View};
 use onefold_types::GroupId;
 
-use folder::{copy, files, used_bytes};
-
-/// More than any batch that is written at once.
+/// Enough for a buffer of their own.
 const KEYS: u32 = 20_000;
 
 /// Gives every key of a space the same value, and removes all but one key of each hundred with `None`.
@@ -62,7 +55,6 @@ fn readers_see_a_large_batch_whole_and_writers_beside_it_do_not_wait_for_its_end
                 let (one, other) = (0_u32.to_be_bytes(), (KEYS - 100).to_be_bytes());
                 assert_eq!(snapshot.get(&one).unwrap(), first);
                 assert_eq!(snapshot.get(&other).unwrap(), first);
-                // The whole table, of which a part may be hidden.
                 let everything = table.scan(KeyRange::all(), Order::Descending).map(Result::unwrap);
                 let keys: Vec<_> = everything.map(|(key, _)| key).collect();
                 assert!(keys.windows(2).all(|two| two[0] > two[1]));
@@ -104,58 +96,4 @@ fn a_batch_is_whole_for_readers_while_buffers_are_written_out() {
         }
         is_done.store(true, Ordering::Release);
     });
-}
-
-#[test]
-fn a_crash_leaves_large_batches_whole_or_absent() {
-    let written = tempfile::tempdir().unwrap();
-    let open = |path: &Path| -> Arc<dyn Table> {
-        Arc::new(FjallTable::open(path, TableOptions::default()).unwrap())
-    };
-    let spaces = |table: &Arc<dyn Table>| [1, 2].map(|id| Space::new(table.clone(), GroupId(id)));
-    let table = open(written.path());
-    spaces(&table).iter().for_each(|space| fill(space, Some(1)));
-    table.sync().unwrap();
-    let synced = used_bytes(&journal(written.path()));
-    std::thread::scope(|scope| {
-        for space in spaces(&table) {
-            scope.spawn(move || fill(&space, None));
-        }
-    });
-    // At once: a table at rest is merged after a while.
-    let stopped = tempfile::tempdir().unwrap();
-    copy(written.path(), stopped.path());
-    drop(table);
-    let end = used_bytes(&journal(stopped.path()));
-
-    let before = (Some(Bytes::copy_from_slice(&1_u32.to_be_bytes())), KEYS as usize);
-    let after = (Some(Bytes::from("left")), KEYS as usize / 100);
-    let mut found = [Vec::new(), Vec::new()];
-    for step in 0..=40 {
-        // The machine stops when the journal has come so far.
-        let crashed = tempfile::tempdir().unwrap();
-        copy(stopped.path(), crashed.path());
-        let cut = synced + (end - synced) * step / 40;
-        let file = fs::File::options().write(true).open(journal(crashed.path())).unwrap();
-        file.set_len(cut as u64).unwrap();
-        for _ in 0..2 {
-            let table = open(crashed.path());
-            let states = spaces(&table).map(|space| read(&space, Order::Ascending));
-            let keys = table.scan(KeyRange::all(), Order::Ascending).count();
-            assert_eq!(keys, states[0].1 + states[1].1, "nothing else is left");
-            found.iter_mut().zip(states).for_each(|(found, state)| found.push(state));
-        }
-    }
-    for found in found {
-        assert!(found.iter().all(|state| [&before, &after].contains(&state)));
-        assert!(found.is_sorted_by_key(|state| *state == after), "it does not go back");
-        assert_eq!((found.first(), found.last()), (Some(&before), Some(&after)));
-        let finished = found.iter().filter(|state| **state == after).count();
-        assert!(finished > 10, "pieces that were put aside are written again: {finished}");
-    }
-}
-
-fn journal(folder: &Path) -> PathBuf {
-    let is_journal = |file: &PathBuf| file.extension().is_some_and(|it| it == "jnl");
-    files(folder).into_iter().find(is_journal).unwrap()
 }

@@ -8,6 +8,8 @@ use thiserror::Error;
 
 use super::versions::Version;
 
+const CLOSED: &str = "no writes are taken here: ";
+
 /// An error of the file system. It travels between processes unchanged.
 #[derive(Clone, Debug, Error, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FilesError {
@@ -108,8 +110,8 @@ pub enum FilesError {
         /// The bound.
         maximum: u64,
     },
-    /// Any other request that can never succeed as it is.
-    #[error("invalid request: {reason}")]
+    /// Any other request that can never succeed as it is, or not [at this site](Self::is_closed).
+    #[error("{}{reason}", if reason.starts_with(CLOSED) { "" } else { "invalid request: " })]
     Invalid {
         /// What is wrong with it.
         reason: String,
@@ -209,12 +211,6 @@ pub enum FilesError {
         /// The file's size.
         size: u64,
     },
-    /// The cluster is a standby, or is being restored.
-    #[error("no writes are taken here: {reason}")]
-    Closed {
-        /// Why, and what to do.
-        reason: String,
-    },
 }
 
 /// The stable kind of a [`FilesError`], for mapping to status codes.
@@ -246,10 +242,20 @@ pub enum ErrorKind {
     Protected,
     QuotaExceeded,
     WrongOffset,
-    Closed,
 }
 
 impl FilesError {
+    /// The refusal of a write by a cluster that is a standby, or is being restored. Not a variant of its own,
+    /// which programs of before would neither match nor decode.
+    pub fn closed(reason: &str) -> Self {
+        Self::Invalid { reason: [CLOSED, reason].concat() }
+    }
+
+    /// Whether it is such a refusal.
+    pub fn is_closed(&self) -> bool {
+        matches!(self, Self::Invalid { reason } if reason.starts_with(CLOSED))
+    }
+
     /// The stable kind.
     pub const fn kind(&self) -> ErrorKind {
         match self {
@@ -278,7 +284,6 @@ impl FilesError {
             Self::Protected { .. } => ErrorKind::Protected,
             Self::QuotaExceeded { .. } => ErrorKind::QuotaExceeded,
             Self::WrongOffset { .. } => ErrorKind::WrongOffset,
-            Self::Closed { .. } => ErrorKind::Closed,
         }
     }
 

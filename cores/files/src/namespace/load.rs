@@ -36,7 +36,7 @@ impl Fence {
     }
 
     pub(super) fn check(self) -> Result<(), FilesError> {
-        self.closed.map_or(Ok(()), |reason| Err(FilesError::Closed { reason }))
+        self.closed.map_or(Ok(()), |reason| Err(FilesError::closed(&reason)))
     }
 }
 

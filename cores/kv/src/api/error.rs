@@ -1,6 +1,7 @@
 //! Why a request is not done.
 
 use alloc::string::String;
+use core::fmt;
 
 use onefold_types::Revision;
 use serde::{Deserialize, Serialize};
@@ -11,6 +12,8 @@ use crate::limits::{
     REQUEST_BYTES_LIMIT,
 };
 use crate::{AuthError, LeaseId};
+
+const CLOSED: &str = "no writes are taken here: ";
 
 /// Why a request is not done.
 ///
@@ -115,8 +118,9 @@ pub enum KvError {
         /// What was waited for.
         reason: String,
     },
-    /// The store cannot be reached or has no leader now. The request had no effect.
-    #[error("the store is unavailable: {reason}; try again")]
+    /// The store cannot be reached, has no leader now, or [is closed](Self::is_closed). The request had no
+    /// effect.
+    #[error(fmt = unavailable)]
     Unavailable {
         /// Why.
         reason: String,
@@ -152,17 +156,30 @@ pub enum KvError {
     /// effect.
     #[error(transparent)]
     Auth(#[from] AuthError),
-    /// The cluster is a standby, or is being restored. The request had no effect.
-    #[error("no writes are taken here: {reason}")]
-    Closed {
-        /// Why, and what to do.
-        reason: String,
-    },
+}
+
+fn unavailable(reason: &str, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match reason.starts_with(CLOSED) {
+        true => formatter.write_str(reason),
+        false => write!(formatter, "the store is unavailable: {reason}; try again"),
+    }
 }
 
 impl KvError {
+    /// The refusal of a write by a cluster that is a standby, or is being restored. Not a variant of its own,
+    /// which programs of before would neither match nor decode.
+    pub fn closed(reason: &str) -> Self {
+        Self::Unavailable { reason: [CLOSED, reason].concat() }
+    }
+
+    /// Whether it is such a refusal.
+    pub fn is_closed(&self) -> bool {
+        matches!(self, Self::Unavailable { reason } if reason.starts_with(CLOSED))
+    }
+
     /// Whether another node, or the same one a little later, may do better.
     pub fn is_worth_another_try(&self) -> bool {
         matches!(self, Self::Unavailable { .. } | Self::TimedOut { .. } | Self::Overloaded { .. })
+            && !self.is_closed()
     }
 }

@@ -54,7 +54,7 @@ impl Fence {
             Some(Closure { reason, prefixes })
                 if prefixes.is_empty() || prefixes.iter().any(|it| key.starts_with(it)) =>
             {
-                Err(KvError::Closed { reason: reason.clone() })
+                Err(KvError::closed(reason))
             }
             _ => Ok(()),
         }

@@ -52,7 +52,7 @@ fn silence(error: &anyhow::Error) -> Option<Silence> {
     error.chain().find_map(|cause| {
         if let Some(error) = cause.downcast_ref::<KvError>() {
             return match error {
-                KvError::Unavailable { .. } => Some(Silence::Harmless),
+                KvError::Unavailable { .. } if !error.is_closed() => Some(Silence::Harmless),
                 KvError::TimedOut { .. } => Some(Silence::Doubtful),
                 _ => None,
             };

@@ -34,10 +34,10 @@ use super::paths::PATHS;
 use super::refusal;
 use super::values::Values;
 use crate::admission::Admission;
-use crate::connections::Client;
 use crate::errors;
 use crate::gateway::Gateway;
 use crate::metrics::CountCalls;
+use crate::port::Client;
 use crate::proto::descriptors;
 use crate::warden::Guarded;
 

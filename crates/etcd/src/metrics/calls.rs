@@ -130,14 +130,13 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Counting<S::Future> {
-        let place = self.metrics.calls.place(request.uri().path());
-        let call = place.map(|place| Call::begin(&self.metrics, place));
+        let call = Call::begin(&self.metrics, request.uri().path());
         Counting { inner: self.inner.call(request), call }
     }
 }
 
 /// One call in work.
-struct Call {
+pub(crate) struct Call {
     metrics: Arc<Metrics>,
     place: usize,
     began: Instant,
@@ -145,11 +144,17 @@ struct Call {
 }
 
 impl Call {
-    fn begin(metrics: &Arc<Metrics>, place: usize) -> Self {
+    /// Nothing unless the path is that of a method.
+    pub(crate) fn begin(metrics: &Arc<Metrics>, path: &str) -> Option<Self> {
+        let place = metrics.calls.place(path)?;
         metrics.calls.methods[place].started.add(1);
         // Until its end is seen: then the client went away.
         let began = Instant::now();
-        Self { metrics: Arc::clone(metrics), place, began, code: Code::Cancelled }
+        Some(Self { metrics: Arc::clone(metrics), place, began, code: Code::Cancelled })
+    }
+
+    pub(crate) fn ends_with(&mut self, code: Code) {
+        self.code = code;
     }
 
     fn is_unary(&self) -> bool {

@@ -13,7 +13,7 @@ use onefold_types::DurationHistogram;
 
 use crate::room::Room;
 
-pub(crate) use calls::{CallCounters, CountCalls, Counting};
+pub(crate) use calls::{Call, CallCounters, CountCalls, Counting};
 
 /// What the gateway of one node counts.
 #[derive(Default)]

@@ -53,8 +53,8 @@ impl Lease for Gateway {
         request: Request<Streaming<LeaseKeepAliveRequest>>,
     ) -> Reply<Self::LeaseKeepAliveStream> {
         let stream = self.admit_stream(request).await?;
-        let (gateway, kv) = (self.clone(), stream.kv);
-        let shutdown = self.shutdown.clone();
+        let (gateway, kv) = (Arc::new(self.clone()), stream.kv);
+        let shutdown = self.shutdown.child_token();
         let answers = stream
             .requests
             .map(move |request| keep_alive(gateway.clone(), kv.clone(), request))
@@ -98,7 +98,7 @@ impl Lease for Gateway {
 }
 
 async fn keep_alive(
-    gateway: Gateway,
+    gateway: Arc<Gateway>,
     kv: Arc<dyn kv::Kv>,
     request: Result<LeaseKeepAliveRequest, Status>,
 ) -> Result<LeaseKeepAliveResponse, Status> {

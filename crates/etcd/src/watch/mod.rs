@@ -6,7 +6,7 @@
 //!                 └──► a short queue ──► answers
 //! ```
 //!
-//! One task, the [`session`], serves a stream. It takes events from the watches that have some, and only
+//! One future, the [`session`], serves a stream. It takes events from the watches that have some, and only
 //! when the queue to the client has room. A client that does not read therefore costs a few batches of
 //! events and delays nobody: its watchers are not asked, and read what they missed from history.
 
@@ -18,7 +18,8 @@ mod leader;
 mod progress;
 mod session;
 
-use futures::stream::BoxStream;
+use futures::future::maybe_done;
+use futures::stream::{self, BoxStream, StreamExt};
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 use crate::gateway::{Gateway, Reply};
@@ -32,13 +33,18 @@ impl Watch for Gateway {
 
     async fn watch(&self, request: Request<Streaming<WatchRequest>>) -> Reply<Self::WatchStream> {
         let stream = self.admit_stream(request).await?;
-        let (answers, queue) = answers::queue();
+        let (answers, mut queue) = answers::queue();
         let counted = self.metrics.watch_streams.count();
         let session = Session::new(self.clone(), stream.kv, answers, stream.requires_leader);
-        tokio::spawn(async move {
+        let mut session = Box::pin(maybe_done(async move {
             let _counted = counted;
             session.run(stream.requests).await;
+        }));
+        // Whoever asks for answers makes them, and no other task is woken for an event.
+        let answers = stream::poll_fn(move |context| {
+            let _ = session.as_mut().poll(context);
+            queue.poll_next_unpin(context)
         });
-        Ok(Response::new(queue))
+        Ok(Response::new(answers.boxed()))
     }
 }

@@ -1,4 +1,4 @@
-//! The task that serves one stream of watches.
+//! What serves one stream of watches.
 
 use std::collections::BTreeMap;
 use std::future::{self, Future};

@@ -12,7 +12,7 @@ use super::LocalKv;
 use super::requests::CATCH_UP_MAX;
 use super::watcher::LocalWatcher;
 use crate::limits::{REQUEST_TIMEOUT, WATCH_WAIT_MAX};
-use crate::remote::methods::{KeepAliveHere, LeftHere};
+use crate::remote::methods::LeftHere;
 use crate::{
     Auth, Caller, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse, Export,
     HashResponse, HashScope, ImportResponse, ImportStep, Kv, KvError, LeaseGrantRequest,
@@ -26,8 +26,9 @@ use crate::{
 /// reads from holds a batch, and there may be thousands.
 const STREAM_BATCH_BYTES: usize = 64 << 10;
 
-/// Bytes of keys and values up to which an answer is small.
-const SMALL_ANSWER_BYTES_MAX: usize = 4 << 20;
+/// Bytes of keys and values up to which an answer is small: a larger one is read a second time. Kubernetes lists
+/// in pages of 500 objects.
+const SMALL_ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// Most bytes of keys and values in an answer.
 const LARGE_ANSWER_BYTES_MAX: usize = 512 << 20;
@@ -113,7 +114,7 @@ impl Kv for LocalKv {
         if self.caller != Caller::Trusted && self.inner.shared.auth.is_enabled() {
             self.read(MayRenew(id)).await?;
         }
-        self.at_leader::<KeepAliveHere, _>(id, || self.keep_alive_here(id)).await
+        self.renew(id).await
     }
 
     async fn lease_time_to_live(
@@ -121,7 +122,7 @@ impl Kv for LocalKv {
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, KvError> {
         let id = request.id;
-        let left = self.at_leader::<LeftHere, _>(id, || self.left_here(id)).await?;
+        let left = self.at_leader::<LeftHere, _, _>(id, || self.left_here(id)).await?.flatten();
         self.read(TimeToLive { request, left }).await
     }
 

@@ -5,41 +5,51 @@ use std::time::Duration;
 use onefold_kv_core::leader::{Duty, Found};
 use onefold_kv_core::store::question::{Question, Status};
 use onefold_table::SpaceView;
-use onefold_transport::{LeaderSearch, Method};
+use onefold_transport::{LeaderSearch, Method, RemoteCode};
 use onefold_types::Term;
 use tokio::time::Instant;
 
 use super::{LocalKv, propose};
 use crate::limits::REQUEST_TIMEOUT;
 use crate::remote::error_of_call;
-use crate::remote::methods::At;
+use crate::remote::methods::{At, Renewed};
 use crate::{Caller, KvError, LeaseId, LeaseKeepAliveResponse};
 
 impl LocalKv {
-    /// Renews a lease in this node's book; it must lead.
+    /// Renews leases in this node's book; it must lead. Answers the seconds that each has now.
+    pub(crate) async fn renew_here(&self, ids: &[LeaseId]) -> Result<Renewed, KvError> {
+        let (term, view) = self.lead_here().await?;
+        if self.inner.shared.position().is_closed {
+            // The site that takes writes would not hear of it, and end the lease all the same.
+            return Err(KvError::closed("leases are renewed at the site that takes them"));
+        }
+        let header = Status.ask_as(&view, &self.asker())?.header;
+        let (mut seconds, mut noted) = (Vec::with_capacity(ids.len()), Vec::new());
+        let now = self.inner.shared.now();
+        for &id in ids {
+            let left = match self.inner.shared.book().renew(term, id, now) {
+                Found::Closed => return Err(not_leader()),
+                Found::Over => Duration::ZERO,
+                Found::Alive { left, is_noted } => {
+                    noted.extend(is_noted.then_some(id));
+                    left
+                }
+            };
+            seconds.push(i64::try_from(left.as_secs()).unwrap_or(i64::MAX));
+        }
+        if !noted.is_empty() {
+            self.clear_notes(term, &noted).await?;
+        }
+        Ok((header, seconds))
+    }
+
+    /// The same for one lease.
     pub(crate) async fn keep_alive_here(
         &self,
         id: LeaseId,
     ) -> Result<LeaseKeepAliveResponse, KvError> {
-        let (term, view) = self.lead_here().await?;
-        if self.inner.shared.position().is_closed {
-            // The site that takes writes would not hear of it, and end the lease all the same.
-            let reason = "leases are renewed at the site that takes them".to_owned();
-            return Err(KvError::Closed { reason });
-        }
-        let header = Status.ask_as(&view, &self.asker())?.header;
-        let found = self.inner.shared.book().renew(term, id, self.inner.shared.now());
-        let ttl = match found {
-            Found::Closed => return Err(not_leader()),
-            Found::Over => Duration::ZERO,
-            Found::Alive { left, is_noted: false } => left,
-            Found::Alive { left, is_noted: true } => {
-                self.clear_note(term, id).await?;
-                left
-            }
-        };
-        let ttl_seconds = i64::try_from(ttl.as_secs()).unwrap_or(i64::MAX);
-        Ok(LeaseKeepAliveResponse { header, id, ttl_seconds })
+        let (header, seconds) = self.renew_here(&[id]).await?;
+        Ok(LeaseKeepAliveResponse { header, id, ttl_seconds: seconds[0] })
     }
 
     /// The time that a lease has left by this node's book; it must lead.
@@ -52,18 +62,19 @@ impl LocalKv {
         }
     }
 
-    /// Has the log forget that a lease had less time, before its client hears that it has all of it:
+    /// Has the log forget that leases had less time, before their clients hear that they have all of it:
     /// the next leader would go on from the note. Fails when that leader may have gone on already.
-    async fn clear_note(&self, term: Term, id: LeaseId) -> Result<(), KvError> {
+    async fn clear_notes(&self, term: Term, ids: &[LeaseId]) -> Result<(), KvError> {
         let _not_while_noting = self.inner.shared.notes.read().await;
-        propose(&self.inner.group, Duty::checkpoint(term, vec![(id, 0)])).await?;
+        let cleared = ids.iter().map(|id| (*id, 0)).collect();
+        propose(&self.inner.group, Duty::checkpoint(term, cleared)).await?;
         // A later leader to whom the command was sent on has found it out of date, and the note as it
         // was. That this one has led all the while says that it was not sent on.
         let now = *self.inner.leadership.borrow();
         if !now.is_self || now.term != term {
             return Err(not_leader());
         }
-        self.inner.shared.book().cleared(term, id);
+        ids.iter().for_each(|id| self.inner.shared.book().cleared(term, *id));
         Ok(())
     }
 
@@ -81,16 +92,18 @@ impl LocalKv {
         if before == after { Ok((after.term, view)) } else { Err(not_leader()) }
     }
 
-    /// Asks the leader, wherever it is, and waits for one up to the request's time.
-    pub(super) async fn at_leader<M, F>(
+    /// Asks the leader, wherever it is, and waits for one up to the request's time. Nothing if it is of a
+    /// version without the method.
+    pub(super) async fn at_leader<M, T, F>(
         &self,
-        id: LeaseId,
+        request: T,
         here: impl Fn() -> F,
-    ) -> Result<M::Response, KvError>
+    ) -> Result<Option<M::Response>, KvError>
     where
-        M: Method<Request = At<LeaseId>>,
+        M: Method<Request = At<T>>,
         F: Future<Output = Result<M::Response, KvError>>,
     {
+        let request = At { group: self.group(), caller: Caller::Trusted, request };
         let until = Instant::now() + REQUEST_TIMEOUT;
         let mut last = KvError::Unavailable { reason: "no leader is known".to_owned() };
         let mut search = LeaderSearch::new(self.inner.leadership.clone(), until);
@@ -100,13 +113,15 @@ impl LocalKv {
                 match here().await {
                     // It may have lost the leadership meanwhile, and another one has it.
                     Err(error) if error.is_worth_another_try() => last = error,
-                    answer => return answer,
+                    answer => return answer.map(Some),
                 }
             } else {
-                let request = At { group: self.group(), caller: Caller::Trusted, request: id };
                 let asked = self.inner.peers.ask::<M>(leader, &request, search.time_left());
                 match search.unless_deposed(leader, asked).await {
-                    Some(Ok(answer)) => return Ok(answer),
+                    Some(Ok(answer)) => return Ok(Some(answer)),
+                    Some(Err(error)) if error.remote_code() == Some(RemoteCode::Unsupported) => {
+                        return Ok(None);
+                    }
                     Some(Err(error)) => last = error_of_call(error),
                     None => {}
                 }

@@ -15,6 +15,7 @@ mod feed;
 mod kv;
 mod leases;
 mod lessor;
+mod renewals;
 mod requests;
 mod scratch;
 mod sweeper;
@@ -39,6 +40,7 @@ use crate::{Caller, KvError, KvOptions, Load, StatusResponse};
 use auth::{Hasher, Uses};
 use errors::from_propose;
 use feed::Shared;
+use renewals::Renewals;
 
 pub use feed::Feed;
 pub use scratch::{LoggedChange, ScratchStore};
@@ -71,6 +73,7 @@ struct Inner {
     history_looks: Arc<Semaphore>,
     hasher: Hasher,
     token_uses: Uses,
+    renewals: Renewals,
     /// What the leader keeps the store within; nothing while that is not known.
     limits: watch::Sender<Option<KvOptions>>,
     tasks: Vec<AbortHandle>,
@@ -116,6 +119,7 @@ impl LocalKv {
             history_looks: Arc::new(Semaphore::new(HISTORY_LOOKS_MAX)),
             hasher: Hasher::default(),
             token_uses: Uses::default(),
+            renewals: Renewals::default(),
             limits,
             tasks,
         };

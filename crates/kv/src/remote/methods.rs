@@ -37,6 +37,9 @@ pub struct Once<T> {
     pub request: T,
 }
 
+/// Where the store stands, and the seconds that each of some leases has now.
+pub type Renewed = (Header, Vec<i64>);
+
 methods! {
     /// Reads a range, page by page.
     64 pub Range "kv.range" At<RangeRequest> => RangePage;
@@ -78,6 +81,8 @@ methods! {
     82 pub Part "kv.range_part" At<RangePartRequest> => RangePart;
     /// Hashes what the replica of the node that is asked has stored.
     83 pub Hash "kv.hash" At<HashScope> => HashResponse;
+    /// Renews leases in the book of the node that is asked, which must lead.
+    84 pub RenewHere "kv.lease_renew_here" At<Vec<LeaseId>> => Renewed;
     /// Takes a step of an import.
     90 pub Import "kv.import" Once<ImportStep> => ImportResponse;
 }

@@ -31,7 +31,7 @@ fn to_remote(error: KvError) -> RemoteError {
         | KvError::Importing
         | KvError::ImportRefused { .. } => RemoteCode::Conflict,
         KvError::TimedOut { .. } => RemoteCode::DeadlineExceeded,
-        KvError::Unavailable { .. } => RemoteCode::Unavailable,
+        KvError::Unavailable { .. } if !error.is_closed() => RemoteCode::Unavailable,
         KvError::Overloaded { .. } | KvError::NoSpace { .. } => RemoteCode::Overloaded,
         KvError::Internal { .. } => RemoteCode::Internal,
         KvError::Auth(_) => RemoteCode::Denied,

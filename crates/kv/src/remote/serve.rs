@@ -12,7 +12,7 @@ use super::keyspaces::{Keyspaces, Place, Seats};
 use super::methods::{
     AskAuth, At, Authenticate, ChangeAuth, Compact, DeleteRange, Hash, Identify, Import,
     KeepAliveHere, LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, LeftHere,
-    Once, Part, Poll, Put, Range, Status, Txn,
+    Once, Part, Poll, Put, Range, RenewHere, Status, Txn,
 };
 use super::{error_of_call, to_remote};
 use crate::limits::{ANSWER_BYTES_MAX, WATCH_WAIT_MAX};
@@ -50,6 +50,7 @@ pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
     entry.on::<Authenticate>(|kv, (name, password)| kv.authenticate(name, password));
     entry.on::<Identify>(|kv, token| Box::pin(async move { kv.identify(&token).await }));
     entry.on::<KeepAliveHere>(|kv, id| Box::pin(kv.keep_alive_here(id)));
+    entry.on::<RenewHere>(|kv, ids| Box::pin(async move { kv.renew_here(&ids).await }));
     entry.on::<LeftHere>(|kv, id| Box::pin(kv.left_here(id)));
     entry.on_waiting::<Poll>(
         |kv, poll| kv.watch_poll(poll),

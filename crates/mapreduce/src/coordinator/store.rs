@@ -57,17 +57,10 @@ pub(crate) struct Store {
     kv: Arc<dyn Kv>,
 }
 
-fn is_transient(error: &KvError) -> bool {
-    matches!(
-        error,
-        KvError::TimedOut { .. } | KvError::Unavailable { .. } | KvError::Overloaded { .. }
-    )
-}
-
 pub(super) fn failed(error: KvError) -> MapReduceError {
-    if is_transient(&error) {
+    if error.is_worth_another_try() {
         MapReduceError::unavailable(error)
-    } else if let KvError::Closed { .. } = error {
+    } else if error.is_closed() {
         MapReduceError::Invalid { reason: error.to_string() }
     } else {
         MapReduceError::internal(error)
@@ -274,7 +267,7 @@ impl Store {
         match self.kv.txn(request).await {
             Ok(response) if response.succeeded => Ok(response.responses),
             Ok(_) => Err(FencedError::Deposed),
-            Err(error) if is_transient(&error) => Err(FencedError::Unavailable(error)),
+            Err(error) if error.is_worth_another_try() => Err(FencedError::Unavailable(error)),
             Err(error) => Err(FencedError::Refused(error)),
         }
     }

@@ -53,7 +53,7 @@ impl ClusterView for KeyspaceView {
 
     fn leader(&self) -> Option<u64> {
         let leader = match &self.replica {
-            Some((group, _)) => group.status().leader,
+            Some((group, _)) => group.leadership().borrow().leader,
             None => self.report().and_then(|report| report.leader),
         };
         leader.map(NodeId::get)

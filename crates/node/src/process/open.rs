@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use onefold_etcd::Room;
 use onefold_files::{FilesConfig, FilesNode, Namespace};
@@ -15,11 +15,11 @@ use onefold_mapreduce::{MapReduceNode, Protection};
 use onefold_node_core::catalog::Catalog;
 use onefold_node_core::registry::Registry;
 use onefold_replica::state::{StoredGroups, stored_groups};
-use onefold_replica::{Formation, GroupSpec, Host, HostConfig, HostError};
+use onefold_replica::{Formation, Group, GroupSpec, Host, HostConfig, HostError};
 use onefold_sandbox::{Mode, Sandbox};
 use onefold_table::{SealedTable, Table, TableOptions};
 use onefold_transport::{Peers, TransportStatus};
-use onefold_types::GroupId;
+use onefold_types::{GroupId, LogIndex};
 
 use crate::admin::keys::S3Keys;
 use crate::config::{NodeConfig, NodeError};
@@ -38,6 +38,10 @@ const SYSTEM_OPTIONS: KvOptions = KvOptions {
     auto_compaction: AutoCompaction::Periodic { retention: RETENTION_DEFAULT },
     lease_checkpoint_interval: LEASE_CHECKPOINT_INTERVAL_DEFAULT,
 };
+
+/// Longest wait for the logs to be applied again, and the time between two looks.
+const REPLAY_MAX: Duration = Duration::from_secs(30);
+const REPLAY_LOOK: Duration = Duration::from_millis(5);
 
 /// What each key-value store on the node tells its watchers.
 type Feeds = BTreeMap<GroupId, Feed>;
@@ -149,8 +153,26 @@ async fn start_groups(
     }
     let (log, table, peers) = (log.clone(), Arc::clone(table), joined.peers.clone());
     let config = HostConfig { lease_reads: config.lease_reads, ..HostConfig::new(joined.id) };
+    let logged = recovered.iter().filter_map(|(id, it)| Some((*id, it.hard_state?.commit)));
+    let logged: Vec<_> = logged.collect();
     let host = blocking(move || Host::start(config, log, recovered, table, peers, groups)).await?;
+    replayed(&host, &logged).await;
     Ok((host, feeds))
+}
+
+/// Waits until the groups have applied what their logs knew to be committed. The table of a process that was
+/// killed lacks all since its last flush, and nobody shall be shown that state or let in by it.
+async fn replayed(host: &Host, logged: &[(GroupId, LogIndex)]) {
+    let (until, failure) = (Instant::now() + REPLAY_MAX, host.failure());
+    for &(id, commit) in logged {
+        let is_behind = |group: Group| group.applied() < commit && !group.status().is_state_lost;
+        while host.group(id).is_some_and(is_behind)
+            && failure.borrow().is_none()
+            && Instant::now() < until
+        {
+            tokio::time::sleep(REPLAY_LOOK).await;
+        }
+    }
 }
 
 /// The keyspaces that a node's own data knows, whatever the cluster has decided meanwhile.

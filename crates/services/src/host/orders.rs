@@ -81,7 +81,7 @@ async fn change(member: &Member, number: u64, operation: Operation) -> Outcome {
     match guarded(member, number, operation).await {
         Ok(is_done) => (None, !is_done),
         Err(error) => {
-            let may_pass = error.is_worth_another_try() || matches!(error, KvError::Closed { .. });
+            let may_pass = error.is_worth_another_try() || error.is_closed();
             (Some(error.to_string()), may_pass)
         }
     }
@@ -121,12 +121,8 @@ fn file(outcome: Result<(), FilesError>) -> Outcome {
     match outcome {
         Ok(()) => (None, false),
         Err(error) => {
-            let may_pass = matches!(
-                error,
-                FilesError::Unavailable { .. }
-                    | FilesError::Unknown { .. }
-                    | FilesError::Closed { .. }
-            );
+            let may_pass = error.is_closed()
+                || matches!(error, FilesError::Unavailable { .. } | FilesError::Unknown { .. });
             (Some(error.to_string()), may_pass)
         }
     }

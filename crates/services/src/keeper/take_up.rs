@@ -77,8 +77,8 @@ impl Keeper {
         let (service, log) =
             recover(context, deployment, next.epoch, journal.as_ref(), at_hand).await?;
         if !has_everything {
-            let lost = "all who ran it were gone: it was begun anew from its last snapshot, and what came after \
-                        that is lost";
+            let lost = "all who ran it were gone: it was begun anew from its last snapshot, and whatever came \
+                        after that is lost";
             self.note(deployment, &format!("{lost} (epoch {})", next.epoch)).await;
         }
         let role = StartRole::Primary { view: next, asked_at, is_anew: !has_everything };

@@ -179,6 +179,6 @@ pub(super) fn io_error(path: &Path) -> impl FnOnce(io::Error) -> TableError + '_
 }
 
 /// Makes what was created, renamed or removed in a folder durable.
-fn sync_folder(path: &Path) -> Result<(), TableError> {
+pub(super) fn sync_folder(path: &Path) -> Result<(), TableError> {
     File::open(path).and_then(|folder| folder.sync_all()).map_err(io_error(path))
 }

@@ -62,11 +62,6 @@ impl Guard {
         let _ = self.stopped.set(reason);
     }
 
-    /// Whether no call is let through any more.
-    pub(super) fn has_stopped(&self) -> bool {
-        self.stopped.get().is_some()
-    }
-
     /// An error that names the damaged file, if it can be found. Once there is damage, it is what
     /// every such error tells: the search reads the whole store.
     pub(super) fn corrupt(&self, reason: String) -> TableError {
@@ -83,7 +78,8 @@ impl Guard {
         Some(TableError::Corrupt { file, reason })
     }
 
-    fn check(&self) -> Result<(), TableError> {
+    /// Refuses once the table has stopped.
+    pub(super) fn check(&self) -> Result<(), TableError> {
         match self.stopped.get() {
             None => Ok(()),
             Some(reason) => {

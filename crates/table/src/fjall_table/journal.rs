@@ -1,4 +1,5 @@
-//! A check of fjall's journals before fjall opens them.
+//! A check of fjall's journals before fjall opens them: it would cut one at the first damaged batch without a
+//! word. Only version 0.1.0 wrote to them.
 //!
 //! A journal is a row of batches: start (tag 1, item count u32, sequence u64), items (tag 2, value
 //! type u8, compression u8, keyspace u64, key length u16, value length u32 twice, key, value), end
@@ -13,8 +14,8 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::SEQUENCE_KEY;
-use super::folder::io_error;
+use super::folder::{io_error, sync_folder};
+use super::tree::SEQUENCE_KEY;
 use crate::TableError;
 
 const TAG_START: u8 = 1;
@@ -58,6 +59,10 @@ pub(super) fn check(store: &Path, synced: u64) -> Result<Journals, TableError> {
                         );
                         return Err(corrupt(path, &reason));
                     }
+                    tracing::warn!(
+                        journal = %path.display(), valid_bytes,
+                        "cutting a torn, never synced tail off the table's journal; the log will be applied again"
+                    );
                     cut(path, valid_bytes)?;
                     break;
                 }
@@ -71,6 +76,17 @@ pub(super) fn check(store: &Path, synced: u64) -> Result<Journals, TableError> {
         }
         _ => Ok(Journals { last_sequence: last.map(|last| last.table) }),
     }
+}
+
+/// Leaves one journal without batches, once files have all of them. Those that a crash leaves are the newest.
+pub(super) fn empty(store: &Path) -> Result<(), TableError> {
+    let paths = journal_paths(store)?;
+    let Some((newest, older)) = paths.split_last() else { return Ok(()) };
+    for path in older {
+        fs::remove_file(path).map_err(io_error(path))?;
+        sync_folder(store)?;
+    }
+    cut(newest, 0)
 }
 
 /// The numbers that order batches: fjall's and the table's.
@@ -117,10 +133,6 @@ fn journal_paths(store: &Path) -> Result<Vec<PathBuf>, TableError> {
 }
 
 fn cut(path: &Path, valid_bytes: u64) -> Result<(), TableError> {
-    tracing::warn!(
-        journal = %path.display(), valid_bytes,
-        "cutting a torn, never synced tail off the table's journal; the log will be applied again"
-    );
     OpenOptions::new()
         .write(true)
         .open(path)

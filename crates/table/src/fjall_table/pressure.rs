@@ -1,13 +1,16 @@
 //! Holds writers back a little while merging falls behind.
 //!
-//! fjall writes its buffers out as tables of the uppermost level, where each read has to look through
-//! all of them, and stops every writer for as long as there are 30: a merge of many gigabytes below
+//! Buffers are flushed as tables of the uppermost level, where each read has to look through
+//! all of them, and none is flushed for as long as there are 30: a merge of many gigabytes below
 //! can take many seconds. Writers that pause before that let it come to an even pace instead.
 
 use std::time::Duration;
 
 /// So many tables of the uppermost level are the ordinary course of merging.
 const TABLES_FREE: usize = 10;
+
+/// With so many, flushes wait.
+pub(super) const RUNS_MAX: usize = 30;
 
 /// The pause for a mebibyte when there is one table more; it grows with their square.
 const PAUSE_MICROS: u64 = 1_000;

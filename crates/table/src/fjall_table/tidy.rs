@@ -11,11 +11,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use fjall::Keyspace;
+use lsm_tree::{AbstractTree, AnyTree};
 use rustix::fs::statvfs;
 
-use super::{Store, Written};
-use crate::TableError;
+use super::store::Store;
+use crate::Batch;
 
 /// Time between two looks.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -32,9 +32,6 @@ const KEYS_BYTES_MAX: u64 = TABLES_MAX as u64 * (64 << 20);
 /// The part of a table's space that a merge has to give back for another one to follow, as a divisor. The
 /// first one only finds out which values nobody needs.
 const GAIN_DIVISOR: u64 = 16;
-/// Time between two looks whether the buffer of what was written last is on disk, and how many there are.
-const FLUSH_LOOK: Duration = Duration::from_millis(50);
-const FLUSH_LOOKS_MAX: u32 = 1200;
 /// How long closing a table waits for a merge. One that is cut off by the end of the process loses nothing.
 const CLOSING: Duration = Duration::from_secs(10);
 
@@ -62,11 +59,15 @@ impl Tidier {
         let look = move || {
             let _runs = runs;
             let mut goes_on = false;
-            while !waits(&ended, INTERVAL) {
+            while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 let Some(store) = store.upgrade() else { return };
-                let (is_at_rest, has_deletions) = seen.look(store.keyspace());
+                // Of files whose last reader outlived their merge.
+                if let Err(error) = store.tree.release() {
+                    tracing::debug!(%error, "merged files could not be removed");
+                }
+                let (is_at_rest, has_deletions) = seen.look(&store.tree.lsm);
                 if is_at_rest && (goes_on || has_deletions) {
-                    let gain = merge(&store, &ended);
+                    let gain = merge(&store);
                     goes_on = gain.is_some_and(|is_large| is_large || has_deletions);
                 }
             }
@@ -79,9 +80,9 @@ impl Tidier {
     }
 
     /// Notes a write.
-    pub(super) fn note(&self, written: &Written) {
-        self.counts.bytes.fetch_add(written.bytes as u64, Ordering::Relaxed);
-        self.counts.deletions.fetch_add(written.deletions, Ordering::Relaxed);
+    pub(super) fn note(&self, batch: &Batch) {
+        self.counts.bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
+        self.counts.deletions.fetch_add(batch.deletions() as u64, Ordering::Relaxed);
     }
 }
 
@@ -98,12 +99,12 @@ impl Drop for Tidier {
 
 impl Counts {
     /// Whether a merge of everything would disturb nobody, and whether it would drop much.
-    fn look(&self, keyspace: &Keyspace) -> (bool, bool) {
+    fn look(&self, tree: &AnyTree) -> (bool, bool) {
         let written = self.bytes.swap(0, Ordering::Relaxed);
         let is_at_rest = written <= REST_BYTES
-            && keyspace.table_count() <= TABLES_MAX
-            && keyspace.blob_file_count() <= VALUES_MAX;
-        let records = keyspace.approximate_len() as u64;
+            && tree.table_count() <= TABLES_MAX
+            && tree.blob_file_count() <= VALUES_MAX;
+        let records = tree.approximate_len() as u64;
         let is_worth_it = DELETIONS_MIN.max(records / DELETIONS_DIVISOR);
         let has_deletions = self.deletions.load(Ordering::Relaxed) >= is_worth_it;
         if is_at_rest && has_deletions {
@@ -113,54 +114,24 @@ impl Counts {
     }
 }
 
-/// Whether somebody ends the thread within this time.
-fn waits(ended: &Receiver<()>, time: Duration) -> bool {
-    ended.recv_timeout(time) != Err(RecvTimeoutError::Timeout)
-}
-
 /// Merges everything, if there is room for it. Whether that gave back much; nothing if it was not done.
-fn merge(store: &Store, ended: &Receiver<()>) -> Option<bool> {
-    let keyspace = store.keyspace();
-    let before = keyspace.disk_space();
+fn merge(store: &Store) -> Option<bool> {
+    let tree = &store.tree;
+    let before = tree.lsm.disk_space();
     // What is merged lies there twice for a while: the keys, and a part of the values.
-    let disk = statvfs(keyspace.path()).ok()?;
+    let disk = statvfs(tree.folder.path()).ok()?;
     if disk.f_bavail.saturating_mul(disk.f_frsize) < before.min(before / 2 + KEYS_BYTES_MAX) {
         return None;
     }
-    // The second time lets go of the files that nobody needs after the merge.
-    let merged = flush(store, ended).and_then(|is_flushed| {
-        if is_flushed {
-            store.guard.run(|| keyspace.major_compact())?;
-        }
-        Ok(is_flushed && flush(store, ended)?)
-    });
-    match merged {
-        Ok(true) => {
-            let after = keyspace.disk_space();
+    match store.sync().and_then(|()| tree.merge_all()).and_then(|()| store.take_up_merged()) {
+        Ok(()) => {
+            let after = tree.lsm.disk_space();
             tracing::debug!(before, after, "merged a table at rest");
             Some(before.saturating_sub(after) > before / GAIN_DIVISOR)
         }
-        Ok(false) => None,
         Err(error) => {
             tracing::warn!(%error, "the space of what was deleted could not be given back");
             None
         }
     }
-}
-
-/// Has what was written last written out as files. False if that did not end in time. A batch without
-/// operations goes before: fjall judges what is still needed by how far writes are, and only if there is
-/// something to write out.
-fn flush(store: &Store, ended: &Receiver<()>) -> Result<bool, TableError> {
-    store.write(&mut store.writer(), 0, |_, _| {})?;
-    store.guard.run(|| store.keyspace().rotate_memtable())?;
-    for _ in 0..FLUSH_LOOKS_MAX {
-        if store.keyspace().sealed_memtable_count() == 0 {
-            return Ok(true);
-        }
-        if waits(ended, FLUSH_LOOK) {
-            break;
-        }
-    }
-    Ok(false)
 }

@@ -1,9 +1,11 @@
-//! The values that were read lately, so that whoever changes a record again and again does not
+//! The values that were read from files lately, so that whoever needs a record again and again does not
 //! search the tree for it each time.
-
-use std::sync::{PoisonError, RwLock, RwLockWriteGuard};
+//!
+//! Files change only when buffers are flushed. A value is remembered with the count of flushes since which
+//! it holds, so that snapshots of different ages can share the cache.
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 use quick_cache::Weighter;
 use quick_cache::sync::Cache;
 
@@ -12,24 +14,29 @@ use crate::TableError;
 /// What an entry costs beside its key and value.
 const ENTRY_BYTES: usize = 160;
 /// Longer values are not kept: reading them costs more than finding them.
-const VALUE_BYTES_MAX: usize = 16 << 10;
+const VALUE_BYTES_MAX: usize = 4 << 10;
 /// Bytes of an entry as it is expected; only how much is laid out at the start depends on it.
 const ENTRY_BYTES_EXPECTED: u64 = 512;
 
-/// Values by key, or that a key has none: nothing that the tree does not hold.
+/// Values by key, or that a key has none: nothing that the files do not hold.
 pub(super) struct Values {
-    cache: Cache<Bytes, Option<Bytes>, Weigher, foldhash::fast::RandomState>,
-    /// Held by a write while it changes the tree and what is remembered of it, and shared by those who
-    /// read the tree to remember what they find: so they find nothing that a write is about to change.
-    tree: RwLock<()>,
+    cache: Cache<Bytes, Known, Weigher, foldhash::fast::RandomState>,
+    /// Flushes that have begun. What was read from files before the last of them may be out of date.
+    flushes: RwLock<u64>,
+}
+
+#[derive(Clone)]
+struct Known {
+    value: Option<Bytes>,
+    since: u64,
 }
 
 #[derive(Clone)]
 struct Weigher;
 
-impl Weighter<Bytes, Option<Bytes>> for Weigher {
-    fn weight(&self, key: &Bytes, value: &Option<Bytes>) -> u64 {
-        (ENTRY_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len)) as u64
+impl Weighter<Bytes, Known> for Weigher {
+    fn weight(&self, key: &Bytes, known: &Known) -> u64 {
+        (ENTRY_BYTES + key.len() + known.value.as_ref().map_or(0, Bytes::len)) as u64
     }
 }
 
@@ -39,174 +46,93 @@ impl Values {
         let expected = usize::try_from(bytes_max / ENTRY_BYTES_EXPECTED).unwrap_or(usize::MAX);
         let (hasher, lifecycle) = Default::default();
         let cache = Cache::with(expected, bytes_max, Weigher, hasher, lifecycle);
-        Self { cache, tree: RwLock::default() }
+        Self { cache, flushes: RwLock::default() }
     }
 
-    /// The key's value: as it is remembered, else by `read`.
+    /// The key's value after so many flushes: as it is remembered, else by `read`.
     pub(super) fn get(
         &self,
-        key: &Bytes,
+        key: &[u8],
+        flushes: u64,
         read: impl FnOnce() -> Result<Option<Bytes>, TableError>,
     ) -> Result<Option<Bytes>, TableError> {
-        if let Some(value) = self.cache.get(key) {
-            return Ok(value);
+        if let Some(known) = self.cache.get(key).filter(|known| known.since <= flushes) {
+            return Ok(known.value);
         }
-        let _unchanged = self.tree.read().unwrap_or_else(PoisonError::into_inner);
         let value = read()?;
-        if is_kept(value.as_ref()) {
-            // A copy, since a value is a slice of a block of the tree.
-            self.cache.insert(key.clone(), value.as_deref().map(Bytes::copy_from_slice));
+        // Held until the value is in: a flush that begins finds it there.
+        let begun = self.flushes.read();
+        if *begun == flushes {
+            self.keep(Bytes::copy_from_slice(key), value.as_deref(), flushes);
         }
         Ok(value)
     }
 
-    /// Forgets the values of all keys with the prefix.
-    pub(super) fn forget(&self, prefix: &[u8]) {
-        self.cache.retain(|key, _| !key.starts_with(prefix));
-    }
-
-    /// Begins to change the tree.
-    pub(super) fn change(&self) -> Change<'_> {
-        let tree = self.tree.write().unwrap_or_else(PoisonError::into_inner);
-        Change { values: self, changed: Vec::new(), _tree: tree }
-    }
-}
-
-/// A write under way. What it changes of the values is forgotten when it fails, and else taken over by
-/// [`Change::done`].
-pub(super) struct Change<'a> {
-    values: &'a Values,
-    /// New values of keys that are remembered.
-    changed: Vec<(Bytes, Option<Bytes>)>,
-    _tree: RwLockWriteGuard<'a, ()>,
-}
-
-impl Change<'_> {
-    /// The write gives a key this value.
-    pub(super) fn note(&mut self, key: &Bytes, value: Option<&Bytes>) {
-        if self.values.cache.contains_key(key) {
-            let value = value.map(|value| match is_kept(Some(value)) {
-                // A copy, since it may be a slice of something larger.
-                true => Bytes::copy_from_slice(value),
-                false => value.clone(),
-            });
-            self.changed.push((key.clone(), value));
-        }
-    }
-
-    /// The tree is changed.
-    pub(super) fn done(mut self) {
-        for (key, value) in self.changed.drain(..) {
-            if is_kept(value.as_ref()) {
-                self.values.cache.insert(key, value);
-            } else {
-                self.values.cache.remove(&key);
+    /// Begins the next flush. Before anybody reads its files, each change of it must be told to the answer.
+    pub(super) fn flush(&self) -> impl Fn(&Bytes, Option<&[u8]>) + '_ {
+        let mut begun = self.flushes.write();
+        *begun += 1;
+        let since = *begun;
+        move |key, value| {
+            if self.cache.contains_key(key) {
+                self.keep(key.clone(), value, since);
             }
         }
     }
-}
 
-impl Drop for Change<'_> {
-    fn drop(&mut self) {
-        // Of a write that failed nobody knows how far it came.
-        for (key, _) in &self.changed {
-            self.values.cache.remove(key);
+    fn keep(&self, key: Bytes, value: Option<&[u8]>, since: u64) {
+        if value.is_some_and(|value| value.len() > VALUE_BYTES_MAX) {
+            self.cache.remove(&key);
+        } else {
+            // A copy, since a value may be a slice of a block of the tree.
+            self.cache.insert(key, Known { value: value.map(Bytes::copy_from_slice), since });
         }
     }
-}
-
-fn is_kept(value: Option<&Bytes>) -> bool {
-    value.is_none_or(|value| value.len() <= VALUE_BYTES_MAX)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
-
     use super::*;
 
-    /// Reads a key of a tree that holds `value`, and tells whether the tree was asked.
-    fn get(values: &Values, key: &str, value: Option<&'static str>) -> (Option<Bytes>, bool) {
-        let asked = Cell::new(false);
+    /// The value of the key `a` where the files have `stored`, and whether they were asked.
+    fn get(values: &Values, flushes: u64, stored: &'static str) -> (Bytes, bool) {
+        let mut is_asked = false;
         let read = || {
-            asked.set(true);
-            Ok(value.map(Bytes::from))
+            is_asked = true;
+            Ok(Some(stored.into()))
         };
-        let found = values
-            .get(&Bytes::copy_from_slice(key.as_bytes()), read)
-            .expect("memory does not fail");
-        (found, asked.get())
-    }
-
-    fn change(values: &Values, key: &Bytes, value: Option<&'static str>) {
-        let mut change = values.change();
-        change.note(key, value.map(Bytes::from).as_ref());
-        change.done();
+        (values.get(b"a", flushes, read).unwrap().unwrap(), is_asked)
     }
 
     #[test]
-    fn a_value_is_read_once_and_follows_the_writes() {
+    fn a_value_is_read_once_and_follows_flushes_while_older_snapshots_keep_theirs() {
         let values = Values::new(1 << 20);
-        let key = Bytes::from("key");
-        assert_eq!(get(&values, "key", None), (None, true));
-        assert_eq!(get(&values, "key", None), (None, false));
-        change(&values, &key, Some("1"));
-        assert_eq!(get(&values, "key", Some("of the tree")), (Some("1".into()), false));
-        change(&values, &key, None);
-        assert_eq!(get(&values, "key", Some("of the tree")), (None, false));
+        assert_eq!(get(&values, 0, "old"), ("old".into(), true));
+        assert_eq!(get(&values, 0, "old"), ("old".into(), false));
+        values.flush()(&"a".into(), Some(b"new"));
+        assert_eq!(get(&values, 0, "old"), ("old".into(), true));
+        assert_eq!(get(&values, 1, "new"), ("new".into(), false));
+        values.flush()(&"a".into(), Some(&[0; VALUE_BYTES_MAX + 1]));
+        assert_eq!(get(&values, 2, "long"), ("long".into(), true));
     }
 
     #[test]
-    fn what_nobody_read_is_not_kept_when_it_is_written() {
+    fn what_a_flush_overtakes_is_not_remembered() {
         let values = Values::new(1 << 20);
-        change(&values, &Bytes::from("key"), Some("1"));
-        assert_eq!(get(&values, "key", Some("1")), (Some("1".into()), true));
+        let read = || {
+            values.flush()(&"a".into(), Some(b"new"));
+            Ok(Some("old".into()))
+        };
+        assert_eq!(values.get(b"a", 0, read).unwrap().unwrap(), "old");
+        assert_eq!(get(&values, 1, "new"), ("new".into(), true));
     }
 
     #[test]
-    fn what_a_failed_write_would_have_changed_is_read_again() {
-        let values = Values::new(1 << 20);
-        assert_eq!(get(&values, "key", Some("old")), (Some("old".into()), true));
-        values.change().note(&Bytes::from("key"), Some(&Bytes::from("new")));
-        assert_eq!(get(&values, "key", Some("who knows")), (Some("who knows".into()), true));
-    }
-
-    #[test]
-    fn a_value_that_has_become_long_is_forgotten() {
-        let values = Values::new(1 << 20);
-        let key = Bytes::from("key");
-        assert_eq!(get(&values, "key", Some("1")), (Some("1".into()), true));
-        let mut change = values.change();
-        change.note(&key, Some(&Bytes::from(vec![0; VALUE_BYTES_MAX + 1])));
-        change.done();
-        assert_eq!(get(&values, "key", Some("long")), (Some("long".into()), true));
-    }
-
-    #[test]
-    fn a_failure_is_not_kept() {
-        let values = Values::new(1 << 20);
-        let fail = || Err(TableError::KeyTooLong { bytes: 1 });
-        assert!(values.get(&Bytes::from("key"), fail).is_err());
-        assert_eq!(get(&values, "key", Some("1")), (Some("1".into()), true));
-    }
-
-    #[test]
-    fn memory_is_bounded_and_long_values_are_left_out() {
-        let values = Values::new(1 << 20);
-        for number in 0..100_000 {
-            get(&values, &number.to_string(), Some("some value"));
+    fn the_cache_stays_within_its_bytes() {
+        let values = Values::new(64 << 10);
+        for key in 0..10_000_u32 {
+            values.get(&key.to_be_bytes(), 0, || Ok(Some(vec![0; 100].into()))).unwrap();
         }
-        assert!(values.cache.weight() <= 1 << 20, "{} bytes", values.cache.weight());
-        let long = Bytes::from(vec![0; VALUE_BYTES_MAX + 1]);
-        let key = Bytes::from("long");
-        for _ in 0..2 {
-            let asked = Cell::new(false);
-            let read = || {
-                asked.set(true);
-                Ok(Some(long.clone()))
-            };
-            assert_eq!(values.get(&key, read).expect("memory does not fail"), Some(long.clone()));
-            assert!(asked.get());
-        }
+        assert!((1..=64 << 10).contains(&values.cache.weight()));
     }
 }

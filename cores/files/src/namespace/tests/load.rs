@@ -97,10 +97,7 @@ fn a_closed_namespace_takes_steps_of_its_last_loader_and_nothing_else() {
     let mut store = varied();
     store.upload("begun");
     store.load(2, LoadStep::Close("closed".to_owned())).unwrap();
-    assert_eq!(
-        store.put("x", Content::default()),
-        Err(FilesError::Closed { reason: "closed".to_owned() })
-    );
+    assert_eq!(store.put("x", Content::default()), Err(FilesError::closed("closed")));
     for epoch in [0, 1, 3] {
         store.load(epoch, LoadStep::Numbers(99)).unwrap_err();
     }

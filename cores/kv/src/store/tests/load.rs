@@ -132,7 +132,7 @@ fn revisions_are_not_skipped() {
 
 #[test]
 fn a_closed_store_takes_steps_of_its_last_loader_and_nothing_else() {
-    let (mut store, closed) = (Fixture::new(), KvError::Closed { reason: "closed".to_owned() });
+    let (mut store, closed) = (Fixture::new(), KvError::closed("closed"));
     store.work(1);
     store.load(2, &closure(&[])).unwrap();
     assert_eq!(store.put(PutRequest::new("k", "v")), Err(closed.clone()));

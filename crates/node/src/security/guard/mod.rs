@@ -23,8 +23,14 @@ use crate::node::Node;
 type Outcome = Result<HeldAnswer, RemoteError>;
 
 /// What nodes call before they have a number, or through a client of their own. The router keeps the rest.
-const OF_NODES: [&str; 5] =
-    ["node.probe", "node.join", "node.exchange", "kv.lease_keep_alive_here", "kv.lease_left_here"];
+const OF_NODES: [&str; 6] = [
+    "node.probe",
+    "node.join",
+    "node.exchange",
+    "kv.lease_keep_alive_here",
+    "kv.lease_left_here",
+    "kv.lease_renew_here",
+];
 
 pub(super) struct PeerGuard {
     node: Arc<Node>,

@@ -7,16 +7,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures::{Stream, stream};
 use onefold_tls::Listener;
 use onefold_types::Seldom;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time;
-use tonic::transport::server::Connected;
 use tracing::warn;
 
-use crate::authority::{self, AuthorityRepair};
 use crate::metrics::Metrics;
 
 /// How long to wait after the system had no room for a connection.
@@ -26,20 +23,12 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 static NOT_ACCEPTED: Seldom = Seldom::new();
 static FULL: Seldom = Seldom::new();
 
-/// The connections that come in on `listener`, without end. Those without `room` are closed as soon
-/// as they are made.
-pub(crate) fn accept(
-    listener: Listener,
-    room: Arc<Semaphore>,
-    metrics: Arc<Metrics>,
-) -> impl Stream<Item = io::Result<Connection>> {
-    stream::unfold((listener, room, metrics), |(listener, room, metrics)| async move {
-        let connection = next(&listener, &room, &metrics).await;
-        Some((Ok(connection), (listener, room, metrics)))
-    })
-}
-
-async fn next(listener: &Listener, room: &Arc<Semaphore>, metrics: &Arc<Metrics>) -> Connection {
+/// The next connection that comes in on `listener`. Those without `room` are closed as soon as they are made.
+pub(crate) async fn accept(
+    listener: &Listener,
+    room: &Arc<Semaphore>,
+    metrics: &Arc<Metrics>,
+) -> (Socket, Client) {
     loop {
         let (stream, address) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -62,14 +51,8 @@ async fn next(listener: &Listener, room: &Arc<Semaphore>, metrics: &Arc<Metrics>
             continue;
         };
         let subject = stream.subject().cloned().map(Arc::new);
-        let (authority, metrics) = (AuthorityRepair::new(), Arc::clone(metrics));
-        return Connection {
-            stream,
-            client: Client { address, subject },
-            authority,
-            metrics,
-            _permit: permit,
-        };
+        let socket = Socket { stream, metrics: Arc::clone(metrics), _permit: permit };
+        return (socket, Client { address, subject });
     }
 }
 
@@ -82,23 +65,13 @@ pub(crate) struct Client {
 }
 
 /// A connection, counted while it is open, as are its bytes.
-pub(crate) struct Connection {
+pub(crate) struct Socket {
     stream: onefold_tls::Stream,
-    client: Client,
-    authority: AuthorityRepair,
     metrics: Arc<Metrics>,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Connected for Connection {
-    type ConnectInfo = Client;
-
-    fn connect_info(&self) -> Client {
-        self.client.clone()
-    }
-}
-
-impl Connection {
+impl Socket {
     fn sent(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         if let Poll::Ready(Ok(bytes)) = &written {
             self.metrics.sent_bytes.add(*bytes as u64);
@@ -107,21 +80,20 @@ impl Connection {
     }
 }
 
-impl AsyncRead for Connection {
+impl AsyncRead for Socket {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        let Self { stream, authority, .. } = &mut *self;
-        let outcome = authority::poll_read(stream, authority, context, buffer);
+        let outcome = Pin::new(&mut self.stream).poll_read(context, buffer);
         self.metrics.received_bytes.add((buffer.filled().len() - before) as u64);
         outcome
     }
 }
 
-impl AsyncWrite for Connection {
+impl AsyncWrite for Socket {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -155,7 +127,6 @@ impl AsyncWrite for Connection {
 
 #[cfg(test)]
 mod tests {
-
     use tokio::io::AsyncReadExt;
     use tokio::net::{TcpListener, TcpStream};
 
@@ -168,11 +139,11 @@ mod tests {
         let listener = listener.into();
         let (room, metrics) = (Arc::new(Semaphore::new(1)), Arc::new(Metrics::default()));
         let mut first = TcpStream::connect(address).await.unwrap();
-        let served = next(&listener, &room, &metrics).await;
+        let served = accept(&listener, &room, &metrics).await;
 
         let mut second = TcpStream::connect(address).await.unwrap();
         let third = TcpStream::connect(address);
-        let accept = next(&listener, &room, &metrics);
+        let accepted = accept(&listener, &room, &metrics);
         let closed = async {
             // Its end comes from the node, which accepts nobody else before.
             assert_eq!(second.read(&mut [0; 1]).await.unwrap(), 0);
@@ -180,7 +151,7 @@ mod tests {
             assert_eq!(first.read(&mut [0; 1]).await.unwrap(), 0);
             third.await.unwrap()
         };
-        let (_served, _third) = tokio::join!(accept, closed);
+        let (_served, _third) = tokio::join!(accepted, closed);
         assert_eq!(metrics.refused_connections.get(), 1);
     }
 }

@@ -1,0 +1,370 @@
+//! The task of one HTTP/2 connection. It reads, lets all calls work that can, and writes their answers together.
+//!
+//! Calls have no tasks of their own: what takes long leaves for another thread by itself.
+
+use std::collections::BTreeMap;
+use std::io::{self, IoSlice};
+use std::pin::{Pin, pin};
+use std::sync::{Arc, LazyLock};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use axum::http::{HeaderMap, Response};
+use bytes::{Buf, Bytes, BytesMut};
+use futures::future::{AbortHandle, Abortable, BoxFuture, FutureExt};
+use futures::stream::{FuturesUnordered, StreamExt};
+use http_body::{Body as _, Frame};
+use http_body_util::BodyExt;
+use onefold_http2::{Block, Connection, Event, Head, Limits, Reason, StreamId, Violation};
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::sync::mpsc::{self, UnboundedReceiver};
+use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio_util::io::poll_read_buf;
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic::body::Body;
+
+use super::accept::Socket;
+use super::inflow::{Inflow, Taken};
+use super::unary::{Gathered, Method};
+use super::{Visit, call};
+
+const LIMITS: Limits = Limits {
+    // A client waits with further calls.
+    streams_max: 16_384,
+    // A client with thousands of leases asks for all of them again and again while there is no leader: this is
+    // what holds it back.
+    stream_window_bytes: 128 << 10,
+    connection_window_bytes: 8 << 20,
+    head_bytes_max: 16 << 10,
+};
+
+/// How long a connection may be silent before the client is asked whether it is there, and how long it may
+/// take to answer.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(30);
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How long the last bytes may take to leave.
+const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Room for a read, and for the one after a read that filled its room.
+const READ_BYTES: usize = 4 << 10;
+const READ_BYTES_MAX: usize = 64 << 10;
+
+/// Steps of calls between two looks at the socket, and before other tasks have their turn.
+const STEPS_MAX: usize = 1024;
+
+/// Pieces of one write.
+const PIECES_MAX: usize = 64;
+
+/// What stands around the message of every call that succeeds.
+static SUCCESS: LazyLock<[Block; 2]> = LazyLock::new(|| {
+    let field = |name: &'static str, value: &'static str| [(name.as_bytes(), value.as_bytes())];
+    let head = Block::new(Some("200"), field("content-type", "application/grpc"));
+    [head, Block::new(None, field("grpc-status", "0"))]
+});
+
+/// Serves a connection whose client has sent its preface, and then `input`.
+pub(super) async fn serve(
+    socket: Socket,
+    input: BytesMut,
+    visit: Visit,
+    shutdown: &CancellationToken,
+) -> io::Result<()> {
+    let (taken, released) = mpsc::unbounded_channel();
+    let mut calls = Calls {
+        connection: Connection::new(LIMITS),
+        visit: Arc::new(visit),
+        open: BTreeMap::new(),
+        working: FuturesUnordered::new(),
+        taken,
+        released,
+    };
+    let silence = Box::pin(sleep(KEEP_ALIVE_INTERVAL));
+    let (heard, read_bytes) = (Instant::now(), READ_BYTES);
+    let mut wire = Wire { socket, input, read_bytes, heard, is_pinged: false, silence };
+    let (mut shutdown, mut is_leaving) = (pin!(shutdown.cancelled()), false);
+    let serving = std::future::poll_fn(|context| {
+        if !is_leaving && shutdown.as_mut().poll(context).is_ready() {
+            is_leaving = true;
+            calls.connection.leave();
+        }
+        wire.turn(&mut calls, context)
+    });
+    // A turn bounds its work itself. The runtime's budget would end it after a few dozen calls.
+    let served = tokio::task::unconstrained(serving).await;
+    drop((calls.working, calls.open));
+    let closing = async {
+        std::future::poll_fn(|context| wire.write(&mut calls.connection, context)).await?;
+        wire.socket.shutdown().await
+    };
+    // The client may be gone.
+    let _ = timeout(CLOSING_TIMEOUT, closing).await;
+    served
+}
+
+/// The socket, and when the client was heard last.
+struct Wire {
+    socket: Socket,
+    input: BytesMut,
+    read_bytes: usize,
+    heard: Instant,
+    is_pinged: bool,
+    silence: Pin<Box<Sleep>>,
+}
+
+impl Wire {
+    /// One read, the work that can be done, one write. Ready when the connection is over.
+    fn turn(&mut self, calls: &mut Calls, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        calls.receive(&mut self.input).map_err(io::Error::other)?;
+        let mut has_more = false;
+        if calls.connection.wants_input() {
+            match self.read(context)? {
+                Poll::Ready(0) => return Poll::Ready(Ok(())),
+                Poll::Ready(_) => {
+                    calls.receive(&mut self.input).map_err(io::Error::other)?;
+                    // Only a read that finds nothing has the task woken for the next bytes.
+                    has_more = self.read(context)?.is_ready();
+                }
+                Poll::Pending => {}
+            }
+        }
+        let is_input_held = !calls.connection.wants_input();
+        has_more |= calls.work(context);
+        self.keep_alive(&mut calls.connection, context)?;
+        if self.write(&mut calls.connection, context)?.is_ready() {
+            has_more |= calls.advance() || is_input_held || !calls.connection.output().is_empty();
+            if !has_more && calls.connection.is_over() {
+                return Poll::Ready(Ok(()));
+            }
+        } else {
+            has_more |= is_input_held && calls.connection.wants_input();
+        }
+        if has_more {
+            context.waker().wake_by_ref();
+        }
+        Poll::Pending
+    }
+
+    fn read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        self.input.reserve(self.read_bytes);
+        let count = ready!(poll_read_buf(Pin::new(&mut self.socket), context, &mut self.input))?;
+        self.read_bytes = if count < READ_BYTES { READ_BYTES } else { READ_BYTES_MAX };
+        (self.heard, self.is_pinged) = (Instant::now(), false);
+        Poll::Ready(Ok(count))
+    }
+
+    /// Ready when all output is written.
+    fn write(
+        &mut self,
+        connection: &mut Connection,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        let output = connection.output();
+        while !output.is_empty() {
+            let mut pieces = [IoSlice::new(&[]); PIECES_MAX];
+            let filled = pieces.iter_mut().zip(output.pieces());
+            let count = filled.map(|(slot, piece)| *slot = IoSlice::new(piece)).count();
+            match ready!(Pin::new(&mut self.socket).poll_write_vectored(context, &pieces[..count]))?
+            {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => output.advance(written),
+            }
+        }
+        Pin::new(&mut self.socket).poll_flush(context)
+    }
+
+    fn keep_alive(
+        &mut self,
+        connection: &mut Connection,
+        context: &mut Context<'_>,
+    ) -> io::Result<()> {
+        while self.silence.as_mut().poll(context).is_ready() {
+            if self.is_pinged {
+                return Err(io::ErrorKind::TimedOut.into());
+            }
+            let (now, due) = (Instant::now(), self.heard + KEEP_ALIVE_INTERVAL);
+            self.is_pinged = due <= now;
+            if self.is_pinged {
+                connection.ping();
+            }
+            self.silence.as_mut().reset(if self.is_pinged {
+                now + KEEP_ALIVE_TIMEOUT
+            } else {
+                due
+            });
+        }
+        Ok(())
+    }
+}
+
+/// The calls of a connection.
+struct Calls {
+    connection: Connection,
+    visit: Arc<Visit>,
+    open: BTreeMap<StreamId, Call>,
+    working: FuturesUnordered<Abortable<BoxFuture<'static, (StreamId, Step)>>>,
+    taken: Taken,
+    released: UnboundedReceiver<(StreamId, usize)>,
+}
+
+/// A call whose answer is not whole yet. Dropping it ends its work.
+#[derive(Default)]
+struct Call {
+    /// While its message comes, if it may be answered directly.
+    gathering: Option<(&'static Method, Head, Vec<u8>)>,
+    inflow: Option<Inflow>,
+    work: Option<AbortHandle>,
+    /// The rest of its answer, while the client has not taken the part before.
+    held: Option<Body>,
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        self.work.iter().for_each(AbortHandle::abort);
+    }
+}
+
+/// How far the work of a call has come.
+enum Step {
+    Answered(Result<Bytes, Status>),
+    Begun(Response<Body>),
+    Part(Option<Result<Frame<Bytes>, Status>>, Body),
+}
+
+impl Calls {
+    /// Takes whole frames off the input.
+    fn receive(&mut self, input: &mut BytesMut) -> Result<(), Violation> {
+        let mut rest = &input[..];
+        while let Some(event) = self.connection.receive(&mut rest)? {
+            match event {
+                Event::Request { stream, head, is_end } => match Method::of(&head) {
+                    Some(method) if !is_end => {
+                        let call = self.open.entry(stream).or_default();
+                        call.gathering = Some((method, head, Vec::new()));
+                    }
+                    _ => self.begin(stream, head, Vec::new(), is_end),
+                },
+                Event::Data { stream, bytes, is_end } => self.data(stream, bytes, is_end),
+                Event::Reset(stream) => drop(self.open.remove(&stream)),
+            }
+        }
+        input.advance(input.len() - rest.len());
+        Ok(())
+    }
+
+    fn data(&mut self, stream: StreamId, bytes: &[u8], is_end: bool) {
+        let call = self.open.get_mut(&stream);
+        if let Some(inflow) = call.as_ref().and_then(|call| call.inflow.as_ref()) {
+            return inflow.add(bytes, is_end);
+        }
+        self.connection.release(stream, bytes.len());
+        let Some(call) = call else { return };
+        let Some((method, head, mut body)) = call.gathering.take() else { return };
+        body.extend_from_slice(bytes);
+        match Gathered::of(&body, is_end) {
+            Gathered::Partly => call.gathering = Some((method, head, body)),
+            Gathered::Unusual => self.begin(stream, head, body, is_end),
+            Gathered::Whole => {
+                let answer = method.answer(self.visit.clone(), head.fields, body.into());
+                self.start(stream, answer.map(Step::Answered));
+            }
+        }
+    }
+
+    /// Hands a call to the services, with what has come of its body.
+    fn begin(&mut self, stream: StreamId, head: Head, bytes: Vec<u8>, is_end: bool) {
+        let (inflow, body) = Inflow::new(stream, bytes, self.taken.clone());
+        inflow.add(&[], is_end);
+        let Some(request) = call::request(head, body) else {
+            self.open.remove(&stream);
+            return self.connection.reset(stream, Reason::Protocol);
+        };
+        self.open.entry(stream).or_default().inflow = Some(inflow);
+        self.start(stream, call::answer(&self.visit, request).map(Step::Begun));
+    }
+
+    fn start(&mut self, stream: StreamId, work: impl Future<Output = Step> + Send + 'static) {
+        let Some(call) = self.open.get_mut(&stream) else { return };
+        let (handle, registration) = AbortHandle::new_pair();
+        call.work = Some(handle);
+        self.working.push(Abortable::new(work.map(move |it| (stream, it)).boxed(), registration));
+    }
+
+    fn next_part(&mut self, stream: StreamId, mut body: Body) {
+        self.start(stream, async { Step::Part(body.frame().await, body) });
+    }
+
+    /// Lets calls work until none can. True if there is more to do.
+    fn work(&mut self, context: &mut Context<'_>) -> bool {
+        let mut steps = 0;
+        while steps < STEPS_MAX
+            && let Poll::Ready(Some(step)) = self.working.poll_next_unpin(context)
+        {
+            steps += 1;
+            if let Ok((stream, step)) = step {
+                self.send(stream, step);
+            }
+        }
+        // The task is woken only by what others take from now on.
+        while let Poll::Ready(Some((stream, bytes))) = self.released.poll_recv(context) {
+            self.connection.release(stream, bytes);
+        }
+        self.advance() || steps == STEPS_MAX
+    }
+
+    /// Has the connection send what it can, and asks for more where all is sent. True if that is new work.
+    fn advance(&mut self) -> bool {
+        let working = self.working.len();
+        while let Some(stream) = self.connection.advance() {
+            if let Some(body) = self.open.get_mut(&stream).and_then(|call| call.held.take()) {
+                self.next_part(stream, body);
+            }
+        }
+        self.working.len() > working
+    }
+
+    fn send(&mut self, stream: StreamId, step: Step) {
+        match step {
+            Step::Answered(Ok(message)) => {
+                let [head, trailers] = &*SUCCESS;
+                self.connection.send_head(stream, head, false);
+                self.connection.send_data(stream, message);
+                self.connection.end(stream, trailers);
+            }
+            Step::Answered(Err(status)) => {
+                return self.send(stream, Step::Begun(status.into_http()));
+            }
+            Step::Begun(response) => {
+                let (head, body) = response.into_parts();
+                let block = block(Some(head.status.as_str()), &head.headers);
+                self.connection.send_head(stream, &block, body.is_end_stream());
+                if !body.is_end_stream() {
+                    return self.next_part(stream, body);
+                }
+            }
+            Step::Part(None, _) => self.connection.end(stream, &Block::default()),
+            Step::Part(Some(Err(_)), _) => self.connection.reset(stream, Reason::Internal),
+            Step::Part(Some(Ok(frame)), body) => match frame.into_data() {
+                Ok(bytes) => return self.send_part(stream, bytes, body),
+                Err(frame) => {
+                    let trailers = frame.into_trailers().unwrap_or_default();
+                    self.connection.end(stream, &block(None, &trailers));
+                }
+            },
+        }
+        self.open.remove(&stream);
+    }
+
+    fn send_part(&mut self, stream: StreamId, bytes: Bytes, rest: Body) {
+        if self.connection.send_data(stream, bytes) {
+            self.next_part(stream, rest);
+        } else if let Some(call) = self.open.get_mut(&stream) {
+            call.held = Some(rest);
+        }
+    }
+}
+
+fn block(status: Option<&str>, headers: &HeaderMap) -> Block {
+    Block::new(status, headers.iter().map(|(name, value)| (name.as_ref(), value.as_bytes())))
+}

@@ -1,0 +1,150 @@
+//! The calls on keys, which are nearly all calls: from a whole message straight to their handler.
+//!
+//! The same keyspace is chosen, the same is counted and guarded, and the same handler answers as behind the
+//! layers. Whatever is unusual about a call sends it there.
+
+use std::pin::pin;
+use std::sync::Arc;
+
+use axum::http::{Extensions, Uri};
+use bytes::{BufMut, Bytes};
+use futures::future::BoxFuture;
+use onefold_http2::{Field, Head};
+use prost::Message;
+use tonic::metadata::MetadataMap;
+use tonic::{Code, Request, Status};
+
+use super::{Visit, call};
+use crate::gateway::{Gateway, Reply};
+use crate::metrics::Call;
+use crate::proto::etcdserverpb::kv_server::Kv;
+use crate::warden::Watched;
+
+/// Before a message: whether it is compressed, and its length.
+const PREFIX_BYTES: usize = 5;
+
+/// Most bytes of a message that goes this way.
+const MESSAGE_BYTES_MAX: usize = 64 << 10;
+
+/// What every client sends and no handler reads.
+const ROUTINE: [&str; 6] = [
+    "content-type",
+    "te",
+    "user-agent",
+    "grpc-accept-encoding",
+    "client-api-version",
+    call::TIMEOUT,
+];
+
+/// From a message to the answer with its prefix.
+type Handler = for<'a> fn(&'a Gateway, Request<Bytes>) -> BoxFuture<'a, Result<Bytes, Status>>;
+
+/// A method's path, and what answers it.
+pub(super) struct Method(&'static str, Handler);
+
+static METHODS: [Method; 4] = [
+    Method("/etcdserverpb.KV/Range", |gateway, request| coded(request, |it| gateway.range(it))),
+    Method("/etcdserverpb.KV/Put", |gateway, request| coded(request, |it| gateway.put(it))),
+    Method("/etcdserverpb.KV/Txn", |gateway, request| coded(request, |it| gateway.txn(it))),
+    Method("/etcdserverpb.KV/DeleteRange", |gateway, request| {
+        coded(request, |it| gateway.delete_range(it))
+    }),
+];
+
+/// How far the body of a call is.
+#[derive(PartialEq, Eq)]
+pub(super) enum Gathered {
+    Partly,
+    Whole,
+    /// Too long, compressed, or not one message.
+    Unusual,
+}
+
+impl Gathered {
+    pub(super) fn of(body: &[u8], is_end: bool) -> Self {
+        let (length, came) = match body.split_first_chunk::<PREFIX_BYTES>() {
+            Some((&[0, ref length @ ..], message)) => {
+                (u32::from_be_bytes(*length) as usize, message.len())
+            }
+            None if !is_end => return Self::Partly,
+            _ => return Self::Unusual,
+        };
+        match is_end {
+            _ if length > MESSAGE_BYTES_MAX || came > length => Self::Unusual,
+            false => Self::Partly,
+            true if came == length => Self::Whole,
+            true => Self::Unusual,
+        }
+    }
+}
+
+impl Method {
+    /// The method of a request that may go this way.
+    pub(super) fn of(head: &Head) -> Option<&'static Self> {
+        let is_plain = |field: &Field| field.name != "grpc-encoding";
+        let method = METHODS.iter().find(|method| head.path == method.0)?;
+        (head.method == "POST" && head.fields.iter().all(is_plain)).then_some(method)
+    }
+
+    /// Answers a call whose body is [whole](Gathered::Whole).
+    pub(super) async fn answer(
+        &self,
+        visit: Arc<Visit>,
+        fields: Vec<Field>,
+        mut body: Bytes,
+    ) -> Result<Bytes, Status> {
+        let time = fields.iter().find(|field| field.name == call::TIMEOUT);
+        let time = time.and_then(|field| call::time_of(&field.value));
+        let metadata = fields.into_iter().filter(|it| !ROUTINE.iter().any(|name| it.name == name));
+        let mut metadata = call::headers(metadata)
+            .ok_or_else(|| Status::internal("the call has metadata that is malformed"))?;
+        let keyspace = visit.choice.keyspace(&mut metadata)?;
+        let gateway = &keyspace.served().gateway;
+        let mut counted = Call::begin(&gateway.metrics, self.0);
+        let warden = gateway.options.warden.as_ref();
+        let watched = Watched::begin(warden, &visit.client, || Uri::from_static(self.0));
+        let answer = async {
+            let mut extensions = Extensions::new();
+            extensions.insert(visit.client.clone());
+            if let Some(watched) = &watched {
+                watched.admit(&mut extensions)?;
+            }
+            let (message, bytes_max) =
+                (body.split_off(PREFIX_BYTES), gateway.options.message_bytes_max());
+            if message.len() > bytes_max {
+                return Err(crate::errors::request_too_large());
+            }
+            let metadata = MetadataMap::from_headers(metadata);
+            self.1(gateway, Request::from_parts(metadata, extensions, message)).await
+        };
+        let answer = call::within(time, pin!(answer)).await?;
+        if let Some(counted) = &mut counted {
+            counted.ends_with(answer.as_ref().map_or_else(Status::code, |_| Code::Ok));
+        }
+        if let Some(watched) = watched {
+            watched.end(answer.as_ref().err());
+        }
+        answer
+    }
+}
+
+/// Decodes the message for a handler, and encodes its answer.
+fn coded<'a, Q: Message + Default + 'a, A: Message + 'a>(
+    request: Request<Bytes>,
+    handler: impl FnOnce(Request<Q>) -> BoxFuture<'a, Reply<A>> + Send + 'a,
+) -> BoxFuture<'a, Result<Bytes, Status>> {
+    Box::pin(async move {
+        let (metadata, extensions, message) = request.into_parts();
+        let message = Q::decode(message).map_err(|error| Status::internal(error.to_string()))?;
+        let answer =
+            handler(Request::from_parts(metadata, extensions, message)).await?.into_inner();
+        let length = answer.encoded_len();
+        let mut body = Vec::with_capacity(PREFIX_BYTES + length);
+        body.put_u8(0);
+        body.put_u32(
+            u32::try_from(length).expect("the store's answers are far shorter than 4 GiB"),
+        );
+        answer.encode(&mut body).expect("a vector has room");
+        Ok(body.into())
+    })
+}

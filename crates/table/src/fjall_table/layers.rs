@@ -1,0 +1,146 @@
+//! What a table consists of at one moment: buffers over files.
+
+use std::cmp::Ordering;
+use std::iter::{self, Peekable};
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::buffer::{Buffer, Change, Changes};
+use super::tree::Files;
+use super::values::Values;
+use crate::{KEY_BYTES_MAX, KeyRange, Order, Scan, TableError, View};
+
+/// Stands for all writes of a buffer, however many there will be.
+const ALL: usize = usize::MAX;
+
+/// Of each key, the uppermost layer that knows it tells the value.
+#[derive(Clone)]
+pub(super) struct Layers {
+    /// The buffer that takes writes.
+    pub(super) active: Arc<Buffer>,
+    /// Those that wait to be flushed, oldest first.
+    pub(super) frozen: Vec<Arc<Buffer>>,
+    /// How often buffers had been flushed when these were the files.
+    pub(super) flushes: u64,
+    pub(super) values: Arc<Values>,
+    pub(super) files: Arc<Files>,
+}
+
+impl Layers {
+    /// The value of a key now.
+    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
+        self.get_after(key, ALL)
+    }
+
+    fn get_after(&self, key: &[u8], count: usize) -> Result<Option<Bytes>, TableError> {
+        // The tree panics when it is asked for a key that cannot be.
+        if key.len() > KEY_BYTES_MAX {
+            return Ok(None);
+        }
+        let frozen = || self.frozen.iter().rev().find_map(|buffer| buffer.get(key, ALL));
+        match self.active.get(key, count).or_else(frozen) {
+            Some(value) => Ok(value),
+            None => self.values.get(key, self.flushes, || self.files.get(key)),
+        }
+    }
+
+    /// All that the frozen buffers change, in the order of the keys.
+    pub(super) fn frozen_changes(&self) -> impl Iterator<Item = Result<Change, TableError>> {
+        let frozen = self.frozen.iter().map(|buffer| (buffer, ALL));
+        layered(Box::new(iter::empty()), frozen, &KeyRange::all(), Order::Ascending)
+    }
+}
+
+/// One state of a table, in which each batch is whole or absent.
+pub(super) struct Snapshot {
+    layers: Arc<Layers>,
+    /// Writes of the active buffer that belong to it.
+    count: usize,
+}
+
+impl Snapshot {
+    pub(super) fn of(layers: Arc<Layers>) -> Self {
+        Self { count: layers.active.count(), layers }
+    }
+
+    /// As [`View::scan`], and it may outlive the snapshot.
+    pub(super) fn pairs(&self, range: KeyRange, order: Order) -> Scan<'static> {
+        let range = range.of_possible_keys();
+        if range.is_empty() {
+            return Box::new(iter::empty());
+        }
+        let Layers { active, frozen, files, .. } = &*self.layers;
+        let buffers = frozen.iter().map(|buffer| (buffer, ALL)).chain([(active, self.count)]);
+        let stored = files.scan(range.clone(), order);
+        let stored = stored.map(|pair| pair.map(|(key, value)| (key, Some(value))));
+        let changes = layered(Box::new(stored), buffers, &range, order);
+        Box::new(changes.filter_map(|change| {
+            change.map(|(key, value)| value.map(|value| (key, value))).transpose()
+        }))
+    }
+}
+
+impl View for Snapshot {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
+        self.layers.get_after(key, self.count)
+    }
+
+    fn scan(&self, range: KeyRange, order: Order) -> Scan<'_> {
+        self.pairs(range, order)
+    }
+}
+
+type Layer = Box<dyn Iterator<Item = Result<Change, TableError>> + Send>;
+
+/// Lays the first so many writes of each buffer over what is below it.
+fn layered<'a>(
+    bottom: Layer,
+    buffers: impl Iterator<Item = (&'a Arc<Buffer>, usize)>,
+    range: &KeyRange,
+    order: Order,
+) -> Layer {
+    let scans = buffers.filter_map(|(buffer, count)| buffer.scan(range, order, count));
+    scans.fold(bottom, |below, above| {
+        Box::new(Over {
+            above: above.peekable(),
+            below: below.peekable(),
+            order,
+            has_failed: false,
+        })
+    })
+}
+
+struct Over {
+    above: Peekable<Changes>,
+    below: Peekable<Layer>,
+    order: Order,
+    has_failed: bool,
+}
+
+impl Iterator for Over {
+    type Item = Result<Change, TableError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let (above, below) = match (self.above.peek(), self.below.peek()) {
+            _ if self.has_failed => return None,
+            (Some((above, _)), Some(Ok((below, _)))) => (above, below),
+            (Some(_), None) => return self.above.next().map(Ok),
+            (_, below) => {
+                self.has_failed = matches!(below, Some(Err(_)));
+                return self.below.next();
+            }
+        };
+        let first = match self.order {
+            Order::Ascending => above.cmp(below),
+            Order::Descending => below.cmp(above),
+        };
+        if first == Ordering::Greater {
+            return self.below.next();
+        }
+        if first == Ordering::Equal {
+            self.below.next();
+        }
+        self.above.next().map(Ok)
+    }
+}

@@ -1,0 +1,184 @@
+//! The way of a write: into the active buffer, which is frozen when it is full, flushed to files, and merged.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use lsm_tree::AbstractTree;
+use parking_lot::{Condvar, Mutex, RwLock};
+
+use super::buffer::Buffer;
+use super::layers::Layers;
+use super::tree::Tree;
+use super::values::Values;
+use super::{TableOptions, pressure};
+use crate::{Batch, TableError};
+
+/// Operations from which on a batch gets a buffer of its own, which is filled while others write and read.
+const LARGE_OPERATIONS: usize = 16 << 10;
+
+/// Buffers that may wait for their flush. Whoever would write beyond them flushes first.
+const FROZEN_MAX: usize = 2;
+
+/// Time between two looks whether merging has made room for a flush.
+const ROOM_LOOK: Duration = Duration::from_millis(10);
+
+/// What the table and its threads share.
+pub(super) struct Store {
+    layers: RwLock<Arc<Layers>>,
+    /// Held to write to the active buffer, and to replace it.
+    writing: Mutex<()>,
+    flushing: Mutex<()>,
+    buffer_bytes_max: usize,
+    pub(super) bell: Bell,
+    pub(super) tree: Arc<Tree>,
+}
+
+impl Store {
+    pub(super) fn new(tree: Arc<Tree>, options: TableOptions) -> Self {
+        let layers = Layers {
+            active: Arc::default(),
+            frozen: Vec::new(),
+            flushes: 0,
+            values: Arc::new(Values::new(options.values_bytes)),
+            files: tree.files(),
+        };
+        Self {
+            layers: RwLock::new(Arc::new(layers)),
+            writing: Mutex::default(),
+            flushing: Mutex::default(),
+            buffer_bytes_max: usize::try_from(options.memtable_bytes).unwrap_or(usize::MAX),
+            bell: Bell::default(),
+            tree,
+        }
+    }
+
+    pub(super) fn layers(&self) -> Arc<Layers> {
+        self.layers.read().clone()
+    }
+
+    pub(super) fn write(&self, batch: Batch) -> Result<(), TableError> {
+        self.tree.guard.check()?;
+        let layers = self.layers();
+        let (waiting, runs) = (layers.frozen.len(), layers.files.uppermost_runs());
+        drop(layers);
+        if waiting >= FROZEN_MAX {
+            self.flush()?;
+        }
+        std::thread::sleep(pressure::pause(runs, batch.bytes()));
+        if batch.len() >= LARGE_OPERATIONS {
+            let own = Buffer::default();
+            own.write(batch);
+            let _writing = self.writing.lock();
+            self.freeze(Some(own));
+            return Ok(());
+        }
+        let _writing = self.writing.lock();
+        let active = self.layers.read().active.clone();
+        active.write(batch);
+        if active.bytes() >= self.buffer_bytes_max {
+            self.freeze(None);
+        }
+        Ok(())
+    }
+
+    /// Makes all that was written durable.
+    pub(super) fn sync(&self) -> Result<(), TableError> {
+        let writing = self.writing.lock();
+        self.freeze(None);
+        drop(writing);
+        self.flush()
+    }
+
+    /// Freezes the active buffer, and another one above it. Only while nobody else writes.
+    fn freeze(&self, above: Option<Buffer>) {
+        self.change(|layers| {
+            if layers.active.count() > 0 {
+                layers.frozen.push(std::mem::take(&mut layers.active));
+            }
+            layers.frozen.extend(above.map(Arc::new));
+        });
+        self.bell.ring();
+    }
+
+    /// Writes the frozen buffers to files.
+    pub(super) fn flush(&self) -> Result<(), TableError> {
+        let _alone = self.flushing.lock();
+        self.tree.guard.check()?;
+        while self.tree.lsm.l0_run_count() >= pressure::RUNS_MAX {
+            std::thread::sleep(ROOM_LOOK);
+            self.tree.guard.check()?;
+        }
+        let before = self.layers();
+        if before.frozen.is_empty() {
+            return Ok(());
+        }
+        let remember = before.values.flush();
+        self.tree.add(before.frozen_changes().inspect(|change| {
+            change.iter().for_each(|(key, value)| remember(key, value.as_deref()));
+        }))?;
+        self.change(|layers| {
+            layers.frozen.drain(..before.frozen.len());
+            layers.flushes += 1;
+            layers.files = self.tree.files();
+        });
+        self.bell.ring();
+        Ok(())
+    }
+
+    /// Merges for as long as that is due.
+    pub(super) fn merge(&self) -> Result<(), TableError> {
+        while !self.bell.is_closed() && self.tree.merge()? {
+            self.take_up_merged()?;
+        }
+        Ok(())
+    }
+
+    /// Reads from merged files from now on. They may have a flush whose buffers are still among the layers:
+    /// those hide it.
+    pub(super) fn take_up_merged(&self) -> Result<(), TableError> {
+        self.change(|layers| layers.files = self.tree.files());
+        self.tree.release()
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Layers)) {
+        change(Arc::make_mut(&mut self.layers.write()));
+    }
+}
+
+/// Tells the table's threads that there may be work, and when the table closes.
+#[derive(Default)]
+pub(super) struct Bell {
+    /// How often it rang, and whether it is closed.
+    state: Mutex<(u64, bool)>,
+    changed: Condvar,
+}
+
+impl Bell {
+    fn ring(&self) {
+        self.state.lock().0 += 1;
+        self.changed.notify_all();
+    }
+
+    pub(super) fn close(&self) {
+        self.state.lock().1 = true;
+        self.changed.notify_all();
+    }
+
+    fn is_closed(&self) -> bool {
+        self.state.lock().1
+    }
+
+    /// Works at once and after each ring, until the table closes or the work fails.
+    pub(super) fn serve<E>(&self, work: impl Fn() -> Result<(), E>) -> Result<(), E> {
+        let mut heard = None;
+        loop {
+            let mut state = self.state.lock();
+            self.changed
+                .wait_while(&mut state, |(rings, is_closed)| heard == Some(*rings) && !*is_closed);
+            let (rings, false) = *state else { return Ok(()) };
+            drop(state);
+            heard = Some(rings);
+            work()?;
+        }
+    }
+}
