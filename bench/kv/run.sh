@@ -3,9 +3,10 @@
 # the named programs (all by default) one after the other, and keeps what they print in
 # bench/results/.
 #
-#   bench/kv/run.sh [puts|ranges|mixed|offered|keyspaces|watch|lease|memory|all]...
+#   bench/kv/run.sh [puts|ranges|mixed|offered|keyspaces|watch|lease|lists|memory|kubernetes|all]...
 #
 # BENCH_ETCD_VERSION   the etcd to build from Go's module proxy (default: v3.7.3), "none" for none
+# BENCH_APISERVER      a kube-apiserver, for `kubernetes` (default: the one on the path)
 #
 # The other settings are those of bench/common/record.sh.
 set -euo pipefail
@@ -44,6 +45,12 @@ zookeeper_jar() {
 # Runs one program on all servers that are there.
 measure() {
   local name=$1 servers=() program jar
+  if [ "$name" = kubernetes ]; then
+    program=${BENCH_APISERVER:-$(command -v kube-apiserver)} || { echo "no kube-apiserver; it is left out" >&2; return; }
+    record kv-kubernetes python3 -B kubernetes.py --apiserver "$program" --onefold "$(onefold_program)" \
+      --etcd "$(current_etcd)" --data-dir "$data" $extra
+    return
+  fi
   build
   servers=(--onefold "$(onefold_program)")
   for program in $(current_etcd) $(etcd_program); do
@@ -55,7 +62,7 @@ measure() {
     "${servers[@]}" $extra
 }
 
-programs=(puts ranges mixed offered keyspaces watch lease memory)
+programs=(puts ranges mixed offered keyspaces watch lease lists memory kubernetes)
 [ $# -gt 0 ] || set -- all
 for name; do
   case " ${programs[*]} all " in

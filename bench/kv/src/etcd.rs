@@ -30,6 +30,25 @@ pub(crate) fn range(key: &[u8], serializable: bool, out: &mut Vec<u8>) {
     }
 }
 
+/// `RangeRequest` for so many keys from one on, at a revision or else the newest.
+pub(crate) fn page(first: &[u8], limit: u64, revision: u64, out: &mut Vec<u8>) {
+    bytes(1, first, out);
+    // Behind all digits.
+    bytes(2, b":", out);
+    number(3, limit, out);
+    number(4, revision, out);
+}
+
+/// The revision in the header of a response.
+pub(crate) fn revision(mut message: &[u8]) -> Option<u64> {
+    let (1, Field::Bytes(mut header)) = field(&mut message).ok()? else { return None };
+    loop {
+        if let (3, Field::Number(revision)) = field(&mut header).ok()? {
+            return Some(revision);
+        }
+    }
+}
+
 /// `WatchRequest` that creates a watcher of one key under a number of the client's choice, not 0.
 pub(crate) fn watch_create(key: &[u8], watch: u64, out: &mut Vec<u8>) {
     let mut create = Vec::new();

@@ -6,6 +6,7 @@ mod grpc;
 mod hpack;
 mod keyspaces;
 mod lease;
+mod lists;
 mod load;
 mod memory;
 mod points;
@@ -33,6 +34,8 @@ enum Program {
     Keyspaces(keyspaces::Arguments),
     /// Keep-alives of many leases.
     Lease(lease::Arguments),
+    /// Lists of large objects in pages, as Kubernetes makes them.
+    Lists(lists::Arguments),
     /// Memory and disk of many keys, and how soon servers answer after a restart.
     Memory(memory::Arguments),
 }
@@ -47,6 +50,7 @@ fn main() -> Result<()> {
             Program::Watch(arguments) => watch::run(arguments).await,
             Program::Keyspaces(arguments) => keyspaces::run(arguments).await,
             Program::Lease(arguments) => lease::run(arguments).await,
+            Program::Lists(arguments) => lists::run(arguments).await,
             Program::Memory(arguments) => memory::run(arguments).await,
         }
     };
