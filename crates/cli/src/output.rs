@@ -70,16 +70,21 @@ pub fn print_rows<T: Serialize>(
     }
 }
 
+/// A name that stays text on a terminal: with a character that one would obey, it is written with escapes.
+pub fn plain(name: String) -> String {
+    // Those that turn the direction of writing, and the separators of lines.
+    let is_obeyed = |it: char| {
+        it.is_control()
+            || matches!(it, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    if name.contains(is_obeyed) { name.escape_debug().to_string() } else { name }
+}
+
 fn print_table(head: &[&str], rows: &mut dyn Iterator<Item = Vec<String>>) -> anyhow::Result<()> {
     let mut table = Table::new();
     table.load_preset(presets::NOTHING);
     table.set_content_arrangement(ContentArrangement::Disabled);
     table.set_header(head.iter().map(|name| name.to_uppercase()));
-    // Names may hold what a terminal would obey.
-    let plain = |cell: String| match cell.contains(char::is_control) {
-        true => cell.escape_debug().to_string(),
-        false => cell,
-    };
     table.add_rows(rows.map(|row| row.into_iter().map(plain)));
     let mut out = std::io::stdout().lock();
     for line in table.lines() {

@@ -1,7 +1,7 @@
 //! `onefold standby`: a second site.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Subcommand};
@@ -18,6 +18,7 @@ use crate::output::{self, Format, print_outcome};
 use crate::store_options::time;
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const OPENING_MAX: Duration = Duration::from_secs(5);
 
 /// What can be done.
 #[derive(Subcommand)]
@@ -141,7 +142,7 @@ pub async fn run(command: StandbyCommand, client: &Client, format: Format) -> an
                 "no standby {standby} is known here; see the status"
             );
             cluster.ask::<Forget>(&standby).await?;
-            current_status(&cluster).await?
+            opened(&cluster).await?
         }
     };
     print_outcome(format, &as_json(&status)?, &describe(&status).join("\n"))
@@ -152,6 +153,18 @@ async fn closed(cluster: &Cluster) -> anyhow::Result<Status> {
     loop {
         let status = current_status(cluster).await?;
         if status.following.as_ref().is_none_or(|it| it.phase != Phase::Closing) {
+            return Ok(status);
+        }
+        tokio::time::sleep(LOOK_INTERVAL).await;
+    }
+}
+
+/// Waits a little for the cluster to take writes again; another standby may still hold it up.
+async fn opened(cluster: &Cluster) -> anyhow::Result<Status> {
+    let until = Instant::now() + OPENING_MAX;
+    loop {
+        let status = current_status(cluster).await?;
+        if !status.is_halted || Instant::now() >= until {
             return Ok(status);
         }
         tokio::time::sleep(LOOK_INTERVAL).await;

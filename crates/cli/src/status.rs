@@ -1,17 +1,33 @@
 //! `onefold status`: the cluster at a glance.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use onefold_admin::doctor::judge_status;
 use onefold_admin::{ClusterStatus, NodeReport, Role, ServiceInfo, ServiceState};
 use onefold_client::Client;
+use onefold_image::Cluster;
+use onefold_image::records::{UNFINISHED, Unfinished};
+use onefold_kv::{Kv, RangeRequest};
 use onefold_types::GroupId;
+use tokio::time::timeout;
 
 use crate::copying::copying;
 use crate::output::{Format, bytes, print_json, print_rows};
 
 /// Keyspaces that a row names; further ones are only counted.
 const KEYSPACES_SHOWN_MAX: usize = 4;
+
+/// False where that cannot be found out at once.
+async fn has_unfinished_restore(client: &Client) -> bool {
+    let cluster = Cluster::new(client.any_node().clone());
+    let note = RangeRequest { serializable: true, ..RangeRequest::key(UNFINISHED) };
+    let Ok(Ok(found)) = timeout(Duration::from_secs(2), cluster.system().range(note)).await else {
+        return false;
+    };
+    let mut notes = found.kvs.iter().filter_map(|note| serde_json::from_slice(&note.value).ok());
+    notes.any(|note| matches!(note, Unfinished::Restore | Unfinished::Opening))
+}
 
 /// Runs the verb. The exit code is 0 when every node answers and every group has a leader.
 pub async fn run(client: &Client, format: Format) -> anyhow::Result<ExitCode> {
@@ -29,6 +45,11 @@ pub async fn run(client: &Client, format: Format) -> anyhow::Result<ExitCode> {
             print_services(&client.services().await.unwrap_or_default());
             if let Some(sites) = crate::standby::summary(client).await {
                 println!("{sites}");
+            }
+            if has_unfinished_restore(client).await {
+                println!(
+                    "! a restore has begun and not ended: no writes are taken; wait for it, or run it again"
+                );
             }
             for trouble in &troubles {
                 println!("! {trouble}");

@@ -70,6 +70,9 @@ pub enum At {
 pub struct Loaded {
     /// The keyspaces, with their revisions.
     pub keyspaces: BTreeMap<String, Revision>,
+    /// Of a keyspace that was asked for by a [moment](At::Moment): when it was noted to have that revision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub as_of: Option<Timestamp>,
     /// How many buckets.
     pub buckets: u64,
     /// How many files they have, with all versions.
@@ -141,7 +144,7 @@ fn refused<T>(reason: impl Into<String>) -> Result<T, ImageError> {
 }
 
 fn lacks(part: Part) -> ImageError {
-    ImageError::Refused(format!("the image lacks {part}"))
+    ImageError::Refused(format!("the backup lacks {part}"))
 }
 
 struct Restore<'a> {
@@ -197,7 +200,7 @@ impl Restore<'_> {
                 .collect(),
             buckets: buckets.len() as u64,
             files: buckets.iter().map(|bucket| bucket.files).sum(),
-            bytes: 0,
+            ..Loaded::default()
         })
     }
 
@@ -208,7 +211,8 @@ impl Restore<'_> {
         to: Option<&str>,
         at: Option<At>,
     ) -> Result<Loaded, ImageError> {
-        let (mut wanted, name) = (rewound(self.source.manifest(), from, at)?, to.unwrap_or(from));
+        let (mut wanted, as_of) = rewound(self.source.manifest(), from, at)?;
+        let name = to.unwrap_or(from);
         if let Some(by) = self.bump {
             wanted.bump(by)?;
         }
@@ -242,7 +246,7 @@ impl Restore<'_> {
         loader.apply(Step::Keys(name.to_owned(), LoadStep::Open(rand::random()))).await?;
         closed.release().await;
         let keyspaces = [(name.to_owned(), wanted.keyspace.head.revision)].into();
-        checked.map(|()| Loaded { keyspaces, ..Loaded::default() })
+        checked.map(|()| Loaded { keyspaces, as_of, ..Loaded::default() })
     }
 
     async fn files(
@@ -275,7 +279,7 @@ impl Restore<'_> {
         let files = after.manifest().bucket(&hidden).map_or(0, |it| it.files);
         if files == 0 && !folder.is_empty() {
             self.plan(&after).drop_bucket(&hidden, &mut loader).await?;
-            return refused(format!("the image has no file in {folder:?} of the bucket {from:?}"));
+            return refused(format!("the backup has no file in {folder:?} of the bucket {from:?}"));
         }
         loader.apply(Step::Files(vec![FilesStep::Reveal(hidden, name.to_owned())])).await?;
         futures::join!(before.release(), after.release());
@@ -283,23 +287,29 @@ impl Restore<'_> {
     }
 }
 
-/// A keyspace of an image as it was at some point.
-fn rewound(manifest: &Manifest, name: &str, at: Option<At>) -> Result<Wanted, ImageError> {
+/// A keyspace of an image as it was at some point, and the time of the note by which a moment was found.
+fn rewound(
+    manifest: &Manifest,
+    name: &str,
+    at: Option<At>,
+) -> Result<(Wanted, Option<Timestamp>), ImageError> {
     let keyspace = manifest.keyspace(name).ok_or_else(|| lacks(Part::Keyspace(name.to_owned())))?;
     let mut wanted = Wanted::same(keyspace);
     match at {
         Some(At::Revision(revision)) => wanted.rewind(revision)?,
         Some(At::Moment(moment)) if moment < manifest.taken => {
-            let Some((_, revision)) = keyspace.head.times.iter().rfind(|(time, _)| *time <= moment)
+            let Some((noted, revision)) =
+                keyspace.head.times.iter().rfind(|(time, _)| *time <= moment)
             else {
                 return refused(format!(
-                    "the image does not know at which revision {name:?} was then; name a revision, or use an \
-                     earlier image"
+                    "the backup does not know at which revision {name:?} was then; name a revision, or use an \
+                     earlier backup"
                 ));
             };
             wanted.rewind(*revision)?;
+            return Ok((wanted, Some(*noted)));
         }
         Some(At::Moment(_)) | None => {}
     }
-    Ok(wanted)
+    Ok((wanted, None))
 }

@@ -114,6 +114,11 @@ fn describe(Report { backup, taken, loaded }: &Report) -> String {
     for (name, revision) in &loaded.keyspaces {
         text += &format!("\nkeyspace {} is at revision {revision}", name.escape_debug());
     }
+    if let Some(noted) = loaded.as_of {
+        let noted = time(noted.get());
+        text +=
+            &format!(", as at {noted} UTC: the last time before --at that its revision was noted");
+    }
     if loaded.buckets > 0 {
         let Loaded { buckets, files, .. } = loaded;
         text += &format!("\n{files} files in {buckets} buckets, {} copied", bytes(loaded.bytes));

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::paths::{as_folder, expand, expand_all};
 use super::{Files, Native};
-use crate::output::{Format, bytes, print_json, print_rows, time};
+use crate::output::{Format, bytes, plain, print_json, print_rows, time};
 use crate::transfer::Failures;
 
 #[derive(Serialize)]
@@ -166,15 +166,15 @@ pub(super) async fn stat(files: &Native, path: &str, format: Format) -> anyhow::
     if format == Format::Json {
         return print_json(&info);
     }
-    println!("path      {path}");
+    println!("path      {}", plain(path.to_string()));
     println!("size      {} ({} bytes)", bytes(info.size), info.size);
     println!("modified  {}", time(info.modified.get()));
     println!("etag      {}", info.etag);
     if let Some(content_type) = &info.attributes.content_type {
-        println!("type      {content_type}");
+        println!("type      {}", plain(content_type.to_owned()));
     }
     for (name, value) in info.attributes.headers.iter().chain(&info.attributes.metadata) {
-        println!("{name:9} {value}");
+        println!("{}", plain(format!("{name:9} {value}")));
     }
     Ok(())
 }
@@ -210,7 +210,12 @@ async fn stat_folder(files: &Native, path: &FilePath, format: Format) -> anyhow:
     if format == Format::Json {
         return print_json(&sum);
     }
-    println!("folder    {}\nholds     {} in {} files", sum.path, bytes(sum.bytes), sum.files);
+    println!(
+        "folder    {}\nholds     {} in {} files",
+        plain(sum.path.clone()),
+        bytes(sum.bytes),
+        sum.files
+    );
     Ok(())
 }
 

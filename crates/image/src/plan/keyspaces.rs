@@ -40,8 +40,8 @@ impl Wanted {
         let oldest = head.compacted.max(Revision(1));
         if !(oldest..=head.revision).contains(&revision) {
             return Err(ImageError::Refused(format!(
-                "the image has {:?} from revision {oldest} to {}, and not {revision}; choose one of those, or \
-                 another image",
+                "the backup has {:?} from revision {oldest} to {}, and not {revision}; choose one of those, or \
+                 another backup",
                 self.from, head.revision
             )));
         }
