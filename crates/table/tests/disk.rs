@@ -172,22 +172,22 @@ fn a_truncated_or_missing_file_is_an_error_or_harmless() {
 }
 
 #[test]
-fn a_crash_leaves_what_was_synced_and_whole_batches_behind_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let table = FjallTable::open(folder.path(), TableOptions::default()).unwrap();
-    put(&table, "a", "synced");
+fn a_sync_puts_writes_into_files_and_a_tree_that_lacks_them_is_refused() {
+    let [folder, before] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    put(&open(folder.path()).unwrap(), "a", "earlier");
+    copy(folder.path(), before.path());
+    let is_stored = || {
+        // Merging may remove a file meanwhile.
+        let mut contents = files(folder.path()).into_iter().filter_map(|it| fs::read(it).ok());
+        contents.any(|bytes| bytes.windows(10).any(|it| it == b"the latest"))
+    };
+    let table = open(folder.path()).unwrap();
+    put(&table, "b", "the latest");
+    assert!(!is_stored());
     table.sync().unwrap();
-    let [early, late] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    put(&table, "b", "later");
-    copy(folder.path(), early.path());
-    table.sync().unwrap();
-    copy(folder.path(), late.path());
-    let keys = |path| read_all(&open(path).unwrap()).unwrap().len();
-    assert_eq!((keys(early.path()), keys(late.path())), (1, 2));
-
-    // The files of before, with the note of the later sync.
-    fs::copy(late.path().join("data/synced"), early.path().join("data/synced")).unwrap();
-    let error = open(early.path()).err().unwrap();
+    assert!(is_stored());
+    fs::copy(folder.path().join("data/synced"), before.path().join("data/synced")).unwrap();
+    let error = open(before.path()).err().unwrap();
     assert!(matches!(error, TableError::Corrupt { .. }), "{error}");
 }
 
