@@ -68,7 +68,8 @@ impl Default for TableOptions {
             owner: 0,
             cache_bytes: 32 << 20,
             values_bytes: 64 << 20,
-            memtable_bytes: 32 << 20,
+            // More than a group writes between two syncs, each of which flushes anyhow.
+            memtable_bytes: 48 << 20,
             open_files: 512,
         }
     }

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 /// So many tables of the uppermost level are the ordinary course of merging.
-const TABLES_FREE: usize = 10;
+const TABLES_FREE: usize = 14;
 
 /// With so many, flushes wait.
 pub(super) const RUNS_MAX: usize = 30;
@@ -19,7 +19,7 @@ const PAUSE_MICROS: u64 = 1_000;
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// How long the writer of so many bytes pauses while the uppermost level has so many tables. Two more
-/// than ordinary leave 250 MiB a second, ten more 10, eighteen more 3.
+/// than ordinary leave 250 MiB a second, ten more 10.
 pub(super) fn pause(tables: usize, bytes: usize) -> Duration {
     let surplus = tables.saturating_sub(TABLES_FREE) as u64;
     let micros = (surplus * surplus * PAUSE_MICROS).saturating_mul(bytes as u64) >> 20;

@@ -16,7 +16,7 @@ use crate::{Batch, TableError};
 /// Operations from which on a batch gets a buffer of its own, which is filled while others write and read.
 const LARGE_OPERATIONS: usize = 16 << 10;
 
-/// Buffers that may wait for their flush. Whoever would write beyond them flushes first.
+/// Full buffers' worth of bytes that may wait for their flush. Whoever would write beyond them flushes first.
 const FROZEN_MAX: usize = 2;
 
 /// Time between two looks whether merging has made room for a flush.
@@ -59,9 +59,10 @@ impl Store {
     pub(super) fn write(&self, batch: Batch) -> Result<(), TableError> {
         self.tree.guard.check()?;
         let layers = self.layers();
-        let (waiting, runs) = (layers.frozen.len(), layers.files.uppermost_runs());
+        let waiting: usize = layers.frozen.iter().map(|buffer| buffer.bytes()).sum();
+        let runs = layers.files.uppermost_runs();
         drop(layers);
-        if waiting >= FROZEN_MAX {
+        if waiting / FROZEN_MAX >= self.buffer_bytes_max {
             self.flush()?;
         }
         std::thread::sleep(pressure::pause(runs, batch.bytes()));
@@ -127,7 +128,12 @@ impl Store {
 
     /// Merges for as long as that is due.
     pub(super) fn merge(&self) -> Result<(), TableError> {
-        while !self.bell.is_closed() && self.tree.merge()? {
+        while !self.bell.is_closed() {
+            // Whoever lets go of files last removes them, which must not be under the tree's lock.
+            let _merged = self.tree.lsm.current_version();
+            if !self.tree.merge()? {
+                break;
+            }
             self.take_up_merged()?;
         }
         Ok(())

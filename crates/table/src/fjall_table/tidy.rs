@@ -15,6 +15,7 @@ use lsm_tree::{AbstractTree, AnyTree};
 use rustix::fs::statvfs;
 
 use super::store::Store;
+use super::tree::FILE_BYTES;
 use crate::Batch;
 
 /// Time between two looks.
@@ -24,11 +25,11 @@ const REST_BYTES: u64 = 1 << 20;
 /// Deletions that are worth a merge, and the part of all records that they have to be, as a divisor.
 const DELETIONS_MIN: u64 = 10_000;
 const DELETIONS_DIVISOR: u64 = 8;
-/// Files of keys and files of large values, of 64 MB each at most, beyond which merging everything would
+/// Files of keys and files of large values beyond which merging everything would
 /// keep ordinary merges waiting for too long. At most a quarter of the values' files is written anew.
-const TABLES_MAX: usize = 16;
+const TABLES_MAX: usize = 32;
 const VALUES_MAX: usize = 512;
-const KEYS_BYTES_MAX: u64 = TABLES_MAX as u64 * (64 << 20);
+const KEYS_BYTES_MAX: u64 = TABLES_MAX as u64 * FILE_BYTES;
 /// The part of a table's space that a merge has to give back for another one to follow, as a divisor. The
 /// first one only finds out which values nobody needs.
 const GAIN_DIVISOR: u64 = 16;

@@ -29,8 +29,10 @@ pub(super) const KEYSPACE: &str = "table";
 pub(super) const SEQUENCE_KEY: &[u8] = b"\0sequence";
 /// What stands in front of each key of the caller.
 pub(super) const DATA_PREFIX: &[u8] = b"\x01";
-/// Bytes of the files that merging everything makes.
-const FILE_BYTES: u64 = 64_000_000;
+/// Bytes of the files that merging makes. Nobody reads while the last one of a merge is synced.
+pub(super) const FILE_BYTES: u64 = 32 << 20;
+/// Flushes that are merged together: each merge writes the level below them anew.
+const FLUSHES_MERGED: u8 = 8;
 
 /// The tree. The folder stays locked for as long as anybody reads from it.
 pub(super) struct Tree {
@@ -133,7 +135,9 @@ impl Tree {
 
     /// Takes the step of merging that is most due. False if the files are the same afterwards.
     pub(super) fn merge(&self) -> Result<bool, TableError> {
-        let (before, strategy) = (self.visible.get(), Arc::new(Leveled::default()));
+        let strategy =
+            Leveled::default().with_table_target_size(FILE_BYTES).with_l0_threshold(FLUSHES_MERGED);
+        let (before, strategy) = (self.visible.get(), Arc::new(strategy));
         self.guard.run_write(|| Ok(self.lsm.compact(strategy, self.oldest_read())?))?;
         Ok(self.visible.get() != before)
     }
