@@ -31,10 +31,11 @@ impl Connection {
         let Some(stream) = self.streams.get_mut(&id) else { return false };
         assert!(stream.unsent.is_empty(), "one part of a body waits at a time");
         stream.unsent = bytes;
-        (self.turns.is_empty() || stream.unsent.is_empty()) && self.take_turn(id) || {
-            self.streams.entry(id).and_modify(|stream| stream.line_up(id, &mut self.turns));
-            false
+        if stream.unsent.is_empty() || (self.turns.is_empty() && self.take_turn(id)) {
+            return true;
         }
+        self.streams.entry(id).and_modify(|stream| stream.line_up(id, &mut self.turns));
+        false
     }
 
     /// Ends an answer behind its body, with trailers that may be none.

@@ -10,11 +10,13 @@ use axum::http::{Extensions, Uri};
 use bytes::{BufMut, Bytes};
 use futures::future::BoxFuture;
 use onefold_http2::{Field, Head};
+use onefold_kv::KvError;
 use prost::Message;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Status};
 
 use super::{Visit, call};
+use crate::errors::{request_too_large, status};
 use crate::gateway::{Gateway, Reply};
 use crate::metrics::Call;
 use crate::proto::etcdserverpb::kv_server::Kv;
@@ -112,7 +114,7 @@ impl Method {
             let (message, bytes_max) =
                 (body.split_off(PREFIX_BYTES), gateway.options.message_bytes_max());
             if message.len() > bytes_max {
-                return Err(crate::errors::request_too_large());
+                return Err(request_too_large());
             }
             let metadata = MetadataMap::from_headers(metadata);
             self.1(gateway, Request::from_parts(metadata, extensions, message)).await
@@ -139,11 +141,10 @@ fn coded<'a, Q: Message + Default + 'a, A: Message + 'a>(
         let answer =
             handler(Request::from_parts(metadata, extensions, message)).await?.into_inner();
         let length = answer.encoded_len();
+        let prefix = u32::try_from(length).map_err(|_| status(KvError::AnswerTooLarge))?;
         let mut body = Vec::with_capacity(PREFIX_BYTES + length);
         body.put_u8(0);
-        body.put_u32(
-            u32::try_from(length).expect("the store's answers are far shorter than 4 GiB"),
-        );
+        body.put_u32(prefix);
         answer.encode(&mut body).expect("a vector has room");
         Ok(body.into())
     })
