@@ -136,9 +136,14 @@ impl Raft {
             return self.reject_append(from, prev_index, prev_term);
         }
         let matched = entries.last().map_or(prev_index, |entry| entry.index);
+        // Entries were acknowledged when they came. If that was lost, the leader asks again after its next
+        // heartbeat, and then the commit index is no news.
+        let only_commits = entries.is_empty() && self.commit < matched && matched <= leader_commit;
         self.append_to_follower(entries);
         self.advance_commit_to(leader_commit.min(matched));
-        self.send_when_durable(from, Body::AppendAccepted { matched });
+        if !only_commits {
+            self.send_when_durable(from, Body::AppendAccepted { matched });
+        }
     }
 
     /// §5.3: entries that conflict give way to the leader's; equal ones stay, because the append
