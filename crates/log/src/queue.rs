@@ -32,6 +32,10 @@ pub(crate) struct Queue {
 struct State {
     waiting: VecDeque<Pending>,
     bytes: u64,
+    /// Whether the log's thread waits for work, and how many appenders wait for space. A notification is a call of
+    /// the system even if nobody waits.
+    is_idle: bool,
+    blocked: usize,
     is_closed: bool,
     poison: Option<LogError>,
 }
@@ -61,13 +65,17 @@ impl Queue {
             if fits && state.waiting.len() < APPENDS_MAX {
                 break;
             }
+            state.blocked += 1;
             state = self.has_space.wait(state).unwrap_or_else(PoisonError::into_inner);
+            state.blocked -= 1;
         }
         state.bytes += pending.bytes;
         state.waiting.push_back(pending);
-        // Not under the lock, which the log's thread would wait for at once.
-        drop(state);
-        self.has_work.notify_one();
+        if std::mem::take(&mut state.is_idle) {
+            // Not under the lock, which the log's thread would wait for at once.
+            drop(state);
+            self.has_work.notify_one();
+        }
         Ok(())
     }
 
@@ -76,7 +84,10 @@ impl Queue {
     pub(crate) fn take(&self, patience: Option<Duration>) -> Option<Vec<Pending>> {
         let mut state = self.lock();
         if patience != Some(Duration::ZERO) {
-            let idle = |state: &mut State| state.waiting.is_empty() && !state.is_closed;
+            let idle = |state: &mut State| {
+                state.is_idle = state.waiting.is_empty() && !state.is_closed;
+                state.is_idle
+            };
             state = match patience {
                 None => {
                     self.has_work.wait_while(state, idle).unwrap_or_else(PoisonError::into_inner)
@@ -100,7 +111,9 @@ impl Queue {
             taken.extend(state.waiting.pop_front());
         }
         state.bytes -= bytes;
-        self.has_space.notify_all();
+        if state.blocked > 0 {
+            self.has_space.notify_all();
+        }
         Some(taken)
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,8 +14,8 @@ use crate::complaints::SharedComplaints;
 use crate::frame::{DecodeError, Frame, HEADER_BYTES, Header, Kind};
 use crate::link::Context;
 use crate::wire::{
-    Activity, End, FrameReader, OutQueue, Outgoing, ReadHalf, WeakOutQueue, WriteHalf, lock,
-    out_queue, watch_silence, write_frames,
+    Activity, End, FrameReader, OutQueue, Outgoing, Outlet, ReadHalf, WeakOutQueue, lock,
+    out_queue, watch_silence,
 };
 use crate::{
     CallError, Class, Identity, Limits, MethodId, NodeTraffic, RemoteError, TransportStatus,
@@ -28,6 +28,8 @@ pub(crate) struct Connection {
     pub(crate) identity: Identity,
     pub(crate) opened_at: Instant,
     queue: OutQueue,
+    /// The task's, so that the socket closes with it.
+    outlet: Weak<Outlet>,
     slots: Semaphore,
     next_request: AtomicU64,
     shared: Arc<Shared>,
@@ -91,7 +93,7 @@ pub(crate) struct Established {
     pub(crate) class: Class,
     pub(crate) identity: Identity,
     pub(crate) reader: FrameReader<ReadHalf>,
-    pub(crate) writer: WriteHalf,
+    pub(crate) outlet: Arc<Outlet>,
     pub(crate) activity: Arc<Activity>,
     pub(crate) traffic: Option<Arc<NodeTraffic>>,
 }
@@ -116,6 +118,7 @@ impl Connection {
             slots: Semaphore::new(socket.class.calls_in_flight_max()),
             next_request: AtomicU64::new(1),
             shared: Arc::clone(&shared),
+            outlet: Arc::downgrade(&socket.outlet),
             queue,
         };
         let signs = connection.queue.downgrade();
@@ -132,6 +135,14 @@ impl Connection {
     pub(crate) fn push_one_way(&self, outgoing: Outgoing) -> bool {
         self.shared.used.fetch_add(1, Ordering::Relaxed);
         self.queue.push(outgoing)
+    }
+
+    /// The same, but the caller's thread writes it if the socket takes it now. It may overtake what is queued.
+    pub(crate) fn write_one_way(&self, outgoing: Outgoing) -> bool {
+        let Some(outlet) = self.outlet.upgrade() else { return false };
+        self.shared.used.fetch_add(1, Ordering::Relaxed);
+        let left = outlet.write_now(outgoing, |outgoing| self.shared.count(outgoing));
+        left.is_none_or(|outgoing| self.queue.push(outgoing))
     }
 
     /// Makes a call and waits for its answer. Dropping the future cancels it.
@@ -246,10 +257,16 @@ impl Shared {
     /// Whether a queued frame is still to be written. Counts it then.
     fn wanted(&self, outgoing: &Outgoing) -> bool {
         let is_wanted = outgoing.starts_call.is_none_or(|id| self.starts(id));
-        if let Some(traffic) = self.traffic.as_ref().filter(|_| is_wanted) {
-            traffic.sent_bytes.add(outgoing.frame.len() as u64);
+        if is_wanted {
+            self.count(outgoing);
         }
         is_wanted
+    }
+
+    fn count(&self, outgoing: &Outgoing) {
+        if let Some(traffic) = &self.traffic {
+            traffic.sent_bytes.add(outgoing.frame.len() as u64);
+        }
     }
 
     /// Notes the start of a call, unless nobody waits for it any more.
@@ -316,9 +333,7 @@ async fn drive(
     let mut unused = UnusedWatch::new(&shared, &limits);
     let end = tokio::select! {
         end = read_answers(&mut socket.reader, &shared, &signs) => end,
-        end = write_frames(&mut socket.writer, &mut queue, &socket.activity, &status, |outgoing| {
-            shared.wanted(outgoing)
-        }) => end,
+        end = socket.outlet.write_frames(&mut queue, |outgoing| shared.wanted(outgoing)) => end,
         end = watch_silence(&socket.activity, &limits, |tick| {
             if !tick.received || !tick.sent {
                 ping(&shared, &signs);

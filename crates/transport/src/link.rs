@@ -18,10 +18,14 @@ use crate::frame::{
 };
 use crate::hello::{self, HELLO_BYTES_MAX, Hello, Refusal};
 use crate::peers::Routes;
-use crate::wire::{Activity, End, FrameReader, Outgoing, lock};
+use crate::wire::{Activity, End, FrameReader, Outgoing, Outlet, lock};
 use crate::{
     CallError, Class, IdentityCell, Limits, MethodId, NodeTraffic, TransportStatus, Visitor,
 };
+
+/// Most bytes of a message of consensus that its sender writes itself. That spares waking a thread, which costs
+/// more than such a write.
+const WRITTEN_AT_ONCE_BYTES_MAX: usize = 8 << 10;
 
 /// What all links of a process share.
 pub(crate) struct Context {
@@ -189,6 +193,7 @@ impl Link {
         self.refresh(&mut state);
         let backing_off = state.error_while_backing_off().is_some();
         match &mut state.phase {
+            Phase::Open(open) if self.may_write_at_once(length) => open.write_one_way(outgoing),
             Phase::Open(open) => open.push_one_way(outgoing),
             Phase::Connecting { backlog, .. } => {
                 backlog.push(outgoing);
@@ -200,6 +205,14 @@ impl Link {
                 true
             }
         }
+    }
+
+    /// For a message that holds its permit: one that would overtake another may not.
+    fn may_write_at_once(&self, length: usize) -> bool {
+        let permits = self.one_way_messages.available_permits();
+        self.class == Class::Consensus
+            && length <= WRITTEN_AT_ONCE_BYTES_MAX
+            && permits + 1 == self.context.limits.one_way_messages_max
     }
 
     /// Lets go of a connection that ended or that carries an old identity.
@@ -325,7 +338,8 @@ impl Link {
         let activity = Arc::new(Activity::default());
         let status = Arc::clone(&self.context.status);
         let (reader, mut writer) = tokio::io::split(stream);
-        let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX, Arc::clone(&activity), status);
+        let mut reader =
+            FrameReader::new(reader, HELLO_BYTES_MAX, Arc::clone(&activity), Arc::clone(&status));
         writer.write_all(&hello_frame(Kind::Hello, &hello).prefix).await?;
         writer.flush().await?;
 
@@ -334,8 +348,9 @@ impl Link {
             .map_err(ConnectError::Refused)?;
         reader.set_payload_max(PAYLOAD_BYTES_MAX);
         let (address, traffic) = (self.address.clone(), self.traffic.clone());
-        let class = self.class;
-        Ok(Established { address, peer, class, identity, reader, writer, activity, traffic })
+        let (class, outlet) =
+            (self.class, Arc::new(Outlet::new(writer, Arc::clone(&activity), status)));
+        Ok(Established { address, peer, class, identity, reader, outlet, activity, traffic })
     }
 }
 

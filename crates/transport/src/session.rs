@@ -17,8 +17,8 @@ use crate::registry::Registered;
 use crate::router::CallHandler;
 use crate::server::Shared;
 use crate::wire::{
-    Activity, End, FrameReader, OutQueue, Outgoing, ReadHalf, Share, Tally, WriteHalf, lock,
-    out_queue, watch_silence, write_frames,
+    Activity, End, FrameReader, OutQueue, Outgoing, Outlet, ReadHalf, Share, Tally, WriteHalf,
+    lock, out_queue, watch_silence,
 };
 use crate::{Caller, HeldCall, NodeTraffic, RemoteCode, RemoteError, TransportStatus, Visitor};
 
@@ -36,7 +36,7 @@ pub(crate) struct Accepted {
 
 /// Serves the connection until it ends; then drops the handlers that still run.
 pub(crate) async fn serve(accepted: Accepted, server: &Shared) -> End {
-    let Accepted { address, hello, visitor, reader, mut writer, activity, registered } = accepted;
+    let Accepted { address, hello, visitor, reader, writer, activity, registered } = accepted;
     let status = &server.status;
     let is_small = visitor.as_ref().is_some_and(|visitor| visitor.role().is_none());
     let queued_bytes_max =
@@ -64,9 +64,10 @@ pub(crate) async fn serve(accepted: Accepted, server: &Shared) -> End {
         registered.attach(session.queue.downgrade());
     }
     let hello = session.hello.clone();
+    let outlet = Outlet::new(writer, Arc::clone(&activity), Arc::clone(status));
     tokio::select! {
         end = session.read_requests() => end,
-        end = write_frames(&mut writer, &mut receiver, &activity, status, count_sent) => end,
+        end = outlet.write_frames(&mut receiver, count_sent) => end,
         end = watch_silence(&activity, &server.limits, |_| Ok(())) => end,
         end = until_refused(server, &hello) => end,
     }

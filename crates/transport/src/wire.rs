@@ -14,7 +14,7 @@ use crate::frame::DecodeError;
 
 pub(crate) use reader::FrameReader;
 pub(crate) use silence::{Activity, watch_silence};
-pub(crate) use writer::{OutQueue, Outgoing, Share, Tally, WeakOutQueue, out_queue, write_frames};
+pub(crate) use writer::{OutQueue, Outgoing, Outlet, Share, Tally, WeakOutQueue, out_queue};
 
 pub(crate) type ReadHalf = tokio::io::ReadHalf<onefold_tls::Stream>;
 pub(crate) type WriteHalf = tokio::io::WriteHalf<onefold_tls::Stream>;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::{Buf, Bytes};
-use futures::poll;
+use futures::{FutureExt, poll};
 use tokio::io::AsyncWriteExt;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::{Activity, End, WriteHalf};
-use crate::frame::Frame;
+use crate::frame::{Frame, Header, Kind};
 use crate::{Counter, TransportStatus};
 
 /// Most frames that leave in one vectored write: two slices each, far below the system's IOV_MAX.
@@ -155,33 +155,72 @@ impl Drop for Share {
     }
 }
 
-/// Writes what is queued until the queue has no more senders. `wanted` may drop a frame at the last
-/// moment.
-pub(crate) async fn write_frames(
-    stream: &mut WriteHalf,
-    queue: &mut mpsc::UnboundedReceiver<Outgoing>,
-    activity: &Activity,
-    status: &TransportStatus,
-    wanted: impl Fn(&Outgoing) -> bool,
-) -> End {
-    let mut batch = Batch::default();
-    while let Some(first) = queue.recv().await {
-        let mut next = Some(first);
-        while let Some(outgoing) = next {
-            if wanted(&outgoing) {
-                batch.add(outgoing);
-            }
-            next = if batch.is_full() { None } else { queue.try_recv().ok() };
-        }
-        if let Err(end) = batch.write(stream, activity).await {
-            return end;
-        }
-        status.frames_sent_total.add(batch.frames as u64);
-        status.bytes_sent_total.add(batch.bytes as u64);
-        activity.sent(batch.frames);
-        batch.clear();
+/// The sending half of a socket. The connection's task writes to it, and whoever cannot wait for that task.
+pub(crate) struct Outlet {
+    socket: Mutex<(WriteHalf, Batch)>,
+    activity: Arc<Activity>,
+    status: Arc<TransportStatus>,
+}
+
+impl Outlet {
+    pub(crate) fn new(
+        stream: WriteHalf,
+        activity: Arc<Activity>,
+        status: Arc<TransportStatus>,
+    ) -> Self {
+        Self { socket: Mutex::new((stream, Batch::default())), activity, status }
     }
-    End::Released
+
+    /// Writes what is queued until the queue has no more senders. `wanted` may drop a frame at the last
+    /// moment.
+    pub(crate) async fn write_frames(
+        &self,
+        queue: &mut mpsc::UnboundedReceiver<Outgoing>,
+        wanted: impl Fn(&Outgoing) -> bool,
+    ) -> End {
+        while let Some(first) = queue.recv().await {
+            let (stream, batch) = &mut *self.socket.lock().await;
+            let mut next = Some(first);
+            while let Some(outgoing) = next {
+                if wanted(&outgoing) {
+                    batch.add(outgoing);
+                }
+                next = if batch.is_full() { None } else { queue.try_recv().ok() };
+            }
+            if let Err(end) = self.write(stream, batch).await {
+                return end;
+            }
+        }
+        End::Released
+    }
+
+    /// Writes a frame on the caller's thread, ahead of the queue, and never waits. Answers what must be queued
+    /// then: the frame itself if the socket is in use, or one that has the task write what the socket did not take.
+    pub(crate) fn write_now(
+        &self,
+        outgoing: Outgoing,
+        count: impl FnOnce(&Outgoing),
+    ) -> Option<Outgoing> {
+        let Ok(mut socket) = self.socket.try_lock() else { return Some(outgoing) };
+        let (stream, batch) = &mut *socket;
+        count(&outgoing);
+        batch.add(outgoing);
+        match self.write(stream, batch).now_or_never() {
+            Some(Ok(())) => None,
+            // After an error the task meets it, too.
+            _ => Some(Outgoing::control(Frame::bare(Header::new(Kind::Ping)))),
+        }
+    }
+
+    /// Dropping the future leaves the rest in the batch.
+    async fn write(&self, stream: &mut WriteHalf, batch: &mut Batch) -> Result<(), End> {
+        batch.write(stream, &self.activity).await?;
+        self.status.frames_sent_total.add(batch.frames as u64);
+        self.status.bytes_sent_total.add(batch.bytes as u64);
+        self.activity.sent(batch.frames);
+        batch.clear();
+        Ok(())
+    }
 }
 
 /// A write that ends after it had to wait shows that the other side takes bytes.

@@ -41,6 +41,27 @@ async fn messages_arrive_in_order_from_the_first_one_on() {
 }
 
 #[tokio::test]
+async fn a_message_that_its_sender_wrote_only_in_part_arrives_whole() {
+    let (router, mut notes) = note_router();
+    let server = Running::start(node(NODE_2), router).await;
+    let peers = peers_of_node_1(server.address);
+    assert!(peers.send(NODE_2, NOTE, Bytes::new()));
+    soon("the first message", notes.recv()).await;
+    // No task runs meanwhile, so the socket fills up.
+    let frames_sent = || peers.status().frames_sent_total.get();
+    let payload = |number: u64| Bytes::from(number.to_le_bytes().repeat(999));
+    let (before, mut sent) = (frames_sent(), 0);
+    while frames_sent() - before == sent {
+        assert!(peers.send(NODE_2, NOTE, payload(sent)));
+        sent += 1;
+    }
+    assert!(sent > 1, "the sender writes by itself");
+    for number in 0..sent {
+        assert_eq!(soon("a message", notes.recv()).await, Some((NODE_1, payload(number))));
+    }
+}
+
+#[tokio::test]
 async fn a_peer_without_address_or_that_is_down_costs_nothing() {
     let free = std::net::TcpListener::bind("127.0.0.1:0").expect("a loopback port");
     let address = free.local_addr().expect("it is bound");
