@@ -143,6 +143,19 @@ impl Writes {
         })
     }
 
+    /// Places of a section in order. Most are told apart by the first bytes of their keys, without a look at those.
+    fn sorted(&self, prefix: &[u8], places: &[u32]) -> Run {
+        let entry = |&place: &u32| {
+            let (key, mut first) = (&self.key(place)[prefix.len()..], [0; 16]);
+            let length = key.len().min(first.len());
+            first[..length].copy_from_slice(&key[..length]);
+            (u128::from_be_bytes(first), key, place)
+        };
+        let mut entries: Vec<_> = places.iter().map(entry).collect();
+        entries.sort_unstable();
+        entries.into_iter().map(|(.., place)| place).collect()
+    }
+
     /// The part of a run whose keys lie in a range.
     fn part(&self, run: &Run, range: &KeyRange) -> Range<usize> {
         let before = |key: &[u8]| run.partition_point(|&place| self.key(place) < key);
@@ -193,6 +206,18 @@ impl Buffer {
         writes.value(*found?.1, count)
     }
 
+    /// Puts all keys in order at once, which is cheaper than the steps of a scan. For a buffer that nobody
+    /// writes to any more.
+    pub(super) fn sort_all(&self) {
+        let writes = self.writes.read();
+        for (prefix, Section { places, runs }) in &writes.sections {
+            let mut runs = runs.lock();
+            if runs.first().is_none_or(|first| 2 * first.len() < places.len()) {
+                *runs = vec![writes.sorted(prefix, places)];
+            }
+        }
+    }
+
     /// What the first `count` writes did within a range; nothing if the range has none of the keys.
     pub(super) fn scan(
         self: &Arc<Self>,
@@ -229,10 +254,8 @@ impl Buffer {
 fn sort(prefix: &[u8], runs: &mut Vec<Run>, writes: &mut RwLockReadGuard<'_, Writes>) {
     let sorted = runs.iter().map(|run| run.len()).sum();
     for first in (sorted..writes.sections[prefix].places.len()).step_by(STEP_KEYS) {
-        let places = writes.sections[prefix].places[first..].iter().take(STEP_KEYS);
-        let mut fresh: Vec<_> = places.map(|&it| (&writes.key(it)[prefix.len()..], it)).collect();
-        fresh.sort_unstable();
-        let mut run: Run = fresh.into_iter().map(|(_, place)| place).collect();
+        let places = &writes.sections[prefix].places[first..];
+        let mut run = writes.sorted(prefix, &places[..places.len().min(STEP_KEYS)]);
         while let Some(before) = runs.pop_if(|before| before.len() <= 2 * run.len()) {
             run = merge(&before, &run, writes);
         }
@@ -325,6 +348,9 @@ mod tests {
             }
             buffer.write(batch.under(prefix));
             states.push((buffer.count(), model.clone()));
+            if round % 20 == 0 {
+                buffer.sort_all();
+            }
             let (count, state) = &states[draw(round + 1) as usize];
             let range = KeyRange::until(key(draw(9000))).rest_after(key(draw(3000)));
             let within = state.iter().filter(|(key, _)| range.contains(key));

@@ -47,6 +47,7 @@ impl Layers {
 
     /// All that the frozen buffers change, in the order of the keys.
     pub(super) fn frozen_changes(&self) -> impl Iterator<Item = Result<Change, TableError>> {
+        self.frozen.iter().for_each(|buffer| buffer.sort_all());
         let frozen = self.frozen.iter().map(|buffer| (buffer, ALL));
         layered(Box::new(iter::empty()), frozen, &KeyRange::all(), Order::Ascending)
     }

@@ -14,7 +14,7 @@ use crate::TableError;
 /// What an entry costs beside its key and value.
 const ENTRY_BYTES: usize = 160;
 /// Longer values are not kept: reading them costs more than finding them.
-const VALUE_BYTES_MAX: usize = 4 << 10;
+const VALUE_BYTES_MAX: usize = 32 << 10;
 /// Bytes of an entry as it is expected; only how much is laid out at the start depends on it.
 const ENTRY_BYTES_EXPECTED: u64 = 512;
 
