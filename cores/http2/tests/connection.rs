@@ -203,6 +203,23 @@ fn requests_that_cross_the_farewell_are_served() {
     assert!(client.0.is_over());
 }
 
+#[test]
+fn the_rest_of_an_answered_body_of_known_length_is_taken_and_dropped() {
+    let mut client = Client::new();
+    let length = [&[0x0f, 0x0d, 6][..], b"200000"].concat();
+    assert_eq!(client.send(HEADERS, WHOLE, 1, &[POST, &length].concat()).unwrap(), "request 1");
+    assert_eq!(client.send(DATA, 0, 1, &[0; 10_000]).unwrap(), "10000 bytes of 1");
+    client.0.send_head(StreamId(1), &Block::new(Some("404"), []), true);
+    client.0.release(StreamId(1), 10_000);
+    for part in 2..=20 {
+        let flags = if part == 20 { END } else { 0 };
+        assert_eq!(client.send(DATA, flags, 1, &[0; 10_000]).unwrap(), "");
+    }
+    assert!(client.read().iter().all(|frame| [HEADERS, WINDOW_UPDATE].contains(&frame.0)));
+    client.send(DATA, 0, 1, &[0]).unwrap();
+    assert_eq!(client.read().pop(), Some(reset(1, Reason::StreamClosed)));
+}
+
 fn frame() -> impl Strategy<Value = Frame> {
     let id = || (0..8_u32).prop_map(|it| 2 * it + 1);
     let noise = || prop::collection::vec(any::<u8>(), 0..12);

@@ -95,6 +95,8 @@ struct Stream {
     is_request_whole: bool,
     /// Bytes of the body that are still to come, if the request said how many it has.
     expected: Option<u64>,
+    /// The answer is whole, and the rest of the body is dropped as it comes.
+    is_answered: bool,
     /// Bytes that the client takes.
     window: i64,
     unsent: Bytes,
@@ -186,13 +188,31 @@ impl Connection {
 
     /// So many bytes of a request's body were taken: the client may send as many more.
     pub fn release(&mut self, id: StreamId, bytes: usize) {
-        let Some(stream) = self.streams.get_mut(&id) else { return };
+        if self.streams.get(&id).is_some_and(|stream| !stream.is_answered) {
+            self.make_room(id, bytes);
+        }
+    }
+
+    fn make_room(&mut self, id: StreamId, bytes: usize) {
+        let stream = self.streams.get_mut(&id).expect("who holds bytes is open");
         if stream.is_request_whole {
             stream.inflow.held -= bytes;
         } else {
             stream.inflow.release(bytes, self.limits.stream_window_bytes, id, &mut self.output);
         }
         self.release_of_connection(bytes);
+    }
+
+    /// Drops what has come of an answered request, and forgets it at its end.
+    fn drain(&mut self, id: StreamId) {
+        let stream = self.streams.get_mut(&id).expect("who is answered is open");
+        stream.is_answered = true;
+        let held = stream.inflow.held;
+        if stream.is_request_whole {
+            self.forget(id);
+        } else {
+            self.make_room(id, held);
+        }
     }
 
     fn release_of_connection(&mut self, bytes: usize) {

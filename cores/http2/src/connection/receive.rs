@@ -116,6 +116,10 @@ impl Connection {
         if !stream.take_body(bytes.len(), is_end) {
             return self.refuse(id, Reason::Protocol);
         }
+        if stream.is_answered {
+            self.drain(id);
+            return Ok(None);
+        }
         if length > bytes.len() {
             self.release(id, length - bytes.len());
         }
@@ -170,6 +174,7 @@ impl Connection {
             inflow: Inflow::default(),
             is_request_whole: is_end,
             expected: None,
+            is_answered: false,
             window: self.stream_window,
             unsent: Bytes::new(),
             trailers: None,
@@ -202,6 +207,10 @@ impl Connection {
         }
         if !is_well || !stream.take_body(0, true) {
             return self.refuse(id, Reason::Protocol);
+        }
+        if stream.is_answered {
+            self.drain(id);
+            return Ok(None);
         }
         Ok(Some(Event::Data { stream: id, bytes: &[], is_end: true }))
     }

@@ -15,10 +15,14 @@ use crate::{Block, Reason, StreamId};
 /// a small one by no more than this.
 const BODIES_BYTES_MAX: usize = 256 << 10;
 
+/// Bytes of an answered request's body that are still taken. A reset would be enough by the RFC, but curl before
+/// version 8 then drops the answer, which says why the body is not wanted.
+const DRAINED_BYTES_MAX: u64 = 64 << 20;
+
 impl Connection {
     /// Begins an answer; with `is_end` that is all of it.
     pub fn send_head(&mut self, id: StreamId, head: &Block, is_end: bool) {
-        if self.streams.contains_key(&id) {
+        if self.streams.get(&id).is_some_and(|stream| !stream.is_answered) {
             self.send_block(id, head, is_end);
         }
     }
@@ -28,7 +32,9 @@ impl Connection {
     /// # Panics
     /// When the part before is not in the output yet.
     pub fn send_data(&mut self, id: StreamId, bytes: Bytes) -> bool {
-        let Some(stream) = self.streams.get_mut(&id) else { return false };
+        let Some(stream) = self.streams.get_mut(&id).filter(|it| !it.is_answered) else {
+            return false;
+        };
         assert!(stream.unsent.is_empty(), "one part of a body waits at a time");
         stream.unsent = bytes;
         if stream.unsent.is_empty() || (self.turns.is_empty() && self.take_turn(id)) {
@@ -40,7 +46,7 @@ impl Connection {
 
     /// Ends an answer behind its body, with trailers that may be none.
     pub fn end(&mut self, id: StreamId, trailers: &Block) {
-        match self.streams.get_mut(&id) {
+        match self.streams.get_mut(&id).filter(|stream| !stream.is_answered) {
             Some(stream) if stream.unsent.is_empty() => self.send_block(id, trailers, true),
             Some(stream) => stream.trailers = Some(trailers.clone()),
             None => {}
@@ -105,8 +111,10 @@ impl Connection {
         if !is_end {
             return;
         }
-        if self.streams[&id].is_request_whole {
-            self.forget(id);
+        let stream = &self.streams[&id];
+        if stream.is_request_whole || stream.expected.is_some_and(|left| left <= DRAINED_BYTES_MAX)
+        {
+            self.drain(id);
         } else {
             // The rest of the request is of no use.
             self.reset(id, Reason::NoError);
