@@ -27,6 +27,7 @@
 mod admission;
 mod choice;
 mod cluster;
+mod codec;
 mod concurrency;
 mod control;
 mod convert;

@@ -1,6 +1,7 @@
 //! What a key-value store can be asked, what it answers, and the traits that hide where it runs.
 
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use async_trait::async_trait;
 use onefold_types::Revision;
@@ -115,6 +116,16 @@ pub trait Watcher: Send {
     /// When the store cannot be read. The watch can be resumed with a new watcher from
     /// [`next_revision`](Self::next_revision).
     async fn next(&mut self) -> Result<WatchBatch, KvError>;
+
+    /// The same as [`next`](Self::next) without a future, for who follows thousands of watchers. `None` when the
+    /// answer takes more than a look into memory: ask `next` then.
+    fn poll_at_hand(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<WatchBatch, KvError>>> {
+        let _ = context;
+        Poll::Ready(None)
+    }
 
     /// Every wanted event before this revision was given by [`next`](Self::next).
     ///

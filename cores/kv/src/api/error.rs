@@ -139,8 +139,8 @@ pub enum KvError {
     },
     /// The keyspace is being filled. It answers when that is done.
     #[error(
-        "an import into this keyspace has begun and not ended; repeat the same import to finish it, \
-         or give it up with `onefold kv import-etcd --abort`"
+        "an import or a restore into this keyspace has begun and not ended; repeat it to finish it, \
+         or give an import up with `onefold kv import-etcd --abort`"
     )]
     Importing,
     /// A step of an import does not fit the keyspace, or the steps before.

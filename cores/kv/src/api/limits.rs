@@ -2,6 +2,8 @@
 
 use core::time::Duration;
 
+use onefold_types::Revision;
+
 use onefold_types::limits::COMMAND_BYTES_MAX;
 
 /// Most bytes in a request of an etcd client, unless its node is told otherwise (etcd's
@@ -56,3 +58,6 @@ pub const AUTH_RECORDS_MAX: usize = 10_000;
 
 /// Most bytes of a user with the names of its roles, and of a role with its permissions.
 pub const AUTH_RECORD_BYTES_MAX: usize = 1 << 20;
+
+/// The largest revision that an import or a restore may end at: room for as many to come.
+pub const LOADED_REVISION_MAX: Revision = Revision(i64::MAX.cast_unsigned() / 2);

@@ -18,14 +18,12 @@ use super::state::State;
 use super::stored::{Logged, StoredLease, Superseded, Version};
 use super::usage::{Usage, growth_of_put};
 use super::{check, lease, stored, versions};
+use crate::limits::LOADED_REVISION_MAX;
 use crate::limits::{LEASE_TTL_SECONDS_MAX, LEASE_TTL_SECONDS_MIN};
 use crate::{
     Event, EventKind, ImportBegin, ImportId, ImportProgress, ImportRecord, KeyValue, KvError,
     LeaseId, PutRequest,
 };
-
-/// The largest revision that an import may end at: room for as many to come.
-const REVISION_MAX: Revision = Revision(i64::MAX.cast_unsigned() / 2);
 
 /// Names the adding of revisions to a store; no file has this digest.
 const GOES_ON: ImportId = [0; 32];
@@ -60,7 +58,7 @@ impl Import {
     pub(crate) fn new(begin: ImportBegin) -> Result<Self, StoreError> {
         let is_sound = State::default().revision <= begin.revision
             && begin.compacted <= begin.revision
-            && begin.revision <= REVISION_MAX;
+            && begin.revision <= LOADED_REVISION_MAX;
         if !is_sound {
             return Err(refused("its revisions are no revisions of a store; use another copy"));
         }
@@ -141,7 +139,8 @@ impl Import {
 
     /// One that adds revisions to a store.
     pub(crate) fn going_on(state: &State) -> Self {
-        let begin = ImportBegin { id: GOES_ON, revision: REVISION_MAX, compacted: state.compacted };
+        let begin =
+            ImportBegin { id: GOES_ON, revision: LOADED_REVISION_MAX, compacted: state.compacted };
         let (progress, last) = (ImportProgress::default(), (state.revision, u32::MAX));
         Self { begin, progress, last, is_aborted: false }
     }

@@ -11,6 +11,7 @@ use core::task::Waker;
 
 use bytes::Bytes;
 use onefold_types::Revision;
+use slab::Slab;
 
 use crate::store::{RevisionEvents, history};
 use crate::{Event, KeySpan};
@@ -43,17 +44,19 @@ pub struct Hub {
     ring_bytes: usize,
     /// The bound, if it is not [`RING_REVISIONS_MAX`].
     ring_revisions_max: Option<usize>,
-    seats: BTreeMap<u64, Entry>,
-    seats_given: u64,
+    /// Revisions that are still kept although no seat is taken: who has just left may come back, as long polls do.
+    /// Where nobody watches, a ring would only make all memory of requests go cold before it is used again.
+    grace: usize,
+    seats: Slab<Entry>,
     /// Seats for one key.
-    by_key: BTreeMap<Bytes, Vec<u64>>,
+    by_key: BTreeMap<Bytes, Vec<usize>>,
     /// Seats for more than one key.
-    by_span: BTreeMap<u64, KeySpan>,
+    by_span: BTreeMap<usize, KeySpan>,
 }
 
 /// A watcher's place at the hub.
 pub(super) struct Seat {
-    id: u64,
+    id: usize,
     pub(super) span: KeySpan,
 }
 
@@ -93,8 +96,15 @@ impl Hub {
         for revision in revisions {
             debug_assert!(revision.revision == self.current.next(), "revisions have no gaps");
             self.current = revision.revision;
-            self.mark(&revision);
-            self.keep(revision);
+            if self.seats.is_empty() {
+                self.grace = self.grace.saturating_sub(1);
+            }
+            if self.grace == 0 {
+                self.forget();
+            } else {
+                self.mark(&revision);
+                self.keep(revision);
+            }
         }
     }
 
@@ -102,10 +112,9 @@ impl Hub {
     pub fn restore(&mut self, current: Revision, compacted: Revision) {
         self.compacted = compacted;
         let from = self.current.next();
-        self.ring.clear();
-        self.ring_bytes = 0;
+        self.forget();
         self.current = current;
-        for entry in self.seats.values_mut() {
+        for (_, entry) in &mut self.seats {
             let from = from.max(entry.from);
             if from <= current {
                 entry.see(from);
@@ -117,11 +126,10 @@ impl Hub {
     pub(super) fn sit(&mut self, span: KeySpan, from: Revision, wake: Waker) -> Seat {
         let next = self.current.next();
         let from = if from == Revision::ZERO { next } else { from };
-        let id = self.seats_given;
-        self.seats_given += 1;
+        self.grace = RING_REVISIONS_MAX;
         let unseen = (from < next).then_some(from);
         let is_too_late = from < self.compacted;
-        self.seats.insert(id, Entry { from, unseen, is_too_late, wake });
+        let id = self.seats.insert(Entry { from, unseen, is_too_late, wake });
         match &span {
             KeySpan::One(key) => self.by_key.entry(key.clone()).or_default().push(id),
             _ => drop(self.by_span.insert(id, span.clone())),
@@ -131,7 +139,7 @@ impl Hub {
 
     /// The next revisions of about `bytes_max` bytes; they count as seen.
     pub(super) fn take(&mut self, seat: &Seat, bytes_max: usize) -> Taken {
-        let Some(entry) = self.seats.get(&seat.id) else { return Taken::Nothing };
+        let Some(entry) = self.seats.get(seat.id) else { return Taken::Nothing };
         let Some(start) = entry.unseen else { return Taken::Nothing };
         let ring_start = self.ring_start();
         if start < ring_start || entry.is_too_late {
@@ -141,7 +149,7 @@ impl Hub {
         let mut next = start;
         let mut room = bytes_max;
         let skip = usize::try_from(start.get() - ring_start.get()).unwrap_or(usize::MAX);
-        for (revision, bytes) in self.ring.iter().skip(skip) {
+        for (revision, bytes) in self.ring.range(skip.min(self.ring.len())..) {
             if !revisions.is_empty() && *bytes > room {
                 break;
             }
@@ -155,7 +163,7 @@ impl Hub {
 
     /// The seat has seen everything before `next`.
     pub(super) fn saw(&mut self, seat: &Seat, next: Revision) {
-        if let Some(entry) = self.seats.get_mut(&seat.id) {
+        if let Some(entry) = self.seats.get_mut(seat.id) {
             entry.from = next;
             entry.unseen = (next <= self.current).then_some(next);
         }
@@ -164,13 +172,13 @@ impl Hub {
     /// Everything that touches the seat's span before this revision was taken.
     pub(super) fn next(&self, seat: &Seat) -> Revision {
         let nothing = self.current.next();
-        let entry = self.seats.get(&seat.id);
+        let entry = self.seats.get(seat.id);
         entry.map_or(nothing, |entry| entry.unseen.unwrap_or(nothing.max(entry.from)))
     }
 
     /// Gives a seat up.
     pub(super) fn leave(&mut self, seat: &Seat) {
-        self.seats.remove(&seat.id);
+        self.seats.remove(seat.id);
         self.by_span.remove(&seat.id);
         if let KeySpan::One(key) = &seat.span
             && let Some(ids) = self.by_key.get_mut(key)
@@ -189,7 +197,7 @@ impl Hub {
             let at_key = self.by_key.get(key).into_iter().flatten();
             let at_span = self.by_span.iter().filter(|(_, span)| span.contains(key));
             for id in at_key.chain(at_span.map(|(id, _)| id)) {
-                if let Some(entry) = self.seats.get_mut(id) {
+                if let Some(entry) = self.seats.get_mut(*id) {
                     entry.see(revision.revision);
                 }
             }
@@ -211,6 +219,11 @@ impl Hub {
             let Some((_, bytes)) = self.ring.pop_front() else { break };
             self.ring_bytes -= bytes;
         }
+    }
+
+    fn forget(&mut self) {
+        self.ring.clear();
+        self.ring_bytes = 0;
     }
 
     /// The oldest revision from which on the ring has them all.
@@ -351,6 +364,23 @@ mod tests {
         let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO, nobody());
         hub.restore(Revision(9), Revision::ZERO);
         assert!(matches!(hub.take(&seat, usize::MAX), Taken::History(Revision(6))));
+    }
+
+    #[test]
+    fn revisions_are_kept_only_while_somebody_watches_or_has_just_done_so() {
+        let mut hub = hub_at(1);
+        let mut comes_back_after = |revisions: u64| {
+            let from = hub.current().next();
+            let passed = (0..revisions).map(|it| put(from.get() + it, "a", 0));
+            hub.publish(passed.collect(), Revision::ZERO);
+            let seat = hub.sit(KeySpan::One("a".into()), hub.current(), nobody());
+            let taken = hub.take(&seat, usize::MAX);
+            hub.leave(&seat);
+            taken
+        };
+        assert!(matches!(comes_back_after(1), Taken::History(_)));
+        assert!(matches!(comes_back_after(RING_REVISIONS_MAX as u64 - 1), Taken::Revisions(_)));
+        assert!(matches!(comes_back_after(RING_REVISIONS_MAX as u64), Taken::History(_)));
     }
 
     #[test]

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Uri, Version};
 use onefold_http2::{Field, Head};
+use tonic::Status;
 use tonic::body::Body;
-use tonic::{Status, TimeoutExpired};
 
 use super::Visit;
 
@@ -56,7 +56,7 @@ pub(super) async fn within<F: Future + Unpin>(
 ) -> Result<F::Output, Status> {
     let Some(time) = time else { return Ok(call.await) };
     let answer = tokio::time::timeout(time, call).await;
-    answer.map_err(|_| Status::cancelled(TimeoutExpired(()).to_string()))
+    answer.map_err(|_| Status::deadline_exceeded("context deadline exceeded"))
 }
 
 /// A timeout as gRPC writes it: at most eight digits and a unit.

@@ -25,6 +25,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::accept::Socket;
+use super::encoded::Encoded;
 use super::inflow::{Inflow, Taken};
 use super::unary::{Gathered, Method};
 use super::{Visit, call};
@@ -227,7 +228,7 @@ impl Drop for Call {
 
 /// How far the work of a call has come.
 enum Step {
-    Answered(Result<Bytes, Status>),
+    Answered(Result<Encoded, Status>),
     Begun(Response<Body>),
     Part(Option<Result<Frame<Bytes>, Status>>, Body),
 }
@@ -326,10 +327,13 @@ impl Calls {
 
     fn send(&mut self, stream: StreamId, step: Step) {
         match step {
-            Step::Answered(Ok(message)) => {
+            Step::Answered(Ok(Encoded { first, rest })) => {
                 let [head, trailers] = &*SUCCESS;
                 self.connection.send_head(stream, head, false);
-                self.connection.send_data(stream, message);
+                if let Some(rest) = rest {
+                    return self.send_part(stream, first, rest);
+                }
+                self.connection.send_data(stream, first);
                 self.connection.end(stream, trailers);
             }
             Step::Answered(Err(status)) => {

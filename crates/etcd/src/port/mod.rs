@@ -10,6 +10,7 @@
 
 mod accept;
 mod call;
+mod encoded;
 mod http2;
 mod inflow;
 mod unary;

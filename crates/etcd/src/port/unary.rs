@@ -7,23 +7,20 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use axum::http::{Extensions, Uri};
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use onefold_http2::{Field, Head};
-use onefold_kv::KvError;
 use prost::Message;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Status};
 
+use super::encoded::{Answer, Encoded, PREFIX_BYTES};
 use super::{Visit, call};
-use crate::errors::{request_too_large, status};
+use crate::errors::request_too_large;
 use crate::gateway::{Gateway, Reply};
 use crate::metrics::Call;
 use crate::proto::etcdserverpb::kv_server::Kv;
 use crate::warden::Watched;
-
-/// Before a message: whether it is compressed, and its length.
-const PREFIX_BYTES: usize = 5;
 
 /// Most bytes of a message that goes this way.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -38,8 +35,8 @@ const ROUTINE: [&str; 6] = [
     call::TIMEOUT,
 ];
 
-/// From a message to the answer with its prefix.
-type Handler = for<'a> fn(&'a Gateway, Request<Bytes>) -> BoxFuture<'a, Result<Bytes, Status>>;
+/// From a message to the answer.
+type Handler = for<'a> fn(&'a Gateway, Request<Bytes>) -> BoxFuture<'a, Result<Encoded, Status>>;
 
 /// A method's path, and what answers it.
 pub(super) struct Method(&'static str, Handler);
@@ -94,7 +91,7 @@ impl Method {
         visit: Arc<Visit>,
         fields: Vec<Field>,
         mut body: Bytes,
-    ) -> Result<Bytes, Status> {
+    ) -> Result<Encoded, Status> {
         let time = fields.iter().find(|field| field.name == call::TIMEOUT);
         let time = time.and_then(|field| call::time_of(&field.value));
         let metadata = fields.into_iter().filter(|it| !ROUTINE.iter().any(|name| it.name == name));
@@ -131,21 +128,15 @@ impl Method {
 }
 
 /// Decodes the message for a handler, and encodes its answer.
-fn coded<'a, Q: Message + Default + 'a, A: Message + 'a>(
+fn coded<'a, Q: Message + Default + 'a, A: Answer + 'a>(
     request: Request<Bytes>,
     handler: impl FnOnce(Request<Q>) -> BoxFuture<'a, Reply<A>> + Send + 'a,
-) -> BoxFuture<'a, Result<Bytes, Status>> {
+) -> BoxFuture<'a, Result<Encoded, Status>> {
     Box::pin(async move {
         let (metadata, extensions, message) = request.into_parts();
         let message = Q::decode(message).map_err(|error| Status::internal(error.to_string()))?;
         let answer =
             handler(Request::from_parts(metadata, extensions, message)).await?.into_inner();
-        let length = answer.encoded_len();
-        let prefix = u32::try_from(length).map_err(|_| status(KvError::AnswerTooLarge))?;
-        let mut body = Vec::with_capacity(PREFIX_BYTES + length);
-        body.put_u8(0);
-        body.put_u32(prefix);
-        answer.encode(&mut body).expect("a vector has room");
-        Ok(body.into())
+        Encoded::of(answer)
     })
 }

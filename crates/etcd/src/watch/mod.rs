@@ -1,7 +1,7 @@
 //! The Watch service: one stream carries any number of watches.
 //!
 //! ```text
-//! requests ──► session ◄── follow (one per watch) ◄── dyn Watcher
+//! requests ──► session ◄── following ◄── one per watch: dyn Watcher
 //!                 │
 //!                 └──► a short queue ──► answers
 //! ```
@@ -18,8 +18,9 @@ mod leader;
 mod progress;
 mod session;
 
-use futures::future::maybe_done;
-use futures::stream::{self, BoxStream, StreamExt};
+use std::task::Poll;
+
+use futures::stream::{self, BoxStream, FuturesUnordered, StreamExt};
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 use crate::gateway::{Gateway, Reply};
@@ -36,13 +37,17 @@ impl Watch for Gateway {
         let (answers, mut queue) = answers::queue();
         let counted = self.metrics.watch_streams.count();
         let session = Session::new(self.clone(), stream.kv, answers, stream.requires_leader);
-        let mut session = Box::pin(maybe_done(async move {
+        // A set of one, which polls it only when it was woken.
+        let mut session = FuturesUnordered::from_iter([async move {
             let _counted = counted;
             session.run(stream.requests).await;
-        }));
+        }]);
         // Whoever asks for answers makes them, and no other task is woken for an event.
         let answers = stream::poll_fn(move |context| {
-            let _ = session.as_mut().poll(context);
+            if let ready @ Poll::Ready(_) = queue.poll_next_unpin(context) {
+                return ready;
+            }
+            let _ = session.poll_next_unpin(context);
             queue.poll_next_unpin(context)
         });
         Ok(Response::new(answers.boxed()))

@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 use std::future::{self, Future};
 use std::mem;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 
-use futures::FutureExt;
-use futures::future::{AbortHandle, Aborted, BoxFuture};
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::future::BoxFuture;
+use futures::{FutureExt, poll};
 use onefold_kv::{Header, Kv, KvError, WatchBatch, Watcher};
 use onefold_types::Revision;
-use tokio::sync::watch;
 use tokio::time::{self, Instant, Interval};
 use tonic::{Status, Streaming};
 
 use super::answers::{Answers, Gone};
 use super::create::Create;
-use super::follow::{Followed, News, Waiting};
+use super::follow::{Following, News};
 use super::fragment;
 use super::leader::LeaderCheck;
 use super::progress::{Asked, Round};
@@ -40,8 +40,7 @@ pub(crate) struct Session {
     answers: Answers,
     /// The open watches by id.
     watches: BTreeMap<i64, Watch>,
-    /// One future for each open watch, and for canceled ones until they notice.
-    following: FuturesUnordered<Waiting>,
+    following: Following,
     /// Clients take the answers to their creations in the order of these, so that there is one at
     /// a time, and no further request is read meanwhile.
     creating: Option<Creating>,
@@ -54,7 +53,6 @@ pub(crate) struct Session {
 
 /// One open watch.
 struct Watch {
-    stop: AbortHandle,
     fragment: bool,
     progress_notify: bool,
     /// Nothing was sent since the clock asked for progress last.
@@ -70,8 +68,6 @@ struct Progress {
     /// The store is being asked where it stands, which opens a round.
     asking: Option<BoxFuture<'static, Result<Header, KvError>>>,
     round: Option<Round>,
-    /// Tells every watch that a round began.
-    rounds: watch::Sender<u64>,
 }
 
 /// Why a session ends.
@@ -101,14 +97,13 @@ impl Session {
             wanted: Asked::default(),
             asking: None,
             round: None,
-            rounds: watch::Sender::new(0),
         };
         Self {
             gateway,
             kv,
             answers,
             watches: BTreeMap::new(),
-            following: FuturesUnordered::new(),
+            following: Following::default(),
             creating: None,
             id_next: 0,
             latest: Header::default(),
@@ -120,8 +115,14 @@ impl Session {
     /// Serves the stream until either side ends it.
     pub(crate) async fn run(mut self, mut requests: Streaming<WatchRequest>) {
         let mut is_open = true;
+        // Made once: every stream of the node would take the same lock for each step.
+        let mut stopping = pin!(self.gateway.shutdown.child_token().cancelled_owned());
         let end = loop {
-            let stepped = self.step(&mut requests, &mut is_open).await;
+            let stepped = tokio::select! {
+                biased;
+                () = &mut stopping => Err(End::Told(errors::stopped())),
+                stepped = self.step(&mut requests, &mut is_open) => stepped,
+            };
             let sent = self.answers.flush().await.map_err(End::from);
             if let Err(end) = stepped.and(sent) {
                 break end;
@@ -145,7 +146,6 @@ impl Session {
             return Err(End::Quiet);
         }
         tokio::select! {
-            () = self.gateway.shutdown.cancelled() => Err(End::Told(errors::stopped())),
             () = self.answers.closed() => Err(End::Quiet),
             () = self.leader.lost(&*self.gateway.cluster) => Err(End::Told(errors::no_leader())),
             request = requests.message(), if *is_open && !is_creating => match request {
@@ -158,7 +158,7 @@ impl Session {
                 Err(_) => Err(End::Quiet),
             },
             (create, result) = finished(&mut self.creating) => self.created(create, result).await,
-            Some(followed) = self.following.next() => self.followed(followed).await,
+            first = self.following.next() => self.followed(first).await,
             present = finished(&mut self.progress.asking) => self.start_round(present).await,
             _ = self.progress.clock.tick() => {
                 self.progress.wanted.by_clock = true;
@@ -245,15 +245,11 @@ impl Session {
             // begins.
             self.latest.revision = before(watcher.next_revision());
         }
-        let mut rounds = self.progress.rounds.subscribe();
         if let Some(round) = &mut self.progress.round {
             round.joined(id);
-            rounds.mark_changed();
         }
-        let (stop, waiting) = Followed { id, watcher, rounds }.wait();
-        self.following.push(waiting);
+        self.following.add(id, watcher, self.progress.round.is_some());
         let watch = Watch {
-            stop,
             fragment: create.fragment,
             progress_notify: create.progress_notify,
             is_quiet: true,
@@ -301,8 +297,10 @@ impl Session {
     }
 
     fn remove(&mut self, id: i64) -> bool {
-        let Some(watch) = self.watches.remove(&id) else { return false };
-        watch.stop.abort();
+        if self.watches.remove(&id).is_none() {
+            return false;
+        }
+        self.following.remove(id);
         if let Some(round) = &mut self.progress.round {
             round.gone(id);
         }
@@ -312,62 +310,47 @@ impl Session {
 
 /// Events.
 impl Session {
-    /// Waits for what is next of a watch that is still open.
-    fn follow(&mut self, followed: Followed) {
-        if let Some(watch) = self.watches.get_mut(&followed.id) {
-            let (stop, waiting) = followed.wait();
-            watch.stop = stop;
-            self.following.push(waiting);
-        }
-    }
-
     /// Deals with the news of one watch, and with those of others that have come by now.
-    async fn followed(&mut self, first: Result<(Followed, News), Aborted>) -> Result<(), End> {
-        let mut next = Some(first);
-        while let Some(followed) = next {
-            // A canceled watch has nothing to say.
-            if let Ok((followed, news)) = followed {
-                self.news(followed, news).await?;
-            }
+    async fn followed(&mut self, first: (i64, News)) -> Result<(), End> {
+        let mut next = Poll::Ready(first);
+        while let Poll::Ready((id, news)) = next {
+            self.news(id, news).await?;
             next = match self.answers.has_room() {
-                true => self.following.next().now_or_never().flatten(),
-                false => None,
+                true => poll!(pin!(self.following.next())),
+                false => Poll::Pending,
             };
         }
         Ok(())
     }
 
-    async fn news(&mut self, followed: Followed, news: News) -> Result<(), End> {
+    async fn news(&mut self, id: i64, news: News) -> Result<(), End> {
         match news {
-            News::Batch(batch) => self.batch(followed, batch).await,
+            News::Batch(batch) => self.batch(id, batch).await,
             News::Bookmark(next) => {
                 if let Some(round) = &mut self.progress.round {
-                    round.told(followed.id, next);
+                    round.told(id, next);
                 }
-                self.follow(followed);
                 self.finish_round().await
             }
             News::Failed(KvError::Compacted { compacted, .. }) => {
-                self.history_is_gone(followed.id, compacted).await
+                self.history_is_gone(id, compacted).await
             }
             News::Failed(KvError::Auth(error)) => {
-                self.no_longer_permitted(followed.id, KvError::Auth(error)).await
+                self.no_longer_permitted(id, KvError::Auth(error)).await
             }
             News::Failed(error) => Err(interrupted(error)),
         }
     }
 
-    async fn batch(&mut self, followed: Followed, batch: WatchBatch) -> Result<(), End> {
-        let id = followed.id;
+    async fn batch(&mut self, id: i64, batch: WatchBatch) -> Result<(), End> {
         self.latest = batch.header;
         if !batch.events.is_empty() {
             self.events(id, batch.events).await?;
         }
-        if let Some(compacted) = batch.compacted {
-            return self.history_is_gone(id, compacted).await;
+        match batch.compacted {
+            Some(compacted) => self.history_is_gone(id, compacted).await,
+            None => Ok(()),
         }
-        self.follow(followed);
-        Ok(())
     }
 
     async fn events(&mut self, id: i64, events: Vec<onefold_kv::Event>) -> Result<(), End> {
@@ -376,8 +359,10 @@ impl Session {
         let splits = watch.fragment;
         let events = events.into_iter().map(event).collect();
         let response = WatchResponse { events, ..self.response(id) };
-        let parts = if splits { fragment::split(response) } else { vec![response] };
-        for part in parts {
+        if !splits {
+            return self.send(response).await;
+        }
+        for part in fragment::split(response) {
             self.send(part).await?;
         }
         Ok(())
@@ -422,7 +407,7 @@ impl Session {
         self.latest = present;
         let asked = mem::take(&mut self.progress.wanted);
         self.progress.round = Some(Round::new(asked, present, self.watches.keys().copied()));
-        self.progress.rounds.send_modify(|rounds| *rounds += 1);
+        self.following.ask_for_bookmarks();
         self.finish_round().await
     }
 

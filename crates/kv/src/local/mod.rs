@@ -146,6 +146,11 @@ impl LocalKv {
         self.inner.shared.book().count()
     }
 
+    /// Whether a restore or a second site has closed the keyspace to writes, as far as this replica knows.
+    pub fn is_closed_here(&self) -> bool {
+        self.inner.shared.position().is_closed
+    }
+
     /// Puts that this replica has applied since the process started, and keys whose deletion it has.
     pub fn written_here(&self) -> (u64, u64) {
         let shared = &self.inner.shared;
