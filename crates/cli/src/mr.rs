@@ -19,7 +19,7 @@ use onefold_mapreduce::{
 };
 
 use crate::Global;
-use crate::output::{Format, Progress, Unit, bytes, print_json, print_rows, time};
+use crate::output::{Format, Progress, Unit, bytes, plain, print_json, print_rows, time};
 use crate::security::jobs::DemandArgs;
 use crate::waiting::interrupted;
 
@@ -381,12 +381,12 @@ fn show(status: &JobStatus, format: Format) -> anyhow::Result<()> {
         return print_json(status);
     }
     let summary = &status.summary;
-    println!("job        {} ({})", summary.job, summary.name);
+    println!("job        {} ({})", summary.job, plain(summary.name.clone()));
     println!("state      {} ({} %)", summary.phase, status.permille() / 10);
     println!("maps       {} of {}", summary.maps.done, summary.maps.total);
     println!("reduces    {} of {}", summary.reduces.done, summary.reduces.total);
     println!("input      {}", bytes(status.input_bytes));
-    println!("output     {}", status.output);
+    println!("output     {}", plain(status.output.to_string()));
     if let (Some(started), Some(ended)) = (summary.started, summary.ended) {
         let took_ms = ended.get().saturating_sub(started.get());
         println!("took       {}.{:03} s", took_ms / 1000, took_ms % 1000);

@@ -99,7 +99,7 @@ impl OtherSite {
     async fn link(self) -> anyhow::Result<Link> {
         link(self.from, self.from_login.as_deref())
             .await
-            .context("the other cluster cannot be used")
+            .context("the other cluster cannot be used (its login is --from-login)")
     }
 }
 
@@ -330,6 +330,7 @@ fn words(Difference { kind, part, key, revision, modified }: &Difference) -> Str
             "keyspace {part}: changes before revision {revision} are compacted there; compare the keys"
         ),
         Kind::KeyspaceOther => format!("keyspace {part}: not here, or another one of that name"),
+        Kind::KeyspaceDeleted => format!("keyspace {part}: deleted there"),
         Kind::FileWritten => file("written there"),
         Kind::FileDeleted => file("deleted there"),
         Kind::FileOnlyThere => file("moved or changed there, or gone here since"),

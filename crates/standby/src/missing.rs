@@ -39,6 +39,8 @@ pub enum Kind {
     KeysCompacted,
     /// The new site's keyspace of this name, if it has one, does not go on from the old site's.
     KeyspaceOther,
+    /// The keyspace came from the old site, and was deleted there.
+    KeyspaceDeleted,
     /// A file that was written at the old site and never came.
     FileWritten,
     /// A delete marker of that kind.
@@ -73,6 +75,11 @@ pub async fn compare(
 ) -> Result<(), ImageError> {
     for keyspace in &old.manifest().keyspaces {
         keys(old, keyspace, new.manifest().keyspace(&keyspace.name), tell).await?;
+    }
+    for here in new.manifest().keyspaces.iter().filter(|it| it.head.parent.is_some()) {
+        if old.manifest().keyspace(&here.name).is_none() {
+            tell(difference(Kind::KeyspaceDeleted, &here.name, b""))?;
+        }
     }
     let names: BTreeSet<_> =
         old.manifest().buckets.iter().chain(&new.manifest().buckets).map(|it| &it.name).collect();

@@ -80,9 +80,7 @@ impl Connector {
     /// # Errors
     /// See [`explain`](crate::explain). A server's refusal of this client may come only with the first read.
     pub async fn connect(&self, address: &str, socket: TcpStream) -> io::Result<Stream> {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned())
-            .map_err(io::Error::other)?;
+        let name = server_name(address)?;
         let connector = TlsConnector::from(self.renewed_config().await);
         match connector.connect(name, buffered(socket)).await {
             Ok(tls) => Ok(Stream::encrypted(tls.into())),
@@ -117,4 +115,10 @@ impl fmt::Debug for Connector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Connector").field(&self.protocol).finish()
     }
+}
+
+/// The name that a server at `HOST:PORT` has to prove.
+pub(crate) fn server_name(address: &str) -> io::Result<ServerName<'static>> {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)
 }

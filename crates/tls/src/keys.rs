@@ -3,14 +3,17 @@
 use std::path::PathBuf;
 use std::sync::{Arc, LazyLock};
 
+use rustls::client::verify_server_name;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{RootCertStore, SupportedProtocolVersion};
 
 use crate::authority::pem;
 use crate::certificate::Certificate;
+use crate::connector::server_name;
 use crate::{Login, Subject, TlsError, file};
 
 #[expect(
@@ -94,6 +97,13 @@ impl Keys {
     /// Whom the own certificate names.
     pub fn subject(&self) -> Option<Subject> {
         Subject::of(self.chain()?.first()?)
+    }
+
+    /// Whether the own certificate names the host of `address`, `HOST:PORT`.
+    pub fn is_valid_at(&self, address: &str) -> bool {
+        let own = self.chain().and_then(|chain| ParsedCertificate::try_from(chain.first()?).ok());
+        let both = own.zip(server_name(address).ok());
+        both.is_some_and(|(own, name)| verify_server_name(&own, &name).is_ok())
     }
 
     /// When the own certificate ends, in seconds since 1970.

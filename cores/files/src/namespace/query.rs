@@ -85,12 +85,24 @@ impl Query<'_> {
 
     /// All buckets, by name.
     pub fn buckets(&self) -> Answer<Vec<BucketInfo>> {
+        let mut buckets = self.buckets_with_hidden()?;
+        buckets.retain(|bucket| !bucket.name.starts_with(HIDDEN));
+        Ok(buckets)
+    }
+
+    /// The names that buckets will have once their restore has ended.
+    pub fn buckets_being_restored(&self) -> Answer<Vec<String>> {
+        let name =
+            |it: &BucketInfo| Some(it.name.strip_prefix(HIDDEN)?.split(HIDDEN).next()?.into());
+        Ok(self.buckets_with_hidden()?.iter().filter_map(name).collect())
+    }
+
+    fn buckets_with_hidden(&self) -> Answer<Vec<BucketInfo>> {
         let mut buckets = Vec::new();
         for pair in self.0.scan(KeyRange::prefix(&keys::buckets()), Order::Ascending) {
             let (key, value) = pair?;
             buckets.push(info(text(key[1..].to_vec())?, &decode("bucket", &value)?));
         }
-        buckets.retain(|bucket| !bucket.name.starts_with(HIDDEN));
         Ok(buckets)
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use onefold_transport::methods;
-use onefold_types::{DurationCounts, NodeId};
+use onefold_types::{DurationCounts, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::SLOW_SYNC;
@@ -34,6 +34,8 @@ pub struct Facts {
     pub backups: Option<BackupSchedule>,
     /// Why it takes no writes.
     pub refusal: Option<String>,
+    /// Buckets whose restore has begun and not ended.
+    pub buckets_being_restored: Vec<String>,
     /// Of a standby: how far it is behind, and what keeps it from following.
     pub standby: Option<(Duration, Option<String>)>,
     /// The level that the cluster uses.
@@ -51,6 +53,7 @@ impl From<ClusterStatus> for Facts {
             services: Vec::new(),
             backups: None,
             refusal: None,
+            buckets_being_restored: Vec::new(),
             standby: None,
             level: None,
             visitor: None,
@@ -86,6 +89,8 @@ pub struct Health {
     pub replicas_damaged: u64,
     /// What the keyspaces take that it leads.
     pub keyspaces: Vec<KeyspaceUsage>,
+    /// Those of them that are closed to writes.
+    pub keyspaces_closed: Vec<GroupId>,
 }
 
 /// What can be known of a machine without a node on it.

@@ -17,7 +17,10 @@ pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
     for node in status.nodes.iter().filter(|node| node.status.is_none()) {
         let (node, reason) = (node.node, node.error.as_deref().unwrap_or("no reason given"));
         let problem = format!("node {node} does not answer: {reason}");
-        let remedy = format!("start it; if it is gone for good, run `onefold node remove {node}`");
+        let remedy = match status.leader(GroupId::SYSTEM) {
+            Some(_) => format!("start it; if it is gone for good, run `onefold node remove {node}`"),
+            None => "start it; if a majority is gone for good, promote a standby, or restore a backup into a new cluster".to_owned(),
+        };
         found.push(Finding::new(Failure, Check::Nodes, problem, &remedy).at(node));
     }
     let answering = status.nodes.iter().filter_map(|node| node.status.as_ref());

@@ -12,7 +12,7 @@ use onefold_admin::doctor::{Check, Facts, Finding, Severity, judge};
 use serde::Serialize;
 
 use crate::Global;
-use crate::output::{Format, print_outcome};
+use crate::output::{self, Format, print_outcome};
 
 /// Lines of one check in a table; JSON has all.
 const LINES_SHOWN_MAX: usize = 10;
@@ -83,7 +83,14 @@ impl Report {
             true => &[Check::Nodes, Check::Leaders, Check::Replicas],
             false => Check::ALL,
         };
-        Self::new(subject, judge(facts), checks)
+        let mut report = Self::new(subject, judge(facts), checks);
+        if !report.passed.contains(&Check::Leaders) {
+            // What the nodes know of these may be out of date.
+            report
+                .passed
+                .retain(|it| !matches!(it, Check::Services | Check::Backups | Check::Writes));
+        }
+        report
     }
 
     fn of_silence(error: &anyhow::Error) -> Self {
@@ -113,7 +120,7 @@ impl Report {
 
 /// Findings quote other machines, and a terminal must not obey those.
 fn plain(text: &str) -> String {
-    text.replace(char::is_control, " ")
+    output::plain(text.replace(char::is_control, " "))
 }
 
 /// Runs the verb.

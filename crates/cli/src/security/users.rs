@@ -21,9 +21,9 @@ pub enum UserCommand {
         /// The name; at the etcd API it is that of etcd's user.
         name: String,
         /// An admin may do everything; an operator look after nodes; a reader read all; a client read and
-        /// write all keyspaces; a member only what it is granted.
-        #[arg(long, default_value = "member", value_parser = roles())]
-        role: Role,
+        /// write all keyspaces; a member only what it is granted [default: the role that it has, or member].
+        #[arg(long, value_parser = roles())]
+        role: Option<Role>,
         #[command(flatten)]
         token: TokenArgs,
     },
@@ -108,6 +108,13 @@ fn roles() -> impl TypedValueParser<Value = Role> {
 pub async fn run(command: UserCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     match command {
         UserCommand::Add { name, role, token } => {
+            let role = match role {
+                Some(role) => role,
+                None => {
+                    let known = client.users().await?.into_iter().find(|user| user.name == name);
+                    known.map_or(Role::Member, |user| user.role)
+                }
+            };
             match client.add_user(User { name: name.clone(), role }, token.valid_for).await? {
                 text if text.is_empty() => print_outcome(
                     format,

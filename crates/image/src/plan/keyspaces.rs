@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use onefold_admin::NewKeyspace;
+use onefold_kv::limits::LOADED_REVISION_MAX;
 use onefold_kv::{KeyValue, LeaseId, Line, LoadStep, StoreEntry, StoreHead};
 use onefold_types::Revision;
 use xxhash_rust::xxh3::xxh3_64;
@@ -53,7 +54,8 @@ impl Wanted {
     pub(crate) fn bump(&mut self, by: u64) -> Result<(), ImageError> {
         let head = &mut self.keyspace.head;
         let none = || ImageError::Refused("there is no such revision; bump by less".to_owned());
-        let bumped = head.revision.get().checked_add(by).ok_or_else(none)?;
+        let bumped = head.revision.get().checked_add(by);
+        let bumped = bumped.filter(|it| *it <= LOADED_REVISION_MAX.get()).ok_or_else(none)?;
         // No store has written this history.
         let origin = [head.line.unwrap_or_default(), head.revision.get(), by];
         head.line = Some(xxh3_64(origin.map(u64::to_le_bytes).as_flattened()));
@@ -245,6 +247,7 @@ impl Batch {
 #[cfg(test)]
 mod tests {
     use onefold_kv::ImportRecord;
+    use onefold_kv::limits::LOADED_REVISION_MAX;
 
     use super::*;
 

@@ -35,8 +35,12 @@ pub(super) async fn obtain(
     let sealed = read_sealed(folder);
     let authority = match encryption {
         Encryption::Brought(files) => {
-            if files.read()?.subject().and_then(|it| it.role) != Some(Role::Node) {
+            let keys = files.read()?;
+            if keys.subject().and_then(|it| it.role) != Some(Role::Node) {
                 return Err(SecurityError::NoNode);
+            }
+            if !keys.is_valid_at(&config.advertise) {
+                return Err(SecurityError::OtherHost(config.advertise.clone()));
             }
             mark()?;
             return Ok(None);

@@ -103,4 +103,9 @@ pub enum SecurityError {
     /// Its own certificate would be refused by the others.
     #[error("--peer-cert-file is not a node's certificate; its subject needs O=onefold:node")]
     NoNode,
+    /// Its own certificate is not for the address at which the others call it.
+    #[error(
+        "--peer-cert-file does not name the host of {0}; have it made for that host, or --advertise one that it names"
+    )]
+    OtherHost(String),
 }

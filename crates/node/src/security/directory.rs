@@ -58,6 +58,11 @@ pub(super) struct Directory {
 }
 
 impl Directory {
+    /// False until the node has read its replica.
+    pub(super) fn is_known(&self) -> bool {
+        self.revision > Revision::ZERO
+    }
+
     pub(super) fn groups_of(&self, user: u64) -> impl Iterator<Item = (&String, &GroupRecord)> {
         self.groups.iter().filter(move |(_, group)| group.members.contains(&user))
     }

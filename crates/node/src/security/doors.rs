@@ -25,7 +25,13 @@ pub(super) struct Door {
 
 impl Doorkeeper for Door {
     fn admit(&self, _: Protocol, subject: &Subject) -> Option<Pass> {
-        let pass = self.directory.with(|it| it.pass_of(subject));
+        let (pass, is_known) = self.directory.with(|it| (it.pass_of(subject), it.is_known()));
+        if pass.is_none() && !is_known {
+            // Nobody knows yet. The connection ends without a verdict, and the client turns to another node.
+            let void = Pass::default();
+            void.revoke();
+            return Some(void);
+        }
         if pass.is_none() {
             // The handshake's own line follows, with the address.
             self.audit.refused(

@@ -142,7 +142,8 @@ async fn add(node: &Node, user: User) -> Result<UserRecord, RemoteError> {
     update(node, format!("{USERS}{name}"), |known: Option<UserRecord>| match known {
         Some(known) if known.user == user => Ok(known),
         Some(known) => invalid(format!(
-            "{name} has another role, {}; to change it, remove the user first",
+            "{name} has another role, {}; leave --role out for a further login. To change it, remove the user \
+             first, which also removes its access keys",
             known.user.role.name()
         )),
         None => check_new("user", name, count).map(|()| UserRecord {

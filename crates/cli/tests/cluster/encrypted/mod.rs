@@ -70,6 +70,9 @@ fn users_may_do_what_their_role_says_until_they_are_removed() {
     site.refuses("onefold --login client status", "role client does not allow");
     site.refuses("onefold user add root", "choose another name");
     site.refuses("onefold user add client --role admin", "another role");
+    site.must(
+        "onefold user add operator | onefold login --login again; onefold --login again node list",
+    );
     if has(&["etcdctl"]) {
         site.must(&format!(
             "{CTL} for step in 'user add root:x' 'user grant-role root root' 'user add client:x' 'role add r' \
@@ -155,6 +158,10 @@ fn certificates_of_another_authority_work_and_are_read_again() {
         )
     };
     site.refuses(&Site::start_command(1, &flags("ann")), "O=onefold:node");
+    site.refuses(
+        &Site::start_command(1, &(flags("node") + " --advertise localhost:7000")),
+        "does not name the host",
+    );
     site.start(1, &flags("node"));
     site.start(2, &flags("node"));
     site.until(&format!("{CTL} CA=ca.crt ctl web put a/1 blue"));

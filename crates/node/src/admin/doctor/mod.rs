@@ -43,16 +43,15 @@ pub(crate) async fn facts(node: &Node) -> Facts {
     let statuses = status.nodes.iter().filter_map(|it| Some((it.node, it.status.clone()?)));
     let world =
         World::new((*known).clone(), &node.catalog.get(), &statuses.collect(), Default::default());
+    let files = node.group(GroupId::NAMESPACE).view();
     Facts {
         members: registry::infos(&world),
         health: health.into_iter().flatten().collect(),
         services,
         backups: node.backups.get(),
         // Restores, standbys and their bounds close keys and files together.
-        refusal: Query(&node.group(GroupId::NAMESPACE).view())
-            .check_open()
-            .err()
-            .map(|it| it.to_string()),
+        refusal: Query(&files).check_open().err().map(|it| it.to_string()),
+        buckets_being_restored: Query(&files).buckets_being_restored().unwrap_or_default(),
         standby: node.standby.get().and_then(|status| {
             Some((Duration::from_millis(status.following?.lag_ms), status.problem))
         }),
@@ -82,7 +81,9 @@ async fn health(node: &Node) -> Result<Health, RemoteError> {
     });
     let lives = node.host.lives().borrow().clone();
     let mut keyspaces = usage(node);
-    keyspaces.retain(|it| node.host.group(it.group).is_some_and(|group| group.is_leader()));
+    let leads = |group| node.host.group(group).is_some_and(|group| group.is_leader());
+    keyspaces.retain(|it| leads(it.group));
+    let closed = node.stores.all_here().into_iter().filter(|kv| kv.is_closed_here());
     Ok(Health {
         clock_ms,
         level: LEVEL,
@@ -91,6 +92,7 @@ async fn health(node: &Node) -> Result<Health, RemoteError> {
         unheard: lives.into_iter().filter(|(_, life)| life.is_down).map(|(id, _)| id).collect(),
         replicas_damaged: node.files.files().metrics().replicas_damaged,
         keyspaces,
+        keyspaces_closed: closed.map(|kv| kv.group()).filter(|group| leads(*group)).collect(),
     })
 }
 
