@@ -247,7 +247,6 @@ impl Batch {
 #[cfg(test)]
 mod tests {
     use onefold_kv::ImportRecord;
-    use onefold_kv::limits::LOADED_REVISION_MAX;
 
     use super::*;
 
