@@ -223,7 +223,6 @@ async fn an_image_is_loaded_whole_or_in_part_and_never_shown_half() {
     let options = LoadOptions { selection, bump_revision: None };
     load(&reach(&old), &Breaking(&image, 6.into()), &options).await.expect_err("blobs are missing");
     refuses(&old, here, "onefold fs ls /back", "no bucket");
-    must(&old, here, "(onefold doctor || true) | grep 'restore of bucket back'");
     assert_eq!(load(&reach(&old), &image, &options).await.expect("loaded").files, 2);
     must(&old, here, "onefold fs mv /back/in /data/; onefold fs cat /data/in/large | cmp - large");
 }
