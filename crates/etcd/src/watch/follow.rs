@@ -257,7 +257,9 @@ mod tests {
         following.ask_for_bookmarks();
         assert_eq!(all_news(&mut following), [(1, 7), (2, 7), (1, 8), (2, 8), (1, 0), (2, 0)]);
         following.ask_for_bookmarks();
-        assert_eq!(all_news(&mut following), [(1, 0), (2, 0)]);
+        let mut bookmarks = all_news(&mut following);
+        bookmarks.sort_unstable();
+        assert_eq!(bookmarks, [(1, 0), (2, 0)]);
     }
 
     #[test]
