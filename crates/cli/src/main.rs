@@ -57,17 +57,12 @@ use tracing_subscriber::prelude::*;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// With the level of records that the build knows: `onefold upgrade status` shows it for running nodes.
-fn version() -> &'static str {
-    format!("{} (level {})", env!("CARGO_PKG_VERSION"), onefold_admin::LEVEL).leak()
-}
-
 /// One binary that makes a few machines behave as one: a key-value store with the etcd API, files
 /// with the S3 API, MapReduce over them, and programs that survive their machine.
 ///
 /// To see it work: `onefold demo`. To play with a cluster on this machine: `onefold dev`.
 #[derive(Parser)]
-#[command(name = "onefold", version = version(), max_term_width = 100, args_override_self = true)]
+#[command(name = "onefold", version, max_term_width = 100, args_override_self = true)]
 struct Cli {
     #[command(flatten)]
     global: Global,
