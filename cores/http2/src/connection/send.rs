@@ -15,8 +15,8 @@ use crate::{Block, Reason, StreamId};
 /// a small one by no more than this.
 const BODIES_BYTES_MAX: usize = 256 << 10;
 
-/// Bytes of an answered request's body that are still taken. A reset would be enough by the RFC, but curl before
-/// version 8 then drops the answer, which says why the body is not wanted.
+/// Bytes of an answered request's body that are still taken. A reset would be enough by the RFC, but curl 7.88
+/// then drops the answer, which says why the body is not wanted.
 const DRAINED_BYTES_MAX: u64 = 64 << 20;
 
 impl Connection {
