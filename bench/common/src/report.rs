@@ -49,6 +49,7 @@ impl Table {
 /// The medians of one contender under one load.
 struct Medians {
     per_second: Summary,
+    p50_ms: Summary,
     p99_ms: Summary,
     server_micros: Summary,
 }
@@ -58,6 +59,7 @@ impl Medians {
         let figure = |figure: fn(&Outcome) -> f64| Summary::of(outcomes.iter().map(figure));
         Self {
             per_second: figure(Outcome::per_second),
+            p50_ms: figure(|outcome| outcome.p50_ms),
             p99_ms: figure(|outcome| outcome.p99_ms),
             server_micros: figure(Outcome::server_micros),
         }
@@ -75,11 +77,12 @@ impl Page {
     pub fn add(&mut self, table: Table) {
         let mut row = Vec::new();
         for (name, outcomes) in table.contenders {
-            let Medians { per_second, p99_ms, server_micros } = Medians::of(&outcomes);
+            let medians = Medians::of(&outcomes);
+            let Medians { per_second, p50_ms, p99_ms, server_micros } = &medians;
             println!(
-                "median {name}: {per_second} per s; p99 {p99_ms:.1} ms; server {server_micros:.2} µs/op"
+                "median {name}: {per_second} per s; p50 {p50_ms:.2} ms; p99 {p99_ms:.1} ms; server {server_micros:.2} µs/op"
             );
-            row.push((name, Medians { per_second, p99_ms, server_micros }));
+            row.push((name, medians));
         }
         self.rows.push((table.title, row));
     }

@@ -119,6 +119,13 @@ fn etcd_version(program: &Path) -> Result<String> {
 }
 
 impl Contender {
+    /// The connections of so many clients.
+    pub(crate) fn connections(&self, clients: usize) -> usize {
+        let connections = clients.div_ceil(self.clients_per_connection);
+        let is_spread = connections > 1 && self.clients_per_connection > 1;
+        if is_spread { connections.next_multiple_of(NODES) } else { connections }
+    }
+
     /// Connects so many clients: to all members in turn, the leader first.
     ///
     /// # Errors
@@ -126,10 +133,7 @@ impl Contender {
     /// A member cannot be reached or there is no leader.
     pub(crate) async fn connect<W: Wire>(&self, clients: usize) -> Result<Fleet<W>> {
         let leader = self.members.wait_for_leader().await?;
-        let mut connections = clients.div_ceil(self.clients_per_connection);
-        if connections > 1 && self.clients_per_connection > 1 {
-            connections = connections.next_multiple_of(NODES);
-        }
+        let connections = self.connections(clients);
         let addresses = self.members.clients();
         Fleet::connect((0..connections).map(|at| addresses[(leader + at) % NODES].as_str()))
     }

@@ -2,6 +2,7 @@
 
 mod contenders;
 mod etcd;
+mod floor;
 mod grpc;
 mod hpack;
 mod keyspaces;
@@ -38,11 +39,18 @@ enum Program {
     Lists(lists::Arguments),
     /// Memory and disk of many keys, and how soon servers answer after a restart.
     Memory(memory::Arguments),
+    /// The empty service that `puts` starts.
+    #[command(hide = true)]
+    Floor { address: std::net::SocketAddr },
 }
 
 fn main() -> Result<()> {
+    let program = Program::parse();
+    if let Program::Floor { address } = program {
+        return floor::serve(address);
+    }
     let run = async {
-        match Program::parse() {
+        match program {
             Program::Puts(arguments) => points::puts(arguments).await,
             Program::Ranges(arguments) => points::ranges(arguments).await,
             Program::Mixed(arguments) => points::mixed(arguments).await,
@@ -52,6 +60,7 @@ fn main() -> Result<()> {
             Program::Lease(arguments) => lease::run(arguments).await,
             Program::Lists(arguments) => lists::run(arguments).await,
             Program::Memory(arguments) => memory::run(arguments).await,
+            Program::Floor { .. } => unreachable!("it has a runtime of its own"),
         }
     };
     // One thread: the load is driven by it alone, and while it runs nothing else has to.

@@ -11,6 +11,7 @@ use onefold_bench_common::statistics::Outcome;
 use onefold_bench_common::turns::{PAUSE, Turns, count, positive};
 
 use crate::contenders::{Contender, Servers};
+use crate::floor::Floor;
 use crate::grpc::Connection;
 use crate::load::{self, Action, Load};
 use crate::wire::Wire;
@@ -127,6 +128,8 @@ async fn run(arguments: &Arguments, rows: Vec<Row>) -> Result<()> {
         arguments.servers.connections(),
     );
     limits::print(&arguments.servers.data_dir)?;
+    let has_floor = rows.iter().all(|row| row.action == Action::Put && row.per_second.is_none());
+    let floor = has_floor.then(Floor::start).transpose()?;
     let contenders = arguments.servers.start().await?;
     let mut actions: Vec<Action> = rows.iter().map(|row| row.action).collect();
     actions.dedup();
@@ -150,6 +153,9 @@ async fn run(arguments: &Arguments, rows: Vec<Row>) -> Result<()> {
                 };
                 table.add(&contender.name, outcome);
                 tokio::time::sleep(PAUSE).await;
+            }
+            if let Some(floor) = &floor {
+                table.add("empty tonic", floor.turn(load, contenders[0].connections(row.clients))?);
             }
         }
         page.add(table);

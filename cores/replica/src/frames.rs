@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use onefold_raft::Message;
+use onefold_raft::{Body, Message};
 use onefold_types::{GroupId, serialize_after};
 
 use crate::liveness::Beat;
@@ -49,11 +49,14 @@ const FRAME_BYTES_TARGET: usize = 4 << 20;
 #[derive(Default)]
 pub struct Frame {
     bytes: Vec<u8>,
+    is_urgent: bool,
 }
 
 impl Frame {
     /// Adds a message. A frame that is long enough is given back, to be sent.
     pub fn push(&mut self, group: GroupId, message: &Message) -> Option<Bytes> {
+        self.is_urgent |=
+            !matches!(&message.body, Body::Append { entries, .. } if entries.is_empty());
         let mut bytes = core::mem::take(&mut self.bytes);
         if bytes.is_empty() {
             bytes.push(FRAME_FORMAT);
@@ -63,9 +66,19 @@ impl Frame {
         (self.bytes.len() >= FRAME_BYTES_TARGET).then(|| self.take())
     }
 
+    /// Whether it has no message.
+    pub fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
+    /// Whether it has more than appends without entries, which tell what is committed.
+    pub fn is_urgent(&self) -> bool {
+        self.is_urgent
+    }
+
     /// What is left to be sent; empty if there is nothing.
     pub fn take(&mut self) -> Bytes {
-        core::mem::take(&mut self.bytes).into()
+        core::mem::take(self).bytes.into()
     }
 }
 
@@ -98,7 +111,6 @@ pub fn messages(frame: &[u8]) -> impl Iterator<Item = Result<(GroupId, Message),
 
 #[cfg(test)]
 mod tests {
-    use onefold_raft::Body;
     use onefold_types::Term;
 
     use super::*;

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use onefold_types::GroupId;
 
 use crate::range::joined;
@@ -98,6 +98,9 @@ fn scan_under<'a>(
         return Box::new(core::iter::empty());
     }
     let prefix_bytes = prefix.len();
-    let strip = move |(key, value): (Bytes, Bytes)| (key.slice(prefix_bytes..), value);
+    let strip = move |(mut key, value): (Bytes, Bytes)| {
+        key.advance(prefix_bytes);
+        (key, value)
+    };
     Box::new(view.scan(range.under(prefix), order).map(move |pair| pair.map(strip)))
 }

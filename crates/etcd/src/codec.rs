@@ -49,3 +49,32 @@ impl<T: Message> codec::Encoder for Encoder<T> {
         Ok(())
     }
 }
+
+/// Sends messages that are encoded already, and decodes `U`.
+#[derive(Default)]
+pub(crate) struct Verbatim<U>(PhantomData<U>);
+
+impl<U: Message + Default + 'static> codec::Codec for Verbatim<U> {
+    type Encode = Vec<u8>;
+    type Decode = U;
+    type Encoder = Self;
+    type Decoder = ProstDecoder<U>;
+
+    fn encoder(&mut self) -> Self {
+        Self(PhantomData)
+    }
+
+    fn decoder(&mut self) -> ProstDecoder<U> {
+        ProstDecoder::new(BufferSettings::default())
+    }
+}
+
+impl<U> codec::Encoder for Verbatim<U> {
+    type Item = Vec<u8>;
+    type Error = Status;
+
+    fn encode(&mut self, message: Vec<u8>, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        out.put_slice(&message);
+        Ok(())
+    }
+}

@@ -17,6 +17,7 @@
 //! concurrency the Lock and Election services
 //! convert     between the API's messages and the store's values
 //! errors      the store's errors as etcd's codes and texts; the only place that knows them
+//! bells       many pieces of work in one task: calls of a connection, watches of a stream
 //! admission   how much may be in work at once
 //! ```
 //!
@@ -25,6 +26,7 @@
 //! node's ([`ClusterView`], [`ClusterControl`]).
 
 mod admission;
+mod bells;
 mod choice;
 mod cluster;
 mod codec;

@@ -25,11 +25,11 @@ use crate::proto::etcdserverpb::cluster_server::ClusterServer;
 use crate::proto::etcdserverpb::kv_server::KvServer;
 use crate::proto::etcdserverpb::lease_server::LeaseServer;
 use crate::proto::etcdserverpb::maintenance_server::MaintenanceServer;
-use crate::proto::etcdserverpb::watch_server::WatchServer;
 use crate::proto::health::health_server::HealthServer;
 use crate::proto::v3electionpb::election_server::ElectionServer;
 use crate::proto::v3lockpb::lock_server::LockServer;
 use crate::room::Room;
+use crate::watch::WatchServer;
 use crate::{ClusterControl, ClusterView};
 
 /// How long calls in work may take to end after the shutdown.
@@ -162,7 +162,7 @@ pub(crate) fn services(gateway: &Gateway) -> Routes {
     let maximum = gateway.options.message_bytes_max();
     Routes::default()
         .add_service(KvServer::new(gateway.clone()).max_decoding_message_size(maximum))
-        .add_service(WatchServer::new(gateway.clone()).max_decoding_message_size(maximum))
+        .add_service(WatchServer(gateway.clone()))
         .add_service(LeaseServer::new(gateway.clone()).max_decoding_message_size(maximum))
         .add_service(ClusterServer::new(gateway.clone()).max_decoding_message_size(maximum))
         .add_service(MaintenanceServer::new(gateway.clone()).max_decoding_message_size(maximum))

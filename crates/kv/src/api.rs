@@ -104,6 +104,9 @@ pub trait Auth: Send + Sync {
     async fn identify(&self, token: &str) -> Result<Caller, KvError>;
 }
 
+/// Hears of events, at least one, and of where the store stands.
+pub type Tell<'a> = dyn FnMut(Header, &mut dyn Iterator<Item = EventRef<'_>>) + 'a;
+
 /// One followed span. Dropping it ends the watch.
 #[async_trait]
 pub trait Watcher: Send {
@@ -117,14 +120,15 @@ pub trait Watcher: Send {
     /// [`next_revision`](Self::next_revision).
     async fn next(&mut self) -> Result<WatchBatch, KvError>;
 
-    /// The same as [`next`](Self::next) without a future, for who follows thousands of watchers. `None` when the
-    /// answer takes more than a look into memory: ask `next` then.
+    /// As [`next`](Self::next) without a future and without copies, for who follows thousands of watchers. True
+    /// when events were told; then, too, the context is woken as soon as there are more. False when the answer
+    /// takes more than a look into memory: ask `next` then.
     fn poll_at_hand(
         &mut self,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<WatchBatch, KvError>>> {
-        let _ = context;
-        Poll::Ready(None)
+        _: &mut Context<'_>,
+        _: &mut Tell<'_>,
+    ) -> Poll<Result<bool, KvError>> {
+        Poll::Ready(Ok(false))
     }
 
     /// Every wanted event before this revision was given by [`next`](Self::next).

@@ -20,8 +20,8 @@ use crate::status::Counters;
 use crate::writer::Writer;
 use crate::{LogError, LogStatus, Recovered, Write};
 
-/// Is called once with the outcome of an append, on the log's thread. It must be quick, and must
-/// not append: the thread would wait for itself.
+/// Is called once with the outcome of an append, on the log's thread. It must be quick, and may
+/// append only while the log [has room](Log::has_room): else the thread would wait for itself.
 pub type Done = Box<dyn FnOnce(Result<(), LogError>) + Send>;
 
 /// Smallest segment that makes sense; tests use it.
@@ -207,6 +207,11 @@ impl Log {
     /// Writes what waits, syncs, and lets go of the folder. Later appends fail.
     pub fn close(&self) {
         self.inner.close();
+    }
+
+    /// Whether the next append, of any size, is taken without waiting.
+    pub fn has_room(&self) -> bool {
+        self.inner.queue.is_empty()
     }
 
     /// Numbers about the log.

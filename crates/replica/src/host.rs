@@ -1,6 +1,7 @@
 //! The host: all groups of a node.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -117,6 +118,7 @@ impl Host {
         let shared = self.shared.clone();
         router.node_call::<ProposeMany, _, _>(move |_, request, commands| {
             let shared = shared.clone();
+            shared.has_follower_asked.store(true, Ordering::Relaxed);
             async move {
                 let group = request.group;
                 let cell = shared
@@ -129,6 +131,7 @@ impl Host {
         let shared = self.shared.clone();
         router.node_call::<ReadIndex, _, _>(move |_, request, _| {
             let shared = shared.clone();
+            shared.has_follower_asked.store(true, Ordering::Relaxed);
             async move {
                 let group = request.group;
                 let cell =

@@ -70,6 +70,8 @@ struct Waiting {
     round: Round,
     /// Proposals that were taken already and came back; they are no reason for a round.
     put_back: Vec<Proposal>,
+    /// Whether an event is more than a mention.
+    has_reports: bool,
     frame_bytes: usize,
     proposal_bytes: usize,
     checkpoints: usize,
@@ -77,6 +79,10 @@ struct Waiting {
     by_group: BTreeMap<GroupId, Held>,
     /// Whether the consensus thread waits, and nobody has woken it yet.
     is_sleeping: bool,
+    /// Whether another thread does a round in its place.
+    has_stand_in: bool,
+    /// Until when it sleeps.
+    due: Option<Instant>,
     /// Why the inbox was closed.
     closed: Option<String>,
 }
@@ -91,7 +97,7 @@ struct Held {
 
 impl Waiting {
     fn is_empty(&self) -> bool {
-        self.round.events.is_empty()
+        !self.has_reports
             && self.round.arrived.frames.is_empty()
             && self.round.arrived.proposals.is_empty()
             && self.round.arrived.reads.is_empty()
@@ -150,6 +156,7 @@ impl Inbox {
         let mut waiting = self.lock();
         if waiting.closed.is_none() {
             waiting.round.events.push(event.into());
+            waiting.has_reports = true;
             self.wake(waiting);
         }
     }
@@ -268,19 +275,41 @@ impl Inbox {
         self.lock().closed.clone()
     }
 
-    /// Takes everything that waits; waits for something until a moment.
-    pub(crate) fn take(&self, until: Instant) -> Round {
+    /// Waits until something waits, or the next round is due.
+    pub(crate) fn sleep(&self) {
         let mut waiting = self.lock();
-        while waiting.is_empty() {
-            let left = until.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                break;
-            }
+        while waiting.has_stand_in || waiting.is_empty() {
+            let now = Instant::now();
+            let Some(due) = waiting.due.filter(|due| *due > now) else { break };
             waiting.is_sleeping = true;
-            let woken = self.arrived.wait_timeout(waiting, left);
+            let woken = self.arrived.wait_timeout(waiting, due - now);
             (waiting, _) = woken.unwrap_or_else(PoisonError::into_inner);
             waiting.is_sleeping = false;
         }
+    }
+
+    /// True if the consensus thread sleeps and nothing waits. Nothing wakes it then until the caller
+    /// [ends a round](Self::end_round).
+    pub(crate) fn stand_in(&self) -> bool {
+        let mut waiting = self.lock();
+        waiting.has_stand_in = waiting.is_sleeping && waiting.is_empty();
+        waiting.has_stand_in
+    }
+
+    /// A round is over, and says when the next one is due at the latest.
+    pub(crate) fn end_round(&self, due: Instant) {
+        let mut waiting = self.lock();
+        waiting.has_stand_in = false;
+        let is_sooner = waiting.due.replace(due).is_none_or(|before| due < before);
+        if is_sooner || !waiting.is_empty() {
+            self.wake(waiting);
+        }
+    }
+
+    /// Takes everything that waits.
+    pub(crate) fn take(&self) -> Round {
+        let mut waiting = self.lock();
+        waiting.has_reports = false;
         waiting.frame_bytes = 0;
         waiting.proposal_bytes = 0;
         waiting.checkpoints = 0;
@@ -294,7 +323,7 @@ impl Inbox {
 
     /// Waking is a system call, and one who is woken under the lock sleeps again at once.
     fn wake(&self, mut waiting: MutexGuard<'_, Waiting>) {
-        if std::mem::take(&mut waiting.is_sleeping) {
+        if !waiting.has_stand_in && std::mem::take(&mut waiting.is_sleeping) {
             drop(waiting);
             self.arrived.notify_one();
         }
@@ -320,15 +349,39 @@ mod tests {
     }
 
     #[test]
-    fn what_was_put_back_comes_first_but_begins_no_round() {
+    fn what_was_put_back_or_mentioned_begins_no_round() {
         let inbox = inbox();
         inbox.propose(proposal(7)).expect("there is room");
-        inbox.put_back(inbox.take(Instant::now()).arrived.proposals);
+        inbox.put_back(inbox.take().arrived.proposals);
+        inbox.mention(Report::Persisted(Vec::new()));
         assert!(inbox.lock().is_empty());
         inbox.propose(proposal(3)).expect("there is room");
         assert!(inbox.propose(proposal(5)).is_err(), "what was put back counts");
-        let round = inbox.take(Instant::now());
+        let round = inbox.take();
         assert!(round.arrived.proposals.iter().map(|proposal| proposal.command.len()).eq([7, 3]));
+        assert_eq!(round.events.len(), 1);
+    }
+
+    #[test]
+    fn a_stand_in_wakes_the_sleeper_for_what_it_leaves_and_for_an_earlier_round() {
+        let far = Instant::now() + std::time::Duration::from_hours(1);
+        for leaves_something in [true, false] {
+            let inbox = inbox();
+            assert!(!inbox.stand_in(), "nobody sleeps");
+            inbox.end_round(far);
+            std::thread::scope(|scope| {
+                scope.spawn(|| inbox.sleep());
+                while !inbox.stand_in() {
+                    std::thread::yield_now();
+                }
+                inbox.propose(proposal(1)).expect("there is room");
+                assert!(inbox.lock().is_sleeping, "it is the stand-in's");
+                if !leaves_something {
+                    inbox.take();
+                }
+                inbox.end_round(if leaves_something { far } else { Instant::now() });
+            });
+        }
     }
 
     fn proposal(bytes: usize) -> Proposal {
@@ -348,7 +401,7 @@ mod tests {
         assert_eq!(inbox.propose(proposal(9)), overloaded);
         inbox.propose(proposal(4)).expect("there is room");
         assert_eq!(inbox.propose(proposal(0)), overloaded);
-        assert_eq!(inbox.take(Instant::now()).arrived.proposals.len(), 2);
+        assert_eq!(inbox.take().arrived.proposals.len(), 2);
         inbox.propose(proposal(20)).expect("there is room again");
     }
 
@@ -373,7 +426,7 @@ mod tests {
             let checkpoints = Vec::new();
             inbox.report(Report::Applied { group: GroupId::KV, bytes: 0, last, checkpoints });
         }
-        let round = inbox.take(Instant::now());
+        let round = inbox.take();
         assert_eq!((round.arrived.frames.len(), round.events.len()), (1, 100));
     }
 
@@ -383,12 +436,12 @@ mod tests {
         for count in 1..=3 {
             inbox.deliver_beat(NodeId(2), Beat { process: 7, count });
         }
-        let round = inbox.take(Instant::now());
+        let round = inbox.take();
         assert_eq!(
             round.arrived.beats,
             BTreeMap::from([(NodeId(2), Beat { process: 7, count: 3 })])
         );
-        assert!(inbox.take(Instant::now()).arrived.beats.is_empty());
+        assert!(inbox.take().arrived.beats.is_empty());
     }
 
     #[test]
@@ -399,7 +452,7 @@ mod tests {
         inbox.close("another reason");
         let stopped = ProposeError::Stopped { reason: "the disk broke".to_owned() };
         assert_eq!(inbox.propose(proposal(1)), Err(stopped));
-        let round = inbox.take(Instant::now());
+        let round = inbox.take();
         assert!(round.is_closed);
         assert_eq!(round.arrived.proposals.len(), 1);
     }

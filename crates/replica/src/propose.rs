@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use crate::ProposeError;
 use crate::cell::GroupCell;
-use crate::forward::proposals::{forward, outcome};
+use crate::forward::proposals::{forward, outcome, submit};
 use crate::group::Command;
 use crate::inbox::Proposal;
 use crate::leader::Search;
@@ -71,6 +71,7 @@ async fn here(
     cell.pauses.pass().await;
     let (reply, answer) = oneshot::channel();
     let command = cell.seal(shared, command.session, &command.bytes)?;
-    shared.inbox.propose(Proposal { group: cell.id, command, reply })?;
+    let proposal = Proposal { group: cell.id, command, reply };
+    submit(shared, proposal.command.len(), |inbox| inbox.propose(proposal))?;
     outcome(shared, cell, answer, until).await
 }

@@ -1,5 +1,8 @@
 //! What the threads, the tasks and the handles of one host share.
 
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use onefold_replica_core::metrics::{Counter, NodeCounters};
@@ -11,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::cell::GroupCell;
 use crate::chores::Chores;
+use crate::driver::Driver;
 use crate::groups::Groups;
 use crate::inbox::Inbox;
 use crate::liveness::Lives;
@@ -22,6 +26,10 @@ use crate::{HostConfig, HostError};
 pub(crate) struct Shared {
     pub(crate) config: HostConfig,
     pub(crate) inbox: Inbox,
+    /// For as long as the consensus thread runs.
+    pub(crate) driver: Mutex<Option<Driver>>,
+    /// Whether a follower has passed on a request since the last round.
+    pub(crate) has_follower_asked: AtomicBool,
     pub(crate) groups: Groups,
     /// Held while a group is created or destroyed.
     pub(crate) lifecycle: Mutex<()>,
@@ -63,6 +71,18 @@ impl Shared {
         })
     }
 
+    /// Does work of one of the host's threads. Its failure, a panic included, stops the host.
+    pub(crate) fn guarded<T>(
+        &self,
+        thread: &str,
+        work: impl FnOnce() -> Result<T, HostError>,
+    ) -> Option<T> {
+        let outcome = catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
+            Err(HostError::Thread { thread: thread.to_owned(), reason: panic_text(&*panic) })
+        });
+        outcome.map_err(|error| self.fail(error)).ok()
+    }
+
     /// Stops the host: it serves nothing any more. The first failure is the one that is shown.
     pub(crate) fn fail(&self, error: HostError) {
         self.inbox.close(&error.to_string());
@@ -82,6 +102,12 @@ impl Shared {
         self.inbox.close("the node is shutting down");
         self.chores.close();
     }
+}
+
+fn panic_text(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
+    let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
+    format!("it panicked: {}", text.as_deref().unwrap_or("no message"))
 }
 
 /// Locks; a thread that panicked with the lock has stopped the host already.

@@ -1,7 +1,6 @@
 //! From a log and a table to running threads.
 
 use std::collections::BTreeSet;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -79,6 +78,8 @@ pub(crate) fn start(
     let shared = Arc::new(Shared {
         inbox: Inbox::new(config.limits.clone()),
         groups: Groups::new(cells, destroyed.clone()),
+        driver: Mutex::default(),
+        has_follower_asked: false.into(),
         lifecycle: Mutex::default(),
         table: table.clone(),
         peers,
@@ -190,8 +191,8 @@ fn start_threads(
     }
     let host = shared.clone();
     threads.push(spawn(shared, "chores".to_owned(), move || chores::run(&host))?);
-    let (host, mut out) = (shared.clone(), Wiring::new(shared.clone(), log, appliers));
-    let run = move || driver::run(&host, &mut out, groups, process());
+    let (host, out) = (shared.clone(), Wiring::new(shared.clone(), log, appliers));
+    let run = move || driver::run(&host, out, groups, process());
     threads.push(spawn(shared, "consensus".to_owned(), run)?);
     Ok(threads)
 }
@@ -203,21 +204,7 @@ fn spawn(
     run: impl FnOnce() -> Result<(), HostError> + Send + 'static,
 ) -> Result<JoinHandle<()>, HostError> {
     let (shared, thread) = (shared.clone(), name.clone());
-    let run = move || {
-        let outcome = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
-            let reason = panic_text(&*panic);
-            Err(HostError::Thread { thread, reason })
-        });
-        if let Err(error) = outcome {
-            shared.fail(error);
-        }
-    };
+    let run = move || shared.guarded(&thread, run).unwrap_or(());
     let spawned = thread::Builder::new().name(format!("onefold-{name}")).spawn(run);
     spawned.map_err(|error| HostError::Thread { thread: name, reason: error.to_string() })
-}
-
-fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
-    format!("it panicked: {}", text.as_deref().unwrap_or("no message"))
 }

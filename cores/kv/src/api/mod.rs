@@ -33,7 +33,7 @@ pub use lease::{
 pub use range::{
     RangePage, RangePart, RangePartRequest, RangeRequest, RangeResponse, SortOrder, SortTarget,
 };
-pub use record::{Event, EventKind, Header, KeyValue, LeaseId};
+pub use record::{Event, EventKind, EventRef, Header, KeyValue, LeaseId};
 pub use span::KeySpan;
 pub use status::StatusResponse;
 pub use txn::{

@@ -68,6 +68,29 @@ pub struct Event {
     pub prev_kv: Option<KeyValue>,
 }
 
+/// An [`Event`] where it lies, since thousands of watchers may want it.
+#[derive(Clone, Copy, Debug)]
+pub struct EventRef<'a> {
+    /// What happened.
+    pub kind: EventKind,
+    /// The key after the change.
+    pub kv: &'a KeyValue,
+    /// The key before the change, if there is one and it is wanted.
+    pub prev_kv: Option<&'a KeyValue>,
+}
+
+impl<'a> From<&'a Event> for EventRef<'a> {
+    fn from(event: &'a Event) -> Self {
+        Self { kind: event.kind, kv: &event.kv, prev_kv: event.prev_kv.as_ref() }
+    }
+}
+
+impl From<EventRef<'_>> for Event {
+    fn from(event: EventRef<'_>) -> Self {
+        Self { kind: event.kind, kv: event.kv.clone(), prev_kv: event.prev_kv.cloned() }
+    }
+}
+
 /// Where the store stood when it answered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {

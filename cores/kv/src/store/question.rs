@@ -9,6 +9,7 @@ use onefold_types::{Revision, Term};
 
 use super::auth::{AuthState, Rights, permit};
 use super::error::StoreError;
+use super::range::Rests;
 use super::state::State;
 use super::txn::{self, Plan};
 use super::writer::Writer;
@@ -73,6 +74,8 @@ pub struct Asker {
     pub term: Term,
     /// The users and roles that the store told last: they are not read again if the view has the same.
     pub known: Option<Arc<AuthState>>,
+    /// What earlier pages have counted in the history that the view shows.
+    pub rests: Option<Arc<dyn Rests>>,
 }
 
 /// The store at the moment of a question.
@@ -132,7 +135,8 @@ impl Question for Page {
 
     fn answer(&self, at: &Reading<'_>) -> Result<Self::Response, KvError> {
         at.permit(|rights| Ok(rights.read(&self.request.span())?))?;
-        let mut page = range::range(at.view, &at.state, &self.request, self.bytes_max)?;
+        let rests = at.asker.rests.as_deref();
+        let mut page = range::range(at.view, &at.state, &self.request, self.bytes_max, rests)?;
         page.response.header = at.header();
         Ok(page)
     }

@@ -4,6 +4,7 @@
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
+use core::fmt::Debug;
 
 use bytes::Bytes;
 use onefold_table_core::{Order, TableError, View};
@@ -22,6 +23,27 @@ use crate::{
 /// Records beyond the limit that a sorted range holds before it sorts and cuts.
 const SORT_SLACK: usize = 1024;
 
+/// Most bytes of the two keys of a [`Rest`].
+const REST_BYTES_MAX: usize = 4 << 10;
+
+/// What a list has left: the keys of a revision from one that exists up to the end of a span.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rest {
+    revision: Revision,
+    first: Bytes,
+    range_end: Bytes,
+}
+
+/// Where a page leaves the count for the next page, which would have to read a few thousand keys and all
+/// events since the list began. A count is true for as long as the store has the same history.
+pub trait Rests: Debug + Send + Sync {
+    /// The keys of a rest, if they are still known.
+    fn count(&self, rest: &Rest) -> Option<u64>;
+
+    /// A rest has so many keys.
+    fn note(&self, rest: Rest, count: u64);
+}
+
 /// Reads a range from a view of the whole store, in which nothing waits for its commit.
 ///
 /// It reads no more records than it answers, but to sort them, or for a filter to find them.
@@ -30,6 +52,7 @@ pub(crate) fn range(
     state: &State,
     request: &RangeRequest,
     bytes_max: usize,
+    rests: Option<&dyn Rests>,
 ) -> Result<RangePage, StoreError> {
     let at = state.readable(request.revision)?;
     let span = request.span();
@@ -46,18 +69,36 @@ pub(crate) fn range(
     } else {
         versions::at(view, &span, at)
     };
+    let rests = rests.filter(|_| !is_by_key_descending(request));
+    // Copies, since a key may be a slice of a block of the table.
+    let rest_from = |first: &[u8]| {
+        (first.len() + request.range_end.len() <= REST_BYTES_MAX).then(|| Rest {
+            revision: at,
+            first: Bytes::copy_from_slice(first),
+            range_end: Bytes::copy_from_slice(&request.range_end),
+        })
+    };
+    let mut known = None;
     for version in versions {
-        collector.add(view, &version?)?;
+        let version = version?;
+        let rest = || rests.and_then(|rests| Some((rests, rest_from(&version.head().key)?)));
+        if collector.count == 0 {
+            known = rest().and_then(|(rests, rest)| rests.count(&rest));
+        }
+        collector.add(view, &version)?;
         if collector.is_satisfied() {
-            break;
+            let count = known.map_or_else(|| count_at(view, state, &span, at), Ok)?;
+            // This key is the first that is not answered.
+            if let Some(((rests, rest), left)) = rest().zip(count.checked_sub(collector.count - 1))
+            {
+                rests.note(rest, left);
+            }
+            return Ok(collector.finish(header, count));
         }
     }
     // A range that read everything has counted on the way.
-    let count = if request.count_only || collector.is_satisfied() {
-        count_at(view, state, &span, at)?
-    } else {
-        collector.count
-    };
+    let count =
+        if request.count_only { count_at(view, state, &span, at)? } else { collector.count };
     Ok(collector.finish(header, count))
 }
 

@@ -105,7 +105,7 @@ impl<'t, 'v> Writer<'t, 'v> {
     pub(crate) fn range(&mut self, request: &RangeRequest) -> Result<RangeResponse, StoreError> {
         let room = ANSWER_BYTES_MAX - self.answer_bytes;
         let page = if self.written.events.is_empty() {
-            range::range(&*self.table, self.state, request, room)?
+            range::range(&*self.table, self.state, request, room, None)?
         } else {
             self.range_with_changes(request, room)?
         };

@@ -123,13 +123,14 @@ impl Hub {
     }
 
     /// Takes a seat for a span, from a revision on; zero means from the next one on.
-    pub(super) fn sit(&mut self, span: KeySpan, from: Revision, wake: Waker) -> Seat {
+    pub(super) fn sit(&mut self, span: KeySpan, from: Revision) -> Seat {
         let next = self.current.next();
         let from = if from == Revision::ZERO { next } else { from };
         self.grace = RING_REVISIONS_MAX;
         let unseen = (from < next).then_some(from);
         let is_too_late = from < self.compacted;
-        let id = self.seats.insert(Entry { from, unseen, is_too_late, wake });
+        let id =
+            self.seats.insert(Entry { from, unseen, is_too_late, wake: Waker::noop().clone() });
         match &span {
             KeySpan::One(key) => self.by_key.entry(key.clone()).or_default().push(id),
             _ => drop(self.by_span.insert(id, span.clone())),
@@ -137,12 +138,14 @@ impl Hub {
         Seat { id, span }
     }
 
-    /// The next revisions of about `bytes_max` bytes; they count as seen.
-    pub(super) fn take(&mut self, seat: &Seat, bytes_max: usize) -> Taken {
-        let Some(entry) = self.seats.get(seat.id) else { return Taken::Nothing };
+    /// The next revisions of about `bytes_max` bytes; they count as seen. `wake` is woken when the
+    /// ring has more, at once if that is so already.
+    pub(super) fn take(&mut self, seat: &Seat, bytes_max: usize, wake: &Waker) -> Taken {
+        let Some(entry) = self.seats.get_mut(seat.id) else { return Taken::Nothing };
+        entry.wake.clone_from(wake);
         let Some(start) = entry.unseen else { return Taken::Nothing };
-        let ring_start = self.ring_start();
-        if start < ring_start || entry.is_too_late {
+        let (is_too_late, ring_start) = (entry.is_too_late, self.ring_start());
+        if start < ring_start || is_too_late {
             return Taken::History(start);
         }
         let mut revisions = Vec::new();
@@ -158,6 +161,9 @@ impl Hub {
             revisions.push(revision.clone());
         }
         self.saw(seat, next);
+        if next <= self.current {
+            wake.wake_by_ref();
+        }
         Taken::Revisions(revisions)
     }
 
@@ -254,6 +260,9 @@ impl Entry {
 
 #[cfg(test)]
 mod tests {
+    use alloc::task::Wake;
+    use core::sync::atomic::{AtomicUsize, Ordering};
+
     use super::*;
     use crate::{EventKind, KeyValue};
 
@@ -269,10 +278,6 @@ mod tests {
         RevisionEvents { revision, events, is_whole: true }
     }
 
-    fn nobody() -> Waker {
-        Waker::noop().clone()
-    }
-
     fn hub_at(revision: u64) -> Hub {
         let mut hub = Hub::default();
         hub.restore(Revision(revision), Revision::ZERO);
@@ -280,7 +285,7 @@ mod tests {
     }
 
     fn taken(hub: &mut Hub, seat: &Seat) -> Vec<u64> {
-        match hub.take(seat, usize::MAX) {
+        match hub.take(seat, usize::MAX, Waker::noop()) {
             Taken::Revisions(revisions) => {
                 revisions.iter().map(|revision| revision.revision.get()).collect()
             }
@@ -291,35 +296,56 @@ mod tests {
     #[test]
     fn a_seat_hears_of_its_span_only() {
         let mut hub = hub_at(1);
-        let one = hub.sit(KeySpan::One("a".into()), Revision::ZERO, nobody());
-        let from = hub.sit(KeySpan::From("b".into()), Revision::ZERO, nobody());
+        let one = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
+        let from = hub.sit(KeySpan::From("b".into()), Revision::ZERO);
         hub.publish(vec![put(2, "a", 0)], Revision::ZERO);
         assert_eq!(taken(&mut hub, &one), [2]);
-        assert!(matches!(hub.take(&from, usize::MAX), Taken::Nothing));
+        assert!(matches!(hub.take(&from, usize::MAX, Waker::noop()), Taken::Nothing));
         assert_eq!(hub.next(&from), Revision(3), "the bookmark moves on without events");
         hub.publish(vec![put(3, "c", 0)], Revision::ZERO);
-        assert!(matches!(hub.take(&one, usize::MAX), Taken::Nothing));
+        assert!(matches!(hub.take(&one, usize::MAX, Waker::noop()), Taken::Nothing));
         assert_eq!(taken(&mut hub, &from), [3]);
+    }
+
+    #[test]
+    fn who_took_last_is_woken_for_news_and_for_what_did_not_fit() {
+        struct Rings(AtomicUsize);
+        impl Wake for Rings {
+            fn wake(self: Arc<Self>) {
+                self.0.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+        let rings = Arc::new(Rings(0.into()));
+        let (wake, mut hub) = (Waker::from(rings.clone()), hub_at(1));
+        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
+        hub.take(&seat, 1, &wake);
+        hub.publish(vec![put(2, "a", 9), put(3, "a", 9)], Revision::ZERO);
+        let rung = [(); 3].map(|()| {
+            let rung = rings.0.swap(0, Ordering::Relaxed);
+            hub.take(&seat, 1, &wake);
+            rung
+        });
+        assert_eq!(rung, [1, 1, 0]);
     }
 
     #[test]
     fn a_seat_in_the_past_reads_history_and_then_the_ring() {
         let mut hub = hub_at(10);
-        let seat = hub.sit(KeySpan::From("a".into()), Revision(4), nobody());
-        assert!(matches!(hub.take(&seat, usize::MAX), Taken::History(Revision(4))));
+        let seat = hub.sit(KeySpan::From("a".into()), Revision(4));
+        assert!(matches!(hub.take(&seat, usize::MAX, Waker::noop()), Taken::History(Revision(4))));
         hub.publish(vec![put(11, "a", 0)], Revision::ZERO);
         hub.saw(&seat, Revision(11));
         assert_eq!(taken(&mut hub, &seat), [11]);
-        assert!(matches!(hub.take(&seat, usize::MAX), Taken::Nothing));
+        assert!(matches!(hub.take(&seat, usize::MAX, Waker::noop()), Taken::Nothing));
     }
 
     #[test]
     fn what_history_told_before_it_was_published_is_not_told_again() {
         let mut hub = hub_at(10);
-        let seat = hub.sit(KeySpan::From("a".into()), Revision(4), nobody());
+        let seat = hub.sit(KeySpan::From("a".into()), Revision(4));
         hub.saw(&seat, Revision(12));
         hub.publish(vec![put(11, "a", 0)], Revision::ZERO);
-        assert!(matches!(hub.take(&seat, usize::MAX), Taken::Nothing));
+        assert!(matches!(hub.take(&seat, usize::MAX, Waker::noop()), Taken::Nothing));
         assert_eq!(hub.next(&seat), Revision(12));
         hub.publish(vec![put(12, "a", 0)], Revision::ZERO);
         assert_eq!(taken(&mut hub, &seat), [12]);
@@ -328,7 +354,7 @@ mod tests {
     #[test]
     fn a_seat_in_the_future_skips_what_is_before() {
         let mut hub = hub_at(1);
-        let seat = hub.sit(KeySpan::One("a".into()), Revision(4), nobody());
+        let seat = hub.sit(KeySpan::One("a".into()), Revision(4));
         for revision in 2..=4 {
             hub.publish(vec![put(revision, "a", 0)], Revision::ZERO);
         }
@@ -338,32 +364,32 @@ mod tests {
     #[test]
     fn a_slow_seat_costs_no_ring() {
         let mut hub = hub_at(1);
-        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO, nobody());
+        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
         for revision in 2..40 {
             hub.publish(vec![put(revision, "a", RING_BYTES_MAX / 8)], Revision::ZERO);
         }
         assert!(hub.ring_bytes <= RING_BYTES_MAX);
-        assert!(matches!(hub.take(&seat, usize::MAX), Taken::History(Revision(2))));
+        assert!(matches!(hub.take(&seat, usize::MAX, Waker::noop()), Taken::History(Revision(2))));
     }
 
     #[test]
     fn only_who_comes_after_a_compaction_is_too_late() {
         let mut hub = hub_at(1);
-        let seated = hub.sit(KeySpan::One("a".into()), Revision::ZERO, nobody());
+        let seated = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
         hub.publish(vec![put(2, "a", 0), put(3, "a", 0)], Revision(3));
-        let late = hub.sit(KeySpan::One("a".into()), Revision(2), nobody());
+        let late = hub.sit(KeySpan::One("a".into()), Revision(2));
         assert_eq!(taken(&mut hub, &seated), [2, 3]);
-        assert!(matches!(hub.take(&late, usize::MAX), Taken::History(Revision(2))));
-        let in_time = hub.sit(KeySpan::One("a".into()), Revision(3), nobody());
+        assert!(matches!(hub.take(&late, usize::MAX, Waker::noop()), Taken::History(Revision(2))));
+        let in_time = hub.sit(KeySpan::One("a".into()), Revision(3));
         assert_eq!(taken(&mut hub, &in_time), [3]);
     }
 
     #[test]
     fn a_restored_store_sends_everybody_to_the_history() {
         let mut hub = hub_at(5);
-        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO, nobody());
+        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
         hub.restore(Revision(9), Revision::ZERO);
-        assert!(matches!(hub.take(&seat, usize::MAX), Taken::History(Revision(6))));
+        assert!(matches!(hub.take(&seat, usize::MAX, Waker::noop()), Taken::History(Revision(6))));
     }
 
     #[test]
@@ -373,8 +399,8 @@ mod tests {
             let from = hub.current().next();
             let passed = (0..revisions).map(|it| put(from.get() + it, "a", 0));
             hub.publish(passed.collect(), Revision::ZERO);
-            let seat = hub.sit(KeySpan::One("a".into()), hub.current(), nobody());
-            let taken = hub.take(&seat, usize::MAX);
+            let seat = hub.sit(KeySpan::One("a".into()), hub.current());
+            let taken = hub.take(&seat, usize::MAX, Waker::noop());
             hub.leave(&seat);
             taken
         };
@@ -386,9 +412,9 @@ mod tests {
     #[test]
     fn a_dropped_seat_leaves_nothing_behind() {
         let mut hub = hub_at(1);
-        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO, nobody());
+        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
         hub.leave(&seat);
-        let seat = hub.sit(KeySpan::From("a".into()), Revision::ZERO, nobody());
+        let seat = hub.sit(KeySpan::From("a".into()), Revision::ZERO);
         hub.leave(&seat);
         assert!(hub.seats.is_empty() && hub.by_key.is_empty() && hub.by_span.is_empty());
     }

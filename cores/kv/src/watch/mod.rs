@@ -13,7 +13,7 @@ use onefold_types::Revision;
 
 use crate::store::question::{Events, History};
 use crate::store::{Question, RevisionEvents};
-use crate::{Event, KvError, WatchRequest};
+use crate::{Event, EventRef, KeySpan, KvError, WatchRequest};
 use hub::{Seat, Taken};
 
 pub use hub::Hub;
@@ -38,20 +38,44 @@ pub struct Watching<H: SharedHub> {
 
 /// What there is to hear now.
 #[derive(Debug)]
-pub enum News {
+pub enum News<'a> {
     /// Nothing.
     None,
     /// These events, perhaps none.
-    Events(Vec<Event>),
+    Fresh(Fresh<'a>),
     /// What history has: to be [asked](Question::ask), and [told](Watching::looked_back).
     History(History),
 }
 
+/// Revisions from the ring, as one watcher sees them.
+#[derive(Debug)]
+pub struct Fresh<'a> {
+    /// The newest revision that was out.
+    pub current: Revision,
+    revisions: Vec<Arc<RevisionEvents>>,
+    request: &'a WatchRequest,
+    span: &'a KeySpan,
+}
+
+impl Fresh<'_> {
+    /// The events that are wanted.
+    pub fn events(&self) -> impl Iterator<Item = EventRef<'_>> {
+        let events = self.revisions.iter().flat_map(|revision| &revision.events);
+        let wanted = events.filter(|event| {
+            self.request.filters.pass(event.kind) && self.span.contains(&event.kv.key)
+        });
+        wanted.map(|event| EventRef {
+            prev_kv: event.prev_kv.as_ref().filter(|_| self.request.prev_kv),
+            ..event.into()
+        })
+    }
+}
+
 impl<H: SharedHub> Watching<H> {
     /// Takes a seat for a [checked](WatchRequest::check) request, until this is dropped. A batch
-    /// begins no revision after `bytes_max`; `wake` is woken when there may be news.
-    pub fn new(hub: H, request: WatchRequest, bytes_max: usize, wake: Waker) -> Self {
-        let seat = hub.with(|hub| hub.sit(request.span(), request.from_revision, wake));
+    /// begins no revision after `bytes_max`.
+    pub fn new(hub: H, request: WatchRequest, bytes_max: usize) -> Self {
+        let seat = hub.with(|hub| hub.sit(request.span(), request.from_revision));
         Self { hub, seat, request, bytes_max, compacted: None }
     }
 
@@ -78,9 +102,9 @@ impl<H: SharedHub> Watching<H> {
     /// When the view does not hold a store, or one that is behind what watchers have heard.
     pub fn next(&mut self, view: &dyn View) -> Result<Vec<Event>, KvError> {
         loop {
-            let events = match self.look() {
+            let events = match self.look(Waker::noop()) {
                 News::None => return Ok(Vec::new()),
-                News::Events(events) => events,
+                News::Fresh(fresh) => fresh.events().map(Event::from).collect(),
                 News::History(query) => self.looked_back(query.ask(view))?,
             };
             if !events.is_empty() || self.compacted.is_some() {
@@ -89,15 +113,18 @@ impl<H: SharedHub> Watching<H> {
         }
     }
 
-    /// Takes what the seat has.
-    pub fn look(&self) -> News {
-        match self.hub.with(|hub| hub.take(&self.seat, self.bytes_max)) {
+    /// Takes what the seat has. Unless history has to be asked, `wake` is woken when there may be more.
+    pub fn look(&self, wake: &Waker) -> News<'_> {
+        let (taken, current) =
+            self.hub.with(|hub| (hub.take(&self.seat, self.bytes_max, wake), hub.current()));
+        let (request, span) = (&self.request, &self.seat.span);
+        match taken {
             Taken::Nothing => News::None,
-            Taken::Revisions(revisions) => News::Events(self.wanted(&revisions)),
+            Taken::Revisions(revisions) => News::Fresh(Fresh { current, revisions, request, span }),
             Taken::History(from) => News::History(History {
-                span: self.seat.span.clone(),
-                filters: self.request.filters,
-                prev_kv: self.request.prev_kv,
+                span: span.clone(),
+                filters: request.filters,
+                prev_kv: request.prev_kv,
                 from,
                 bytes_max: self.bytes_max,
                 looks_max: HISTORY_LOOKS_MAX,
@@ -125,20 +152,6 @@ impl<H: SharedHub> Watching<H> {
             }
             Err(error) => Err(error),
         }
-    }
-
-    fn wanted(&self, revisions: &[Arc<RevisionEvents>]) -> Vec<Event> {
-        let events = revisions.iter().flat_map(|revision| &revision.events);
-        let wanted = events.filter(|event| {
-            self.request.filters.pass(event.kind) && self.seat.span.contains(&event.kv.key)
-        });
-        wanted
-            .map(|event| Event {
-                kind: event.kind,
-                kv: event.kv.clone(),
-                prev_kv: event.prev_kv.clone().filter(|_| self.request.prev_kv),
-            })
-            .collect()
     }
 }
 
@@ -168,8 +181,7 @@ mod tests {
         let mut hub = Hub::default();
         hub.restore(Revision(9), Revision::ZERO);
         let request = WatchRequest { from_revision: Revision(4), ..WatchRequest::prefix("") };
-        let mut watching =
-            Watching::new(RefCell::new(hub), request, 1 << 20, Waker::noop().clone());
+        let mut watching = Watching::new(RefCell::new(hub), request, 1 << 20);
         let empty = Space::new(Arc::new(MemoryTable::new()), GroupId::KV).snapshot();
         let refused = watching.next(&empty).err();
         assert!(matches!(refused, Some(KvError::Unavailable { .. })), "{refused:?}");

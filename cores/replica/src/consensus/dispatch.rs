@@ -7,14 +7,17 @@ use onefold_types::GroupId;
 
 use super::{Consensus, Outputs};
 use crate::ReplicaError;
-use crate::frames::FrameKind;
+use crate::frames::{Frame, FrameKind};
 
 impl<O: Outputs> Consensus<O> {
     /// Puts out what the cores ask for, for all groups at once. The driver then appends to its log.
     ///
+    /// True if frames are left that only tell of commits. They leave with the next message to their nodes, or
+    /// with [`send_commits`](Self::send_commits), which is due soon.
+    ///
     /// # Errors
     /// What stops the host.
-    pub fn end_round(&mut self, out: &mut O) -> Result<(), ReplicaError> {
+    pub fn end_round(&mut self, out: &mut O) -> Result<bool, ReplicaError> {
         while let Some(group) = self.stepped.pop_first() {
             let driven = self.groups.get_mut(&group).expect("it was stepped");
             driven.publish_lease();
@@ -26,18 +29,24 @@ impl<O: Outputs> Consensus<O> {
             self.note_activity(out, group)?;
         }
         // Messages that depend on the writes are still inside the cores; these may go first.
-        for (&to, frame) in &mut self.frames {
-            let bytes = frame.take();
-            if !bytes.is_empty() {
-                self.counters.frames_sent_total.increment();
-                out.send(to, FrameKind::Messages, bytes);
-            }
-        }
+        self.send_frames(out, Frame::is_urgent);
         self.send_checkpoints(out);
         self.counters.rounds_total.increment();
         self.counters.groups_quiet.set(self.groups.len() - self.active.len());
         self.counters.retained_bytes.set(self.retained_bytes);
-        Ok(())
+        Ok(self.frames.values().any(|frame| !frame.is_empty()))
+    }
+
+    /// Sends what rounds have left.
+    pub fn send_commits(&mut self, out: &mut O) {
+        self.send_frames(out, |frame| !frame.is_empty());
+    }
+
+    fn send_frames(&mut self, out: &mut O, is_due: fn(&Frame) -> bool) {
+        for (&to, frame) in self.frames.iter_mut().filter(|(_, frame)| is_due(frame)) {
+            self.counters.frames_sent_total.increment();
+            out.send(to, FrameKind::Messages, frame.take());
+        }
     }
 
     fn dispatch(&mut self, out: &mut O, group: GroupId, output: Output) {

@@ -123,7 +123,7 @@ fn restores_of_parts_are_named_unless_the_whole_cluster_is_closed() {
     let mut facts = healthy(3);
     examined(&mut facts, 1).health.keyspaces_closed.push(GroupId::KV);
     facts.buckets_being_restored.push("half".to_owned());
-    finds(&facts, &[(Warning, "a restore of kv"), (Warning, "a restore of bucket half")]);
+    finds(&facts, &[(Warning, "kv takes no writes"), (Warning, "a restore of bucket half")]);
     facts.refusal = Some("closed".to_owned());
     finds(&facts, &[(Failure, "closed")]);
 }

@@ -1,5 +1,7 @@
 //! Whether the cluster takes writes, and if it is a standby, whether it follows.
 
+use onefold_types::GroupId;
+
 use super::{Check, Facts, Finding, Severity};
 
 pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
@@ -23,14 +25,25 @@ pub(super) fn judge(facts: &Facts) -> Vec<Finding> {
 }
 
 fn partial_restores(facts: &Facts) -> Vec<Finding> {
-    let unfinished = |part: String, undo: &str| {
-        let problem = format!("a restore of {part} has begun and not ended");
-        let remedy = format!("wait for it, run it again, or {undo}");
-        Finding::new(Severity::Warning, Check::Writes, problem, &remedy)
+    let warning = |problem, remedy| Finding::new(Severity::Warning, Check::Writes, problem, remedy);
+    let keyspace = |&group| {
+        let name = facts.status.group_name(group);
+        let problem = format!(
+            "{name} takes no writes: a restore, or a switch of sites, has begun and not ended"
+        );
+        match group {
+            // It cannot be deleted.
+            GroupId::KV => warning(problem, "wait for it, or run it again"),
+            _ => warning(
+                problem,
+                "wait for it, or run it again; to give a restore up, delete the keyspace",
+            ),
+        }
+    };
+    let bucket = |name| {
+        let problem = format!("a restore of bucket {name} has begun and not ended");
+        warning(problem, "wait for it, run it again, or run `onefold backup discard`")
     };
     let closed = facts.health.values().flat_map(|it| &it.health.keyspaces_closed);
-    let keyspaces =
-        closed.map(|group| unfinished(facts.status.group_name(*group), "delete the keyspace"));
-    let bucket = |name| unfinished(format!("bucket {name}"), "run `onefold backup discard`");
-    keyspaces.chain(facts.buckets_being_restored.iter().map(bucket)).collect()
+    closed.map(keyspace).chain(facts.buckets_being_restored.iter().map(bucket)).collect()
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
+use std::mem;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, ready};
@@ -11,10 +12,8 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, Response};
 use bytes::{Buf, Bytes, BytesMut};
-use futures::future::{AbortHandle, Abortable, BoxFuture, FutureExt};
-use futures::stream::{FuturesUnordered, StreamExt};
+use futures::future::{BoxFuture, FutureExt};
 use http_body::{Body as _, Frame};
-use http_body_util::BodyExt;
 use onefold_http2::{Block, Connection, Event, Head, Limits, Reason, StreamId, Violation};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::{self, UnboundedReceiver};
@@ -29,6 +28,7 @@ use super::encoded::Encoded;
 use super::inflow::{Inflow, Taken};
 use super::unary::{Gathered, Method};
 use super::{Visit, call};
+use crate::bells::{Bell, Bells};
 
 const LIMITS: Limits = Limits {
     // A client waits with further calls.
@@ -77,7 +77,7 @@ pub(super) async fn serve(
         connection: Connection::new(LIMITS),
         visit: Arc::new(visit),
         open: BTreeMap::new(),
-        working: FuturesUnordered::new(),
+        bells: Bells::new(),
         taken,
         released,
     };
@@ -94,7 +94,7 @@ pub(super) async fn serve(
     });
     // A turn bounds its work itself. The runtime's budget would end it after a few dozen calls.
     let served = tokio::task::unconstrained(serving).await;
-    drop((calls.working, calls.open));
+    drop(calls.open);
     let closing = async {
         std::future::poll_fn(|context| wire.write(&mut calls.connection, context)).await?;
         wire.socket.shutdown().await
@@ -204,33 +204,34 @@ struct Calls {
     connection: Connection,
     visit: Arc<Visit>,
     open: BTreeMap<StreamId, Call>,
-    working: FuturesUnordered<Abortable<BoxFuture<'static, (StreamId, Step)>>>,
+    bells: Bells<StreamId>,
     taken: Taken,
     released: UnboundedReceiver<(StreamId, usize)>,
 }
 
 /// A call whose answer is not whole yet. Dropping it ends its work.
-#[derive(Default)]
 struct Call {
-    /// While its message comes, if it may be answered directly.
-    gathering: Option<(&'static Method, Head, Vec<u8>)>,
+    bell: Bell<StreamId>,
     inflow: Option<Inflow>,
-    work: Option<AbortHandle>,
-    /// The rest of its answer, while the client has not taken the part before.
-    held: Option<Body>,
+    work: Work,
 }
 
-impl Drop for Call {
-    fn drop(&mut self) {
-        self.work.iter().for_each(AbortHandle::abort);
-    }
+enum Work {
+    /// Its message comes, and may be answered directly.
+    Gathering(&'static Method, Head, Vec<u8>),
+    Answering(BoxFuture<'static, Step>),
+    /// The rest of its answer is asked for the next part; held while the client has not taken the one before.
+    Sending {
+        rest: Body,
+        is_held: bool,
+    },
 }
 
 /// How far the work of a call has come.
 enum Step {
     Answered(Result<Encoded, Status>),
     Begun(Response<Body>),
-    Part(Option<Result<Frame<Bytes>, Status>>, Body),
+    Part(Option<Result<Frame<Bytes>, Status>>),
 }
 
 impl Calls {
@@ -241,8 +242,7 @@ impl Calls {
             match event {
                 Event::Request { stream, head, is_end } => match Method::of(&head) {
                     Some(method) if !is_end => {
-                        let call = self.open.entry(stream).or_default();
-                        call.gathering = Some((method, head, Vec::new()));
+                        self.enter(stream, None, Work::Gathering(method, head, Vec::new()));
                     }
                     _ => self.begin(stream, head, Vec::new(), is_end),
                 },
@@ -260,15 +260,23 @@ impl Calls {
             return inflow.add(bytes, is_end);
         }
         self.connection.release(stream, bytes.len());
-        let Some(call) = call else { return };
-        let Some((method, head, mut body)) = call.gathering.take() else { return };
+        let Some(Call { work, bell, .. }) = call else { return };
+        let Work::Gathering(method, head, body) = work else { return };
         body.extend_from_slice(bytes);
-        match Gathered::of(&body, is_end) {
-            Gathered::Partly => call.gathering = Some((method, head, body)),
-            Gathered::Unusual => self.begin(stream, head, body, is_end),
+        match Gathered::of(body, is_end) {
+            Gathered::Partly => {}
+            Gathered::Unusual => {
+                if let Some(Call { work: Work::Gathering(_, head, body), .. }) =
+                    self.open.remove(&stream)
+                {
+                    self.begin(stream, head, body, is_end);
+                }
+            }
             Gathered::Whole => {
-                let answer = method.answer(self.visit.clone(), head.fields, body.into());
-                self.start(stream, answer.map(Step::Answered));
+                let (fields, body) = (mem::take(&mut head.fields), mem::take(body).into());
+                let answer = method.answer(self.visit.clone(), fields, body);
+                *work = Work::Answering(answer.map(Step::Answered).boxed());
+                self.bells.ring(bell);
             }
         }
     }
@@ -278,32 +286,31 @@ impl Calls {
         let (inflow, body) = Inflow::new(stream, bytes, self.taken.clone());
         inflow.add(&[], is_end);
         let Some(request) = call::request(head, body) else {
-            self.open.remove(&stream);
             return self.connection.reset(stream, Reason::Protocol);
         };
-        self.open.entry(stream).or_default().inflow = Some(inflow);
-        self.start(stream, call::answer(&self.visit, request).map(Step::Begun));
+        let answer = call::answer(&self.visit, request).map(Step::Begun).boxed();
+        self.enter(stream, Some(inflow), Work::Answering(answer));
     }
 
-    fn start(&mut self, stream: StreamId, work: impl Future<Output = Step> + Send + 'static) {
-        let Some(call) = self.open.get_mut(&stream) else { return };
-        let (handle, registration) = AbortHandle::new_pair();
-        call.work = Some(handle);
-        self.working.push(Abortable::new(work.map(move |it| (stream, it)).boxed(), registration));
-    }
-
-    fn next_part(&mut self, stream: StreamId, mut body: Body) {
-        self.start(stream, async { Step::Part(body.frame().await, body) });
+    fn enter(&mut self, stream: StreamId, inflow: Option<Inflow>, work: Work) {
+        let bell = self.bells.bell(stream);
+        self.bells.ring(&bell);
+        self.open.insert(stream, Call { bell, inflow, work });
     }
 
     /// Lets calls work until none can. True if there is more to do.
     fn work(&mut self, context: &mut Context<'_>) -> bool {
         let mut steps = 0;
         while steps < STEPS_MAX
-            && let Poll::Ready(Some(step)) = self.working.poll_next_unpin(context)
+            && let Some(stream) = self.bells.next().or_else(|| {
+                self.bells.begin_pass(context);
+                self.bells.next()
+            })
         {
+            // Those that were reset do not count, or a client could reset them faster than they are passed.
+            let Some(call) = self.open.get_mut(&stream) else { continue };
             steps += 1;
-            if let Ok((stream, step)) = step {
+            if let Poll::Ready(step) = call.poll() {
                 self.send(stream, step);
             }
         }
@@ -314,15 +321,24 @@ impl Calls {
         self.advance() || steps == STEPS_MAX
     }
 
-    /// Has the connection send what it can, and asks for more where all is sent. True if that is new work.
+    /// Has the connection send what it can, and asks for more where all is sent. True if there is work.
     fn advance(&mut self) -> bool {
-        let working = self.working.len();
         while let Some(stream) = self.connection.advance() {
-            if let Some(body) = self.open.get_mut(&stream).and_then(|call| call.held.take()) {
-                self.next_part(stream, body);
+            self.sent(stream, true);
+        }
+        self.bells.has_more()
+    }
+
+    /// A part of a stream's answer is in the output, or waits for room there.
+    fn sent(&mut self, stream: StreamId, is_out: bool) {
+        if let Some(Call { bell, work: Work::Sending { is_held, .. }, .. }) =
+            self.open.get_mut(&stream)
+        {
+            *is_held = !is_out;
+            if is_out {
+                self.bells.ring(bell);
             }
         }
-        self.working.len() > working
     }
 
     fn send(&mut self, stream: StreamId, step: Step) {
@@ -331,7 +347,7 @@ impl Calls {
                 let [head, trailers] = &*SUCCESS;
                 self.connection.send_head(stream, head, false);
                 if let Some(rest) = rest {
-                    return self.send_part(stream, first, rest);
+                    return self.send_body(stream, first, rest);
                 }
                 self.connection.send_data(stream, first);
                 self.connection.end(stream, trailers);
@@ -344,13 +360,13 @@ impl Calls {
                 let block = block(Some(head.status.as_str()), &head.headers);
                 self.connection.send_head(stream, &block, body.is_end_stream());
                 if !body.is_end_stream() {
-                    return self.next_part(stream, body);
+                    return self.send_body(stream, Bytes::new(), body);
                 }
             }
-            Step::Part(None, _) => self.connection.end(stream, &Block::default()),
-            Step::Part(Some(Err(_)), _) => self.connection.reset(stream, Reason::Internal),
-            Step::Part(Some(Ok(frame)), body) => match frame.into_data() {
-                Ok(bytes) => return self.send_part(stream, bytes, body),
+            Step::Part(None) => self.connection.end(stream, &Block::default()),
+            Step::Part(Some(Err(_))) => self.connection.reset(stream, Reason::Internal),
+            Step::Part(Some(Ok(frame))) => match frame.into_data() {
+                Ok(bytes) => return self.send_part(stream, bytes),
                 Err(frame) => {
                     let trailers = frame.into_trailers().unwrap_or_default();
                     self.connection.end(stream, &block(None, &trailers));
@@ -360,11 +376,28 @@ impl Calls {
         self.open.remove(&stream);
     }
 
-    fn send_part(&mut self, stream: StreamId, bytes: Bytes, rest: Body) {
-        if self.connection.send_data(stream, bytes) {
-            self.next_part(stream, rest);
-        } else if let Some(call) = self.open.get_mut(&stream) {
-            call.held = Some(rest);
+    fn send_body(&mut self, stream: StreamId, first: Bytes, rest: Body) {
+        if let Some(call) = self.open.get_mut(&stream) {
+            call.work = Work::Sending { rest, is_held: false };
+        }
+        self.send_part(stream, first);
+    }
+
+    fn send_part(&mut self, stream: StreamId, bytes: Bytes) {
+        let is_out = self.connection.send_data(stream, bytes);
+        self.sent(stream, is_out);
+    }
+}
+
+impl Call {
+    fn poll(&mut self) -> Poll<Step> {
+        let context = &mut self.bell.answer();
+        match &mut self.work {
+            Work::Answering(answer) => answer.poll_unpin(context),
+            Work::Sending { rest, is_held: false } => {
+                Pin::new(rest).poll_frame(context).map(Step::Part)
+            }
+            Work::Gathering(..) | Work::Sending { is_held: true, .. } => Poll::Pending,
         }
     }
 }

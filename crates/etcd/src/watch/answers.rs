@@ -1,130 +1,200 @@
-//! The way from a session to its client: a short queue of answers, several at a time.
+//! The answers of a stream that are made and not taken yet, as protobuf.
 //!
-//! An event that many watches of a stream want makes many small answers at once. They go through the
-//! queue together, so that the tasks at its two ends change places once for all of them, and the
-//! connection writes them together.
+//! An event may be for thousands of watches. So it is encoded from where it lies: a copy for each of them would
+//! have all threads of the node count references in the same place.
 
-use futures::StreamExt;
-use futures::stream::{self, BoxStream};
+use std::collections::VecDeque;
+
+use onefold_kv::{Event, EventKind, EventRef, Header, KeyValue};
 use prost::Message;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
+use prost::length_delimiter_len;
 
-use crate::proto::etcdserverpb::WatchResponse;
+use super::fragment;
+use crate::convert::{event, number};
+use crate::gateway::Gateway;
+use crate::proto::etcdserverpb::{ResponseHeader, WatchResponse};
 
-/// Handfuls that wait for the connection, beside the one that the session holds.
-const HANDFULS_QUEUED_MAX: usize = 4;
+/// Room with which an answer of events begins.
+const ANSWER_BYTES_EXPECTED: usize = 512;
 
-/// Answers after which a handful is full.
-const HANDFUL_MAX: usize = 256;
-
-/// Bytes of answers after which a handful is full.
-const HANDFUL_BYTES_MAX: usize = 64 << 10;
-
-type Handful = Vec<Result<WatchResponse, Status>>;
-
-/// The session's end of the queue.
+/// Answers in their order.
 pub(super) struct Answers {
-    queue: mpsc::Sender<Handful>,
-    /// What goes next.
-    handful: Handful,
-    bytes: usize,
-}
-
-/// The client is gone.
-#[derive(Debug)]
-pub(super) struct Gone;
-
-/// A queue without answers, and what comes out of it.
-pub(super) fn queue() -> (Answers, BoxStream<'static, Result<WatchResponse, Status>>) {
-    let (queue, answers) = mpsc::channel(HANDFULS_QUEUED_MAX);
-    let answers = ReceiverStream::new(answers).flat_map(stream::iter).boxed();
-    (Answers { queue, handful: Vec::new(), bytes: 0 }, answers)
+    /// The latest that the stream knows of the store.
+    pub(super) latest: Header,
+    /// What all headers have in common.
+    member: ResponseHeader,
+    /// The header of the last events, and its field.
+    encoded: (Header, Vec<u8>),
+    waiting: VecDeque<Vec<u8>>,
 }
 
 impl Answers {
-    /// Takes an answer for the next handful; waits for the client when that is full.
-    pub(super) async fn send(&mut self, response: WatchResponse) -> Result<(), Gone> {
-        self.bytes += response.encoded_len();
-        self.handful.push(Ok(response));
-        match self.has_room() {
-            true => Ok(()),
-            false => self.flush().await,
+    pub(super) fn new(gateway: &Gateway) -> Self {
+        let latest = Header::default();
+        Self {
+            latest,
+            member: gateway.header(latest).unwrap_or_default(),
+            encoded: Default::default(),
+            waiting: VecDeque::new(),
         }
     }
 
-    /// Whether a further answer can be taken without waiting for the client.
-    pub(super) fn has_room(&self) -> bool {
-        self.handful.len() < HANDFUL_MAX && self.bytes < HANDFUL_BYTES_MAX
+    /// The oldest.
+    pub(super) fn take(&mut self) -> Option<Vec<u8>> {
+        self.waiting.pop_front()
     }
 
-    /// Sends what was taken.
-    pub(super) async fn flush(&mut self) -> Result<(), Gone> {
-        if self.handful.is_empty() {
-            return Ok(());
+    /// An answer about a watch that says no more than where the store stands.
+    pub(super) fn about(&self, watch_id: i64) -> WatchResponse {
+        self.at(self.latest, watch_id)
+    }
+
+    /// The same for another place.
+    pub(super) fn at(&self, header: Header, watch_id: i64) -> WatchResponse {
+        let (revision, raft_term) = (number(header.revision.get()), header.raft_term.get());
+        let header = Some(ResponseHeader { revision, raft_term, ..self.member });
+        WatchResponse { header, watch_id, ..WatchResponse::default() }
+    }
+
+    pub(super) fn add(&mut self, response: &WatchResponse) {
+        self.waiting.push_back(response.encode_to_vec());
+    }
+
+    /// Adds events of a watch, which may want large answers in fragments.
+    pub(super) fn add_events<'a>(
+        &mut self,
+        watch_id: i64,
+        wants_fragments: bool,
+        events: impl Iterator<Item = EventRef<'a>>,
+    ) {
+        if wants_fragments {
+            let events = events.map(Event::from).map(event).collect();
+            let parts = fragment::split(WatchResponse { events, ..self.about(watch_id) });
+            return parts.iter().for_each(|part| self.add(part));
         }
-        self.bytes = 0;
-        let handful = std::mem::take(&mut self.handful);
-        self.queue.send(handful).await.map_err(|_| Gone)
+        if self.encoded.0 != self.latest || self.encoded.1.is_empty() {
+            self.encoded = (self.latest, self.about(0).encode_to_vec());
+        }
+        let mut answer = Vec::with_capacity(ANSWER_BYTES_EXPECTED);
+        answer.extend_from_slice(&self.encoded.1);
+        Value::Number(watch_id.cast_unsigned()).write(2, &mut answer);
+        events.for_each(|event| append(event, &mut answer));
+        self.waiting.push_back(answer);
+    }
+}
+
+/// The value of a field whose number is below 16, so that its key takes one byte.
+#[derive(Clone, Copy)]
+enum Value<'a> {
+    Number(u64),
+    Bytes(&'a [u8]),
+}
+
+impl Value<'_> {
+    /// Bytes of the field; none if it is left out.
+    fn bytes(self) -> usize {
+        match self {
+            Self::Number(0) | Self::Bytes([]) => 0,
+            Self::Number(number) => 1 + (number.ilog2() / 7 + 1) as usize,
+            Self::Bytes(bytes) => nested_bytes(bytes.len()),
+        }
     }
 
-    /// Sends what was taken, and ends the stream with a status.
-    pub(super) async fn end(mut self, status: Status) -> Result<(), Gone> {
-        self.handful.push(Err(status));
-        self.flush().await
+    fn write(self, field: u8, out: &mut Vec<u8>) {
+        match self {
+            Self::Number(0) | Self::Bytes([]) => {}
+            Self::Number(number) => {
+                out.push(field << 3);
+                varint(number, out);
+            }
+            Self::Bytes(bytes) => {
+                begin_nested(field, bytes.len(), out);
+                out.extend_from_slice(bytes);
+            }
+        }
     }
+}
 
-    /// Waits until the client is gone.
-    pub(super) async fn closed(&self) {
-        self.queue.closed().await;
+fn nested_bytes(length: usize) -> usize {
+    1 + length_delimiter_len(length) + length
+}
+
+fn begin_nested(field: u8, length: usize, out: &mut Vec<u8>) {
+    out.push(field << 3 | 2);
+    varint(length as u64, out);
+}
+
+fn varint(mut number: u64, out: &mut Vec<u8>) {
+    while number >= 0x80 {
+        out.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    out.push(number as u8);
+}
+
+/// The fields of `mvccpb.KeyValue` from the first on, and their bytes.
+fn fields(kv: &KeyValue) -> ([Value<'_>; 6], usize) {
+    let count = |count| Value::Number(number(count).cast_unsigned());
+    let fields = [
+        Value::Bytes(&kv.key),
+        count(kv.create_revision.get()),
+        count(kv.mod_revision.get()),
+        count(kv.version),
+        Value::Bytes(&kv.value),
+        Value::Number(kv.lease.0.cast_unsigned()),
+    ];
+    (fields, fields.iter().map(|field| field.bytes()).sum())
+}
+
+/// Appends one of the `events` of a `WatchResponse`, which are its last field.
+fn append(event: EventRef<'_>, out: &mut Vec<u8>) {
+    let kind = Value::Number(u64::from(event.kind == EventKind::Delete));
+    let records = [Some(fields(event.kv)), event.prev_kv.map(fields)];
+    let records = || (2..).zip(records.iter().flatten());
+    let length =
+        kind.bytes() + records().map(|(_, (_, bytes))| nested_bytes(*bytes)).sum::<usize>();
+    out.reserve(nested_bytes(length));
+    begin_nested(11, length, out);
+    kind.write(1, out);
+    for (field, (values, length)) in records() {
+        begin_nested(field, *length, out);
+        (1..).zip(values).for_each(|(field, value)| value.write(field, out));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt;
+    use onefold_kv::LeaseId;
+    use onefold_types::Revision;
+    use proptest::prelude::*;
 
     use super::*;
 
-    fn answer(watch_id: i64) -> WatchResponse {
-        WatchResponse { watch_id, ..Default::default() }
+    fn record() -> impl Strategy<Value = KeyValue> {
+        let count = || prop_oneof![Just(0), 0..300_u64, any::<u64>()];
+        let bytes = || prop_oneof![Just(0), 0..300_usize].prop_map(|length| vec![7; length].into());
+        let parts = (bytes(), count(), count(), count(), bytes(), count());
+        parts.prop_map(|(key, created, changed, version, value, lease)| KeyValue {
+            key,
+            create_revision: Revision(created),
+            mod_revision: Revision(changed),
+            version,
+            value,
+            lease: LeaseId(lease.cast_signed()),
+        })
     }
 
-    #[tokio::test]
-    async fn answers_come_in_their_order_and_the_status_last() {
-        let (mut answers, came) = queue();
-        for id in 1..=3 {
-            answers.send(answer(id)).await.expect("the client is there");
+    proptest! {
+        #[test]
+        fn an_event_has_the_bytes_that_prost_gives_it(
+            kind in prop_oneof![Just(EventKind::Put), Just(EventKind::Delete)],
+            kv in record(),
+            prev_kv in proptest::option::of(record()),
+        ) {
+            let (given, mut bytes) = (Event { kind, kv, prev_kv }, Vec::new());
+            append((&given).into(), &mut bytes);
+            let whole = WatchResponse { events: vec![event(given)], ..WatchResponse::default() };
+            prop_assert_eq!(bytes, whole.encode_to_vec());
         }
-        answers.end(Status::unavailable("over")).await.expect("the client is there");
-        let came: Vec<_> = came.collect().await;
-        let ids: Vec<_> =
-            came.iter().flatten().map(|response: &WatchResponse| response.watch_id).collect();
-        assert_eq!(ids, [1, 2, 3]);
-        let status = came.last().and_then(|last| last.as_ref().err());
-        assert_eq!(status.map(Status::message), Some("over"));
-    }
-
-    #[tokio::test]
-    async fn a_client_that_does_not_read_is_waited_for() {
-        let (mut answers, came) = queue();
-        let most = HANDFUL_MAX * (HANDFULS_QUEUED_MAX + 1);
-        let mut taken = 0;
-        while answers.send(answer(1)).now_or_never().is_some() {
-            taken += 1;
-            assert!(taken < most, "the queue has a bound");
-        }
-        assert_eq!(taken, most - 1);
-        drop(came);
-        assert!(answers.send(answer(1)).await.is_err() || answers.flush().await.is_err());
-    }
-
-    #[tokio::test]
-    async fn a_large_answer_fills_a_handful() {
-        let (mut answers, mut came) = queue();
-        let cancel_reason = "x".repeat(HANDFUL_BYTES_MAX);
-        answers.send(WatchResponse { cancel_reason, ..answer(1) }).await.expect("it is there");
-        assert!(came.next().now_or_never().flatten().is_some(), "it was sent at once");
     }
 }

@@ -3,55 +3,48 @@
 //! An event may be for all of ten thousand watches. So a watch rests without a future, and its watcher is asked
 //! when it has rung; only reading history, or a store on another node, takes one.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::future::poll_fn;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Wake, Waker};
+use std::collections::BTreeMap;
+use std::task::{Context, Poll, ready};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::task::AtomicWaker;
-use onefold_kv::{KvError, WatchBatch, Watcher};
+use onefold_kv::{EventRef, Header, KvError, WatchBatch, Watcher};
 use onefold_types::Revision;
 use tokio::sync::watch;
 
+use crate::bells::{Bell, Bells};
+
 /// What a watch has to say. Events go first, so that a bookmark is as late as it can be.
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) enum News {
-    /// Events, or the end of history.
-    Batch(WatchBatch),
+    /// Its events were told.
+    Told,
+    /// What it wants is compacted: history begins with this revision.
+    Compacted(Revision),
     /// Progress was asked for: every event before this revision was given.
     Bookmark(Revision),
     /// The store cannot be read.
     Failed(KvError),
 }
 
-impl From<Result<WatchBatch, KvError>> for News {
-    fn from(batch: Result<WatchBatch, KvError>) -> Self {
-        batch.map_or_else(Self::Failed, Self::Batch)
-    }
-}
+/// Hears of where the store stands and of the events of one watch, perhaps none.
+pub(crate) type Tell<'a, W> =
+    dyn FnMut(i64, &mut W, Header, &mut dyn Iterator<Item = EventRef<'_>>) + 'a;
 
-/// Watchers by the id of their watch.
-#[derive(Default)]
-pub(crate) struct Following {
-    watches: BTreeMap<i64, Slot>,
-    rung: Arc<Rung>,
-    /// Who is asked next.
-    due: VecDeque<i64>,
-    /// Who has had news, and is asked again after all others.
-    again: Vec<i64>,
+/// Watchers by the id of their watch, each with what the stream knows of that: `W`.
+pub(crate) struct Following<W> {
+    watches: BTreeMap<i64, Slot<W>>,
+    bells: Bells<i64>,
     /// Changes whenever bookmarks are asked for.
     rounds: watch::Sender<()>,
 }
 
-struct Slot {
-    bell: Arc<Bell>,
-    /// The same bell.
-    waker: Waker,
+struct Slot<W> {
+    watch: W,
+    bell: Bell<i64>,
     /// One of the two has the watcher.
     resting: Option<Followed>,
-    waiting: Option<BoxFuture<'static, (Followed, News)>>,
+    waiting: Option<BoxFuture<'static, (Followed, Option<Result<WatchBatch, KvError>>)>>,
 }
 
 struct Followed {
@@ -59,130 +52,134 @@ struct Followed {
     rounds: watch::Receiver<()>,
 }
 
-/// The watches whose bells have rung, and who wants to know.
-#[derive(Default)]
-struct Rung {
-    ids: Mutex<Vec<i64>>,
-    task: AtomicWaker,
-}
+impl<W> Following<W> {
+    pub(crate) fn new() -> Self {
+        Self { watches: BTreeMap::new(), bells: Bells::new(), rounds: watch::Sender::default() }
+    }
 
-struct Bell {
-    id: i64,
-    /// The watch is in one of the lists, and needs no second place there.
-    is_listed: AtomicBool,
-    rung: Arc<Rung>,
-}
-
-impl Following {
     /// Follows a watcher. With `is_asked`, its bookmark is wanted.
-    pub(crate) fn add(&mut self, id: i64, watcher: Box<dyn Watcher>, is_asked: bool) {
+    pub(crate) fn add(&mut self, id: i64, watch: W, watcher: Box<dyn Watcher>, is_asked: bool) {
         let mut rounds = self.rounds.subscribe();
         if is_asked {
             rounds.mark_changed();
         }
-        let bell = Arc::new(Bell { id, is_listed: false.into(), rung: self.rung.clone() });
-        bell.wake_by_ref();
-        let (waker, resting) = (bell.clone().into(), Some(Followed { watcher, rounds }));
-        self.watches.insert(id, Slot { bell, waker, resting, waiting: None });
+        let (bell, resting) = (self.bells.bell(id), Some(Followed { watcher, rounds }));
+        self.bells.ring(&bell);
+        self.watches.insert(id, Slot { watch, bell, resting, waiting: None });
     }
 
-    /// Ends a watcher; it says nothing any more.
-    pub(crate) fn remove(&mut self, id: i64) {
-        self.watches.remove(&id);
+    /// Ends a watcher; it says nothing any more. False if there is none.
+    pub(crate) fn remove(&mut self, id: i64) -> bool {
+        self.watches.remove(&id).is_some()
+    }
+
+    pub(crate) fn get_mut(&mut self, id: i64) -> Option<&mut W> {
+        self.watches.get_mut(&id).map(|slot| &mut slot.watch)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, &W)> {
+        self.watches.iter().map(|(id, slot)| (*id, &slot.watch))
     }
 
     /// Has every watch tell its bookmark, once it has no events to tell.
-    pub(crate) fn ask_for_bookmarks(&self) {
+    pub(crate) fn ask_for_bookmarks(&mut self) {
         self.rounds.send_replace(());
-        self.watches.values().for_each(|slot| slot.waker.wake_by_ref());
+        self.watches.values().for_each(|slot| self.bells.ring(&slot.bell));
     }
 
-    /// Waits for news of any watch; they take turns. Dropping the future loses nothing.
-    pub(crate) async fn next(&mut self) -> (i64, News) {
-        poll_fn(|context| {
-            if let Poll::Ready(news) = self.poll_due() {
-                return Poll::Ready(news);
-            }
-            self.rung.task.register(context.waker());
-            self.due.extend(self.rung.ids().drain(..).chain(self.again.drain(..)));
-            self.poll_due()
-        })
-        .await
+    /// News of any watch; they take turns.
+    pub(crate) fn poll(
+        &mut self,
+        context: &Context<'_>,
+        tell: &mut Tell<'_, W>,
+    ) -> Poll<(i64, News)> {
+        if let Poll::Ready(news) = self.poll_due(tell) {
+            return Poll::Ready(news);
+        }
+        self.bells.begin_pass(context);
+        self.poll_due(tell)
     }
 
-    fn poll_due(&mut self) -> Poll<(i64, News)> {
-        while let Some(id) = self.due.pop_front() {
+    fn poll_due(&mut self, tell: &mut Tell<'_, W>) -> Poll<(i64, News)> {
+        while let Some(id) = self.bells.next() {
             let Some(slot) = self.watches.get_mut(&id) else { continue };
-            slot.bell.is_listed.swap(false, Ordering::AcqRel);
-            if let Poll::Ready(news) = slot.poll() {
-                if !slot.bell.is_listed.swap(true, Ordering::AcqRel) {
-                    self.again.push(id);
-                }
-                return Poll::Ready((id, news));
+            let (news, rings) = match slot.poll_at_hand(id, tell) {
+                Poll::Pending => continue,
+                Poll::Ready(Some(news)) => (news, !slot.is_asked()),
+                Poll::Ready(None) => match slot.poll_waiting(id, tell) {
+                    Poll::Pending => continue,
+                    Poll::Ready(news) => (news, false),
+                },
+            };
+            if !rings {
+                self.bells.ring(&slot.bell);
             }
+            return Poll::Ready((id, news));
         }
         Poll::Pending
     }
 }
 
-impl Slot {
-    fn poll(&mut self) -> Poll<News> {
-        let context = &mut Context::from_waker(&self.waker);
-        if let Some(Followed { watcher, rounds }) = &mut self.resting {
-            match watcher.poll_at_hand(context) {
-                Poll::Ready(Some(batch)) => return Poll::Ready(batch.into()),
-                Poll::Pending if rounds.has_changed().is_ok_and(|has| has) => {
-                    rounds.mark_unchanged();
-                    return Poll::Ready(News::Bookmark(watcher.next_revision()));
-                }
-                Poll::Pending => return Poll::Pending,
-                Poll::Ready(None) => self.waiting = self.resting.take().map(|it| it.news().boxed()),
+impl<W> Slot<W> {
+    /// Whether a watch that rests has a bookmark to tell.
+    fn is_asked(&self) -> bool {
+        self.resting.as_ref().is_some_and(|it| it.rounds.has_changed().is_ok_and(|has| has))
+    }
+
+    /// Nothing if it has to wait.
+    fn poll_at_hand(&mut self, id: i64, tell: &mut Tell<'_, W>) -> Poll<Option<News>> {
+        let is_asked = self.is_asked();
+        let Some(Followed { watcher, rounds }) = &mut self.resting else {
+            return Poll::Ready(None);
+        };
+        let context = &mut self.bell.answer();
+        let watch = &mut self.watch;
+        match watcher.poll_at_hand(context, &mut |header, events| tell(id, watch, header, events)) {
+            Poll::Ready(Ok(is_told)) => Poll::Ready(is_told.then_some(News::Told)),
+            Poll::Ready(Err(error)) => Poll::Ready(Some(News::Failed(error))),
+            Poll::Pending if is_asked => {
+                rounds.mark_unchanged();
+                Poll::Ready(Some(News::Bookmark(watcher.next_revision())))
             }
+            Poll::Pending => Poll::Pending,
         }
-        let waiting = self.waiting.as_mut().expect("who does not rest waits");
-        waiting.poll_unpin(context).map(|(followed, news)| {
-            (self.resting, self.waiting) = (Some(followed), None);
-            news
-        })
+    }
+
+    fn poll_waiting(&mut self, id: i64, tell: &mut Tell<'_, W>) -> Poll<News> {
+        let waiting = self.waiting.get_or_insert_with(|| {
+            self.resting.take().expect("who does not wait rests").next().boxed()
+        });
+        let (followed, batch) = ready!(waiting.poll_unpin(&mut self.bell.answer()));
+        let news = match batch {
+            None => News::Bookmark(followed.watcher.next_revision()),
+            Some(Err(error)) => News::Failed(error),
+            Some(Ok(batch)) => {
+                tell(id, &mut self.watch, batch.header, &mut batch.events.iter().map(Into::into));
+                batch.compacted.map_or(News::Told, News::Compacted)
+            }
+        };
+        (self.resting, self.waiting) = (Some(followed), None);
+        Poll::Ready(news)
     }
 }
 
 impl Followed {
     /// Waits for events or for a question, and gives the watcher back.
-    async fn news(mut self) -> (Self, News) {
-        let news = tokio::select! {
+    async fn next(mut self) -> (Self, Option<Result<WatchBatch, KvError>>) {
+        let batch = tokio::select! {
             biased;
-            batch = self.watcher.next() => batch.into(),
+            batch = self.watcher.next() => Some(batch),
             // The other end outlives this.
-            _ = self.rounds.changed() => News::Bookmark(self.watcher.next_revision()),
+            _ = self.rounds.changed() => None,
         };
-        (self, news)
-    }
-}
-
-impl Rung {
-    fn ids(&self) -> MutexGuard<'_, Vec<i64>> {
-        // Nothing under the lock panics half-way through a change.
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Wake for Bell {
-    fn wake(self: Arc<Self>) {
-        self.wake_by_ref();
-    }
-
-    fn wake_by_ref(self: &Arc<Self>) {
-        if !self.is_listed.swap(true, Ordering::AcqRel) {
-            self.rung.ids().push(self.id);
-            self.rung.task.wake();
-        }
+        (self, batch)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use onefold_kv::Header;
+    use std::task::Waker;
+
     use tokio::sync::mpsc;
     use tonic::async_trait;
 
@@ -194,30 +191,35 @@ mod tests {
         is_at_hand: bool,
     }
 
-    fn batch(revision: Option<u64>) -> Result<WatchBatch, KvError> {
-        let next_revision = Revision(revision.expect("the test keeps the sender"));
-        Ok(WatchBatch {
-            header: Header::default(),
-            events: Vec::new(),
-            next_revision,
-            compacted: None,
-        })
+    fn header(revision: Option<u64>) -> Header {
+        Header {
+            revision: Revision(revision.expect("the test keeps the sender")),
+            ..Header::default()
+        }
     }
 
     #[async_trait]
     impl Watcher for Fed {
         async fn next(&mut self) -> Result<WatchBatch, KvError> {
-            batch(self.revisions.recv().await)
+            let header = header(self.revisions.recv().await);
+            Ok(WatchBatch {
+                header,
+                events: Vec::new(),
+                next_revision: Revision::ZERO,
+                compacted: None,
+            })
         }
 
         fn poll_at_hand(
             &mut self,
             context: &mut Context<'_>,
-        ) -> Poll<Option<Result<WatchBatch, KvError>>> {
-            match self.is_at_hand {
-                true => self.revisions.poll_recv(context).map(batch).map(Some),
-                false => Poll::Ready(None),
+            tell: &mut onefold_kv::Tell<'_>,
+        ) -> Poll<Result<bool, KvError>> {
+            if self.is_at_hand {
+                tell(header(ready!(self.revisions.poll_recv(context))), &mut std::iter::empty());
+                context.waker().wake_by_ref();
             }
+            Poll::Ready(Ok(self.is_at_hand))
         }
 
         fn next_revision(&self) -> Revision {
@@ -229,26 +231,31 @@ mod tests {
         }
     }
 
-    fn add(following: &mut Following, id: i64, is_at_hand: bool) -> mpsc::UnboundedSender<u64> {
+    fn add(following: &mut Following<()>, id: i64, is_at_hand: bool) -> mpsc::UnboundedSender<u64> {
         let (sender, revisions) = mpsc::unbounded_channel();
-        following.add(id, Box::new(Fed { revisions, is_at_hand }), false);
+        following.add(id, (), Box::new(Fed { revisions, is_at_hand }), false);
         sender
     }
 
     /// Ids with revisions; 0 for a bookmark.
-    fn all_news(following: &mut Following) -> Vec<(i64, u64)> {
-        let revision = |news| match news {
-            News::Batch(batch) => batch.next_revision.get(),
-            News::Bookmark(_) => 0,
-            News::Failed(error) => panic!("{error}"),
-        };
-        let news = std::iter::from_fn(|| following.next().now_or_never());
-        news.map(|(id, news)| (id, revision(news))).collect()
+    fn all_news(following: &mut Following<()>) -> Vec<(i64, u64)> {
+        let news = std::iter::from_fn(|| {
+            let (context, mut revision) = (Context::from_waker(Waker::noop()), 0);
+            let news =
+                following.poll(&context, &mut |_, (), header, _| revision = header.revision.get());
+            let Poll::Ready((id, news)) = news else { return None };
+            assert_eq!(
+                news,
+                if revision == 0 { News::Bookmark(Revision::ZERO) } else { News::Told }
+            );
+            Some((id, revision))
+        });
+        news.collect()
     }
 
     #[test]
     fn watches_take_turns_and_tell_a_bookmark_once_after_their_events() {
-        let mut following = Following::default();
+        let mut following = Following::new();
         let senders = [add(&mut following, 1, true), add(&mut following, 2, false)];
         assert_eq!(all_news(&mut following), []);
         for revision in [7, 8] {
@@ -264,7 +271,7 @@ mod tests {
 
     #[test]
     fn a_new_watch_with_an_old_id_hears_nothing_of_the_old_one() {
-        let mut following = Following::default();
+        let mut following = Following::new();
         let old = add(&mut following, 1, true);
         old.send(7).unwrap();
         following.remove(1);

@@ -2,54 +2,78 @@
 //!
 //! ```text
 //! requests ──► session ◄── following ◄── one per watch: dyn Watcher
-//!                 │
-//!                 └──► a short queue ──► answers
+//!                 └──► answers
 //! ```
 //!
-//! One future, the [`session`], serves a stream. It takes events from the watches that have some, and only
-//! when the queue to the client has room. A client that does not read therefore costs a few batches of
-//! events and delays nobody: its watchers are not asked, and read what they missed from history.
+//! The [`session`] is the body of the call: it takes events from the watches that have some when the
+//! connection asks for more. A client that does not read therefore costs one batch of events and delays
+//! nobody: its watchers are not asked, and read what they missed from history.
 
 mod answers;
 mod create;
 mod follow;
 mod fragment;
+mod gate;
 mod leader;
 mod progress;
 mod session;
 
-use std::task::Poll;
+use std::convert::Infallible;
+use std::task::{Context, Poll};
 
-use futures::stream::{self, BoxStream, FuturesUnordered, StreamExt};
-use tonic::{Request, Response, Status, Streaming, async_trait};
+use axum::http;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tonic::body::Body;
+use tonic::codegen::Service;
+use tonic::server::{Grpc, NamedService, StreamingService};
+use tonic::{Request, Response, Status, Streaming};
 
+use crate::codec::Verbatim;
 use crate::gateway::{Gateway, Reply};
-use crate::proto::etcdserverpb::watch_server::Watch;
-use crate::proto::etcdserverpb::{WatchRequest, WatchResponse};
+use crate::proto::etcdserverpb::{WatchRequest, watch_server};
 use session::Session;
 
-#[async_trait]
-impl Watch for Gateway {
-    type WatchStream = BoxStream<'static, Result<WatchResponse, Status>>;
+/// In place of the generated server, which would want answers as structures.
+#[derive(Clone)]
+pub(crate) struct WatchServer(pub(crate) Gateway);
 
-    async fn watch(&self, request: Request<Streaming<WatchRequest>>) -> Reply<Self::WatchStream> {
-        let stream = self.admit_stream(request).await?;
-        let (answers, mut queue) = answers::queue();
-        let counted = self.metrics.watch_streams.count();
-        let session = Session::new(self.clone(), stream.kv, answers, stream.requires_leader);
-        // A set of one, which polls it only when it was woken.
-        let mut session = FuturesUnordered::from_iter([async move {
-            let _counted = counted;
-            session.run(stream.requests).await;
-        }]);
-        // Whoever asks for answers makes them, and no other task is woken for an event.
-        let answers = stream::poll_fn(move |context| {
-            if let ready @ Poll::Ready(_) = queue.poll_next_unpin(context) {
-                return ready;
+impl NamedService for WatchServer {
+    const NAME: &str = watch_server::SERVICE_NAME;
+}
+
+impl Service<http::Request<Body>> for WatchServer {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let (server, bytes_max) = (self.clone(), self.0.options.message_bytes_max());
+        let answer = async move {
+            if request.uri().path() != "/etcdserverpb.Watch/Watch" {
+                return Status::unimplemented("").into_http();
             }
-            let _ = session.poll_next_unpin(context);
-            queue.poll_next_unpin(context)
-        });
-        Ok(Response::new(answers.boxed()))
+            let mut grpc = Grpc::new(Verbatim::default()).max_decoding_message_size(bytes_max);
+            grpc.streaming(server, request).await
+        };
+        answer.map(Ok).boxed()
+    }
+}
+
+impl StreamingService<WatchRequest> for WatchServer {
+    type Response = Vec<u8>;
+    type ResponseStream = Session;
+    type Future = BoxFuture<'static, Reply<Session>>;
+
+    fn call(&mut self, request: Request<Streaming<WatchRequest>>) -> Self::Future {
+        let gateway = self.0.clone();
+        Box::pin(async move {
+            let stream = gateway.admit_stream(request).await?;
+            Ok(Response::new(Session::new(gateway, stream)))
+        })
     }
 }

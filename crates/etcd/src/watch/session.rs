@@ -1,28 +1,28 @@
 //! What serves one stream of watches.
 
-use std::collections::BTreeMap;
 use std::future::{self, Future};
 use std::mem;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, Poll, ready};
 
 use futures::future::BoxFuture;
-use futures::{FutureExt, poll};
-use onefold_kv::{Header, Kv, KvError, WatchBatch, Watcher};
+use futures::{FutureExt, Stream};
+use onefold_kv::{Header, Kv, KvError, Watcher};
 use onefold_types::Revision;
 use tokio::time::{self, Instant, Interval};
 use tonic::{Status, Streaming};
 
-use super::answers::{Answers, Gone};
+use super::answers::Answers;
 use super::create::Create;
 use super::follow::{Following, News};
-use super::fragment;
+use super::gate::Gate;
 use super::leader::LeaderCheck;
 use super::progress::{Asked, Round};
-use crate::convert::{event, number};
+use crate::convert::number;
 use crate::errors;
-use crate::gateway::{Gateway, present, present_with};
+use crate::gateway::{AdmittedStream, Gateway, present, present_with};
+use crate::metrics::Counted;
 use crate::proto::etcdserverpb::watch_request::RequestUnion;
 use crate::proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::room::Taken;
@@ -30,25 +30,36 @@ use crate::room::Taken;
 /// The id in answers about no watch.
 const NO_WATCH: i64 = -1;
 
-type Creating = BoxFuture<'static, (Create, Result<(Header, Box<dyn Watcher>), KvError>)>;
-
 /// The state of one stream.
 pub(crate) struct Session {
     gateway: Gateway,
     /// The store that the stream is for.
     kv: Arc<dyn Kv>,
+    /// Until the client has nothing more to ask; it may still listen then.
+    requests: Option<Streaming<WatchRequest>>,
     answers: Answers,
-    /// The open watches by id.
-    watches: BTreeMap<i64, Watch>,
-    following: Following,
+    following: Following<Watch>,
+    /// Before all that is not an event, which comes far less often.
+    gate: Gate,
     /// Clients take the answers to their creations in the order of these, so that there is one at
     /// a time, and no further request is read meanwhile.
-    creating: Option<Creating>,
+    creating: Option<BoxFuture<'static, Creation>>,
     id_next: i64,
-    /// The latest that the stream knows of the store.
-    latest: Header,
     progress: Progress,
     leader: LeaderCheck,
+    stopping: BoxFuture<'static, ()>,
+    /// What follows the answers that wait.
+    end: Option<End>,
+    _counted: Counted,
+}
+
+/// What has become of a request to create a watch.
+enum Creation {
+    Open(Create, Header, Box<dyn Watcher>),
+    /// With the wished id, and the revision with which history begins.
+    TooLate(i64, Revision, Option<Header>),
+    Refused(String, Option<Header>),
+    Interrupted(KvError),
 }
 
 /// One open watch.
@@ -78,19 +89,25 @@ enum End {
     Told(Status),
 }
 
-impl From<Gone> for End {
-    fn from(_: Gone) -> Self {
-        Self::Quiet
+impl Stream for Session {
+    type Item = Result<Vec<u8>, Status>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        loop {
+            if let Some(answer) = self.answers.take() {
+                return Poll::Ready(Some(Ok(answer)));
+            }
+            match self.end.as_mut().map(|end| mem::replace(end, End::Quiet)) {
+                Some(End::Quiet) => return Poll::Ready(None),
+                Some(End::Told(status)) => return Poll::Ready(Some(Err(status))),
+                None => self.end = ready!(self.poll_step(context)).err(),
+            }
+        }
     }
 }
 
 impl Session {
-    pub(crate) fn new(
-        gateway: Gateway,
-        kv: Arc<dyn Kv>,
-        answers: Answers,
-        requires_leader: bool,
-    ) -> Self {
+    pub(crate) fn new(gateway: Gateway, stream: AdmittedStream<WatchRequest>) -> Self {
         let period = gateway.options.progress_interval;
         let progress = Progress {
             clock: time::interval_at(Instant::now() + period, period),
@@ -99,164 +116,214 @@ impl Session {
             round: None,
         };
         Self {
-            gateway,
-            kv,
-            answers,
-            watches: BTreeMap::new(),
-            following: Following::default(),
+            kv: stream.kv,
+            requests: Some(stream.requests),
+            answers: Answers::new(&gateway),
+            following: Following::new(),
+            gate: Gate::new(),
             creating: None,
             id_next: 0,
-            latest: Header::default(),
             progress,
-            leader: LeaderCheck::new(requires_leader),
+            leader: LeaderCheck::new(stream.requires_leader),
+            // A token of its own, or all streams of the node would share one lock.
+            stopping: gateway.shutdown.child_token().cancelled_owned().boxed(),
+            end: None,
+            _counted: gateway.metrics.watch_streams.count(),
+            gateway,
         }
     }
 
-    /// Serves the stream until either side ends it.
-    pub(crate) async fn run(mut self, mut requests: Streaming<WatchRequest>) {
-        let mut is_open = true;
-        // Made once: every stream of the node would take the same lock for each step.
-        let mut stopping = pin!(self.gateway.shutdown.child_token().cancelled_owned());
-        let end = loop {
-            let stepped = tokio::select! {
-                biased;
-                () = &mut stopping => Err(End::Told(errors::stopped())),
-                stepped = self.step(&mut requests, &mut is_open) => stepped,
-            };
-            let sent = self.answers.flush().await.map_err(End::from);
-            if let Err(end) = stepped.and(sent) {
-                break end;
+    /// Deals with the news of one watch, and with one thing beside them.
+    fn poll_step(&mut self, context: &Context<'_>) -> Poll<Result<(), End>> {
+        if let Some(waker) = self.gate.pass() {
+            let served = pin!(self.serve()).poll(&mut Context::from_waker(&waker))?;
+            if served.is_ready() {
+                self.gate.open();
             }
-        };
-        if let End::Told(status) = end {
-            // Fails only when the client is gone, which needs no answer.
-            let _ = self.answers.end(status).await;
+        }
+        let answers = &mut self.answers;
+        let news = self.following.poll(context, &mut |id, watch, header, events| {
+            answers.latest = header;
+            let mut events = events.peekable();
+            if events.peek().is_some() {
+                watch.is_quiet = false;
+                answers.add_events(id, watch.fragment, events);
+            }
+        });
+        match news {
+            Poll::Ready((id, news)) => Poll::Ready(self.news(id, news)),
+            Poll::Pending => self.gate.poll_open(context).map(Ok),
         }
     }
 
-    /// Waits for what comes first and deals with it.
-    async fn step(
-        &mut self,
-        requests: &mut Streaming<WatchRequest>,
-        is_open: &mut bool,
-    ) -> Result<(), End> {
+    /// Waits for what comes first beside events, and deals with it. Dropping the future loses nothing.
+    async fn serve(&mut self) -> Result<(), End> {
         let is_creating = self.creating.is_some();
-        let is_asking = self.progress.asking.is_some();
-        if !*is_open && !is_creating && !is_asking && self.watches.is_empty() {
+        let has_work =
+            is_creating || self.progress.asking.is_some() || self.following.iter().next().is_some();
+        if self.requests.is_none() && !has_work {
             return Err(End::Quiet);
         }
+        let request = async {
+            match self.requests.as_mut().filter(|_| !is_creating) {
+                Some(requests) => requests.message().await,
+                None => future::pending().await,
+            }
+        };
         tokio::select! {
-            () = self.answers.closed() => Err(End::Quiet),
-            () = self.leader.lost(&*self.gateway.cluster) => Err(End::Told(errors::no_leader())),
-            request = requests.message(), if *is_open && !is_creating => match request {
-                Ok(Some(request)) => self.request(request).await,
-                // A client may have nothing more to ask and still listen.
-                Ok(None) => {
-                    *is_open = false;
-                    Ok(())
-                }
-                Err(_) => Err(End::Quiet),
+            () = &mut self.stopping => return Err(End::Told(errors::stopped())),
+            () = self.leader.lost(&*self.gateway.cluster) => {
+                return Err(End::Told(errors::no_leader()));
+            }
+            request = request => match request.map_err(|_| End::Quiet)? {
+                Some(request) => self.request(request),
+                None => self.requests = None,
             },
-            (create, result) = finished(&mut self.creating) => self.created(create, result).await,
-            first = self.following.next() => self.followed(first).await,
-            present = finished(&mut self.progress.asking) => self.start_round(present).await,
+            creation = finished(&mut self.creating) => self.created(creation)?,
+            present = finished(&mut self.progress.asking) => {
+                self.start_round(present.map_err(interrupted)?);
+            }
             _ = self.progress.clock.tick() => {
                 self.progress.wanted.by_clock = true;
                 self.ask_for_progress();
-                Ok(())
             }
         }
+        Ok(())
     }
 
-    async fn request(&mut self, request: WatchRequest) -> Result<(), End> {
+    fn request(&mut self, request: WatchRequest) {
         match request.request_union {
-            Some(RequestUnion::CreateRequest(request)) => self.create(request).await,
-            Some(RequestUnion::CancelRequest(request)) => self.cancel(request.watch_id).await,
+            Some(RequestUnion::CreateRequest(request)) => self.create(request),
+            Some(RequestUnion::CancelRequest(request)) => {
+                let canceled =
+                    WatchResponse { canceled: true, ..self.answers.about(request.watch_id) };
+                self.close(&canceled);
+            }
             Some(RequestUnion::ProgressRequest(_)) => {
                 self.progress.wanted.by_client = true;
                 self.ask_for_progress();
-                Ok(())
             }
             // Etcd ignores what it does not know.
-            None => Ok(()),
+            None => {}
         }
+    }
+
+    fn news(&mut self, id: i64, news: News) -> Result<(), End> {
+        match news {
+            News::Told => return Ok(()),
+            News::Bookmark(next) => {
+                if let Some(round) = &mut self.progress.round {
+                    round.told(id, next);
+                }
+                self.finish_round();
+            }
+            News::Compacted(compacted) | News::Failed(KvError::Compacted { compacted, .. }) => {
+                self.close(&compacted_response(self.answers.about(id), compacted));
+            }
+            News::Failed(error @ KvError::Auth(_)) => {
+                let cancel_reason = errors::status(error).message().to_owned();
+                self.close(&WatchResponse {
+                    canceled: true,
+                    cancel_reason,
+                    ..self.answers.about(id)
+                });
+            }
+            News::Failed(error) => return Err(interrupted(error)),
+        }
+        // That may have been the last watch, or have begun a round.
+        self.gate.open();
+        Ok(())
     }
 }
 
 /// Creating and canceling.
 impl Session {
-    async fn create(&mut self, request: WatchCreateRequest) -> Result<(), End> {
+    fn create(&mut self, request: WatchCreateRequest) {
         if request.start_revision < 0 {
-            return self.refuse(errors::COMPACTED).await;
+            return self.refuse(errors::COMPACTED);
         }
         let create = Create::parse(request);
-        if create.id != 0 && self.watches.contains_key(&create.id) {
-            return self.refuse(errors::DUPLICATE_WATCH_ID).await;
+        if create.id != 0 && self.following.get_mut(create.id).is_some() {
+            return self.refuse(errors::DUPLICATE_WATCH_ID);
         }
-        let kv = self.kv.clone();
+        let (kv, is_uninformed) = (self.kv.clone(), self.is_uninformed());
         let creating = async move {
-            let result = async {
+            let watching = async {
                 // The store may still have events of compacted history at hand, but etcd's clients
                 // count on being told.
                 let present = present_with(&*kv, create.request.from_revision).await?;
-                let watcher = kv.watch(create.request.clone()).await?;
-                Ok((present, watcher))
+                Ok((present, kv.watch(create.request.clone()).await?))
             };
-            let result = result.await;
-            (create, result)
+            match watching.await {
+                Ok((present, watcher)) => Creation::Open(create, present, watcher),
+                Err(KvError::Compacted { compacted, .. }) => {
+                    let present = present_with(&*kv, Revision::ZERO).await.ok();
+                    Creation::TooLate(create.id, compacted, present)
+                }
+                Err(error) if interrupts(&error) => Creation::Interrupted(error),
+                Err(error) => {
+                    refusal(errors::status(error).message().to_owned(), kv, is_uninformed).await
+                }
+            }
         };
         self.creating = Some(creating.boxed());
+    }
+
+    fn refuse(&mut self, reason: &str) {
+        let refusal = refusal(reason.to_owned(), self.kv.clone(), self.is_uninformed());
+        self.creating = Some(refusal.boxed());
+    }
+
+    fn is_uninformed(&self) -> bool {
+        self.answers.latest == Header::default()
+    }
+
+    fn created(&mut self, creation: Creation) -> Result<(), End> {
+        match creation {
+            Creation::Open(create, present, watcher) => self.open(&create, present, watcher),
+            Creation::TooLate(wish, compacted, present) => {
+                self.answers.latest = present.unwrap_or(self.answers.latest);
+                let id = self.assign(wish);
+                self.answers.add(&WatchResponse { created: true, ..self.answers.about(id) });
+                self.answers.add(&compacted_response(self.answers.about(id), compacted));
+            }
+            Creation::Refused(cancel_reason, present) => {
+                self.answers.latest = present.unwrap_or(self.answers.latest);
+                let about = self.answers.about(NO_WATCH);
+                self.answers.add(&WatchResponse {
+                    created: true,
+                    canceled: true,
+                    cancel_reason,
+                    ..about
+                });
+            }
+            Creation::Interrupted(error) => return Err(interrupted(error)),
+        }
         Ok(())
     }
 
-    async fn created(
-        &mut self,
-        create: Create,
-        result: Result<(Header, Box<dyn Watcher>), KvError>,
-    ) -> Result<(), End> {
-        match result {
-            Ok((present, watcher)) => self.open(create, present, watcher).await,
-            Err(KvError::Compacted { compacted, .. }) => {
-                if let Ok(present) = present_with(&*self.kv, Revision::ZERO).await {
-                    self.latest = present;
-                }
-                let id = self.assign(create.id);
-                self.send(WatchResponse { created: true, ..self.response(id) }).await?;
-                self.send(compacted_response(self.response(id), compacted)).await
-            }
-            Err(error) if interrupts(&error) => Err(interrupted(error)),
-            Err(error) => self.refuse(errors::status(error).message()).await,
-        }
-    }
-
-    async fn open(
-        &mut self,
-        create: Create,
-        present: Header,
-        watcher: Box<dyn Watcher>,
-    ) -> Result<(), End> {
+    fn open(&mut self, create: &Create, present: Header, watcher: Box<dyn Watcher>) {
         let Some(permit) = self.gateway.admission.watch() else {
-            return self.refuse(errors::too_many_requests().message()).await;
+            return self.refuse(errors::too_many_requests().message());
         };
         let id = self.assign(create.id);
-        self.latest = present;
+        self.answers.latest = present;
         if create.request.from_revision == Revision::ZERO {
             // A client resumes after this revision when it has to: it must be where this watch
             // begins.
-            self.latest.revision = before(watcher.next_revision());
+            self.answers.latest.revision = before(watcher.next_revision());
         }
         if let Some(round) = &mut self.progress.round {
             round.joined(id);
         }
-        self.following.add(id, watcher, self.progress.round.is_some());
         let watch = Watch {
             fragment: create.fragment,
             progress_notify: create.progress_notify,
             is_quiet: true,
             _permit: permit,
         };
-        self.watches.insert(id, watch);
-        self.send(WatchResponse { created: true, ..self.response(id) }).await
+        self.following.add(id, watch, watcher, self.progress.round.is_some());
+        self.answers.add(&WatchResponse { created: true, ..self.answers.about(id) });
     }
 
     /// The wished id, or the next one that is free.
@@ -264,125 +331,23 @@ impl Session {
         if wish != 0 {
             return wish;
         }
-        while self.watches.contains_key(&self.id_next) {
+        while self.following.get_mut(self.id_next).is_some() {
             self.id_next += 1;
         }
         self.id_next += 1;
         self.id_next - 1
     }
 
-    /// Answers a creation that makes no watch.
-    async fn refuse(&mut self, reason: &str) -> Result<(), End> {
-        if self.latest == Header::default()
-            && let Ok(present) = present(&*self.kv).await
-        {
-            self.latest = present;
+    /// Ends a watch with its last answer; one that the stream does not have is ignored, as in etcd.
+    fn close(&mut self, last: &WatchResponse) {
+        if !self.following.remove(last.watch_id) {
+            return;
         }
-        let response = WatchResponse {
-            created: true,
-            canceled: true,
-            cancel_reason: reason.to_owned(),
-            ..self.response(NO_WATCH)
-        };
-        self.send(response).await
-    }
-
-    /// Ends a watch; one that the stream does not have is ignored, as in etcd.
-    async fn cancel(&mut self, id: i64) -> Result<(), End> {
-        if !self.remove(id) {
-            return Ok(());
-        }
-        self.send(WatchResponse { canceled: true, ..self.response(id) }).await?;
-        self.finish_round().await
-    }
-
-    fn remove(&mut self, id: i64) -> bool {
-        if self.watches.remove(&id).is_none() {
-            return false;
-        }
-        self.following.remove(id);
+        self.answers.add(last);
         if let Some(round) = &mut self.progress.round {
-            round.gone(id);
+            round.gone(last.watch_id);
         }
-        true
-    }
-}
-
-/// Events.
-impl Session {
-    /// Deals with the news of one watch, and with those of others that have come by now.
-    async fn followed(&mut self, first: (i64, News)) -> Result<(), End> {
-        let mut next = Poll::Ready(first);
-        while let Poll::Ready((id, news)) = next {
-            self.news(id, news).await?;
-            next = match self.answers.has_room() {
-                true => poll!(pin!(self.following.next())),
-                false => Poll::Pending,
-            };
-        }
-        Ok(())
-    }
-
-    async fn news(&mut self, id: i64, news: News) -> Result<(), End> {
-        match news {
-            News::Batch(batch) => self.batch(id, batch).await,
-            News::Bookmark(next) => {
-                if let Some(round) = &mut self.progress.round {
-                    round.told(id, next);
-                }
-                self.finish_round().await
-            }
-            News::Failed(KvError::Compacted { compacted, .. }) => {
-                self.history_is_gone(id, compacted).await
-            }
-            News::Failed(KvError::Auth(error)) => {
-                self.no_longer_permitted(id, KvError::Auth(error)).await
-            }
-            News::Failed(error) => Err(interrupted(error)),
-        }
-    }
-
-    async fn batch(&mut self, id: i64, batch: WatchBatch) -> Result<(), End> {
-        self.latest = batch.header;
-        if !batch.events.is_empty() {
-            self.events(id, batch.events).await?;
-        }
-        match batch.compacted {
-            Some(compacted) => self.history_is_gone(id, compacted).await,
-            None => Ok(()),
-        }
-    }
-
-    async fn events(&mut self, id: i64, events: Vec<onefold_kv::Event>) -> Result<(), End> {
-        let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
-        watch.is_quiet = false;
-        let splits = watch.fragment;
-        let events = events.into_iter().map(event).collect();
-        let response = WatchResponse { events, ..self.response(id) };
-        if !splits {
-            return self.send(response).await;
-        }
-        for part in fragment::split(response) {
-            self.send(part).await?;
-        }
-        Ok(())
-    }
-
-    async fn history_is_gone(&mut self, id: i64, compacted: Revision) -> Result<(), End> {
-        self.remove(id);
-        self.send(compacted_response(self.response(id), compacted)).await?;
-        self.finish_round().await
-    }
-}
-
-/// What is no longer the client's.
-impl Session {
-    async fn no_longer_permitted(&mut self, id: i64, error: KvError) -> Result<(), End> {
-        self.remove(id);
-        let cancel_reason = errors::status(error).message().to_owned();
-        let response = WatchResponse { canceled: true, cancel_reason, ..self.response(id) };
-        self.send(response).await?;
-        self.finish_round().await
+        self.finish_round();
     }
 }
 
@@ -393,7 +358,7 @@ impl Session {
         if self.progress.asking.is_some() || self.progress.round.is_some() {
             return;
         }
-        if !self.watches.values().any(|watch| watch.progress_notify) {
+        if !self.following.iter().any(|(_, watch)| watch.progress_notify) {
             self.progress.wanted.by_clock = false;
         }
         if self.progress.wanted.is_any() {
@@ -402,54 +367,41 @@ impl Session {
         }
     }
 
-    async fn start_round(&mut self, present: Result<Header, KvError>) -> Result<(), End> {
-        let present = present.map_err(interrupted)?;
-        self.latest = present;
+    fn start_round(&mut self, present: Header) {
+        self.answers.latest = present;
         let asked = mem::take(&mut self.progress.wanted);
-        self.progress.round = Some(Round::new(asked, present, self.watches.keys().copied()));
+        let watches = self.following.iter().map(|(id, _)| id);
+        self.progress.round = Some(Round::new(asked, present, watches));
         self.following.ask_for_bookmarks();
-        self.finish_round().await
+        self.finish_round();
     }
 
     /// Answers a round in which every watch has told.
-    async fn finish_round(&mut self) -> Result<(), End> {
-        let Some(round) = self.progress.round.take_if(|round| round.is_complete()) else {
-            return Ok(());
-        };
+    fn finish_round(&mut self) {
+        let Some(round) = self.progress.round.take_if(|round| round.is_complete()) else { return };
         if round.asked.by_clock {
             for (id, header) in round.of_watches() {
-                self.notify(id, header).await?;
+                self.notify(id, header);
             }
         }
         if round.asked.by_client {
-            let header = self.gateway.header(round.of_stream());
-            self.send(WatchResponse { header, watch_id: NO_WATCH, ..Default::default() }).await?;
+            self.answers.add(&self.answers.at(round.of_stream(), NO_WATCH));
         }
         self.ask_for_progress();
-        Ok(())
     }
 
-    async fn notify(&mut self, id: i64, header: Header) -> Result<(), End> {
-        let Some(watch) = self.watches.get_mut(&id) else { return Ok(()) };
-        let was_quiet = mem::replace(&mut watch.is_quiet, true);
-        if !was_quiet || !watch.progress_notify {
-            return Ok(());
+    fn notify(&mut self, id: i64, header: Header) {
+        let Some(watch) = self.following.get_mut(id) else { return };
+        if mem::replace(&mut watch.is_quiet, true) && watch.progress_notify {
+            self.answers.add(&self.answers.at(header, id));
         }
-        let header = self.gateway.header(header);
-        self.send(WatchResponse { header, watch_id: id, ..Default::default() }).await
     }
 }
 
-/// Answers.
-impl Session {
-    fn response(&self, watch_id: i64) -> WatchResponse {
-        let header = self.gateway.header(self.latest);
-        WatchResponse { header, watch_id, ..Default::default() }
-    }
-
-    async fn send(&mut self, response: WatchResponse) -> Result<(), End> {
-        Ok(self.answers.send(response).await?)
-    }
+/// A stream that knows nothing of the store yet asks for the header.
+async fn refusal(reason: String, kv: Arc<dyn Kv>, is_uninformed: bool) -> Creation {
+    let present = if is_uninformed { present(&*kv).await.ok() } else { None };
+    Creation::Refused(reason, present)
 }
 
 fn compacted_response(response: WatchResponse, compacted: Revision) -> WatchResponse {

@@ -12,6 +12,7 @@ use tokio::sync::{Notify, RwLock};
 use tokio::time::Instant;
 
 use super::auth::Known;
+use super::rests::LatestRests;
 use crate::EventKind;
 
 /// What a replica's store tells the node about: events for watchers, leases for the lessor. Cheap to
@@ -26,6 +27,8 @@ pub(super) struct Shared {
     start: OnceLock<Instant>,
     hub: Mutex<Hub>,
     book: Mutex<Book>,
+    /// Replaced when the store may get another history: who still reads the old one has the old counts.
+    rests: Mutex<Arc<LatestRests>>,
     /// Written by who notes the time of leases in the log, read by who clears such notes.
     pub(super) notes: RwLock<()>,
     pub(super) auth: Known,
@@ -56,6 +59,11 @@ impl Shared {
 
     pub(super) fn book(&self) -> MutexGuard<'_, Book> {
         lock(&self.book)
+    }
+
+    /// To be taken before the view that they are used with.
+    pub(super) fn rests(&self) -> Arc<LatestRests> {
+        lock(&self.rests).clone()
     }
 
     pub(super) fn position(&self) -> Position {
@@ -122,6 +130,10 @@ impl Observer for Feed {
             // Before the revisions that watchers may no longer hear of.
             self.shared.auth.set(auth);
         }
+        if round.position.is_closed {
+            // It may be loaded.
+            *lock(&self.shared.rests) = Arc::default();
+        }
         self.shared.set_position(round.position);
         self.shared.count(&round.revisions);
         self.shared.hub().publish(round.revisions, round.position.compacted);
@@ -129,6 +141,7 @@ impl Observer for Feed {
     }
 
     fn restored(&mut self, position: Position, auth: &AuthState) {
+        *lock(&self.shared.rests) = Arc::default();
         self.shared.auth.set(auth.clone());
         self.shared.set_position(position);
         self.shared.hub().restore(position.revision, position.compacted);
@@ -142,7 +155,7 @@ impl SharedHub for Feed {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     // Nothing under these locks panics half-way through a change.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

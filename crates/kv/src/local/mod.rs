@@ -17,6 +17,7 @@ mod leases;
 mod lessor;
 mod renewals;
 mod requests;
+mod rests;
 mod scratch;
 mod sweeper;
 mod upkeep;

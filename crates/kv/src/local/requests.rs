@@ -40,8 +40,9 @@ impl LocalKv {
     /// Answers a question: here when it is small, else where it stops nobody, and not too many at once.
     pub(crate) async fn read<Q: Question>(&self, question: Q) -> Result<Q::Response, KvError> {
         question.check()?;
+        let rests = (!question.is_small()).then(|| self.inner.shared.rests() as _);
         let view = self.view(question.is_serializable()).await?;
-        let asker = self.asker();
+        let asker = Asker { rests, ..self.asker() };
         if question.is_small() {
             return question.ask_as(&view, &asker);
         }
@@ -56,7 +57,7 @@ impl LocalKv {
     pub(super) fn asker(&self) -> Asker {
         let auth = &self.inner.shared.auth;
         let known = auth.is_enabled().then(|| auth.state());
-        Asker { caller: self.caller.clone(), term: self.term(), known }
+        Asker { caller: self.caller.clone(), term: self.term(), known, rests: None }
     }
 
     pub(super) async fn view(&self, local: bool) -> Result<SpaceView, KvError> {

@@ -2,45 +2,31 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Context, Poll, Wake};
+use std::task::{Context, Poll};
 
 use async_trait::async_trait;
-use futures::task::AtomicWaker;
 use onefold_kv_core::store::question::{History, Question};
 use onefold_kv_core::watch::{News, Watching};
 use onefold_replica::{Consistency, Group, Leadership, ReadError};
-use onefold_types::Revision;
+use onefold_types::{Revision, Term};
 use tokio::sync::{Semaphore, watch};
 
 use super::auth::WatchPermit;
 use super::errors::from_read;
 use super::{Feed, LocalKv, blocking};
 use crate::limits::REQUEST_TIMEOUT;
-use crate::{Event, Header, KvError, WatchBatch, WatchRequest, Watcher};
+use crate::{Event, Header, KvError, Tell, WatchBatch, WatchRequest, Watcher};
 
 /// [`Watching`], and the waiting for news and for history.
 pub(super) struct LocalWatcher {
     group: Group,
     leadership: watch::Receiver<Leadership>,
+    /// As that was seen last: looking takes a lock that all watchers share.
+    term: Term,
     watching: Watching<Feed>,
-    bell: Arc<Bell>,
     /// Bounds the looks into history at once, over all watchers.
     history_looks: Arc<Semaphore>,
     permit: WatchPermit,
-}
-
-/// How the hub wakes a watcher.
-#[derive(Default)]
-struct Bell(AtomicWaker);
-
-impl Wake for Bell {
-    fn wake(self: Arc<Self>) {
-        self.wake_by_ref();
-    }
-
-    fn wake_by_ref(self: &Arc<Self>) {
-        self.0.wake();
-    }
 }
 
 impl LocalWatcher {
@@ -58,10 +44,10 @@ impl LocalWatcher {
         let mut permit = kv.watch_permit(request.span());
         permit.check()?;
         let feed = Feed { shared: kv.inner.shared.clone() };
-        let bell = Arc::new(Bell::default());
-        let watching = Watching::new(feed, request, bytes_max, bell.clone().into());
-        let (leadership, history_looks) = (group.leadership(), kv.inner.history_looks.clone());
-        Ok(Self { group, leadership, watching, bell, history_looks, permit })
+        let watching = Watching::new(feed, request, bytes_max);
+        let (mut leadership, history_looks) = (group.leadership(), kv.inner.history_looks.clone());
+        let term = leadership.borrow_and_update().term;
+        Ok(Self { group, leadership, term, watching, history_looks, permit })
     }
 
     /// What there is to say now, with or without events.
@@ -71,22 +57,13 @@ impl LocalWatcher {
         WatchBatch { header: self.header(), events, next_revision, compacted }
     }
 
-    /// Events, at least one, or the question that history has to answer.
-    fn poll_news(&self, context: &mut Context<'_>) -> Poll<Result<Vec<Event>, History>> {
-        self.bell.0.register(context.waker());
-        loop {
-            match self.watching.look() {
-                News::None => return Poll::Pending,
-                News::Events(events) if events.is_empty() => {}
-                News::Events(events) => return Poll::Ready(Ok(events)),
-                News::History(query) => return Poll::Ready(Err(query)),
-            }
+    /// Events, perhaps none, or the question that history has to answer.
+    fn poll_news(&self, context: &Context<'_>) -> Poll<Result<Vec<Event>, History>> {
+        match self.watching.look(context.waker()) {
+            News::None => Poll::Pending,
+            News::Fresh(fresh) => Poll::Ready(Ok(fresh.events().map(Event::from).collect())),
+            News::History(query) => Poll::Ready(Err(query)),
         }
-    }
-
-    fn tell(&mut self, events: Vec<Event>) -> Result<WatchBatch, KvError> {
-        self.permit.check()?;
-        Ok(self.batch(events))
     }
 
     async fn look_back(&mut self, query: History) -> Result<Vec<Event>, KvError> {
@@ -107,7 +84,8 @@ impl Watcher for LocalWatcher {
                 Err(query) => self.look_back(query).await?,
             };
             if !events.is_empty() || self.watching.compacted().is_some() {
-                return self.tell(events);
+                self.permit.check()?;
+                return Ok(self.batch(events));
             }
         }
     }
@@ -115,8 +93,22 @@ impl Watcher for LocalWatcher {
     fn poll_at_hand(
         &mut self,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<WatchBatch, KvError>>> {
-        self.poll_news(context).map(|news| news.ok().map(|events| self.tell(events)))
+        tell: &mut Tell<'_>,
+    ) -> Poll<Result<bool, KvError>> {
+        let fresh = loop {
+            match self.watching.look(context.waker()) {
+                News::None => return Poll::Pending,
+                News::Fresh(fresh) if fresh.events().next().is_none() => {}
+                News::Fresh(fresh) => break fresh,
+                News::History(_) => return Poll::Ready(Ok(false)),
+            }
+        };
+        self.permit.check()?;
+        if self.leadership.has_changed().is_ok_and(|has| has) {
+            self.term = self.leadership.borrow_and_update().term;
+        }
+        tell(Header { revision: fresh.current, raft_term: self.term }, &mut fresh.events());
+        Poll::Ready(Ok(true))
     }
 
     fn next_revision(&self) -> Revision {

@@ -1,10 +1,16 @@
 //! The consensus thread: brings the [`Consensus`] what waits in the inbox, round by round.
 //!
 //! It never waits for the disk (but for room in the log's queue) and never for the network.
+//!
+//! Waking a thread costs more than a small round, and a lone command would wake this one eight times on three
+//! nodes. So on a node that has little to do, whoever brings something [does the round](hasten).
 
+mod commits;
 mod notices;
 mod wiring;
 
+use std::sync::Mutex;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -13,11 +19,33 @@ use onefold_replica_core::consensus::Consensus;
 use onefold_replica_core::frames::beat;
 use onefold_types::NodeId;
 
+use self::commits::Commits;
 pub(crate) use self::wiring::Wiring;
-use crate::inbox::Event;
+use crate::inbox::{Event, Inbox, Round};
 use crate::shared::{Shared, lock};
 use crate::start::Restored;
 use crate::{HostError, clock};
+
+/// Most bytes of commands that somebody hastens. Where there are more, rounds gain by being larger.
+const HASTENED_BYTES_MAX: usize = 2 << 10;
+
+/// What a round works on. Who holds it takes from the inbox, so that rounds keep the order of arrival.
+pub(crate) struct Driver {
+    consensus: Consensus<Wiring>,
+    out: Wiring,
+    next_tick: Instant,
+    commits: Commits,
+}
+
+/// Ends the driver, and with it log and apply threads, however the consensus thread ends.
+struct Ending<'a>(&'a Mutex<Option<Driver>>);
+
+impl Drop for Ending<'_> {
+    fn drop(&mut self) {
+        let driver = lock(self.0).take();
+        drop(driver);
+    }
+}
 
 /// Runs until the inbox is closed. `process` tells this process from those before it on the same node.
 ///
@@ -25,41 +53,85 @@ use crate::{HostError, clock};
 /// What stops the host.
 pub(crate) fn run(
     shared: &Shared,
-    out: &mut Wiring,
+    mut out: Wiring,
     groups: Vec<Restored>,
     process: u64,
 ) -> Result<(), HostError> {
     let mut consensus = Consensus::new(shared.config.clone(), shared.counters.clone(), process);
     for Restored { seat, state } in groups {
         out.pin(&seat.handle, state);
-        consensus.take_up(out, seat)?;
+        consensus.take_up(&mut out, seat)?;
     }
-    let tick = shared.config.tick;
-    let mut next_tick = Instant::now() + tick;
+    let now = Instant::now();
+    let (next_tick, commits) = (now + shared.config.tick, Commits::new(now));
+    *lock(&shared.driver) = Some(Driver { consensus, out, next_tick, commits });
+    let _ending = Ending(&shared.driver);
     loop {
-        consensus.end_round(out)?;
+        {
+            let mut driver = lock(&shared.driver);
+            let round = shared.inbox.take();
+            if round.is_closed {
+                return Ok(());
+            }
+            let due = driver.as_mut().expect("this thread ends it").round(shared, round)?;
+            shared.inbox.end_round(due);
+        }
+        shared.inbox.sleep();
+    }
+}
+
+/// Puts something about so many bytes of commands into the inbox, and does its round at once if the node has
+/// nothing else to do. Never waits.
+pub(crate) fn hasten<T>(shared: &Shared, bytes: usize, bring: impl FnOnce(&Inbox) -> T) -> T {
+    let is_little = bytes <= HASTENED_BYTES_MAX && shared.awaited.get() <= 1;
+    let mut held = is_little.then(|| shared.driver.try_lock().ok()).flatten();
+    let driver = held.as_deref_mut().and_then(Option::as_mut);
+    let Some(driver) = driver.filter(|driver| driver.out.has_room() && shared.inbox.stand_in())
+    else {
+        drop(held);
+        return bring(&shared.inbox);
+    };
+    let brought = bring(&shared.inbox);
+    let round = shared.inbox.take();
+    let due = shared.guarded("consensus", || driver.round(shared, round));
+    shared.inbox.end_round(due.unwrap_or_else(Instant::now));
+    brought
+}
+
+impl Driver {
+    /// Answers when the next round is due if nothing arrives.
+    fn round(&mut self, shared: &Shared, round: Round) -> Result<Instant, HostError> {
+        let Self { consensus, out, next_tick, commits } = self;
+        if shared.config.lease_reads {
+            consensus.set_clock(clock::monotonic_micros());
+        }
+        for event in round.events {
+            step(consensus, out, event)?;
+        }
+        let has_proposals = !round.arrived.proposals.is_empty();
+        consensus.take_in(out, round.arrived)?;
+        let (now, tick) = (Instant::now(), shared.config.tick);
+        let (due, next) = ticks_due(*next_tick, now, tick);
+        *next_tick = next;
+        if due > 0 {
+            consensus.pass_ticks(out, due, clock::wall_micros())?;
+        }
+        let has_commits = consensus.end_round(out)?;
+        if shared.has_follower_asked.swap(false, Ordering::Relaxed) {
+            commits.hurry(now);
+        }
+        if commits.are_due(now, has_proposals, has_commits) {
+            consensus.send_commits(out);
+        }
         out.append()?;
+        out.hand_out();
         // Whoever reads from the table may meet damage. A node that goes on with it may lead, and
         // never do what it could not read.
         if let Some(damage) = shared.table.damage() {
             return Err(damage.into());
         }
-        let round = shared.inbox.take(next_tick + tick * consensus.idle_ticks());
-        if round.is_closed {
-            return Ok(());
-        }
-        if shared.config.lease_reads {
-            consensus.set_clock(clock::monotonic_micros());
-        }
-        for event in round.events {
-            step(&mut consensus, out, event)?;
-        }
-        consensus.take_in(out, round.arrived)?;
-        let (due, next) = ticks_due(next_tick, Instant::now(), tick);
-        next_tick = next;
-        if due > 0 {
-            consensus.pass_ticks(out, due, clock::wall_micros())?;
-        }
+        let idle_until = next + tick * consensus.idle_ticks();
+        Ok(commits.next_look(now).map_or(idle_until, |look| look.min(idle_until)))
     }
 }
 
@@ -102,10 +174,10 @@ fn ticks_due(next: Instant, now: Instant, tick: Duration) -> (u32, Instant) {
     }
 }
 
-/// Takes a frame of another node to the consensus thread.
+/// Takes a frame of another node to consensus.
 pub(crate) fn deliver(shared: &Shared, from: NodeId, frame: Bytes) {
     // Raft tolerates the loss of what does not fit.
-    if !shared.inbox.deliver(from, frame) {
+    if !hasten(shared, frame.len(), |inbox| inbox.deliver(from, frame)) {
         shared.counters.frames_dropped_full_total.increment();
         tracing::debug!(%from, "dropped a frame: too many wait");
     }

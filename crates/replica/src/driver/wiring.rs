@@ -11,6 +11,7 @@ use onefold_replica_core::frames::FrameKind;
 use onefold_types::{GroupId, LogIndex, NodeId};
 use tokio::sync::Semaphore;
 
+use super::hasten;
 use super::notices::Notices;
 use crate::apply::{Appliers, Replica, Waiter, Work};
 use crate::cell::GroupCell;
@@ -34,6 +35,8 @@ pub(crate) struct Wiring {
     persists: Vec<(GroupId, PersistSequence)>,
     /// Whose writes those are, and their bytes.
     unsynced: Vec<(Arc<GroupCell>, usize)>,
+    /// What apply threads get at the end of the round.
+    work: Vec<(Arc<GroupCell>, Work)>,
     sending: Arc<Semaphore>,
 }
 
@@ -49,6 +52,7 @@ impl Wiring {
             writes: Vec::new(),
             persists: Vec::new(),
             unsynced: Vec::new(),
+            work: Vec::new(),
         }
     }
 
@@ -68,8 +72,21 @@ impl Wiring {
     pub(super) fn forget(&mut self, group: GroupId) {
         let Some(applier) = self.pinned.remove(&group) else { return };
         self.writes.push(Write::RemoveGroup { group });
+        self.hand_out();
         // An apply thread that is gone has reported why.
         let _ = self.appliers.0[applier].send(Work::Abandon { group });
+    }
+
+    /// Whether a round would not wait for the log.
+    pub(super) fn has_room(&self) -> bool {
+        self.log.has_room()
+    }
+
+    /// Gives the apply threads their work: after the append, so that they work while the disk does.
+    pub(super) fn hand_out(&mut self) {
+        for (cell, work) in self.work.drain(..) {
+            cell.tell_applier(work);
+        }
     }
 
     /// Writes what all groups have to persist, as one append.
@@ -92,7 +109,7 @@ impl Wiring {
                 cell.published.unsynced.subtract(bytes);
             }
             match outcome {
-                Ok(()) => shared.inbox.report(Report::Persisted(persists)),
+                Ok(()) => hasten(&shared, bytes, |inbox| inbox.report(Report::Persisted(persists))),
                 // Whatever the log can still do: the cores count on this write.
                 Err(error) => shared.fail(HostError::Log(error)),
             }
@@ -125,15 +142,15 @@ impl Outputs for Wiring {
     }
 
     fn apply(&mut self, cell: &Arc<GroupCell>, entries: Vec<Entry>, waiters: Vec<Waiter>) {
-        cell.tell_applier(Work::Apply { group: cell.id, entries, waiters });
+        self.work.push((cell.clone(), Work::Apply { group: cell.id, entries, waiters }));
     }
 
     fn install(&mut self, cell: &Arc<GroupCell>, mark: SnapshotMark) {
-        cell.tell_applier(Work::Install { group: cell.id, mark });
+        self.work.push((cell.clone(), Work::Install { group: cell.id, mark }));
     }
 
     fn discard(&mut self, cell: &Arc<GroupCell>) {
-        cell.tell_applier(Work::Discard { group: cell.id });
+        self.work.push((cell.clone(), Work::Discard { group: cell.id }));
     }
 
     fn send_snapshot(&mut self, cell: &Arc<GroupCell>, to: NodeId) {

@@ -14,8 +14,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::cell::GroupCell;
+use crate::driver::hasten;
 use crate::group::{AnswerSize, Command};
-use crate::inbox::Proposal;
+use crate::inbox::{Inbox, Proposal};
 use crate::shared::{Shared, Unanswered, lock};
 use crate::wire::{
     self, ProposeItem, ProposeManyRequest, ProposeManyResponse, ReadIndex, ReadIndexRequest,
@@ -295,7 +296,8 @@ pub(crate) async fn answer(
             Err(error) => waiting.push(Err(error)),
         }
     }
-    shared.inbox.propose_all(proposals);
+    let bytes = proposals.iter().map(|proposal| proposal.command.len()).sum();
+    submit(shared, bytes, |inbox| inbox.propose_all(proposals));
     let is_shared = waiting.len() > 1;
     let mut answers = Vec::with_capacity(waiting.len());
     let mut body = BytesMut::new();
@@ -316,6 +318,11 @@ pub(crate) async fn answer(
         });
     }
     Ok((ProposeManyResponse { answers }, body.freeze()))
+}
+
+/// Puts commands of so many bytes into the inbox. Where others are under way, more will come to share the round.
+pub(crate) fn submit<T>(shared: &Shared, bytes: usize, put: impl FnOnce(&Inbox) -> T) -> T {
+    if shared.awaited.get() == 0 { hasten(shared, bytes, put) } else { put(&shared.inbox) }
 }
 
 /// What became of a proposal of this node.

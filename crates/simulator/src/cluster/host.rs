@@ -280,7 +280,10 @@ impl World {
             let wall = node.clock.wall(now);
             consensus.pass_ticks(self, due as u32, wall)?;
         }
-        consensus.end_round(self)
+        consensus.end_round(self)?;
+        // That they may wait a little is among the delays of the network.
+        consensus.send_commits(self);
+        Ok(())
     }
 
     fn count_unsynced(&self, id: NodeId) {

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, KvSeparationOptions, PersistMode};
 use lsm_tree::compaction::Leveled;
 use lsm_tree::{
@@ -208,7 +208,12 @@ impl Files {
         order: Order,
     ) -> impl Iterator<Item = Result<(Bytes, Bytes), TableError>> + use<> {
         let pairs = self.scan_stored(range.under(DATA_PREFIX), order);
-        pairs.map(|pair| pair.map(|(mut key, value)| (key.split_off(DATA_PREFIX.len()), value)))
+        pairs.map(|pair| {
+            pair.map(|(mut key, value)| {
+                key.advance(DATA_PREFIX.len());
+                (key, value)
+            })
+        })
     }
 
     /// The same for keys as they are stored.

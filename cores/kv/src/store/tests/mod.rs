@@ -6,6 +6,7 @@ mod format;
 mod hashes;
 mod import;
 mod leases;
+mod lists;
 mod load;
 mod model;
 mod operations;

@@ -233,7 +233,7 @@ impl World {
             detail: format!("g{group} n{id}: {error}"),
         })?;
         let hub = hosted.desk().attendant.clone();
-        let watching = Watching::new(hub, request, bytes_max, std::task::Waker::noop().clone());
+        let watching = Watching::new(hub, request, bytes_max);
         let current = watching.current();
         hosted.watches.insert((watcher, stream), watching);
         self.tell_watcher(watcher, stream, Some((current, News::Created)));
