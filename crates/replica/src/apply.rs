@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use onefold_raft::{Entry, SnapshotMark};
 use onefold_replica_core::consensus::{self, Report};
-use onefold_types::GroupId;
+use onefold_types::{GroupId, LogIndex};
 
 use crate::cell::GroupCell;
 use crate::inbox::Proposer;
@@ -26,6 +26,9 @@ use crate::{HostError, ProposeError};
 
 /// How long entries are gathered on which nobody waits.
 const GATHERING: Duration = Duration::from_millis(10);
+
+/// For how long none are after somebody has wanted to read: more readers may come.
+const HURRIED: Duration = Duration::from_millis(100);
 
 /// Most entries that are gathered, and about how many bytes of them.
 const GATHERED_MAX: usize = 512;
@@ -40,7 +43,15 @@ const APPLYING_DIVISOR: usize = 32;
 /// One group's state on its apply thread, and those who see it from others.
 pub(crate) struct Replica {
     pub(crate) cell: Arc<GroupCell>,
-    pub(crate) state: GroupState,
+    state: GroupState,
+    /// When somebody wanted to read last.
+    hurried: Option<Instant>,
+}
+
+impl Replica {
+    pub(crate) fn new(cell: Arc<GroupCell>, state: GroupState) -> Self {
+        Self { cell, state, hurried: None }
+    }
 }
 
 pub(crate) type Waiter = consensus::Waiter<Proposer>;
@@ -94,6 +105,7 @@ impl Backlog {
         self.entries.extend(entries);
         self.waiters.extend(waiters);
         let may_gather = self.waiters.is_empty()
+            && replica.hurried.is_none_or(|at| at.elapsed() > HURRIED)
             && replica.state.may_gather()
             && replica.cell.applied.receiver_count() == 0
             && self.entries.len() < GATHERED_MAX
@@ -102,6 +114,9 @@ impl Backlog {
             self.gathers_until = None;
         } else if is_first {
             self.gathers_until = Some(Instant::now() + GATHERING);
+        }
+        if let Some(last) = self.entries.back().filter(|_| self.gathers_until.is_some()) {
+            replica.cell.set_gathered(last.index);
         }
     }
 
@@ -145,6 +160,9 @@ pub(crate) fn run(shared: &Arc<Shared>, work: &Receiver<Work>) -> Result<(), Hos
                     backlogs.entry(group).or_default().add(entries, waiters, replica);
                 }
                 Work::Hurry { group } => {
+                    if let Some(replica) = replicas.get_mut(&group) {
+                        replica.hurried = Some(Instant::now());
+                    }
                     if let Some(backlog) = backlogs.get_mut(&group) {
                         backlog.gathers_until = None;
                     }
@@ -238,6 +256,7 @@ fn discard(shared: &Shared, replica: &mut Replica) -> Result<(), HostError> {
     let group = replica.cell.id;
     let _root = lock(&replica.cell.root);
     let wrong = replica.state.discard()?;
+    replica.cell.set_gathered(LogIndex::ZERO);
     replica.cell.applied.send_replace(replica.state.applied());
     shared.chores.wipe(group, wrong);
     Ok(())

@@ -1,7 +1,7 @@
 //! What the threads and the handles of one group share.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, mpsc};
 
 use bytes::Bytes;
@@ -30,6 +30,8 @@ pub(crate) struct GroupCell {
     /// Held while a generation is begun, or made the state.
     pub(crate) root: Mutex<()>,
     pub(crate) applied: watch::Sender<LogIndex>,
+    /// The last entry that was held back to be applied with later ones.
+    gathered: AtomicU64,
     /// To the thread that applies its entries.
     applier: OnceLock<mpsc::Sender<Work>>,
     pub(crate) leadership: watch::Sender<Leadership>,
@@ -64,6 +66,7 @@ impl GroupCell {
             node,
             generations: state.generations().clone(),
             applied: watch::Sender::new(state.applied()),
+            gathered: AtomicU64::default(),
             applier: OnceLock::new(),
             leadership: watch::Sender::new(Leadership::default()),
             published: Arc::default(),
@@ -101,11 +104,24 @@ impl GroupCell {
         if *self.applied.borrow() >= wanted {
             return;
         }
-        let mut updates = self.applied.subscribe();
+        // The sender is in this cell.
+        let _ = self.follow_applied().wait_for(|applied| *applied >= wanted).await;
+    }
+
+    /// Sees each index that is applied; nothing is gathered meanwhile.
+    pub(crate) fn follow_applied(&self) -> watch::Receiver<LogIndex> {
+        let updates = self.applied.subscribe();
         // What comes after this finds the subscription.
         self.tell_applier(Work::Hurry { group: self.id });
-        // The sender is in this cell.
-        let _ = updates.wait_for(|applied| *applied >= wanted).await;
+        updates
+    }
+
+    pub(crate) fn gathered(&self) -> LogIndex {
+        LogIndex(self.gathered.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn set_gathered(&self, last: LogIndex) {
+        self.gathered.store(last.get(), Ordering::Release);
     }
 
     /// What the state machine sees of the state, as it is now.

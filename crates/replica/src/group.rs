@@ -139,7 +139,17 @@ impl Group {
 
     /// Sees each advance of [`applied`](Self::applied).
     pub fn applied_updates(&self) -> watch::Receiver<LogIndex> {
-        self.cell.applied.subscribe()
+        self.cell.follow_applied()
+    }
+
+    /// Has this replica apply what it has [gathered](crate::StateMachine::may_gather), and waits for that up to
+    /// `deadline`: a local read is then as fresh as if it did not gather.
+    pub async fn apply_gathered(&self, deadline: Duration) {
+        let gathered = self.cell.gathered();
+        if self.applied() < gathered {
+            // What is there then is better than nothing.
+            let _ = tokio::time::timeout(deadline, self.cell.reach(gathered)).await;
+        }
     }
 
     /// What this replica knows of its group.

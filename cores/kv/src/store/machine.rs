@@ -381,6 +381,10 @@ impl StateMachine for KvStore {
         self.observer.committed(round);
     }
 
+    fn may_gather(&self) -> bool {
+        self.observer.is_patient()
+    }
+
     fn restored(&mut self, view: &SpaceView) -> Result<(), TableError> {
         (self.state, self.import) = State::read_with_import(view)?;
         self.auth = AuthState::read(view)?;

@@ -71,6 +71,11 @@ pub trait Observer: Send + 'static {
 
     /// The whole state is another one.
     fn restored(&mut self, position: Position, auth: &AuthState);
+
+    /// Whether it may hear of commits a few milliseconds late, and of many at once.
+    fn is_patient(&self) -> bool {
+        false
+    }
 }
 
 /// Nobody listens.

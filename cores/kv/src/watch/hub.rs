@@ -82,6 +82,11 @@ impl Hub {
         self.ring_revisions_max = Some(revisions_max);
     }
 
+    /// Whether somebody watches, or has done so lately.
+    pub fn is_watched(&self) -> bool {
+        self.grace > 0
+    }
+
     /// How many seats are taken.
     pub fn seats(&self) -> usize {
         self.seats.len()

@@ -303,6 +303,7 @@ impl Calls {
         let mut steps = 0;
         while steps < STEPS_MAX
             && let Some(stream) = self.bells.next().or_else(|| {
+                self.advance();
                 self.bells.begin_pass(context);
                 self.bells.next()
             })

@@ -147,6 +147,10 @@ impl Observer for Feed {
         self.shared.hub().restore(position.revision, position.compacted);
         self.shared.set_applied(position);
     }
+
+    fn is_patient(&self) -> bool {
+        !self.shared.hub().is_watched()
+    }
 }
 
 impl SharedHub for Feed {

@@ -80,6 +80,7 @@ impl LocalKv {
     /// commit after the leader's answer went out. So everybody finds their own writes at the node
     /// that took them, in local reads and as the beginning of watches, as at an etcd.
     pub(super) async fn catch_up(&self) {
+        self.inner.group.apply_gathered(CATCH_UP_MAX).await;
         let shared = &self.inner.shared;
         // What others are told meanwhile is none of this one's business.
         let told = shared.told();

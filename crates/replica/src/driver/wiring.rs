@@ -35,7 +35,8 @@ pub(crate) struct Wiring {
     persists: Vec<(GroupId, PersistSequence)>,
     /// Whose writes those are, and their bytes.
     unsynced: Vec<(Arc<GroupCell>, usize)>,
-    /// What apply threads get at the end of the round.
+    /// What other nodes and apply threads get at the end of the round.
+    frames: Vec<(NodeId, FrameKind, Bytes)>,
     work: Vec<(Arc<GroupCell>, Work)>,
     sending: Arc<Semaphore>,
 }
@@ -52,6 +53,7 @@ impl Wiring {
             writes: Vec::new(),
             persists: Vec::new(),
             unsynced: Vec::new(),
+            frames: Vec::new(),
             work: Vec::new(),
         }
     }
@@ -65,7 +67,7 @@ impl Wiring {
         let freest = (0..groups.len()).min_by_key(|&applier| groups[applier]).unwrap_or(0);
         self.pinned.insert(cell.id, freest);
         cell.set_applier(self.appliers.0[freest].clone());
-        cell.tell_applier(Work::Host(Box::new(Replica { cell: cell.clone(), state })));
+        cell.tell_applier(Work::Host(Box::new(Replica::new(cell.clone(), state))));
     }
 
     /// Log and apply thread forget a group.
@@ -82,8 +84,16 @@ impl Wiring {
         self.log.has_room()
     }
 
-    /// Gives the apply threads their work: after the append, so that they work while the disk does.
+    /// Sends, and gives the apply threads their work: after the append, so that the disk works meanwhile.
     pub(super) fn hand_out(&mut self) {
+        for (to, kind, frame) in self.frames.drain(..) {
+            let method = match kind {
+                FrameKind::Messages => MESSAGES,
+                FrameKind::Beat => BEATS,
+                FrameKind::Checkpoints => CHECKPOINTS,
+            };
+            self.shared.peers.send(to, method, frame);
+        }
         for (cell, work) in self.work.drain(..) {
             cell.tell_applier(work);
         }
@@ -124,12 +134,7 @@ impl Outputs for Wiring {
     type Reader = Reader;
 
     fn send(&mut self, to: NodeId, kind: FrameKind, frame: Bytes) {
-        let method = match kind {
-            FrameKind::Messages => MESSAGES,
-            FrameKind::Beat => BEATS,
-            FrameKind::Checkpoints => CHECKPOINTS,
-        };
-        self.shared.peers.send(to, method, frame);
+        self.frames.push((to, kind, frame));
     }
 
     fn persist(&mut self, cell: &Arc<GroupCell>, persist: Persist) {
