@@ -88,8 +88,9 @@ fn the_go_client_finds_all_of_etcd() {
             .current_dir(&scripts)
             .env("GOCACHE", cache.join("build"))
             .env("GOMODCACHE", cache.join("modules"))
-            // Modules that can be deleted with the target folder, and no other Go than this one.
-            .env("GOFLAGS", "-modcacherw -mod=readonly")
+            // Modules that can be deleted with the target folder, a program that runs once and is not
+            // optimised, and no other Go than this one.
+            .env("GOFLAGS", "-modcacherw -mod=readonly '-gcflags=all=-N -l'")
             .env("GOTOOLCHAIN", "local");
         command
     };
