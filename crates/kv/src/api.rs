@@ -107,6 +107,17 @@ pub trait Auth: Send + Sync {
 /// Hears of events, at least one, and of where the store stands.
 pub type Tell<'a> = dyn FnMut(Header, &mut dyn Iterator<Item = EventRef<'_>>) + 'a;
 
+/// What a watcher has found in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AtHand {
+    /// Events, which were told. The context is woken as soon as there are more.
+    Told,
+    /// That it has to [catch up](Watcher::catch_up) from history.
+    Behind,
+    /// Its store is elsewhere: only [`Watcher::next`] can tell.
+    Never,
+}
+
 /// One followed span. Dropping it ends the watch.
 #[async_trait]
 pub trait Watcher: Send {
@@ -120,15 +131,19 @@ pub trait Watcher: Send {
     /// [`next_revision`](Self::next_revision).
     async fn next(&mut self) -> Result<WatchBatch, KvError>;
 
-    /// As [`next`](Self::next) without a future and without copies, for who follows thousands of watchers. True
-    /// when events were told; then, too, the context is woken as soon as there are more. False when the answer
-    /// takes more than a look into memory: ask `next` then.
+    /// As [`next`](Self::next) without a future and without copies, for who follows thousands of watchers.
     fn poll_at_hand(
         &mut self,
         _: &mut Context<'_>,
         _: &mut Tell<'_>,
-    ) -> Poll<Result<bool, KvError>> {
-        Poll::Ready(Ok(false))
+    ) -> Poll<Result<AtHand, KvError>> {
+        Poll::Ready(Ok(AtHand::Never))
+    }
+
+    /// As [`next`](Self::next) for one that is [behind](AtHand::Behind). It does not wait for new events, and so
+    /// may answer none.
+    async fn catch_up(&mut self) -> Result<WatchBatch, KvError> {
+        self.next().await
     }
 
     /// Every wanted event before this revision was given by [`next`](Self::next).

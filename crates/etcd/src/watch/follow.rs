@@ -4,15 +4,19 @@
 //! when it has rung; only reading history, or a store on another node, takes one.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use onefold_kv::{EventRef, Header, KvError, WatchBatch, Watcher};
+use onefold_kv::{AtHand, EventRef, Header, KvError, WatchBatch, Watcher};
 use onefold_types::Revision;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use crate::bells::{Bell, Bells};
+
+/// Watches of a stream that read history at once, or hold what they have read.
+const CATCHING_UP_MAX: usize = 2;
 
 /// What a watch has to say. Events go first, so that a bookmark is as late as it can be.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,6 +39,7 @@ pub(crate) type Tell<'a, W> =
 pub(crate) struct Following<W> {
     watches: BTreeMap<i64, Slot<W>>,
     bells: Bells<i64>,
+    catching_up: Arc<Semaphore>,
     /// Changes whenever bookmarks are asked for.
     rounds: watch::Sender<()>,
 }
@@ -54,7 +59,12 @@ struct Followed {
 
 impl<W> Following<W> {
     pub(crate) fn new() -> Self {
-        Self { watches: BTreeMap::new(), bells: Bells::new(), rounds: watch::Sender::default() }
+        Self {
+            watches: BTreeMap::new(),
+            bells: Bells::new(),
+            catching_up: Arc::new(Semaphore::new(CATCHING_UP_MAX)),
+            rounds: watch::Sender::default(),
+        }
     }
 
     /// Follows a watcher. With `is_asked`, its bookmark is wanted.
@@ -103,7 +113,7 @@ impl<W> Following<W> {
     fn poll_due(&mut self, tell: &mut Tell<'_, W>) -> Poll<(i64, News)> {
         while let Some(id) = self.bells.next() {
             let Some(slot) = self.watches.get_mut(&id) else { continue };
-            let (news, rings) = match slot.poll_at_hand(id, tell) {
+            let (news, rings) = match slot.poll_at_hand(id, &self.catching_up, tell) {
                 Poll::Pending => continue,
                 Poll::Ready(Some(news)) => (news, !slot.is_asked()),
                 Poll::Ready(None) => match slot.poll_waiting(id, tell) {
@@ -127,7 +137,12 @@ impl<W> Slot<W> {
     }
 
     /// Nothing if it has to wait.
-    fn poll_at_hand(&mut self, id: i64, tell: &mut Tell<'_, W>) -> Poll<Option<News>> {
+    fn poll_at_hand(
+        &mut self,
+        id: i64,
+        turns: &Arc<Semaphore>,
+        tell: &mut Tell<'_, W>,
+    ) -> Poll<Option<News>> {
         let is_asked = self.is_asked();
         let Some(Followed { watcher, rounds }) = &mut self.resting else {
             return Poll::Ready(None);
@@ -135,7 +150,12 @@ impl<W> Slot<W> {
         let context = &mut self.bell.answer();
         let watch = &mut self.watch;
         match watcher.poll_at_hand(context, &mut |header, events| tell(id, watch, header, events)) {
-            Poll::Ready(Ok(is_told)) => Poll::Ready(is_told.then_some(News::Told)),
+            Poll::Ready(Ok(AtHand::Told)) => Poll::Ready(Some(News::Told)),
+            Poll::Ready(Ok(found)) => {
+                let turns = (found == AtHand::Behind).then(|| turns.clone());
+                self.waiting = self.resting.take().map(|followed| followed.next(turns).boxed());
+                Poll::Ready(None)
+            }
             Poll::Ready(Err(error)) => Poll::Ready(Some(News::Failed(error))),
             Poll::Pending if is_asked => {
                 rounds.mark_unchanged();
@@ -146,9 +166,7 @@ impl<W> Slot<W> {
     }
 
     fn poll_waiting(&mut self, id: i64, tell: &mut Tell<'_, W>) -> Poll<News> {
-        let waiting = self.waiting.get_or_insert_with(|| {
-            self.resting.take().expect("who does not wait rests").next().boxed()
-        });
+        let waiting = self.waiting.as_mut().expect("who does not rest waits");
         let (followed, batch) = ready!(waiting.poll_unpin(&mut self.bell.answer()));
         let news = match batch {
             None => News::Bookmark(followed.watcher.next_revision()),
@@ -164,11 +182,19 @@ impl<W> Slot<W> {
 }
 
 impl Followed {
-    /// Waits for events or for a question, and gives the watcher back.
-    async fn next(mut self) -> (Self, Option<Result<WatchBatch, KvError>>) {
+    /// Waits for events or for a question, and gives the watcher back. With `turns`, it is behind.
+    async fn next(
+        mut self,
+        turns: Option<Arc<Semaphore>>,
+    ) -> (Self, Option<Result<WatchBatch, KvError>>) {
+        let batch = async {
+            let Some(turns) = turns else { return self.watcher.next().await };
+            let _turn = turns.acquire().await;
+            self.watcher.catch_up().await
+        };
         let batch = tokio::select! {
             biased;
-            batch = self.watcher.next() => Some(batch),
+            batch = batch => Some(batch),
             // The other end outlives this.
             _ = self.rounds.changed() => None,
         };
@@ -214,12 +240,12 @@ mod tests {
             &mut self,
             context: &mut Context<'_>,
             tell: &mut onefold_kv::Tell<'_>,
-        ) -> Poll<Result<bool, KvError>> {
+        ) -> Poll<Result<AtHand, KvError>> {
             if self.is_at_hand {
                 tell(header(ready!(self.revisions.poll_recv(context))), &mut std::iter::empty());
                 context.waker().wake_by_ref();
             }
-            Poll::Ready(Ok(self.is_at_hand))
+            Poll::Ready(Ok(if self.is_at_hand { AtHand::Told } else { AtHand::Never }))
         }
 
         fn next_revision(&self) -> Revision {

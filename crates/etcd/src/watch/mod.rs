@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The [`session`] is the body of the call: it takes events from the watches that have some when the
-//! connection asks for more. A client that does not read therefore costs one batch of events and delays
+//! connection asks for more. A client that does not read therefore costs a few batches of events and delays
 //! nobody: its watchers are not asked, and read what they missed from history.
 
 mod answers;

@@ -271,6 +271,35 @@ async fn a_quiet_watch_is_notified_of_progress() {
 }
 
 #[tokio::test]
+async fn a_stream_that_stalls_in_history_keeps_nobody_from_it() {
+    const WATCHES: usize = 12;
+    let node = Node::start().await;
+    let value = "v".repeat(256 << 10);
+    for _ in 0..20 {
+        node.put("key", &value).await;
+    }
+    let from_the_start = || WatchCreateRequest { start_revision: 2, ..key("key") };
+    let mut stuck = Watching::start_apart(&node).await;
+    for _ in 0..WATCHES {
+        stuck.send(RequestUnion::CreateRequest(from_the_start())).await;
+    }
+    let mut told = 0;
+    while told < 20 {
+        told += stuck.next().await.events.len();
+    }
+    let mut watching = Watching::start(&node).await;
+    watching.create(from_the_start()).await;
+    let mut heard = 0;
+    while heard < 20 {
+        heard += watching.next().await.events.len();
+    }
+    while told < 20 * WATCHES {
+        told += stuck.next().await.events.len();
+    }
+    assert_eq!((heard, told), (20, 20 * WATCHES));
+}
+
+#[tokio::test]
 async fn a_stream_that_nobody_reads_delays_no_other() {
     let node = Node::start().await;
     let mut stuck = Watching::start_apart(&node).await;

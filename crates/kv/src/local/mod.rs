@@ -195,7 +195,9 @@ async fn propose(group: &Group, duty: Duty) -> Result<Answer, KvError> {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, KvError> + Send + 'static,
 ) -> Result<T, KvError> {
-    spawn_blocking(work).await.unwrap_or_else(|error| {
-        Err(KvError::Internal { reason: format!("a read did not end well: {error}") })
-    })
+    spawn_blocking(work).await.map_err(unfinished)?
+}
+
+fn unfinished(error: tokio::task::JoinError) -> KvError {
+    KvError::Internal { reason: format!("a read did not end well: {error}") }
 }

@@ -10,12 +10,13 @@ use onefold_kv_core::watch::{News, Watching};
 use onefold_replica::{Consistency, Group, Leadership, ReadError};
 use onefold_types::{Revision, Term};
 use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
 
 use super::auth::WatchPermit;
 use super::errors::from_read;
-use super::{Feed, LocalKv, blocking};
+use super::{Feed, LocalKv, blocking, unfinished};
 use crate::limits::REQUEST_TIMEOUT;
-use crate::{Event, Header, KvError, Tell, WatchBatch, WatchRequest, Watcher};
+use crate::{AtHand, Event, Header, KvError, Tell, WatchBatch, WatchRequest, Watcher};
 
 /// [`Watching`], and the waiting for news and for history.
 pub(super) struct LocalWatcher {
@@ -67,11 +68,25 @@ impl LocalWatcher {
     }
 
     async fn look_back(&mut self, query: History) -> Result<Vec<Event>, KvError> {
-        let _permit = self.history_looks.acquire().await.expect("the semaphore is never closed");
-        let view = self.group.read(Consistency::Local, REQUEST_TIMEOUT).await;
-        let view = view.map_err(from_read)?;
-        let found = blocking(move || query.ask(&view)).await;
+        let (turns, group) = (self.history_looks.clone(), self.group.clone());
+        // In a task, which ends with this future: a caller that stops polling must not keep a turn from others.
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            let turn = turns.acquire_owned().await.expect("the semaphore is never closed");
+            let view = group.read(Consistency::Local, REQUEST_TIMEOUT).await.map_err(from_read)?;
+            blocking(move || {
+                let _turn = turn;
+                query.ask(&view)
+            })
+            .await
+        });
+        let found = task.join_next().await.expect("there is one").map_err(unfinished)?;
         self.watching.looked_back(found)
+    }
+
+    fn tell(&mut self, events: Vec<Event>) -> Result<WatchBatch, KvError> {
+        self.permit.check()?;
+        Ok(self.batch(events))
     }
 }
 
@@ -84,23 +99,31 @@ impl Watcher for LocalWatcher {
                 Err(query) => self.look_back(query).await?,
             };
             if !events.is_empty() || self.watching.compacted().is_some() {
-                self.permit.check()?;
-                return Ok(self.batch(events));
+                return self.tell(events);
             }
         }
+    }
+
+    async fn catch_up(&mut self) -> Result<WatchBatch, KvError> {
+        let events = match poll_fn(|context| Poll::Ready(self.poll_news(context))).await {
+            Poll::Pending => Vec::new(),
+            Poll::Ready(Ok(events)) => events,
+            Poll::Ready(Err(query)) => self.look_back(query).await?,
+        };
+        self.tell(events)
     }
 
     fn poll_at_hand(
         &mut self,
         context: &mut Context<'_>,
         tell: &mut Tell<'_>,
-    ) -> Poll<Result<bool, KvError>> {
+    ) -> Poll<Result<AtHand, KvError>> {
         let fresh = loop {
             match self.watching.look(context.waker()) {
                 News::None => return Poll::Pending,
                 News::Fresh(fresh) if fresh.events().next().is_none() => {}
                 News::Fresh(fresh) => break fresh,
-                News::History(_) => return Poll::Ready(Ok(false)),
+                News::History(_) => return Poll::Ready(Ok(AtHand::Behind)),
             }
         };
         self.permit.check()?;
@@ -108,7 +131,7 @@ impl Watcher for LocalWatcher {
             self.term = self.leadership.borrow_and_update().term;
         }
         tell(Header { revision: fresh.current, raft_term: self.term }, &mut fresh.events());
-        Poll::Ready(Ok(true))
+        Poll::Ready(Ok(AtHand::Told))
     }
 
     fn next_revision(&self) -> Revision {
