@@ -49,8 +49,11 @@ struct Slot<W> {
     bell: Bell<i64>,
     /// One of the two has the watcher.
     resting: Option<Followed>,
-    waiting: Option<BoxFuture<'static, (Followed, Option<Result<WatchBatch, KvError>>)>>,
+    waiting: Option<BoxFuture<'static, (Followed, Heard)>>,
 }
+
+/// What a wait has brought; nothing if a bookmark is wanted.
+type Heard = Option<Result<WatchBatch, KvError>>;
 
 struct Followed {
     watcher: Box<dyn Watcher>,
@@ -183,10 +186,7 @@ impl<W> Slot<W> {
 
 impl Followed {
     /// Waits for events or for a question, and gives the watcher back. With `turns`, it is behind.
-    async fn next(
-        mut self,
-        turns: Option<Arc<Semaphore>>,
-    ) -> (Self, Option<Result<WatchBatch, KvError>>) {
+    async fn next(mut self, turns: Option<Arc<Semaphore>>) -> (Self, Heard) {
         let batch = async {
             let Some(turns) = turns else { return self.watcher.next().await };
             let _turn = turns.acquire().await;
