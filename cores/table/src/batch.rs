@@ -144,15 +144,6 @@ impl Batch {
         self
     }
 
-    /// What all its keys begin with, as far as the spaces around it tell.
-    pub fn common_prefix(&self) -> &[u8] {
-        let Some((first, others)) = self.parts.split_first() else { return &[] };
-        let common = |prefix: &[u8], part: &Part| {
-            prefix.iter().zip(&part.prefix).take_while(|(one, other)| one == other).count()
-        };
-        others.iter().fold(&first.prefix, |prefix, part| &prefix[..common(prefix, part)])
-    }
-
     fn push(&mut self, operation: Operation) {
         self.len += 1;
         self.bytes += operation.bytes();

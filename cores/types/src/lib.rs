@@ -11,6 +11,7 @@ extern crate alloc;
 extern crate std;
 
 mod adaptive_timeout;
+pub mod address;
 mod durations;
 mod identifiers;
 mod leadership;

@@ -310,9 +310,8 @@ fn route(text: &str) -> anyhow::Result<(String, String)> {
 }
 
 fn split(address: &str) -> anyhow::Result<(&str, u16)> {
-    let parts = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
-    let parsed = parts.and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    parsed.with_context(|| format!("{address:?} is no address; write it as HOST:PORT"))
+    onefold_types::address::split(address)
+        .with_context(|| format!("{address:?} is no address; write it as HOST:PORT"))
 }
 
 /// Whether a host is this machine, and reached by no other.

@@ -194,8 +194,7 @@ impl Client {
             return Err(ClientError::NoAddress);
         }
         for address in &addresses {
-            let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
-            if port.is_none_or(|(_, port)| port.parse::<u16>().is_err()) {
+            if onefold_types::address::split(address).is_none() {
                 return Err(ClientError::BadAddress(address.clone()));
             }
         }

@@ -28,7 +28,7 @@ use crate::{HostError, ProposeError};
 const GATHERING: Duration = Duration::from_millis(10);
 
 /// For how long none are after somebody has wanted to read: more readers may come.
-const HURRIED: Duration = Duration::from_millis(100);
+const READERS_EXPECTED: Duration = Duration::from_millis(100);
 
 /// Most entries that are gathered, and about how many bytes of them.
 const GATHERED_MAX: usize = 512;
@@ -105,7 +105,7 @@ impl Backlog {
         self.entries.extend(entries);
         self.waiters.extend(waiters);
         let may_gather = self.waiters.is_empty()
-            && replica.hurried.is_none_or(|at| at.elapsed() > HURRIED)
+            && replica.hurried.is_none_or(|at| at.elapsed() > READERS_EXPECTED)
             && replica.state.may_gather()
             && replica.cell.applied.receiver_count() == 0
             && self.entries.len() < GATHERED_MAX

@@ -31,7 +31,7 @@ impl Addressing {
 
     fn bucket_in<'a>(&self, host: &'a str) -> Option<&'a str> {
         let domain = self.domain.as_deref()?;
-        let name = host.rsplit_once(':').map_or(host, |(name, _port)| name);
+        let name = onefold_types::address::host(host);
         let (bucket, rest) = name.split_at_checked(name.len().checked_sub(domain.len() + 1)?)?;
         let is_ours = rest.strip_prefix('.').is_some_and(|rest| rest.eq_ignore_ascii_case(domain));
         (is_ours && !bucket.is_empty()).then_some(bucket)

@@ -269,8 +269,8 @@ impl Hasher {
             Algorithm::Sha512 => Self::Sha512(Sha512::new()),
             Algorithm::Md5 => Self::Md5(Md5::new()),
             Algorithm::XxHash64 => Self::XxHash64(Xxh64::new(0)),
-            Algorithm::XxHash3 => Self::XxHash3(Box::new(Xxh3::new())),
-            Algorithm::XxHash128 => Self::XxHash128(Box::new(Xxh3::new())),
+            Algorithm::XxHash3 => Self::XxHash3(Box::default()),
+            Algorithm::XxHash128 => Self::XxHash128(Box::default()),
         }
     }
 

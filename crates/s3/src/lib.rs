@@ -42,7 +42,6 @@ mod policy;
 mod relaxed;
 mod server;
 mod settings;
-mod stall;
 mod tags;
 mod traffic;
 
@@ -51,9 +50,9 @@ pub use acl::{Account, InvalidAccount, InvalidObjectOwnership, ObjectOwnership};
 pub use config::Config;
 pub use credentials::{AuditEvent, Credentials, CredentialsUnavailable, Secret};
 pub use lifecycle::sweep::{expire, sweep};
+pub use onefold_tls::StallGuard;
 pub use policy::{BucketAccess, PolicyError, check_key_policy};
 pub use server::{Embedded, serve};
-pub use stall::StallGuard;
 pub use traffic::Traffic;
 
 /// The region that buckets report. Requests may be signed for any.

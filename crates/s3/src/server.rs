@@ -20,6 +20,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::StallGuard;
 use crate::access::{Access, NotAllowed};
 use crate::addressing::Addressing;
 use crate::admission::Admission;
@@ -28,7 +29,6 @@ use crate::credentials::{ConnectionAuth, Credentials, Peer, Secret};
 use crate::front::{Front, Shared};
 use crate::gateway::Gateway;
 use crate::relaxed::{Relaxed, Verified};
-use crate::stall::StallGuard;
 
 /// Bytes of a connection's read buffer, and so the bound on a request's headers.
 const READ_BUFFER_BYTES: usize = 256 << 10;

@@ -370,8 +370,8 @@ impl ServicesNode {
 /// An address of a service that some node would also take for another one at `port`.
 fn overlap(service: &ServiceInfo, port: u16) -> Option<String> {
     service.endpoints.iter().find_map(|endpoint| {
-        let (host, taken) = endpoint.address.rsplit_once(':')?;
-        let offset = taken.parse::<u16>().ok()?.checked_sub(service.port)?;
+        let (host, taken) = onefold_types::address::split(&endpoint.address)?;
+        let offset = taken.checked_sub(service.port)?;
         let wanted = format!("{host}:{}", port.checked_add(offset)?);
         service.endpoints.iter().any(|it| it.address == wanted).then_some(wanted)
     })

@@ -119,6 +119,6 @@ impl fmt::Debug for Connector {
 
 /// The name that a server at `HOST:PORT` has to prove.
 pub(crate) fn server_name(address: &str) -> io::Result<ServerName<'static>> {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-    ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)
+    ServerName::try_from(onefold_types::address::bare_host(address).to_owned())
+        .map_err(io::Error::other)
 }

@@ -91,10 +91,7 @@ impl Blocks {
         if self.cached.len() >= CACHED_MAX {
             self.cached.retain(|first, _| changed.contains(first));
         }
-        let (first, keys) = match before(view, key)? {
-            Some(found) => found,
-            None => (Bytes::new(), 0),
-        };
+        let (first, keys) = before(view, key)?.unwrap_or_default();
         let end = after(view, key)?.map(|(next, _)| next);
         self.cached.insert(first.clone(), Block { keys, end });
         Ok(first)

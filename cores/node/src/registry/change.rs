@@ -196,10 +196,7 @@ pub fn invite(
 }
 
 fn has_host_and_port(address: &str) -> bool {
-    let parts = address.rsplit_once(':');
-    parts.is_some_and(|(host, port)| {
-        !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port != 0)
-    })
+    onefold_types::address::split(address).is_some_and(|(_, port)| port != 0)
 }
 
 /// Lets a learner have a vote.

@@ -53,7 +53,7 @@ async fn of_older(client: Client) -> Result<(Client, Facts), ClientError> {
 
 /// Connects to each port that a node says it listens on, and sends nothing.
 async fn closed_ports(status: &ClusterStatus) -> Vec<ClosedPort> {
-    let is_local = |address: &str| address.rsplit_once(':').is_some_and(|it| is_loopback(it.0));
+    let is_local = |address: &str| is_loopback(onefold_types::address::host(address));
     let mut ports = Vec::new();
     for report in &status.nodes {
         let (Some(node), peer) = (&report.status, &report.address) else { continue };

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use onefold_admin::{Claimant, redeem};
 use onefold_tls::{Login, NewKey, Token, write_public};
+use onefold_types::address;
 
 use crate::output::{Format, print_outcome};
 use crate::start::is_loopback;
@@ -79,8 +80,8 @@ pub fn find(named: Option<&Path>, endpoints: Option<&[String]>) -> anyhow::Resul
     let login = Login::read(path);
     let is_other = |endpoint: &String| {
         let mut known = login.iter().flat_map(|login| &login.addresses);
-        endpoint.rsplit_once(':').is_some_and(|(host, port)| {
-            is_loopback(host) && !known.any(|address| address.rsplit(':').next() == Some(port))
+        address::split(endpoint).is_some_and(|(host, port)| {
+            is_loopback(host) && !known.any(|it| address::split(it).is_some_and(|it| it.1 == port))
         })
     };
     if endpoints.is_some_and(|all| all.iter().all(is_other)) {

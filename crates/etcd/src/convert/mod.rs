@@ -8,7 +8,7 @@ mod txn;
 mod write;
 
 pub(crate) use range::{range_request, range_response};
-pub(crate) use record::{event, key_value};
+pub(crate) use record::key_value;
 pub(crate) use txn::{txn_request, txn_response};
 pub(crate) use write::{
     compact_request, delete_request, delete_response, put_request, put_response,

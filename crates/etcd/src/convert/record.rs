@@ -1,4 +1,4 @@
-//! Records and events.
+//! Records.
 
 use onefold_kv as kv;
 
@@ -14,18 +14,5 @@ pub(crate) fn key_value(record: kv::KeyValue) -> mvccpb::KeyValue {
         version: number(record.version),
         value: record.value,
         lease: record.lease.0,
-    }
-}
-
-/// An event as the API has it.
-pub(crate) fn event(event: kv::Event) -> mvccpb::Event {
-    let kind = match event.kind {
-        kv::EventKind::Put => mvccpb::event::EventType::Put,
-        kv::EventKind::Delete => mvccpb::event::EventType::Delete,
-    };
-    mvccpb::Event {
-        r#type: kind.into(),
-        kv: Some(key_value(event.kv)),
-        prev_kv: event.prev_kv.map(key_value),
     }
 }

@@ -91,10 +91,8 @@ fn address(urls: &[String]) -> Result<String, ControlError> {
         .strip_prefix("http://")
         .or(url.strip_prefix("https://"))
         .ok_or(ControlError::BadAddress)?;
-    let (host, port) = address.rsplit_once(':').ok_or(ControlError::BadAddress)?;
-    let is_plain = !host.is_empty() && !host.contains(['/', '@', '?', '#', ' ']);
-    match port.parse::<u16>() {
-        Ok(1..) if is_plain => Ok(address.to_owned()),
+    match onefold_types::address::split(address) {
+        Some((host, 1..)) if !host.contains(['/', '@', '?', '#', ' ']) => Ok(address.to_owned()),
         _ => Err(ControlError::BadAddress),
     }
 }

@@ -5,17 +5,20 @@
 
 use std::collections::VecDeque;
 
-use onefold_kv::{Event, EventKind, EventRef, Header, KeyValue};
+use onefold_kv::limits::REQUEST_BYTES_MAX;
+use onefold_kv::{EventKind, EventRef, Header, KeyValue};
 use prost::Message;
 use prost::length_delimiter_len;
 
-use super::fragment;
-use crate::convert::{event, number};
+use crate::convert::number;
 use crate::gateway::Gateway;
 use crate::proto::etcdserverpb::{ResponseHeader, WatchResponse};
 
 /// Room with which an answer of events begins.
 const ANSWER_BYTES_EXPECTED: usize = 512;
+
+/// Most bytes of events in a fragment; an event that is larger travels alone.
+const FRAGMENT_BYTES_MAX: usize = REQUEST_BYTES_MAX;
 
 /// Answers in their order.
 pub(super) struct Answers {
@@ -67,20 +70,37 @@ impl Answers {
         wants_fragments: bool,
         events: impl Iterator<Item = EventRef<'a>>,
     ) {
-        if wants_fragments {
-            let events = events.map(Event::from).map(event).collect();
-            let parts = fragment::split(WatchResponse { events, ..self.about(watch_id) });
-            return parts.iter().for_each(|part| self.add(part));
-        }
         if self.encoded.0 != self.latest || self.encoded.1.is_empty() {
             self.encoded = (self.latest, self.about(0).encode_to_vec());
         }
         let mut answer = Vec::with_capacity(ANSWER_BYTES_EXPECTED);
         answer.extend_from_slice(&self.encoded.1);
         Value::Number(watch_id.cast_unsigned()).write(2, &mut answer);
-        events.for_each(|event| append(event, &mut answer));
-        self.waiting.push_back(answer);
+        let bytes_max = if wants_fragments { FRAGMENT_BYTES_MAX } else { usize::MAX };
+        fill(answer, events, bytes_max, &mut self.waiting);
     }
+}
+
+/// Completes an answer with events: in several parts, each but the last marked as a fragment, if they have more
+/// than `bytes_max`.
+fn fill<'a>(
+    mut answer: Vec<u8>,
+    events: impl Iterator<Item = EventRef<'a>>,
+    bytes_max: usize,
+    out: &mut VecDeque<Vec<u8>>,
+) {
+    let head = answer.len();
+    for event in events {
+        let before = answer.len();
+        append(event, &mut answer);
+        if before > head && answer.len() - head > bytes_max {
+            let next = [&answer[..head], &answer[before..]].concat();
+            answer.truncate(before);
+            Value::Number(1).write(7, &mut answer);
+            out.push_back(std::mem::replace(&mut answer, next));
+        }
+    }
+    out.push_back(answer);
 }
 
 /// The value of a field whose number is below 16, so that its key takes one byte.
@@ -146,7 +166,7 @@ fn fields(kv: &KeyValue) -> ([Value<'_>; 6], usize) {
     (fields, fields.iter().map(|field| field.bytes()).sum())
 }
 
-/// Appends one of the `events` of a `WatchResponse`, which are its last field.
+/// Appends one of the `events` of a `WatchResponse`.
 fn append(event: EventRef<'_>, out: &mut Vec<u8>) {
     let kind = Value::Number(u64::from(event.kind == EventKind::Delete));
     let records = [Some(fields(event.kv)), event.prev_kv.map(fields)];
@@ -164,11 +184,49 @@ fn append(event: EventRef<'_>, out: &mut Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
-    use onefold_kv::LeaseId;
+    use onefold_kv::{Event, LeaseId};
     use onefold_types::Revision;
     use proptest::prelude::*;
 
     use super::*;
+    use crate::convert::key_value;
+    use crate::proto::mvccpb::{self, event::EventType};
+
+    fn event(Event { kind, kv, prev_kv }: Event) -> mvccpb::Event {
+        let kind = if kind == EventKind::Put { EventType::Put } else { EventType::Delete };
+        let (kv, prev_kv) = (Some(key_value(kv)), prev_kv.map(key_value));
+        mvccpb::Event { r#type: kind.into(), kv, prev_kv }
+    }
+
+    /// Of each part of an answer with values of these lengths: the lengths, and whether it is a fragment.
+    fn parts(lengths: &[usize]) -> Vec<(Vec<usize>, bool)> {
+        let put = |&length: &usize| {
+            let kv = KeyValue { value: vec![7; length].into(), ..KeyValue::default() };
+            Event { kind: EventKind::Put, kv, prev_kv: None }
+        };
+        let (events, mut parts) = (lengths.iter().map(put).collect::<Vec<_>>(), VecDeque::new());
+        let head = WatchResponse { watch_id: 3, ..WatchResponse::default() }.encode_to_vec();
+        fill(head, events.iter().map(Into::into), 100, &mut parts);
+        let read = |part: Vec<u8>| {
+            let part = WatchResponse::decode(&part[..]).expect("a message");
+            assert_eq!(part.watch_id, 3);
+            let records = part.events.into_iter().filter_map(|event| event.kv);
+            (records.map(|kv| kv.value.len()).collect(), part.fragment)
+        };
+        parts.into_iter().map(read).collect()
+    }
+
+    #[test]
+    fn a_small_answer_stays_whole() {
+        assert_eq!(parts(&[10, 10]), [(vec![10, 10], false)]);
+        assert_eq!(parts(&[]), [(vec![], false)]);
+    }
+
+    #[test]
+    fn parts_keep_order_and_id_and_all_but_the_last_are_marked() {
+        let wanted = [(vec![40, 41], true), (vec![42], true), (vec![200], true), (vec![1], false)];
+        assert_eq!(parts(&[40, 41, 42, 200, 1]), wanted);
+    }
 
     fn record() -> impl Strategy<Value = KeyValue> {
         let count = || prop_oneof![Just(0), 0..300_u64, any::<u64>()];

@@ -12,8 +12,6 @@
 mod answers;
 mod create;
 mod follow;
-mod fragment;
-mod gate;
 mod leader;
 mod progress;
 mod session;

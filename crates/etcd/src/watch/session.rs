@@ -16,9 +16,9 @@ use tonic::{Status, Streaming};
 use super::answers::Answers;
 use super::create::Create;
 use super::follow::{Following, News};
-use super::gate::Gate;
 use super::leader::LeaderCheck;
 use super::progress::{Asked, Round};
+use crate::bells::{Bell, Bells};
 use crate::convert::number;
 use crate::errors;
 use crate::gateway::{AdmittedStream, Gateway, present, present_with};
@@ -39,8 +39,9 @@ pub(crate) struct Session {
     requests: Option<Streaming<WatchRequest>>,
     answers: Answers,
     following: Following<Watch>,
-    /// Before all that is not an event, which comes far less often.
-    gate: Gate,
+    /// One bell for all that is not an event, which comes far less often.
+    bells: Bells<()>,
+    bell: Bell<()>,
     /// Clients take the answers to their creations in the order of these, so that there is one at
     /// a time, and no further request is read meanwhile.
     creating: Option<BoxFuture<'static, Creation>>,
@@ -115,12 +116,16 @@ impl Session {
             asking: None,
             round: None,
         };
+        let mut bells = Bells::new();
+        let bell = bells.bell(());
+        bells.ring(&bell);
         Self {
             kv: stream.kv,
             requests: Some(stream.requests),
             answers: Answers::new(&gateway),
             following: Following::new(),
-            gate: Gate::new(),
+            bells,
+            bell,
             creating: None,
             id_next: 0,
             progress,
@@ -135,10 +140,12 @@ impl Session {
 
     /// Deals with the news of one watch, and with one thing beside them.
     fn poll_step(&mut self, context: &Context<'_>) -> Poll<Result<(), End>> {
-        if let Some(waker) = self.gate.pass() {
+        self.bells.begin_pass(context);
+        if self.bells.next().is_some() {
+            let waker = self.bell.answer().waker().clone();
             let served = pin!(self.serve()).poll(&mut Context::from_waker(&waker))?;
             if served.is_ready() {
-                self.gate.open();
+                self.bells.ring(&self.bell);
             }
         }
         let answers = &mut self.answers;
@@ -152,7 +159,8 @@ impl Session {
         });
         match news {
             Poll::Ready((id, news)) => Poll::Ready(self.news(id, news)),
-            Poll::Pending => self.gate.poll_open(context).map(Ok),
+            Poll::Pending if self.bells.has_more() => Poll::Ready(Ok(())),
+            Poll::Pending => Poll::Pending,
         }
     }
 
@@ -231,7 +239,7 @@ impl Session {
             News::Failed(error) => return Err(interrupted(error)),
         }
         // That may have been the last watch, or have begun a round.
-        self.gate.open();
+        self.bells.ring(&self.bell);
         Ok(())
     }
 }

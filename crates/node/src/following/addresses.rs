@@ -44,7 +44,7 @@ impl ClientAddress {
 
     /// Where a keyspace's clients connect that has this port.
     fn of_keyspace(&self, port: u16) -> Option<String> {
-        let (host, _) = self.etcd.rsplit_once(':')?;
+        let (host, _) = onefold_types::address::split(&self.etcd)?;
         Some(format!("{host}:{}", port.checked_add(self.port_offset)?))
     }
 }

@@ -17,7 +17,6 @@ use crate::admin;
 use crate::etcd::ports::{Ports, Wanted};
 use crate::etcd::{self, Reports, Source};
 use crate::node::{Node, group_spec};
-use crate::process::listening::host_of;
 
 /// Pause between two looks when nothing has changed: what failed is tried again.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -218,7 +217,8 @@ impl Hosting {
         let wanted = catalog.all.values().filter_map(|record| {
             let serving = self.served.get(&record.group)?;
             let port = record.port?.checked_add(self.node.config.keyspace_port_offset)?;
-            let address = format!("{}:{port}", host_of(&self.node.config.etcd_listen));
+            let address =
+                format!("{}:{port}", onefold_types::address::host(&self.node.config.etcd_listen));
             Some((record.group, Wanted { address, keyspace: Arc::clone(&serving.keyspace) }))
         });
         let wanted = wanted.collect();

@@ -398,10 +398,7 @@ fn missing(own: &ProbeAnswer, answers: &Answers) -> Vec<String> {
 /// Founders in the order of their numbers: by host, then by port.
 fn in_order(founders: &BTreeSet<String>) -> Vec<&String> {
     let mut ordered: Vec<&String> = founders.iter().collect();
-    ordered.sort_by_key(|address| {
-        let (host, port) = address.rsplit_once(':').unwrap_or((address.as_str(), ""));
-        (host.to_owned(), port.parse::<u16>().unwrap_or(0))
-    });
+    ordered.sort_by_key(|&address| onefold_types::address::split(address).unwrap_or((address, 0)));
     ordered
 }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use onefold_tls::Listener;
 use onefold_transport::{Limits, ServeError, Server};
+use onefold_types::address;
 use tokio::net::TcpListener;
 
 use crate::config::{NodeConfig, NodeError};
@@ -55,16 +56,11 @@ fn is_of_names(error: &std::io::Error) -> bool {
     error.raw_os_error().is_none() && error.kind() != ErrorKind::InvalidInput
 }
 
-/// The host of an address.
-pub(crate) fn host_of(address: &str) -> String {
-    address.rsplit_once(':').map_or(address, |(host, _)| host).to_owned()
-}
-
 /// Where clients of another machine connect: a gateway that listens everywhere is found at the
 /// host that the peers use.
 pub fn client_address(advertise: &str, listen: &str) -> String {
     let everywhere = listen.parse::<SocketAddr>().is_ok_and(|a| a.ip().is_unspecified());
-    match (advertise.rsplit_once(':'), listen.rsplit_once(':')) {
+    match (address::split(advertise), address::split(listen)) {
         (Some((host, _)), Some((_, port))) if everywhere => format!("{host}:{port}"),
         _ => listen.to_owned(),
     }

@@ -10,13 +10,13 @@ use onefold_replica::Host;
 use onefold_services::front::{self, Front};
 use onefold_services::{Journals, Listening, ServicesNode};
 use onefold_transport::{CallError, Peers, RemoteCode};
-use onefold_types::{GroupId, NodeId};
+use onefold_types::{GroupId, NodeId, address};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::NodeConfig;
 use crate::joining::Joined;
 use crate::node::Node;
-use crate::process::listening::{client_address, host_of};
+use crate::process::listening::client_address;
 
 /// The keyspace that holds the durable logs of services.
 const LOGS: &str = "onefold-services";
@@ -90,8 +90,9 @@ fn journals(peers: Peers, node: NodeId) -> Journals {
 pub(super) async fn serve(node: &Node, services: &ServicesNode, until: CancellationToken) {
     let (config, connections_max) = (&node.config, node.open_files.services);
     let listening = Listening {
-        host: host_of(&config.etcd_listen),
-        advertised: host_of(&client_address(&config.advertise, &config.etcd_listen)),
+        host: address::host(&config.etcd_listen).to_owned(),
+        advertised: address::host(&client_address(&config.advertise, &config.etcd_listen))
+            .to_owned(),
         offset: config.keyspace_port_offset,
         acceptor: node.security.ports.https.clone(),
     };

@@ -15,7 +15,6 @@ use onefold_tls::{
 use super::Encryption;
 use super::authority::place_of_login;
 use crate::config::NodeConfig;
-use crate::process::listening::host_of;
 
 /// How often files and the clock are looked at.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -218,7 +217,7 @@ pub(crate) fn hosts(config: &NodeConfig) -> Vec<String> {
     ];
     let addresses = addresses.into_iter().chain(&config.etcd_advertise);
     let mut hosts: BTreeSet<_> =
-        addresses.map(|it| host_of(it).trim_matches(['[', ']']).to_owned()).collect();
+        addresses.map(|it| onefold_types::address::bare_host(it).to_owned()).collect();
     hosts.retain(|host| !host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()));
     hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
     hosts.extend(config.s3_domain.iter().flat_map(|it| [it.clone(), format!("*.{it}")]));

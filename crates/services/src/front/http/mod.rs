@@ -4,23 +4,21 @@ mod answer;
 mod conversation;
 mod refusal;
 mod request;
-mod socket;
 
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use onefold_tls::Stream as Connection;
+use onefold_tls::{StallGuard, Stream as Connection};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{Limits, Port, close, part};
 use crate::Passage;
 use conversation::Conversation;
-use socket::Socket;
 
 /// Serves a client that speaks HTTP and has sent `first` already.
 pub(super) async fn serve(
@@ -31,9 +29,8 @@ pub(super) async fn serve(
     shutdown: &CancellationToken,
 ) {
     let conversation = Conversation::new(port, passage);
-    let written = AtomicU64::new(0);
-    let client = Socket::new(client, first, port.limits().stall_time, &written);
-    let client = converse(&conversation, client, &written, shutdown).await;
+    let client = StallGuard::new(client, port.limits().stall_time).beginning_with(first);
+    let client = converse(&conversation, client, shutdown).await;
     let parted = async {
         if let Some(client) = client {
             part(client).await;
@@ -45,10 +42,10 @@ pub(super) async fn serve(
 /// Answers a client's requests until either side has enough. The client is left if it may still be reading.
 async fn converse(
     conversation: &Conversation<'_>,
-    client: Socket<'_>,
-    written: &AtomicU64,
+    client: StallGuard,
     shutdown: &CancellationToken,
 ) -> Option<Connection> {
+    let written = client.writes();
     let mut connection = http1::Builder::new()
         .header_read_timeout(None)
         .max_header_size(Limits::HEAD_BYTES_MAX)
