@@ -80,8 +80,18 @@ impl Choice {
         }
     }
 
-    fn find(&self, name: &str) -> Option<Arc<Keyspace>> {
-        if name == self.own.name() { Some(self.own.clone()) } else { self.others.find(name) }
+    fn find(&self, name: &str) -> Result<Option<Arc<Keyspace>>, Status> {
+        if name == self.own.name() {
+            return Ok(Some(self.own.clone()));
+        }
+        // Asked first, since it may become complete in between.
+        let is_complete = self.others.is_complete();
+        match self.others.find(name) {
+            None if !is_complete => Err(Status::unavailable(
+                "this node has just started and does not know the keyspaces yet; try again or ask another",
+            )),
+            found => Ok(found),
+        }
     }
 
     /// Where the headers send a call. Takes out of them what the keyspace need not see.
@@ -102,7 +112,7 @@ impl Choice {
             // A token of a keyspace that is no more is nobody's.
             (Some(name), _) => {
                 return self
-                    .find(&name)
+                    .find(&name)?
                     .ok_or_else(|| errors::status(AuthError::InvalidToken.into()));
             }
             (None, Some(name)) => name,
@@ -112,7 +122,7 @@ impl Choice {
                 "there is no keyspace {name:?}; `onefold kv keyspace list` shows those that there are"
             ))
         };
-        self.find(&name).ok_or_else(unknown)
+        self.find(&name)?.ok_or_else(unknown)
     }
 
     /// Checks the password of a user of the keyspace that stands before its name, if one does.
@@ -126,7 +136,7 @@ impl Choice {
             let answer = gateway.authenticate(name, password).await.map_err(errors::status)?;
             return Ok((answer, gateway.clone()));
         };
-        let Some(gateway) = self.find(keyspace).map(|it| it.served().gateway.clone()) else {
+        let Some(gateway) = self.find(keyspace)?.map(|it| it.served().gateway.clone()) else {
             return self.authenticate_here(gateway, name, password).await;
         };
         let answer = match gateway.authenticate(user.to_owned(), password).await {

@@ -46,6 +46,11 @@ impl Served {
 pub trait Directory: Send + Sync {
     /// The keyspace of this name, if it is served here now.
     fn find(&self, name: &str) -> Option<Arc<Keyspace>>;
+
+    /// Whether a keyspace that is not found does not exist. A node that starts cannot say so yet.
+    fn is_complete(&self) -> bool {
+        true
+    }
 }
 
 /// At a port of one keyspace alone.

@@ -1,5 +1,7 @@
 //! Many keyspaces in one cluster, with `etcdctl` and with `onefold kv`.
 
+use std::io::Write;
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -119,6 +121,31 @@ fn keyspaces_know_nothing_of_each_other_and_are_chosen_by_their_port() {
     // The name is free again, and what was in it does not come back.
     create(&mut cluster, "a", port_a);
     assert_eq!(a.must(&["get", "key", "--prefix"]), "");
+    cluster.stop();
+}
+
+#[test]
+fn a_node_that_starts_denies_no_keyspace_before_it_knows_them() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let mut cluster = LocalCluster::start(folder.path(), 2);
+    cluster.must(&["kv", "keyspace", "create", "a"]);
+    let address = cluster.nodes[0].etcd.clone();
+    let range = |keyspace: &str| {
+        let mut stream = TcpStream::connect(&address).expect("the node listens");
+        let request = format!(
+            "POST /v3/kv/range HTTP/1.0\r\nonefold-keyspace: {keyspace}\r\ncontent-length: 14\r\n\r\n{{\"key\":\"YQ==\"}}"
+        );
+        stream.write_all(request.as_bytes()).expect("it takes a request");
+        std::io::read_to_string(stream).expect("it answers")
+    };
+    cluster.act("kill", 1);
+    cluster.act("kill", 2);
+    cluster.act("start", 1);
+    let alone = range("a");
+    assert!(alone.contains(" 503 ") && alone.contains("not know the keyspaces yet"), "{alone}");
+    cluster.act("start", 2);
+    cluster.wait_for("the keyspace to be served", |_| range("a").contains(" 200 "));
+    cluster.wait_for("another to be denied", |_| range("b").contains("there is no keyspace"));
     cluster.stop();
 }
 

@@ -22,6 +22,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use onefold_admin::{GroupReport, NodeStatus, group_name};
 use onefold_console::Console;
+use onefold_etcd::Directory;
 use onefold_s3::StallGuard;
 use onefold_tls::{Acceptor, Listener, Stream};
 use onefold_types::Seldom;
@@ -226,11 +227,10 @@ async fn ready(State(port): State<Port>) -> Response {
     if let Some(obstacle) = port.life.phase().obstacle() {
         return unavailable(obstacle);
     }
-    match port.ask(node_status).await {
-        Ok(status) => match obstacles(&status) {
-            text if text.is_empty() => "ok\n".into_response(),
-            text => unavailable(text.join("\n")),
-        },
+    match port.ask(|node| (obstacles(&node_status(node)), node.served.is_complete())).await {
+        Ok((obstacles, _)) if !obstacles.is_empty() => unavailable(obstacles.join("\n")),
+        Ok((_, false)) => unavailable("starting: learning which keyspaces there are"),
+        Ok((_, true)) => "ok\n".into_response(),
         Err(refusal) => refusal,
     }
 }

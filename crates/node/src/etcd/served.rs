@@ -1,6 +1,7 @@
 //! The keyspaces whose clients a node serves, found by their names.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use onefold_etcd::{Directory, Keyspace};
@@ -10,6 +11,7 @@ use onefold_types::GroupId;
 #[derive(Clone, Default)]
 pub(crate) struct ServedKeyspaces {
     by_name: Arc<RwLock<ByName>>,
+    is_complete: Arc<AtomicBool>,
 }
 
 type ByName = BTreeMap<String, (GroupId, Arc<Keyspace>)>;
@@ -18,6 +20,11 @@ impl ServedKeyspaces {
     /// Replaces what is served.
     pub(crate) fn set(&self, served: ByName) {
         *self.by_name.write().unwrap_or_else(PoisonError::into_inner) = served;
+    }
+
+    /// What is served comes from a catalog that this process has read.
+    pub(crate) fn complete(&self) {
+        self.is_complete.store(true, Ordering::Release);
     }
 
     /// The groups of the keyspaces.
@@ -33,5 +40,9 @@ impl ServedKeyspaces {
 impl Directory for ServedKeyspaces {
     fn find(&self, name: &str) -> Option<Arc<Keyspace>> {
         self.read().get(name).map(|(_, keyspace)| Arc::clone(keyspace))
+    }
+
+    fn is_complete(&self) -> bool {
+        self.is_complete.load(Ordering::Acquire)
     }
 }

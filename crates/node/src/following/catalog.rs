@@ -10,7 +10,7 @@ use onefold_etcd::Keyspace;
 use onefold_kv::{AutoCompaction, Feed, KvOptions, KvStore, LocalKv};
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_replica::{Group, GroupError};
-use onefold_types::{GroupId, NodeId};
+use onefold_types::{GroupId, NodeId, address};
 use tokio_util::sync::CancellationToken;
 
 use crate::admin;
@@ -69,12 +69,16 @@ impl Hosting {
                 _ = looks.tick() => self.ask_others().await,
                 _ = news.changed() => {}
             }
+            let is_read = self.node.catalog.is_read();
             let catalog = self.node.catalog.get();
             self.hold(&catalog).await;
             self.configure(&catalog);
             self.route(&catalog);
             self.serve(&catalog);
             self.open_ports(&catalog).await;
+            if is_read {
+                self.node.served.complete();
+            }
         }
         self.served.values().for_each(|serving| serving.keyspace.close());
         self.ports.close().await;
@@ -217,8 +221,7 @@ impl Hosting {
         let wanted = catalog.all.values().filter_map(|record| {
             let serving = self.served.get(&record.group)?;
             let port = record.port?.checked_add(self.node.config.keyspace_port_offset)?;
-            let address =
-                format!("{}:{port}", onefold_types::address::host(&self.node.config.etcd_listen));
+            let address = format!("{}:{port}", address::host(&self.node.config.etcd_listen));
             Some((record.group, Wanted { address, keyspace: Arc::clone(&serving.keyspace) }))
         });
         let wanted = wanted.collect();

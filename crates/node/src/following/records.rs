@@ -2,6 +2,7 @@
 //! the system group and through what others tell.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use onefold_kv::{
@@ -70,17 +71,23 @@ type Outcome<R, T> = Result<T, RecordsError<<R as Record>::Refused>>;
 pub(crate) struct Followed<R: Record> {
     kv: Arc<dyn Kv>,
     current: watch::Sender<Arc<Records<R>>>,
+    is_read: AtomicBool,
 }
 
 impl<R: Record> Followed<R> {
     /// The set in `kv`, the system keyspace, of which this is `known` to begin with.
     pub(crate) fn new(kv: Arc<dyn Kv>, known: Records<R>) -> Self {
-        Self { kv, current: watch::Sender::new(Arc::new(known)) }
+        Self { kv, current: watch::Sender::new(Arc::new(known)), is_read: false.into() }
     }
 
     /// What is known now.
     pub(crate) fn get(&self) -> Arc<Records<R>> {
         Arc::clone(&self.current.borrow())
+    }
+
+    /// Whether it has been followed up to the present once. Those who subscribe are told.
+    pub(crate) fn is_read(&self) -> bool {
+        self.is_read.load(Ordering::Acquire)
     }
 
     /// Sees each change.
@@ -141,6 +148,7 @@ impl<R: Record> Followed<R> {
             (records, read_at) = self.read_at().await?;
         }
         self.offer(&records);
+        self.current.send_if_modified(|_| !self.is_read.swap(true, Ordering::AcqRel));
         let request = WatchRequest {
             key: R::PREFIX.into(),
             range_end: range_end::<R>().into(),

@@ -15,6 +15,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use onefold_admin::S3Key;
 use onefold_console::Console;
+use onefold_etcd::Directory;
 use onefold_node_core::catalog::DEFAULT_NAME;
 use onefold_replica::{GroupStatus, HostError};
 use onefold_tls::Listener;
@@ -272,7 +273,9 @@ async fn watch(
 
 async fn announce(node: &Node, notify: &impl Fn(NodeEvent)) {
     let own = |group: &GroupStatus| !group.group.is_keyspace();
-    while node.host.status().iter().filter(|it| own(it)).any(|it| it.leader.is_none()) {
+    while node.host.status().iter().filter(|it| own(it)).any(|it| it.leader.is_none())
+        || !node.served.is_complete()
+    {
         tokio::time::sleep(READY_POLL_INTERVAL).await;
     }
     notify(NodeEvent::Ready { node: node.id, cluster: node.cluster });

@@ -71,11 +71,15 @@ const RARE: [Sabotage; 7] = [
 #[test]
 fn every_common_bug_put_in_on_purpose_is_found() {
     let hints = [
-        (Sabotage::ForgetVote, 17),
-        (Sabotage::HardStateLostWithCompaction, 27),
+        (Sabotage::ForgetVote, 5),
+        (Sabotage::HardStateLostWithCompaction, 38),
+        (Sabotage::ReorderWrites, 20),
+        (Sabotage::QuietIgnoresDown, 6),
+        (Sabotage::CompactionTakesMore, 5),
         (Sabotage::JumpsEndSessions, 27),
-        (Sabotage::StallEndsLeases, 13),
-        (Sabotage::WatchForgetsAtElection, 30),
+        (Sabotage::StallEndsLeases, 27),
+        (Sabotage::WatchForgetsAtElection, 7),
+        (Sabotage::BookmarkAhead, 5),
     ];
     seeds::find_bugs(&cluster::SIMULATION, &RARE, &hints, SEEDS_TO_FIND_A_BUG);
 }
