@@ -16,6 +16,16 @@ pub fn hexadecimal(bytes: &[u8]) -> String {
     })
 }
 
+/// So many bytes, if the text is their digits and nothing else.
+pub fn from_hexadecimal<const BYTES: usize>(text: &str) -> Option<[u8; BYTES]> {
+    let mut digits = text.chars().map(|digit| digit.to_digit(16));
+    let mut bytes = [0; BYTES];
+    for byte in &mut bytes {
+        *byte = (digits.next()?? << 4 | digits.next()??) as u8;
+    }
+    digits.next().is_none().then_some(bytes)
+}
+
 /// The ETag of a file written in one go: the MD5 of its bytes.
 pub fn plain(digest: [u8; 16]) -> String {
     hexadecimal(&digest)
@@ -43,6 +53,7 @@ pub fn has_appended(etag: &str) -> bool {
     etag.starts_with("0000000000000000") && etag.contains('-')
 }
 
+/// Unlike [`from_hexadecimal`] it takes signs, and must go on to: replicas of all versions compute the same.
 fn bytes_of(etag: &str) -> Option<[u8; 16]> {
     let mut bytes = [0; 16];
     if etag.len() != 32 || !etag.is_ascii() {

@@ -1,7 +1,6 @@
 //! Ranges of keys.
 
 use alloc::vec::Vec;
-use core::cmp::Ordering;
 use core::ops::Bound;
 
 use bytes::Bytes;
@@ -72,25 +71,6 @@ impl KeyRange {
         Self { start: self.start, end: Bound::Excluded(key.into()) }
     }
 
-    /// The parts of this range before, among and after the keys that begin with `prefix`.
-    pub fn around(&self, prefix: &[u8]) -> [Self; 3] {
-        let within = Self::prefix(prefix);
-        let after = match &within.end {
-            Bound::Excluded(end) => Self::from(end.clone()),
-            // No key is greater than the prefix with whatever follows it.
-            _ => Self::until(""),
-        };
-        [Self::until(Bytes::copy_from_slice(prefix)), within, after].map(|part| self.and(part))
-    }
-
-    /// The keys that lie in both ranges.
-    fn and(&self, other: Self) -> Self {
-        Self {
-            start: narrower(self.start.clone(), other.start, Ordering::Greater),
-            end: narrower(self.end.clone(), other.end, Ordering::Less),
-        }
-    }
-
     /// Whether a key lies in the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         let after_start = match &self.start {
@@ -155,22 +135,6 @@ impl KeyRange {
     }
 }
 
-/// The one of two bounds that leaves fewer keys, which is the one whose key compares so.
-fn narrower(one: Bound<Bytes>, other: Bound<Bytes>, compares: Ordering) -> Bound<Bytes> {
-    match (&one, &other) {
-        (Bound::Unbounded, _) => other,
-        (_, Bound::Unbounded) => one,
-        (
-            Bound::Included(key) | Bound::Excluded(key),
-            Bound::Included(beside) | Bound::Excluded(beside),
-        ) => match key.cmp(beside) {
-            Ordering::Equal if matches!(one, Bound::Excluded(_)) => one,
-            order if order == compares => one,
-            _ => other,
-        },
-    }
-}
-
 /// `prefix` and `key` in one piece.
 pub fn joined(prefix: &[u8], key: &[u8]) -> Bytes {
     let mut joined = Vec::with_capacity(prefix.len() + key.len());
@@ -200,31 +164,6 @@ mod tests {
         assert_eq!(KeyRange::prefix(b"a\xff").end, Bound::Excluded(Bytes::from_static(b"b")));
         assert!(KeyRange::prefix(b"a\xff").contains(b"a\xff\xff\xff"));
         assert!(!KeyRange::prefix(b"a\xff").contains(b"b"));
-    }
-
-    #[test]
-    fn a_range_is_cut_around_a_prefix() {
-        let keys = ["", "a", "b", "b\0", "ba", "c", "d"].map(str::as_bytes);
-        let greatest: &[u8] = b"\xff\xff";
-        let ranges = [
-            KeyRange::all(),
-            KeyRange::half_open("a", "c"),
-            KeyRange::after("b"),
-            KeyRange::prefix(b"b"),
-            KeyRange::all().rest_before("b"),
-            KeyRange { start: Bound::Excluded("a".into()), end: Bound::Included("ba".into()) },
-        ];
-        for range in ranges {
-            for prefix in [b"b", &b""[..], greatest] {
-                let [before, within, after] = range.around(prefix);
-                for key in keys.into_iter().chain([greatest]).filter(|key| range.contains(key)) {
-                    assert_eq!(within.contains(key), key.starts_with(prefix), "{range:?} {key:?}");
-                    let parts = [&before, &within, &after].map(|part| part.contains(key));
-                    assert_eq!(parts.iter().filter(|is_there| **is_there).count(), 1);
-                    assert!(!before.contains(key) || key < prefix);
-                }
-            }
-        }
     }
 
     #[test]

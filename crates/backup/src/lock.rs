@@ -3,10 +3,11 @@
 //! Each writes its lock, then lists the others: of two that overlap, one at least sees the other.
 //! Ages are measured by the store's clock alone, against the own lock.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -117,7 +118,7 @@ impl Lock {
 }
 
 fn has_lapsed(renewed: &Mutex<SystemTime>) -> bool {
-    renewed.lock().unwrap_or_else(PoisonError::into_inner).elapsed().is_ok_and(|age| age > LAPSE)
+    renewed.lock().elapsed().is_ok_and(|age| age > LAPSE)
 }
 
 async fn keep(
@@ -131,7 +132,7 @@ async fn keep(
         match repository.put(&object, Bytes::new()).await {
             // What has lapsed stays so: somebody may have swept meanwhile.
             Ok(()) if has_lapsed(&renewed) => {}
-            Ok(()) => *renewed.lock().unwrap_or_else(PoisonError::into_inner) = asked,
+            Ok(()) => *renewed.lock() = asked,
             Err(error) => tracing::warn!("renewing the lock of a backup: {error}"),
         }
     }

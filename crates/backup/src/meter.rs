@@ -1,10 +1,10 @@
 //! Counting the bytes of an operation, and holding them to a rate.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use onefold_files_core::chunk::Pace;
+use parking_lot::Mutex;
 
 /// The progress of one operation and its throttle. Bytes count as the cluster has them, uncompressed.
 pub struct Meter {
@@ -40,7 +40,7 @@ impl Meter {
     /// Waits for the turn of these bytes, and counts them.
     pub(crate) async fn pass(&self, bytes: u64) {
         let now = self.began.elapsed();
-        let pause = self.pace.lock().unwrap_or_else(PoisonError::into_inner).take(now, bytes);
+        let pause = self.pace.lock().take(now, bytes);
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }

@@ -1,7 +1,7 @@
 //! A backup as an image that a cluster can load.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -9,6 +9,7 @@ use futures::future::{BoxFuture, Shared};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, stream};
 use onefold_image::{Blob, ImageError, Manifest, Part, Source};
+use parking_lot::Mutex;
 
 use crate::index::{Index, Number};
 use crate::lock::Lock;
@@ -75,7 +76,7 @@ impl Stored {
     }
 
     fn read_cached(&self, number: Number) -> Reading {
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.cache.lock();
         let found = cache.iter().position(|(cached, _)| *cached == number);
         let reading = match found.and_then(|at| cache.remove(at)) {
             Some((_, reading)) => reading,

@@ -1,7 +1,7 @@
 //! Which requests are heard at all, and where each goes.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 
 use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
@@ -11,6 +11,7 @@ use hyper::{Method, Request, StatusCode};
 use onefold_s3::Embedded;
 use onefold_transport::{Peers, Router};
 use onefold_types::{ClusterId, NodeId};
+use parking_lot::RwLock;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -93,11 +94,11 @@ impl Console {
         struct Serving<'a>(&'a Shared);
         impl Drop for Serving<'_> {
             fn drop(&mut self) {
-                self.0.backend.write().unwrap_or_else(PoisonError::into_inner).take();
+                self.0.backend.write().take();
             }
         }
         let (until, _serving) = (backend.until.clone(), Serving(&self.0));
-        *self.0.backend.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(backend));
+        *self.0.backend.write() = Some(Arc::new(backend));
         until.cancelled().await;
     }
 
@@ -148,7 +149,7 @@ impl Connection {
                 "this node serves nobody now ({obstacle}); wait, or ask another one"
             ))
         };
-        let backend = backend.read().unwrap_or_else(PoisonError::into_inner).clone();
+        let backend = backend.read().clone();
         let backend = backend.ok_or_else(not_now)?;
         let (runtime, until, place) =
             (backend.runtime.clone(), backend.until.clone(), self.place.clone());

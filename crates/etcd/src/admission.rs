@@ -6,15 +6,16 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use tonic::Status;
 
 use crate::errors;
 use crate::room::{Room, Share, Taken};
 
 /// Most bytes of a keyspace's requests in work, where each counts at least [`REQUEST_COST_BYTES_MIN`].
-const REQUEST_BYTES_IN_WORK_MAX: usize = 256 << 20;
+const KEYSPACE_REQUEST_BYTES_MAX: usize = 256 << 20;
 
 /// What a request costs beside its own bytes.
 const REQUEST_COST_BYTES_MIN: usize = 16 << 10;
@@ -34,7 +35,7 @@ impl Admission {
     pub(crate) fn new(room: &Room) -> Self {
         let share = room.request_bytes.share();
         Self {
-            requests: Arc::new(Budget::new(REQUEST_BYTES_IN_WORK_MAX, share)),
+            requests: Arc::new(Budget::new(KEYSPACE_REQUEST_BYTES_MAX, share)),
             watches: room.watches.share(),
             snapshots: room.snapshots.share(),
             range_streams: room.range_streams.share(),
@@ -111,8 +112,7 @@ impl Budget {
     }
 
     fn lock(&self) -> MutexGuard<'_, ByClient> {
-        // Nothing under the lock panics half-way through a change.
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+        self.taken.lock()
     }
 }
 
@@ -155,7 +155,7 @@ mod tests {
     #[test]
     fn requests_are_refused_once_too_many_bytes_are_in_work() {
         let admission = Admission::new(&Room::default());
-        let large = REQUEST_BYTES_IN_WORK_MAX - REQUEST_COST_BYTES_MIN;
+        let large = KEYSPACE_REQUEST_BYTES_MAX - REQUEST_COST_BYTES_MIN;
         let permit = admission.request(client(1), large).expect("the first has all the room");
         let refused = admission.request(client(2), 0).err().expect("nothing is left");
         assert_eq!(refused.code(), Code::ResourceExhausted);
@@ -169,7 +169,7 @@ mod tests {
     fn a_greedy_client_leaves_room_for_polite_ones() {
         let admission = Admission::new(&Room::default());
         let greedy_permits = greedy(&admission, client(1));
-        let half = REQUEST_BYTES_IN_WORK_MAX / REQUEST_COST_BYTES_MIN / 2;
+        let half = KEYSPACE_REQUEST_BYTES_MAX / REQUEST_COST_BYTES_MIN / 2;
         assert_eq!(greedy_permits.len(), half, "alone it has half of the room");
         let polite: Vec<_> =
             (2..1000).map(|port| admission.request(client(port), 0).map(|_| ())).collect();

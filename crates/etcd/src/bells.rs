@@ -4,11 +4,12 @@
 //! two results without anything being allocated, and is ended by dropping it.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Wake, Waker};
 
 use futures::task::AtomicWaker;
+use parking_lot::Mutex;
 
 /// Which pieces are to be polled, in turn. An id may be told after its piece is gone.
 pub(crate) struct Bells<Id> {
@@ -65,7 +66,7 @@ impl<Id: Copy + Send + Sync + 'static> Bells<Id> {
     /// Begins a pass over all that have rung; the task is woken for those that ring later.
     pub(crate) fn begin_pass(&mut self, context: &Context<'_>) {
         self.rung.task.register(context.waker());
-        self.due.extend(self.rung.ids().drain(..).chain(self.again.drain(..)));
+        self.due.extend(self.rung.ids.lock().drain(..).chain(self.again.drain(..)));
     }
 
     /// Whether the task has to go on although nobody will wake it.
@@ -82,13 +83,6 @@ impl<Id> Bell<Id> {
     }
 }
 
-impl<Id> Rung<Id> {
-    fn ids(&self) -> MutexGuard<'_, Vec<Id>> {
-        // Nothing under the lock panics half-way through a change.
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl<Id: Copy> Wake for Ringer<Id> {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
@@ -98,7 +92,7 @@ impl<Id: Copy> Wake for Ringer<Id> {
         if self.is_listed.swap(true, Ordering::AcqRel) {
             return;
         }
-        let mut ids = self.rung.ids();
+        let mut ids = self.rung.ids.lock();
         ids.push(self.id);
         // The first one's call brings the task for all.
         if ids.len() == 1 {

@@ -51,7 +51,7 @@ mod versioned;
 #[cfg(feature = "node")]
 mod write;
 
-use onefold_files_core::etag;
+pub use onefold_files_core::etag;
 #[cfg(feature = "node")]
 use onefold_files_core::namespace;
 

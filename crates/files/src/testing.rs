@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
@@ -13,6 +13,7 @@ use md5::{Digest, Md5};
 use onefold_table::{MemoryTable, Overlay, Space, SpaceView};
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, GroupId, NodeId, Term, Timestamp};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::api::{
     AppendRequest, Appended, ByteStream, FileInfo, FileSystem, FileWriter, FilesError,
@@ -60,7 +61,7 @@ impl MemoryFiles {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Puts bytes into sealed chunks of their own.

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -10,6 +9,7 @@ use futures::{FutureExt, StreamExt, stream};
 use onefold_files::{Content, Extent, pieces};
 use onefold_transport::Class;
 use onefold_types::ChunkId;
+use parking_lot::Mutex;
 
 use crate::methods::{Keep, Store};
 use crate::{Blob, Cluster, ImageError, Source};
@@ -51,16 +51,12 @@ impl Copier {
         self.bytes.load(Ordering::Relaxed)
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Keeps what some work stores for as long as that takes.
     pub async fn keeping<T>(&self, work: impl Future<Output = T>) -> T {
         let keeping = async {
             loop {
                 tokio::time::sleep(KEEP_INTERVAL).await;
-                let chunks = self.known().chunks.iter().copied().collect();
+                let chunks = self.known.lock().chunks.iter().copied().collect();
                 if let Err(error) = self.target.ask::<Keep>(&chunks).await {
                     tracing::debug!("what was copied may have to be copied again: {error}");
                 }
@@ -70,7 +66,7 @@ impl Copier {
             outcome = work => outcome,
             never = keeping => never,
         };
-        self.known().chunks.clear();
+        self.known.lock().chunks.clear();
         outcome
     }
 
@@ -80,7 +76,7 @@ impl Copier {
     /// When the cluster does not take them.
     pub async fn store(&self, bytes: Bytes) -> Result<Content, ImageError> {
         let (extents, _) = self.target.call::<Store>(Class::Bulk, &(), bytes).await?;
-        self.known().chunks.extend(extents.iter().map(|extent| extent.chunk));
+        self.known.lock().chunks.extend(extents.iter().map(|extent| extent.chunk));
         Ok(Content::in_chunks(extents))
     }
 
@@ -120,9 +116,9 @@ impl Copier {
     }
 
     async fn fetch(&self, source: &dyn Source, blob: Blob) -> Result<Fetched, ImageError> {
-        let known = self.known().copies.get(&blob).cloned();
+        let known = self.known.lock().copies.get(&blob).cloned();
         if let Some(extents) = known {
-            self.known().chunks.extend(extents.iter().map(|extent| extent.chunk));
+            self.known.lock().chunks.extend(extents.iter().map(|extent| extent.chunk));
             return Ok(Fetched::Known(extents));
         }
         let bytes = source.blob(blob).await?;
@@ -139,7 +135,7 @@ impl Copier {
         }
         self.bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         let stored = std::sync::Arc::new(self.store(bytes.freeze()).await?);
-        let (mut known, mut start) = (self.known(), 0);
+        let (mut known, mut start) = (self.known.lock(), 0);
         for blob in blobs {
             let end = start + u64::from(blob.length);
             if known.copies.len() >= COPIES_MAX {

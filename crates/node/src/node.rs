@@ -1,8 +1,8 @@
 //! The parts of a running node, which all its jobs work with.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use onefold_etcd::Room;
@@ -18,6 +18,7 @@ use onefold_services::ServicesNode;
 use onefold_table::Table;
 use onefold_transport::{IdentityCell, Peers, TransportStatus};
 use onefold_types::{ClusterId, GroupId, NodeId};
+use parking_lot::Mutex;
 
 use crate::admin::doctor::machine::DiskHistory;
 use crate::admin::keys::S3Keys;
@@ -96,7 +97,7 @@ impl Node {
         write: impl FnOnce(&mut Folder) -> Result<(), FolderError> + Send + 'static,
     ) -> Result<(), FolderError> {
         let folder = Arc::clone(&self.folder);
-        let write = move || write(&mut folder.lock().unwrap_or_else(PoisonError::into_inner));
+        let write = move || write(&mut folder.lock());
         // It fails only when the runtime shuts down.
         tokio::task::spawn_blocking(write).await.unwrap_or(Ok(()))
     }

@@ -1,7 +1,7 @@
 //! A node's part in a second site: it passes calls on to `onefold-standby`, and runs that while it leads the system
 //! group.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -10,6 +10,7 @@ use onefold_standby::api::{Follow, Forget, GetStandby, GiveWay, Promote, Report,
 use onefold_standby::{Services, orders};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
+use parking_lot::Mutex;
 
 use crate::image::{own, require_level};
 use crate::node::Node;
@@ -23,7 +24,7 @@ pub(crate) struct Latest(Mutex<Option<Status>>);
 
 impl Latest {
     pub(crate) fn get(&self) -> Option<Status> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 
@@ -71,7 +72,7 @@ fn to_remote(error: ImageError) -> RemoteError {
 pub(crate) async fn follow(node: &Node) {
     loop {
         if let Ok(status) = status(node).await {
-            *node.standby.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
+            *node.standby.0.lock() = Some(status);
         }
         tokio::time::sleep(STATUS_INTERVAL).await;
     }

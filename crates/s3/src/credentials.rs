@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
 use thiserror::Error;
@@ -195,7 +196,7 @@ impl ConnectionAuth {
         })?;
         let (access_key, account) = (access_key.to_owned(), secret.account);
         let found = Found { access_key, account, user: secret.user, policy: policy.map(Arc::new) };
-        *self.found.lock().unwrap_or_else(PoisonError::into_inner) = Some(found);
+        *self.found.lock() = Some(found);
         Ok(SecretKey::from(secret.key))
     }
 
@@ -208,7 +209,7 @@ impl ConnectionAuth {
         access_key: &str,
         auth_type: &'static str,
     ) -> S3Result<Requester> {
-        let found = self.found.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = self.found.lock();
         let found = found.as_ref().filter(|found| found.access_key == access_key);
         let found = found.ok_or_else(|| s3_error!(InternalError, "the key was not looked up"))?;
         let of_key = || Requester {
@@ -224,7 +225,7 @@ impl ConnectionAuth {
     }
 
     pub(crate) fn note_operation(&self, name: &str) {
-        name.clone_into(&mut self.operation.lock().unwrap_or_else(PoisonError::into_inner));
+        name.clone_into(&mut self.operation.lock());
     }
 
     /// Forgets the request at hand, after telling the audit log of it if that wants it.
@@ -234,8 +235,8 @@ impl ConnectionAuth {
         status: u16,
         error: Option<&str>,
     ) {
-        let found = self.found.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let operation = &*self.operation.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = self.found.lock().take();
+        let operation = &*self.operation.lock();
         let changes =
             ["Put", "Create", "Delete"].iter().find_map(|verb| operation.strip_prefix(verb));
         let rules = [

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use hyper::body::{Body, Incoming};
@@ -12,7 +12,6 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use onefold_files::{VersionedFiles, validate_bucket_name};
 use onefold_tls::{Listener, Stream};
-use onefold_types::Seldom;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::S3ServiceBuilder;
 use s3s::validation::NameValidation;
@@ -34,10 +33,6 @@ use crate::relaxed::{Relaxed, Verified};
 const READ_BUFFER_BYTES: usize = 256 << 10;
 /// Most headers of a request.
 const HEADERS_MAX: usize = 200;
-/// Pause after an accept that failed for want of resources.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// A complaint that a flood of clients would repeat.
-static NOT_ACCEPTED: Seldom = Seldom::new();
 
 /// Serves S3 until `shutdown` is cancelled and the open requests are answered, or
 /// [`Config::shutdown_grace`] is over.
@@ -78,16 +73,8 @@ async fn accept(
     places: &Arc<Semaphore>,
 ) -> Option<(Stream, SocketAddr, OwnedSemaphorePermit)> {
     let place = Arc::clone(places).acquire_owned().await.ok()?;
-    match listener.accept().await {
-        Ok((stream, peer)) => Some((stream, peer, place)),
-        Err(error) => {
-            if NOT_ACCEPTED.is_due() {
-                tracing::warn!(%error, "S3 connections cannot be accepted; trying again");
-            }
-            tokio::time::sleep(ACCEPT_PAUSE).await;
-            None
-        }
-    }
+    let (stream, peer) = listener.accept().await;
+    Some((stream, peer, place))
 }
 
 /// The gateway without a port, for a server that finds out in its own way who asks.

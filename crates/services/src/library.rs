@@ -1,11 +1,12 @@
 //! The modules of services: kept in the cluster's files, compiled once on each node that needs them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use onefold_files::{FileSystem, FilesError};
 use onefold_pair::{Fault, ModuleId, Modules, Program};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 
 use crate::bucket::{self, BUCKET};
@@ -79,8 +80,8 @@ impl Library {
         self.compiled().retain(|(id, _), _| is_used(*id));
     }
 
-    fn compiled(&self) -> std::sync::MutexGuard<'_, Ready> {
-        self.compiled.lock().unwrap_or_else(PoisonError::into_inner)
+    fn compiled(&self) -> MutexGuard<'_, Ready> {
+        self.compiled.lock()
     }
 
     /// The library as a replica's own thread uses it.

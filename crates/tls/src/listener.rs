@@ -4,17 +4,17 @@
 //! many, the oldest gives way: who never finishes cannot keep out who does.
 
 use std::collections::VecDeque;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use onefold_types::Seldom;
 use rustix::process::{Resource, getrlimit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{Acceptor, Stream};
 
@@ -22,6 +22,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a handshake may take before it gives way to another.
 const HANDSHAKE_GRACE: Duration = Duration::from_millis(500);
 const HANDSHAKES_MAX: u64 = 4096;
+
+/// Pause after the system had no file descriptor or memory for a connection.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Handshakes that all ports of the process may have under way. Each may have as many as are still free.
 static ROOM: LazyLock<usize> = LazyLock::new(|| {
@@ -40,6 +43,7 @@ pub struct Listener {
     acceptor: Option<Acceptor>,
     hint: Arc<[u8]>,
     handshakes: Mutex<Handshakes>,
+    not_accepted: Seldom,
 }
 
 #[derive(Default)]
@@ -58,7 +62,8 @@ impl From<TcpListener> for Listener {
 impl Listener {
     /// A port that is encrypted if there is an acceptor.
     pub fn new(socket: TcpListener, acceptor: Option<Acceptor>) -> Self {
-        Self { socket, acceptor, hint: HTTP_HINT.into(), handshakes: Mutex::default() }
+        let (handshakes, not_accepted) = Default::default();
+        Self { socket, acceptor, hint: HTTP_HINT.into(), handshakes, not_accepted }
     }
 
     /// The same with what a client without TLS is answered, where HTTP would mean nothing to it.
@@ -73,12 +78,10 @@ impl Listener {
     }
 
     /// The next connection, with `TCP_NODELAY`. Dropping the future loses none.
-    ///
-    /// # Errors
-    /// When the system cannot accept one now.
-    pub async fn accept(&self) -> io::Result<(Stream, SocketAddr)> {
+    pub async fn accept(&self) -> (Stream, SocketAddr) {
         let Some(acceptor) = &self.acceptor else {
-            return self.next_socket().await.map(|(socket, client)| (socket.into(), client));
+            let (socket, client) = self.next_socket().await;
+            return (socket.into(), client);
         };
         let Handshakes { tasks, begun } = &mut *self.handshakes.lock().await;
         loop {
@@ -95,11 +98,10 @@ impl Listener {
                 Some(ended) = tasks.join_next() => {
                     begun.retain(|(_, task)| !task.is_finished());
                     if let Ok(Some(connection)) = ended {
-                        return Ok(connection);
+                        return connection;
                     }
                 }
-                next = next => {
-                    let (socket, client) = next?;
+                (socket, client) = next => {
                     if let Some((_, oldest)) = begun.pop_front_if(|_| is_full) {
                         oldest.abort();
                     }
@@ -116,12 +118,21 @@ impl Listener {
         }
     }
 
-    async fn next_socket(&self) -> io::Result<(TcpStream, SocketAddr)> {
+    async fn next_socket(&self) -> (TcpStream, SocketAddr) {
         loop {
-            let (socket, client) = self.socket.accept().await?;
-            // Where this fails, the client is gone already.
-            if socket.set_nodelay(true).is_ok() {
-                return Ok((socket, client));
+            match self.socket.accept().await {
+                Ok((socket, client)) if socket.set_nodelay(true).is_ok() => {
+                    return (socket, client);
+                }
+                // The client is gone already.
+                Ok(_) => {}
+                Err(error) => {
+                    if self.not_accepted.is_due() {
+                        let port = self.socket.local_addr().map_or(0, |address| address.port());
+                        tracing::warn!(%error, port, "cannot accept connections; trying again");
+                    }
+                    sleep(ACCEPT_PAUSE).await;
+                }
             }
         }
     }

@@ -57,7 +57,8 @@ impl Echo {
             .expect("a server");
         let listener = Listener::new(socket, Some(acceptor.clone()));
         tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
+            loop {
+                let (stream, _) = listener.accept().await;
                 let (mut from, mut to) = tokio::io::split(stream);
                 tokio::spawn(async move { tokio::io::copy(&mut from, &mut to).await });
             }

@@ -30,8 +30,6 @@ const REFUSAL_LINGER: Duration = Duration::from_secs(1);
 const STRANGERS_MAX: usize = 64;
 /// How long one of them may stay: it has only a token to show.
 const STRANGER_STAY: Duration = Duration::from_secs(15);
-/// Pause after the system could not accept a connection (no file descriptors, no memory).
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A listener on the peer port.
 pub struct Server {
@@ -133,16 +131,7 @@ async fn accept_until_shutdown(listener: &Listener, shared: &Arc<Shared>) {
                 note_panic(ended, &shared.status);
                 continue;
             }
-            accepted = listener.accept() => match accepted {
-                Ok(accepted) => accepted,
-                Err(error) => {
-                    if shared.complaints.is_news("", "accept") {
-                        tracing::warn!(%error, "cannot accept connections; trying again");
-                    }
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                    continue;
-                }
-            },
+            accepted = listener.accept() => accepted,
         };
         let shared = Arc::clone(shared);
         if Visitor::at(&stream, address).is_some_and(|visitor| visitor.role().is_none()) {

@@ -217,7 +217,6 @@ async fn find_changed(
 
 /// The MD5 of a local file, as an ETag has it.
 fn md5_of(path: &Path) -> std::io::Result<String> {
-    use std::fmt::Write;
     use std::io::Read;
 
     let (mut file, mut digest) = (std::fs::File::open(path)?, Md5::new());
@@ -229,10 +228,7 @@ fn md5_of(path: &Path) -> std::io::Result<String> {
         }
         digest.update(&piece[..bytes]);
     }
-    Ok(digest.finalize().iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a String takes everything");
-        text
-    }))
+    Ok(onefold_files::etag::plain(digest.finalize().into()))
 }
 
 async fn copy(

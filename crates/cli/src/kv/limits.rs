@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::ensure;
 use clap::Args;
 use onefold_admin::{History, KeyspaceLimits, LimitsChange};
 
+use crate::output::parse_bytes;
 use crate::store_options::time;
 
 /// What bounds a keyspace.
@@ -60,17 +61,7 @@ fn quota(text: &str) -> anyhow::Result<Chosen<u64>> {
     if text == "none" {
         return Ok(Chosen(Some(0)));
     }
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let shift = match unit.trim_start() {
-        "" => 0,
-        "KiB" => 10,
-        "MiB" => 20,
-        "GiB" => 30,
-        _ => bail!("{text:?} is no size; write it like 4096, 64MiB or 2GiB"),
-    };
-    let number: u64 = number.parse().with_context(|| format!("{text:?} is no size"))?;
-    let bytes = number.checked_mul(1 << shift).with_context(|| format!("{text:?} is too large"))?;
+    let bytes = parse_bytes(text).map_err(anyhow::Error::msg)?;
     ensure!(bytes > 0, "a quota of 0 bytes takes nothing; say `none` for no bound");
     Ok(Chosen(Some(bytes)))
 }
@@ -102,7 +93,7 @@ mod tests {
             assert_eq!(quota(text).expect("a size"), Chosen(Some(bytes)), "{text}");
         }
         assert_eq!(quota("default").expect("a choice"), Chosen(None));
-        for text in ["", "0", "x", "-1", "1MB", "99999999999GiB"] {
+        for text in ["", "0", "x", "-1", "1XB", "99999999999GiB"] {
             assert!(quota(text).is_err(), "{text}");
         }
     }

@@ -14,6 +14,7 @@ use onefold_kv::RangeRequest;
 use onefold_node::folder::Folder;
 use onefold_types::NodeId;
 use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -401,7 +402,8 @@ fn take_lock(folder: &Path) -> anyhow::Result<File> {
     let path = folder.join("dev.lock");
     let file = File::create(&path).with_context(|| format!("cannot write {}", path.display()))?;
     let give_up = Instant::now() + PORT_PATIENCE;
-    while flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
+    while let Err(error) = flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        ensure!(error == Errno::WOULDBLOCK, "cannot lock {}: {error}", path.display());
         ensure!(
             Instant::now() < give_up,
             "another `onefold dev` runs on {}; stop it or choose another --data-dir",

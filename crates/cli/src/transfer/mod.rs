@@ -7,12 +7,13 @@ mod upload;
 use std::collections::HashMap;
 use std::fmt::Display;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::bail;
 use futures::{StreamExt, TryStreamExt, stream};
 use onefold_files::{ErrorKind, FileInfo, FilePath, FileSystem, FilesError, ListRequest};
+use parking_lot::Mutex;
 
 pub use fetch::{Times, download, fetch_pairs, has_modified, local_name, modified, pairs_in};
 pub use local::{Found, find_below, pairs_below};
@@ -73,13 +74,13 @@ impl Meter {
     }
 
     fn show(&self, done: u64) {
-        let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut progress = self.progress.lock();
         // The size of a pipe is not known, and files grow.
         progress.set(done, self.total.max(done));
     }
 
     pub fn finish(self) {
-        self.progress.into_inner().unwrap_or_else(PoisonError::into_inner).finish();
+        self.progress.into_inner().finish();
     }
 }
 

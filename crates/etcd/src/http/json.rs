@@ -44,7 +44,7 @@ use crate::warden::Guarded;
 /// How long a client may take to send the body of a request, or the first part of a stream.
 const BODY_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// Bytes of JSON for each byte of a request: base64 takes a third more, names and spaces the rest.
+/// Bytes of JSON for each byte of the longest gRPC message: base64 takes a third more, names and spaces the rest.
 const JSON_BYTES_PER_BYTE: usize = 2;
 
 /// Headers with this prefix go on as metadata without it, as grpc-gateway does.

@@ -5,22 +5,16 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use onefold_tls::Listener;
 use onefold_types::Seldom;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time;
 use tracing::warn;
 
 use crate::metrics::Metrics;
 
-/// How long to wait after the system had no room for a connection.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// Complaints that a flood of clients would repeat.
-static NOT_ACCEPTED: Seldom = Seldom::new();
+/// A complaint that a flood of clients would repeat.
 static FULL: Seldom = Seldom::new();
 
 /// The next connection that comes in on `listener`. Those without `room` are closed as soon as they are made.
@@ -30,16 +24,7 @@ pub(crate) async fn accept(
     metrics: &Arc<Metrics>,
 ) -> (Socket, Client) {
     loop {
-        let (stream, address) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                if NOT_ACCEPTED.is_due() {
-                    warn!(%error, "cannot accept a connection of the etcd API; trying again");
-                }
-                time::sleep(ACCEPT_PAUSE).await;
-                continue;
-            }
-        };
+        let (stream, address) = listener.accept().await;
         let Ok(permit) = Arc::clone(room).try_acquire_owned() else {
             metrics.refused_connections.add(1);
             if FULL.is_due() {

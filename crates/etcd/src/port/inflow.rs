@@ -1,12 +1,13 @@
 //! The body of a request, on its way from the connection to whoever reads it.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use http_body::Frame;
 use onefold_http2::StreamId;
+use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 use tonic::Status;
 use tonic::body::Body;
@@ -46,7 +47,7 @@ impl Inflow {
     }
 
     fn tell(&self, bytes: &[u8], end: Option<End>) {
-        let mut waiting = lock(&self.0);
+        let mut waiting = self.0.lock();
         waiting.bytes.extend_from_slice(bytes);
         waiting.end = waiting.end.or(end);
         let reader = waiting.reader.take();
@@ -77,7 +78,7 @@ impl http_body::Body for Reader {
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let mut waiting = lock(&self.waiting);
+        let mut waiting = self.waiting.lock();
         if !waiting.bytes.is_empty() {
             let bytes = std::mem::take(&mut waiting.bytes);
             let counted = bytes.len() - std::mem::take(&mut waiting.released);
@@ -94,9 +95,4 @@ impl http_body::Body for Reader {
             }
         }
     }
-}
-
-fn lock(waiting: &Mutex<Waiting>) -> MutexGuard<'_, Waiting> {
-    // Nothing under the lock panics half-way through a change.
-    waiting.lock().unwrap_or_else(PoisonError::into_inner)
 }

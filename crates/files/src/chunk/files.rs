@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use onefold_cipher::Vault;
 use onefold_files_core::chunk::{ChunkError, Identity, Operation, Summary};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
+use parking_lot::Mutex;
 
 use super::file::{ChunkFile, io_error};
 use super::folder::{StoreError, check_marker, is_bookkeeping};
@@ -135,16 +136,12 @@ impl Files {
         self.folder.join(format!("{:016x}.{extension}", chunk.0))
     }
 
-    fn open_files(&self) -> MutexGuard<'_, OpenFiles> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn file(&self, chunk: ChunkId) -> Result<Arc<ChunkFile>, ChunkError> {
-        if let Some(file) = self.open_files().find(chunk) {
+        if let Some(file) = self.open.lock().find(chunk) {
             return Ok(file);
         }
         let file = ChunkFile::open(&self.vault, self.identity(chunk), &self.path(chunk, "chunk"))?;
-        Ok(self.open_files().keep(chunk, file))
+        Ok(self.open.lock().keep(chunk, file))
     }
 
     /// Carries out one operation on a replica's file, and answers what the replica has then.
@@ -157,7 +154,7 @@ impl Files {
             Operation::Create { version } => {
                 let path = self.path(chunk, "chunk");
                 let file = ChunkFile::create(&self.vault, self.identity(chunk), &path, version)?;
-                Ok(self.open_files().keep(chunk, file).summary())
+                Ok(self.open.lock().keep(chunk, file).summary())
             }
             Operation::Install => self.install(chunk),
             Operation::Delete => self.delete(chunk),
@@ -171,13 +168,13 @@ impl Files {
         let file = copy.move_to(&place)?;
         // What the copy replaces; when this fails the chunk file counts nonetheless.
         let _ = fs::remove_file(self.path(chunk, "damaged"));
-        let mut open = self.open_files();
+        let mut open = self.open.lock();
         open.files.remove(&chunk);
         Ok(open.keep(chunk, file).summary())
     }
 
     fn delete(&self, chunk: ChunkId) -> Result<Summary, ChunkError> {
-        self.open_files().files.remove(&chunk);
+        self.open.lock().files.remove(&chunk);
         for extension in ["chunk", "damaged"] {
             let path = self.path(chunk, extension);
             match fs::remove_file(&path) {

@@ -7,13 +7,14 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use onefold_files_core::chunk::{ChunkError, ReplicaReport};
 use onefold_transport::Router;
 use onefold_types::{ChunkId, Timestamp};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -112,18 +113,14 @@ impl Scrubber {
         Self(Arc::new(Inner { store, path, round, asked: Notify::new() }))
     }
 
-    fn round(&self) -> MutexGuard<'_, Round> {
-        self.0.round.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// How far the present round is, or the last one came.
     pub(crate) fn progress(&self) -> Scrub {
-        self.round().progress
+        self.0.round.lock().progress
     }
 
     /// Begins a fast round now, unless one runs. Answers when that round began.
     pub(crate) fn ask(&self) -> Timestamp {
-        let mut round = self.round();
+        let mut round = self.0.round.lock();
         if !(round.progress.runs && round.is_asked) {
             // Another time than the last round's, which may have begun in this millisecond.
             let began = wall_time().max(round.progress.began.next());
@@ -150,9 +147,9 @@ impl Scrubber {
                 let runs = self.progress().runs;
                 if runs {
                     self.verify_next().await;
-                } else if self.round().is_next_due(wall_time()) {
+                } else if self.0.round.lock().is_next_due(wall_time()) {
                     let bytes = self.0.store.used().1;
-                    *self.round() = Round::begin(wall_time(), bytes, false);
+                    *self.0.round.lock() = Round::begin(wall_time(), bytes, false);
                 } else {
                     let _ = tokio::time::timeout(IDLE, self.0.asked.notified()).await;
                 }
@@ -168,10 +165,10 @@ impl Scrubber {
 
     /// Verifies the next replica of the round, or ends it.
     async fn verify_next(&self) {
-        let Round { after, progress: Scrub { began, .. }, .. } = *self.round();
+        let Round { after, progress: Scrub { began, .. }, .. } = *self.0.round.lock();
         let (page, _) = self.0.store.replicas().page(after, 1);
         let Some(replica) = page.first() else {
-            let mut round = self.round();
+            let mut round = self.0.round.lock();
             // Somebody may just have asked for another one.
             if round.progress.began == began {
                 round.progress.runs = false;
@@ -181,7 +178,7 @@ impl Scrubber {
             return;
         };
         let is_damaged = replica.damaged || !self.verify(replica, began).await;
-        let mut round = self.round();
+        let mut round = self.0.round.lock();
         if round.progress.began == began {
             round.verified(replica.chunk, replica.length, is_damaged);
         }
@@ -192,7 +189,7 @@ impl Scrubber {
     async fn verify(&self, replica: &ReplicaReport, began: Timestamp) -> bool {
         let mut at = 0;
         while at < replica.length {
-            let round = *self.round();
+            let round = *self.0.round.lock();
             if round.progress.began != began {
                 return true;
             }
@@ -216,7 +213,7 @@ impl Scrubber {
     }
 
     async fn save(&self) {
-        let (round, path) = (*self.round(), self.0.path.clone());
+        let (round, path) = (*self.0.round.lock(), self.0.path.clone());
         let write = move || -> io::Result<()> {
             let bytes = postcard::to_stdvec(&round).map_err(io::Error::other)?;
             // Not synced: what a crash takes away is work to be done again.

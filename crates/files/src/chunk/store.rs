@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use onefold_files_core::chunk::{
     Answer, ChunkError, Input, Operation, Output, ReplicaReport, Replicas,
 };
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::file::ChunkFile;
@@ -63,7 +64,7 @@ impl ChunkStore {
 
     /// The replicas, to be looked at briefly.
     pub(crate) fn replicas(&self) -> MutexGuard<'_, Replicas<Waiter>> {
-        self.0.replicas.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.replicas.lock()
     }
 
     /// Has the replicas process an input, and carries out what they say; gives back what other nodes

@@ -5,11 +5,11 @@
 //! then collected like any others. Readers notice nothing: both copies are there for a while.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::LocalFiles;
@@ -124,8 +124,7 @@ impl LocalFiles {
             let mut writer = PieceWriter::new(self.pool.clone(), &self.held);
             let mut moves = Vec::with_capacity(extents.len());
             for extent in extents {
-                let known =
-                    moved.lock().unwrap_or_else(PoisonError::into_inner).get(extent).cloned();
+                let known = moved.lock().get(extent).cloned();
                 let elsewhere = match known {
                     Some(known) => known,
                     None => {
@@ -133,7 +132,7 @@ impl LocalFiles {
                         self.copy(*extent, &mut writer).await?
                     }
                 };
-                let mut moved = moved.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut moved = moved.lock();
                 if moved.len() < MOVED_MAX {
                     moved.insert(*extent, elsewhere.clone());
                 }

@@ -1,12 +1,13 @@
 //! A node's side of [`RemoteFiles`](super::RemoteFiles).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
 use onefold_transport::Router;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::methods::{
@@ -61,15 +62,11 @@ impl RemoteService {
         Self(Arc::new(Inner { files, writers: Mutex::default() }))
     }
 
-    fn writers(&self) -> MutexGuard<'_, BTreeMap<u64, Entry>> {
-        self.0.writers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Gives up writers whose clients are gone, until shutdown.
     pub(crate) async fn expire(self, shutdown: CancellationToken) {
         let pause = WRITER_IDLE / 4;
         while shutdown.run_until_cancelled(tokio::time::sleep(pause)).await.is_some() {
-            self.writers().retain(|_, entry| {
+            self.0.writers.lock().retain(|_, entry| {
                 let is_used = Arc::strong_count(&entry.writer) > 1;
                 is_used || entry.used.elapsed() < WRITER_IDLE
             });
@@ -80,11 +77,11 @@ impl RemoteService {
         let full = || FilesError::Overloaded {
             reason: format!("{WRITERS_MAX} files are being written through this node"),
         };
-        if self.writers().len() >= WRITERS_MAX {
+        if self.0.writers.lock().len() >= WRITERS_MAX {
             return Err(full());
         }
         let writer = self.0.files.named(once).writer(target).await?;
-        let mut writers = self.writers();
+        let mut writers = self.0.writers.lock();
         if writers.len() >= WRITERS_MAX {
             return Err(full());
         }
@@ -95,7 +92,7 @@ impl RemoteService {
     }
 
     fn writer(&self, id: u64) -> Result<Arc<tokio::sync::Mutex<Writer>>, FilesError> {
-        let mut writers = self.writers();
+        let mut writers = self.0.writers.lock();
         let entry = writers.get_mut(&id).ok_or_else(no_such_writer)?;
         entry.used = Instant::now();
         Ok(entry.writer.clone())
@@ -122,12 +119,12 @@ impl RemoteService {
     async fn finish(&self, id: u64, options: FinishOptions) -> Result<FileInfo, FilesError> {
         let writer = self.writer(id)?;
         let inner = writer.lock().await.writer.take().ok_or_else(no_such_writer)?;
-        self.writers().remove(&id);
+        self.0.writers.lock().remove(&id);
         inner.finish(options).await
     }
 
     async fn abort(&self, id: u64) {
-        let removed = self.writers().remove(&id);
+        let removed = self.0.writers.lock().remove(&id);
         if let Some(entry) = removed
             && let Some(inner) = entry.writer.lock().await.writer.take()
         {

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::{ChunkPool, HeldChunks, OwnedChunk, PieceWriter};
@@ -97,7 +98,7 @@ impl Appender {
 
     fn tail(&self, request: &AppendRequest) -> Arc<tokio::sync::Mutex<State>> {
         self.forget_idle();
-        let mut tails = self.0.tails.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tails = self.0.tails.lock();
         let path = (request.bucket.clone(), request.key.clone());
         if !tails.contains_key(&path) && tails.len() >= FILES_MAX {
             // It gets on without: each append then finds a chunk of its own.
@@ -111,7 +112,7 @@ impl Appender {
 
     /// Gives back the chunks of files that get no more records.
     pub(crate) fn forget_idle(&self) {
-        let mut tails = self.0.tails.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tails = self.0.tails.lock();
         tails.retain(|_, tail| Arc::strong_count(&tail.state) > 1 || tail.used.elapsed() < IDLE);
     }
 

@@ -1,13 +1,14 @@
 //! What a replica's store tells its node, kept where the node's tasks find it.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use onefold_kv_core::leader::Book;
 use onefold_kv_core::store::{AuthState, Observer, Position, RevisionEvents, Round};
 use onefold_kv_core::watch::{Hub, SharedHub};
 use onefold_types::Revision;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, RwLock};
 use tokio::time::Instant;
 
@@ -54,20 +55,20 @@ impl Shared {
     }
 
     pub(super) fn hub(&self) -> MutexGuard<'_, Hub> {
-        lock(&self.hub)
+        self.hub.lock()
     }
 
     pub(super) fn book(&self) -> MutexGuard<'_, Book> {
-        lock(&self.book)
+        self.book.lock()
     }
 
     /// To be taken before the view that they are used with.
     pub(super) fn rests(&self) -> Arc<LatestRests> {
-        lock(&self.rests).clone()
+        self.rests.lock().clone()
     }
 
     pub(super) fn position(&self) -> Position {
-        *lock(&self.position)
+        *self.position.lock()
     }
 
     /// Notes that a client of this node knows of a revision.
@@ -110,7 +111,7 @@ impl Shared {
     }
 
     fn set_position(&self, position: Position) {
-        let mut current = lock(&self.position);
+        let mut current = self.position.lock();
         if position.sweep_is_due && !current.sweep_is_due {
             self.sweep_wake.notify_one();
         }
@@ -132,7 +133,7 @@ impl Observer for Feed {
         }
         if round.position.is_closed {
             // It may be loaded.
-            *lock(&self.shared.rests) = Arc::default();
+            *self.shared.rests.lock() = Arc::default();
         }
         self.shared.set_position(round.position);
         self.shared.count(&round.revisions);
@@ -141,7 +142,7 @@ impl Observer for Feed {
     }
 
     fn restored(&mut self, position: Position, auth: &AuthState) {
-        *lock(&self.shared.rests) = Arc::default();
+        *self.shared.rests.lock() = Arc::default();
         self.shared.auth.set(auth.clone());
         self.shared.set_position(position);
         self.shared.hub().restore(position.revision, position.compacted);
@@ -157,9 +158,4 @@ impl SharedHub for Feed {
     fn with<T>(&self, work: impl FnOnce(&mut Hub) -> T) -> T {
         work(&mut self.shared.hub())
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing under these locks panics half-way through a change.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

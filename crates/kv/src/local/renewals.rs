@@ -1,8 +1,7 @@
 //! Keep-alives: all that come while some are under way share the next call to the leader, and its confirmation.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use futures::future::try_join_all;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -27,13 +26,8 @@ struct State {
 }
 
 impl Renewals {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing under the lock panics half-way through a change.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn add(&self, id: LeaseId, reply: Reply) -> Result<bool, KvError> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if state.waiting.len() >= WAITING_MAX {
             return Err(KvError::Overloaded { reason: "too many keep-alives wait".to_owned() });
         }
@@ -43,7 +37,7 @@ impl Renewals {
 
     /// Those whose clients still wait; nothing once there are none, and then the task must end.
     fn take(&self) -> Option<(Vec<LeaseId>, Vec<Reply>)> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.waiting.retain(|(_, reply)| !reply.is_closed());
         state.is_renewing = !state.waiting.is_empty();
         state.is_renewing.then(|| std::mem::take(&mut state.waiting).into_iter().unzip())

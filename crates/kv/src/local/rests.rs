@@ -1,11 +1,9 @@
 //! The counts that the latest pages of lists have left for the next ones.
 
 use std::collections::VecDeque;
-use std::sync::Mutex;
 
 use onefold_kv_core::store::{Rest, Rests};
-
-use super::feed::lock;
+use parking_lot::Mutex;
 
 /// Most lists that are under way at once and all find their count.
 const RESTS_MAX: usize = 256;
@@ -16,11 +14,11 @@ pub(super) struct LatestRests(Mutex<VecDeque<(Rest, u64)>>);
 
 impl Rests for LatestRests {
     fn count(&self, rest: &Rest) -> Option<u64> {
-        lock(&self.0).iter().rev().find(|(known, _)| known == rest).map(|(_, count)| *count)
+        self.0.lock().iter().rev().find(|(known, _)| known == rest).map(|(_, count)| *count)
     }
 
     fn note(&self, rest: Rest, count: u64) {
-        let mut rests = lock(&self.0);
+        let mut rests = self.0.lock();
         if rests.len() == RESTS_MAX {
             rests.pop_front();
         }

@@ -1,10 +1,11 @@
 //! Where each keyspace is: on this node, or on others.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use onefold_types::{GroupId, NodeId};
+use parking_lot::RwLock;
 
 use crate::LocalKv;
 
@@ -59,12 +60,12 @@ impl Keyspaces {
 
     /// A keyspace is not answered for any more.
     pub fn forget(&self, group: GroupId) {
-        self.places.write().unwrap_or_else(PoisonError::into_inner).remove(&group);
+        self.places.write().remove(&group);
     }
 
     /// Those that are on this node.
     pub fn all_here(&self) -> Vec<LocalKv> {
-        let places = self.places.read().unwrap_or_else(PoisonError::into_inner);
+        let places = self.places.read();
         let here = |place: &Place| match place {
             Place::Here(kv) => Some(kv.clone()),
             Place::There(_) => None,
@@ -73,10 +74,10 @@ impl Keyspaces {
     }
 
     pub(super) fn find(&self, group: GroupId) -> Option<Place> {
-        self.places.read().unwrap_or_else(PoisonError::into_inner).get(&group).cloned()
+        self.places.read().get(&group).cloned()
     }
 
     fn set(&self, group: GroupId, place: Place) {
-        self.places.write().unwrap_or_else(PoisonError::into_inner).insert(group, place);
+        self.places.write().insert(group, place);
     }
 }

@@ -1,11 +1,12 @@
 //! What an attempt knows about itself and leaves behind.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use onefold_sandbox::Sandbox;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::log::Log;
 use super::stop::Stop;
@@ -144,11 +145,11 @@ impl Attempt {
     }
 
     pub(crate) fn lock_log(&self) -> MutexGuard<'_, Log> {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner)
+        self.log.lock()
     }
 
     pub(crate) fn lock_counters(&self) -> MutexGuard<'_, Counters> {
-        self.counters.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counters.lock()
     }
 }
 

@@ -1,9 +1,10 @@
 //! When this worker made which attempt, for people. Nothing depends on it, so it is only in memory.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use onefold_types::NodeId;
+use parking_lot::Mutex;
 
 use crate::api::{AttemptOutcome, AttemptSpan, JobId};
 use crate::job::{AttemptName, Report};
@@ -17,12 +18,8 @@ const ATTEMPTS_KEPT_MAX: usize = 10_000;
 pub(super) struct Timeline(Arc<Mutex<BTreeMap<AttemptName, AttemptSpan>>>);
 
 impl Timeline {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<AttemptName, AttemptSpan>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn begin(&self, name: AttemptName, node: NodeId) {
-        let mut spans = self.lock();
+        let mut spans = self.0.lock();
         if spans.len() >= ATTEMPTS_KEPT_MAX {
             spans.pop_first();
         }
@@ -32,7 +29,7 @@ impl Timeline {
     }
 
     pub(super) fn end(&self, name: AttemptName, report: &Report) {
-        if let Some(span) = self.lock().get_mut(&name) {
+        if let Some(span) = self.0.lock().get_mut(&name) {
             span.ended = Some(wall_clock());
             span.outcome = match report {
                 Report::Succeeded { .. } => AttemptOutcome::Succeeded,
@@ -43,6 +40,6 @@ impl Timeline {
     }
 
     pub(super) fn of(&self, job: JobId) -> Vec<AttemptSpan> {
-        self.lock().iter().filter(|(name, _)| name.job == job).map(|(_, it)| it.clone()).collect()
+        self.0.lock().iter().filter(|(name, _)| name.job == job).map(|(_, it)| it.clone()).collect()
     }
 }

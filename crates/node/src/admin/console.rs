@@ -1,7 +1,7 @@
 //! What the console needs of a node, and the node's history for its charts.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::future::join_all;
@@ -11,6 +11,7 @@ use onefold_console::history::{
 use onefold_console::{Backend, Console, Door};
 use onefold_s3::{Embedded, Traffic};
 use onefold_transport::Router;
+use parking_lot::{Mutex, MutexGuard};
 use tokio_util::sync::CancellationToken;
 
 use super::STATUS_TIMEOUT;
@@ -30,7 +31,7 @@ pub(crate) struct Charted {
 
 impl Charted {
     fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock()
     }
 }
 

@@ -25,7 +25,6 @@ use onefold_console::Console;
 use onefold_etcd::Directory;
 use onefold_s3::StallGuard;
 use onefold_tls::{Acceptor, Listener, Stream};
-use onefold_types::Seldom;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -43,8 +42,6 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// What is not the console's.
 const PROBES: [&str; 4] = ["/livez", "/readyz", "/status", "/metrics"];
-/// Pause after the system could not accept a connection.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How long the node may take to say how it is.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Questions to the node at once. If it is stuck, each may keep a thread.
@@ -140,25 +137,15 @@ pub(crate) async fn serve<S>(
     S: Service<Request<Incoming>, Response = Response, Future: Send, Error: Into<BoxError>>,
     S: Send + 'static,
 {
-    let (not_accepted, mut connections) = (Seldom::new(), JoinSet::new());
+    let mut connections = JoinSet::new();
     loop {
-        let accepted = tokio::select! {
+        let (stream, client) = tokio::select! {
             () = shutdown.cancelled() => break,
             Some(_) = connections.join_next() => continue,
             accepted = listener.accept(), if connections.len() < connections_max => accepted,
         };
-        match accepted {
-            Ok((stream, client)) => {
-                let service = service(client, stream.is_encrypted());
-                connections.spawn(connection(stream, service, shutdown.clone()));
-            }
-            Err(error) => {
-                if not_accepted.is_due() {
-                    tracing::warn!(%error, "cannot accept a connection on the HTTP port");
-                }
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
+        let service = service(client, stream.is_encrypted());
+        connections.spawn(connection(stream, service, shutdown.clone()));
     }
     while connections.join_next().await.is_some() {}
 }

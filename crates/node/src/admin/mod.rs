@@ -7,7 +7,7 @@ pub(crate) mod keys;
 pub(crate) mod metrics;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -90,7 +90,7 @@ pub(crate) fn node_status(node: &Node) -> NodeStatus {
         s3: node.config.s3_listen.clone(),
         http: node.config.http_listen.clone(),
         groups: node.host.status().into_iter().map(report).collect(),
-        client_ports: node.ports.read().unwrap_or_else(PoisonError::into_inner).clone(),
+        client_ports: node.ports.read().clone(),
         serving: node.served.groups(),
         held: node.moves.held(),
         log_bytes: log.bytes,

@@ -2,7 +2,7 @@
 
 mod run;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
@@ -15,6 +15,7 @@ use onefold_cipher::Key;
 use onefold_kv::{DeleteRangeRequest, Kv, KvError, PutRequest, RangeRequest};
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router, methods};
 use onefold_types::{NodeId, Revision, Timestamp};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::node::Node;
@@ -60,7 +61,7 @@ pub(crate) struct Seen(Mutex<Option<BackupSchedule>>);
 
 impl Seen {
     pub(crate) fn get(&self) -> Option<BackupSchedule> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 
@@ -179,7 +180,7 @@ pub(crate) async fn follow(node: &Node) {
         loop {
             if let Ok(found) = read(node, true).await {
                 let shown = found.map(|found| found.shown());
-                *node.backups.0.lock().unwrap_or_else(PoisonError::into_inner) = shown;
+                *node.backups.0.lock() = shown;
             }
             tokio::time::sleep(LOOK_INTERVAL).await;
         }

@@ -1,12 +1,13 @@
 //! The client ports of keyspaces on one node.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use onefold_admin::ClientPort;
 use onefold_etcd::{Keyspace, NoOther};
 use onefold_tls::{Acceptor, Listener};
 use onefold_types::GroupId;
+use parking_lot::RwLock;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -110,7 +111,7 @@ impl Ports {
             ClientPort { group: *group, address, problem }
         };
         let shown = self.ports.iter().map(show).collect();
-        *self.shown.write().unwrap_or_else(PoisonError::into_inner) = shown;
+        *self.shown.write() = shown;
     }
 
     /// Closes all of them, and waits until open requests have ended.

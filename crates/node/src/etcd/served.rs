@@ -1,11 +1,12 @@
 //! The keyspaces whose clients a node serves, found by their names.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use onefold_etcd::{Directory, Keyspace};
 use onefold_types::GroupId;
+use parking_lot::RwLock;
 
 /// What is served now. Cheap to clone; clones share what they know.
 #[derive(Clone, Default)]
@@ -19,7 +20,7 @@ type ByName = BTreeMap<String, (GroupId, Arc<Keyspace>)>;
 impl ServedKeyspaces {
     /// Replaces what is served.
     pub(crate) fn set(&self, served: ByName) {
-        *self.by_name.write().unwrap_or_else(PoisonError::into_inner) = served;
+        *self.by_name.write() = served;
     }
 
     /// What is served comes from a catalog that this process has read.
@@ -29,17 +30,13 @@ impl ServedKeyspaces {
 
     /// The groups of the keyspaces.
     pub(crate) fn groups(&self) -> BTreeSet<GroupId> {
-        self.read().values().map(|(group, _)| *group).collect()
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, ByName> {
-        self.by_name.read().unwrap_or_else(PoisonError::into_inner)
+        self.by_name.read().values().map(|(group, _)| *group).collect()
     }
 }
 
 impl Directory for ServedKeyspaces {
     fn find(&self, name: &str) -> Option<Arc<Keyspace>> {
-        self.read().get(name).map(|(_, keyspace)| Arc::clone(keyspace))
+        self.by_name.read().get(name).map(|(_, keyspace)| Arc::clone(keyspace))
     }
 
     fn is_complete(&self) -> bool {

@@ -1,7 +1,7 @@
 //! What the etcd gateway of one keyspace is told about the cluster.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use onefold_admin::{GroupReport, NodeState};
 use onefold_etcd::{Alarm, AlarmKind, ClusterView, Member, PeerView, StatusView};
@@ -10,6 +10,7 @@ use onefold_node_core::registry::NodeRecord;
 use onefold_replica::Group;
 use onefold_transport::Class;
 use onefold_types::{ClusterId, GroupId, NodeId};
+use parking_lot::RwLock;
 
 use crate::admin::{self, metrics};
 use crate::node::Node;
@@ -28,7 +29,7 @@ pub(super) struct KeyspaceView {
 
 impl KeyspaceView {
     fn report(&self) -> Option<GroupReport> {
-        self.reports.read().unwrap_or_else(PoisonError::into_inner).get(&self.id).cloned()
+        self.reports.read().get(&self.id).cloned()
     }
 }
 

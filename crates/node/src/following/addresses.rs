@@ -5,11 +5,11 @@
 //! the address and, if it is not 0, what the node adds to the ports of keyspaces.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use onefold_kv::{Event, EventKind, Kv, KvError, PutRequest, RangeRequest, WatchRequest};
 use onefold_node_core::registry::Registry;
 use onefold_types::NodeId;
+use parking_lot::RwLock;
 
 use crate::following::records::RETRY_PAUSE;
 use crate::node::Node;
@@ -98,29 +98,25 @@ impl ClientAddresses {
         let (Ok(Ok(node)), Ok(address)) = (name.map(str::parse), address) else { return };
         let Some(address) = ClientAddress::parse(address) else { return };
         if event.kind == EventKind::Put {
-            let mut etcd = self.0.write().unwrap_or_else(PoisonError::into_inner);
+            let mut etcd = self.0.write();
             etcd.insert(NodeId(node), address);
         }
     }
 
-    fn addresses(&self) -> RwLockReadGuard<'_, BTreeMap<NodeId, ClientAddress>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Where a node's etcd clients connect, if that is known.
     pub(crate) fn of_default(&self, node: NodeId) -> Option<String> {
-        self.addresses().get(&node).map(|address| address.etcd.clone())
+        self.0.read().get(&node).map(|address| address.etcd.clone())
     }
 
     /// Where a node's clients of a keyspace with this port connect, if that is known.
     pub(crate) fn of_keyspace(&self, node: NodeId, port: u16) -> Option<String> {
-        self.addresses().get(&node)?.of_keyspace(port)
+        self.0.read().get(&node)?.of_keyspace(port)
     }
 
     /// The most that a node adds to the ports of keyspaces.
     pub(crate) fn port_offset_max(&self, registry: &Registry) -> u16 {
         let members: BTreeSet<_> = registry.members().map(|record| record.id).collect();
-        let addresses = self.addresses();
+        let addresses = self.0.read();
         let present = addresses.iter().filter(|(node, _)| members.contains(node));
         present.map(|(_, address)| address.port_offset).max().unwrap_or_default()
     }

@@ -2,7 +2,7 @@
 //! their clients.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::{GroupReport, History, KeyspaceLimits, KeyspaceState, Role};
@@ -244,7 +244,7 @@ impl Hosting {
                 latest.insert(report.group, report);
             }
         }
-        *self.reports.write().unwrap_or_else(PoisonError::into_inner) = latest;
+        *self.reports.write() = latest;
     }
 }
 

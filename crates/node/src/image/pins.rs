@@ -1,7 +1,7 @@
 //! The views that this node holds for images, and the bytes of files that they refer to.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -10,6 +10,7 @@ use onefold_replica::Pause;
 use onefold_table::SpaceView;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::node::Node;
@@ -38,8 +39,7 @@ struct Pinned {
 
 impl Pins {
     fn all(&self) -> MutexGuard<'_, BTreeMap<u64, Pinned>> {
-        let (mut all, now) =
-            (self.0.lock().unwrap_or_else(PoisonError::into_inner), Instant::now());
+        let (mut all, now) = (self.0.lock(), Instant::now());
         all.retain(|_, pinned| now < pinned.until);
         all
     }

@@ -18,7 +18,7 @@
 //! term (Raft paper, section 5.2).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -28,6 +28,7 @@ use onefold_transport::{
     CallError, Class, IdentityCell, Limits, Peers, Refusal, RemoteCode, Router, methods,
 };
 use onefold_types::{ClusterId, NodeId};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::folder::{Folder, FolderError};
@@ -161,21 +162,21 @@ impl Introduction {
 
     /// What is answered now.
     pub fn get(&self) -> ProbeAnswer {
-        self.answer.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.answer.lock().clone()
     }
 
     /// What keeps the node from being a member of a cluster.
     pub(crate) fn waits_for(&self) -> String {
-        self.waits_for.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.waits_for.lock().clone()
     }
 
     fn set_waits_for(&self, what: &str) {
-        what.clone_into(&mut self.waits_for.lock().unwrap_or_else(PoisonError::into_inner));
+        what.clone_into(&mut self.waits_for.lock());
     }
 
     /// Replaces what is answered about the cluster.
     pub(crate) fn set_formed(&self, formed: Formed) {
-        self.answer.lock().unwrap_or_else(PoisonError::into_inner).formed = Some(formed);
+        self.answer.lock().formed = Some(formed);
     }
 }
 

@@ -4,10 +4,10 @@
 //! A node that starts again has forgotten them; then the leadership may be evened out sooner.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use onefold_types::GroupId;
+use parking_lot::Mutex;
 
 /// How long a leadership stays where a person moved it, unless its node goes.
 const HOLD: Duration = Duration::from_secs(600);
@@ -31,11 +31,11 @@ impl Moves {
     }
 
     fn note_at(&self, group: GroupId, now: Instant) {
-        self.moved.lock().unwrap_or_else(PoisonError::into_inner).insert(group, now);
+        self.moved.lock().insert(group, now);
     }
 
     fn held_at(&self, now: Instant) -> BTreeSet<GroupId> {
-        let mut moved = self.moved.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut moved = self.moved.lock();
         moved.retain(|_, at| now.saturating_duration_since(*at) < HOLD);
         moved.keys().copied().collect()
     }

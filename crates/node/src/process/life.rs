@@ -1,7 +1,9 @@
 //! What the node is at, from the first moment of its process to the last: whoever asks one of its
 //! ports is told so while there is nothing else to answer.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use crate::joining::formation::Introduction;
 use crate::node::Node;
@@ -29,12 +31,12 @@ impl Life {
     }
 
     pub(crate) fn set(&self, phase: Phase) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = phase;
+        *self.0.lock() = phase;
     }
 
     /// What the node is at now.
     pub(crate) fn phase(&self) -> Phase {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 

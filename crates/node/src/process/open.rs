@@ -1,7 +1,7 @@
 //! Opening the parts of a node, the lowest first.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onefold_etcd::Room;
@@ -20,6 +20,7 @@ use onefold_sandbox::{Mode, Sandbox};
 use onefold_table::{SealedTable, Table, TableOptions};
 use onefold_transport::{Peers, TransportStatus};
 use onefold_types::{GroupId, LogIndex};
+use parking_lot::Mutex;
 
 use crate::admin::keys::S3Keys;
 use crate::config::{NodeConfig, NodeError};

@@ -1,7 +1,7 @@
 //! Who gets into the console, and as whom.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -14,6 +14,7 @@ use onefold_s3::{Credentials, Secret};
 use onefold_tls::{Role, Subject, Token};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 
 use super::audit::Deed;
@@ -46,7 +47,7 @@ struct Link {
 
 impl Links {
     fn valid(&self) -> MutexGuard<'_, VecDeque<Link>> {
-        let mut links = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.0.lock();
         links.retain(|it| it.made.elapsed() < LINK_LIFETIME);
         links
     }

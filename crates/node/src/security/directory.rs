@@ -2,13 +2,14 @@
 //! is no majority, too.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use onefold_admin::{Rights, User};
 use onefold_kv::{Kv, KvError, RangeRequest, WatchRequest};
 use onefold_tls::{Pass, Subject};
 use onefold_types::Revision;
+use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 
 use super::permit::Permit;
@@ -127,7 +128,7 @@ pub(super) struct Latest(RwLock<Arc<Directory>>);
 impl Latest {
     /// No newer one takes its place meanwhile, so that each permit that was given out is seen to end.
     pub(super) fn with<T>(&self, look: impl FnOnce(&Directory) -> T) -> T {
-        look(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        look(&self.0.read())
     }
 }
 
@@ -150,7 +151,7 @@ async fn load(node: &Node, serializable: bool) -> Result<Arc<Directory>, KvError
             directory.groups.insert(name.to_owned(), record);
         }
     }
-    let mut latest = node.security.door.directory.0.write().unwrap_or_else(PoisonError::into_inner);
+    let mut latest = node.security.door.directory.0.write();
     if directory.revision > latest.revision {
         directory.succeed(&latest);
         *latest = Arc::new(directory);

@@ -49,7 +49,7 @@ impl Account {
             return self.0.clone();
         }
         let digest = Sha256::digest(format!("onefold account {}", self.0));
-        digest.iter().map(|byte| format!("{byte:02x}")).collect()
+        onefold_files::etag::hexadecimal(&digest)
     }
 
     /// Whether a request that says `text` means this account.

@@ -2,6 +2,7 @@
 //! objects are checked where they are stored.
 
 use hyper::HeaderMap;
+use onefold_files::etag::from_hexadecimal;
 use s3s::S3Result;
 use s3s::crypto::{Checksum as _, Md5};
 
@@ -22,7 +23,7 @@ impl BodyChecks {
     /// the object, so the caller says whether they are `about_body`.
     pub(crate) fn from_headers(headers: &HeaderMap, about_body: bool) -> S3Result<Self> {
         let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-        let sha256 = text("x-amz-content-sha256").and_then(parse_sha256);
+        let sha256 = text("x-amz-content-sha256").and_then(from_hexadecimal::<32>);
         let md5 = text("content-md5").map(content_md5).transpose()?;
         let announced = if about_body { Announced::from_headers(headers)? } else { None };
         let checksum = announced.and_then(|announced| {
@@ -68,16 +69,4 @@ impl BodyChecks {
         }
         Ok(())
     }
-}
-
-fn parse_sha256(hex: &str) -> Option<[u8; 32]> {
-    let bytes = hex.as_bytes();
-    if bytes.len() != 64 || !bytes.iter().all(u8::is_ascii_hexdigit) {
-        return None;
-    }
-    let mut digest = [0; 32];
-    for (byte, index) in digest.iter_mut().zip((0..64).step_by(2)) {
-        *byte = u8::from_str_radix(&hex[index..index + 2], 16).ok()?;
-    }
-    Some(digest)
 }

@@ -49,7 +49,9 @@ pub(super) async fn verify(fields: &Fields, auth: &ConnectionAuth) -> S3Result<R
         mac.update(step.as_bytes());
     }
     let signature = fields.require("x-amz-signature")?;
-    match unhex(signature).is_some_and(|signature| mac.verify_slice(&signature).is_ok()) {
+    match onefold_files::etag::from_hexadecimal::<32>(signature)
+        .is_some_and(|signature| mac.verify_slice(&signature).is_ok())
+    {
         true => auth.requester(access_key, "POST"),
         false => Err(s3_error!(SignatureDoesNotMatch)),
     }
@@ -57,12 +59,6 @@ pub(super) async fn verify(fields: &Fields, auth: &ConnectionAuth) -> S3Result<R
 
 fn keyed(key: &[u8]) -> Hmac<Sha256> {
     Hmac::new_from_slice(key).expect("HMAC takes keys of any length")
-}
-
-fn unhex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    let pairs = text.as_bytes().chunks(2);
-    pairs.map(|pair| u8::try_from(digit(&pair[0])? << 4 | digit(pair.get(1)?)?).ok()).collect()
 }
 
 /// What a form may contain.

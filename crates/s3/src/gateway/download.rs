@@ -1,12 +1,12 @@
 //! The body of an answer: a stream of a file's pieces that knows its length.
 
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _};
 use onefold_files::{ByteStream, FilesError};
+use parking_lot::Mutex;
 use s3s::StdError;
 use s3s::stream::{ByteStream as SizedStream, RemainingLength};
 
@@ -42,7 +42,7 @@ impl Stream for Download {
         let piece = match self.first.take() {
             Some(first) => Some(Ok(first)),
             None => {
-                let rest = self.rest.get_mut().unwrap_or_else(PoisonError::into_inner);
+                let rest = self.rest.get_mut();
                 std::task::ready!(rest.poll_next_unpin(context))
             }
         };

@@ -4,7 +4,6 @@ use hyper::header::HOST;
 use onefold_files::encryption::parts_header;
 use onefold_files::limits::{ATTRIBUTE_BYTES_MAX, PAGE_ENTRIES_MAX};
 use onefold_files::{Attributes, CreateOptions, FileInfo, FilesError, FinishOptions, PartInfo};
-use s3s::crypto::{Checksum as _, Md5};
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
@@ -233,28 +232,12 @@ async fn repeated(
     error: FilesError,
 ) -> S3Result<S3Response<CompleteMultipartUploadOutput>> {
     if matches!(error, FilesError::NoSuchUpload { .. })
-        && let Some(expected) = multipart_etag(parts)
         && let Ok(info) = gateway.files.stat(target.bucket, target.key).await
-        && info.etag == expected
+        && info.etag == onefold_files::etag::multipart(parts.iter().map(|(_, tag)| tag.as_str()))
     {
         return Ok(completed_output(gateway, target, &info, None).await);
     }
     Err(from_files(&error))
-}
-
-fn multipart_etag(parts: &[(u16, String)]) -> Option<String> {
-    let mut md5 = Md5::new();
-    for (_, etag) in parts {
-        let digits = etag.as_bytes();
-        if digits.len() != 32 || !etag.is_ascii() {
-            return None;
-        }
-        for index in (0..32).step_by(2) {
-            md5.update(&[u8::from_str_radix(&etag[index..index + 2], 16).ok()?]);
-        }
-    }
-    let hex: String = md5.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
-    Some(format!("{hex}-{}", parts.len()))
 }
 
 /// The parts that the client names: at least one, ascending, each with its tag.

@@ -88,9 +88,6 @@ impl Limits {
 
     /// How many of them go unanswered until the client is given up.
     pub(super) const KEEP_ALIVE_TRIES: u32 = 3;
-
-    /// Pause after a connection could not be accepted for want of resources.
-    pub(super) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 }
 
 impl Default for Limits {

@@ -25,7 +25,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use onefold_pair::{ChannelId, ChannelKind, Inbound, Reply};
 use onefold_tls::{Listener, Stream as Connection};
-use onefold_types::Seldom;
 use onefold_types::share::{Pool, Share};
 use rustix::net::sockopt;
 use tokio::io::AsyncWriteExt;
@@ -39,9 +38,6 @@ pub use onefold_admin::Protocol;
 
 use crate::{Passage, PassageError};
 use stream::{Ended, Stream};
-
-/// A complaint that a flood of clients would repeat.
-static NOT_ACCEPTED: Seldom = Seldom::new();
 
 /// The ports of all services on one node. Cheap to clone; clones are the same front.
 #[derive(Clone, Debug)]
@@ -101,20 +97,10 @@ impl Front {
         let crowded: Arc<dyn Passage> = Arc::new(Crowded);
         let mut connections = JoinSet::new();
         loop {
-            let accepted = tokio::select! {
+            let (client, _) = tokio::select! {
                 accepted = listener.accept() => accepted,
                 Some(_) = connections.join_next() => continue,
                 () = shutdown.cancelled() => break,
-            };
-            let client = match accepted {
-                Ok((client, _)) => client,
-                Err(error) => {
-                    if NOT_ACCEPTED.is_due() {
-                        tracing::warn!(%error, "connections to a service cannot be accepted; trying again");
-                    }
-                    tokio::time::sleep(Limits::ACCEPT_PAUSE).await;
-                    continue;
-                }
             };
             let (passage, place) = match places.take(1) {
                 Some(place) => (Arc::clone(&passage), place),

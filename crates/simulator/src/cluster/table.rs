@@ -3,7 +3,7 @@
 use std::{
     collections::VecDeque,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -11,6 +11,7 @@ use std::{
 use onefold_table_core::{
     Batch, KeyRange, MemoryTable, Operation, Order, Scan, Table, TableError, View,
 };
+use parking_lot::Mutex;
 
 use crate::random::Random;
 
@@ -26,14 +27,10 @@ pub(super) struct CrashTable {
 }
 
 impl CrashTable {
-    fn undo(&self) -> MutexGuard<'_, VecDeque<Batch>> {
-        self.undo.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Power goes: gives how many batches were lost. As a bug on purpose, of each lost batch only
     /// what the host itself wrote.
     pub(super) fn crash(&self, random: &mut Random, is_partial: bool) -> usize {
-        let mut undo = self.undo();
+        let mut undo = self.undo.lock();
         let lost = random.within(0..=undo.len() as u64) as usize;
         for _ in 0..lost {
             let mut batch = undo.pop_back().expect("no more are lost than there are");
@@ -88,13 +85,13 @@ impl Table for CrashTable {
             }
         }
         self.pairs.write(batch)?;
-        self.undo().push_back(undo);
+        self.undo.lock().push_back(undo);
         Ok(())
     }
 
     fn sync(&self) -> Result<(), TableError> {
         if !self.skips_syncs.load(Ordering::Relaxed) {
-            self.undo().clear();
+            self.undo.lock().clear();
         }
         Ok(())
     }

@@ -4,11 +4,12 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     pin::Pin,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     task::{Context, Poll, Wake, Waker},
 };
 
 use onefold_types::NodeId;
+use parking_lot::Mutex;
 
 /// Numbers the lives of a node: what was begun in an earlier one has no effect in the next.
 pub(super) type Life = u32;
@@ -38,7 +39,7 @@ struct Woken(Mutex<VecDeque<u64>>);
 
 impl Woken {
     fn next(&self) -> Option<u64> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+        self.0.lock().pop_front()
     }
 }
 
@@ -49,7 +50,7 @@ struct Alarm {
 
 impl Wake for Alarm {
     fn wake(self: Arc<Self>) {
-        self.woken.0.lock().unwrap_or_else(PoisonError::into_inner).push_back(self.task);
+        self.woken.0.lock().push_back(self.task);
     }
 }
 
@@ -98,7 +99,7 @@ mod tests {
             let told = told.clone();
             let work = async move {
                 let _ = receiver.await;
-                told.lock().expect("nobody panics").push(number);
+                told.lock().push(number);
             };
             tasks.begin((NodeId(number), 1), Box::pin(work));
         }
@@ -108,6 +109,6 @@ mod tests {
             let _ = sender.send(());
         }
         while tasks.go_on() {}
-        assert_eq!(*told.lock().expect("nobody panics"), [3, 1]);
+        assert_eq!(*told.lock(), [3, 1]);
     }
 }

@@ -128,7 +128,7 @@ async fn status(path: PathBuf, format: Format) -> anyhow::Result<()> {
         users: contents.users,
         roles: contents.roles,
         bytes: file.bytes(),
-        sha256: file.sha256().iter().map(|byte| format!("{byte:02x}")).collect(),
+        sha256: onefold_files::etag::hexadecimal(&file.sha256()),
         has_digest: file.has_digest(),
     };
     if format == Format::Json {

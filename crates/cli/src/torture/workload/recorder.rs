@@ -1,11 +1,11 @@
 //! Where everything that clients see is written down.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use onefold_checker::history::{Nanos, Operation, Reading, Watch};
 use onefold_types::Revision;
+use parking_lot::Mutex;
 
 /// What one round of clients records.
 pub struct Recorder {
@@ -50,17 +50,17 @@ impl Recorder {
         if let Some((revision, _)) = operation.answered() {
             self.latest.fetch_max(revision.get(), Ordering::Relaxed);
         }
-        lock(&self.operations).push(operation);
+        self.operations.lock().push(operation);
     }
 
     /// Writes down what a watcher was told in its life.
     pub fn watch(&self, watch: Watch) {
-        lock(&self.watches).push(watch);
+        self.watches.lock().push(watch);
     }
 
     /// Writes down a stretch of history that was read back.
     pub fn reading(&self, reading: Reading) {
-        lock(&self.readings).push(reading);
+        self.readings.lock().push(reading);
     }
 
     /// The highest revision that any client saw.
@@ -82,14 +82,9 @@ impl Recorder {
     pub fn take(&self) -> (Vec<Operation>, Vec<Watch>, Vec<Reading>) {
         let take = (&self.operations, &self.watches, &self.readings);
         (
-            std::mem::take(&mut *lock(take.0)),
-            std::mem::take(&mut *lock(take.1)),
-            std::mem::take(&mut *lock(take.2)),
+            std::mem::take(&mut *take.0.lock()),
+            std::mem::take(&mut *take.1.lock()),
+            std::mem::take(&mut *take.2.lock()),
         )
     }
-}
-
-/// A panic of one client leaves whole records behind.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,9 +1,10 @@
 //! The users and roles as the store told them last.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 
 use onefold_kv_core::store::AuthState;
+use parking_lot::RwLock;
 
 /// The users and roles as the store told them last: at least as new as what readers see of a commit
 /// before it, and perhaps not as new as a view that was just taken.
@@ -18,15 +19,14 @@ impl Known {
     /// Takes what the store tells.
     pub(crate) fn set(&self, state: AuthState) {
         let is_enabled = state.is_enabled();
-        // Nothing under the lock panics.
-        *self.state.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(state);
+        *self.state.write() = Arc::new(state);
         self.is_enabled.store(is_enabled, Ordering::Release);
         self.changes.fetch_add(1, Ordering::Release);
     }
 
     /// The users and roles.
     pub(crate) fn state(&self) -> Arc<AuthState> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state.read().clone()
     }
 
     /// Whether authentication is on.

@@ -9,12 +9,12 @@
 //! for a while after it was shown last.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
+use parking_lot::Mutex;
 use sha2::Sha256;
 
 use crate::Proof;
@@ -87,8 +87,7 @@ pub(crate) struct Uses {
 impl Uses {
     /// Whether a token that is shown now is still alive. If so, it is for a while from now on.
     pub(super) fn is_alive(&self, token: &Token, now_seconds: u64) -> bool {
-        // Nothing under the lock panics half-way through a change.
-        let mut uses = self.last_seconds.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut uses = self.last_seconds.lock();
         let last = uses.get(&token.mac).copied().unwrap_or(0).max(token.issued_seconds);
         let is_alive = now_seconds <= last.saturating_add(TOKEN_SECONDS);
         if !is_alive {

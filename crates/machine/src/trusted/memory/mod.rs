@@ -13,8 +13,9 @@ use std::io;
 use std::ops::Range;
 use std::ptr::{NonNull, null_mut};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use rustix::mm::{MapFlags, MprotectFlags, ProtFlags, mmap_anonymous, mprotect, munmap};
 use wasmtime::{LinearMemory, Memory, MemoryCreator, MemoryType, Store};
 
@@ -67,7 +68,7 @@ impl Memories {
     /// The region of a memory that was made here; whoever instantiates a module takes it once.
     pub(crate) fn take<T>(&self, memory: Memory, store: &Store<T>) -> Option<Arc<Region>> {
         let base = memory.data_ptr(store).addr();
-        self.made.lock().unwrap_or_else(PoisonError::into_inner).remove(&base)?.upgrade()
+        self.made.lock().remove(&base)?.upgrade()
     }
 }
 
@@ -92,7 +93,7 @@ unsafe impl MemoryCreator for Memories {
         })?;
         region.grow_to(minimum).map_err(|it| it.to_string())?;
         let region = Arc::new(region);
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut made = self.made.lock();
         // Some are not asked for, since their program could not begin.
         made.retain(|_, region| region.strong_count() > 0);
         made.insert(region.base().addr(), Arc::downgrade(&region));

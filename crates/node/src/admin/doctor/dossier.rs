@@ -4,12 +4,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::doctor::{Dossier, GetDossier};
 use onefold_transport::{RemoteCode, RemoteError};
 use onefold_types::NodeId;
+use parking_lot::Mutex;
 
 use crate::admin::{metrics, reading};
 use crate::node::Node;
@@ -27,7 +28,7 @@ pub struct RecentLog;
 
 impl io::Write for RecentLog {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        keep(&mut RECENT.lock().unwrap_or_else(PoisonError::into_inner), bytes);
+        keep(&mut RECENT.lock(), bytes);
         Ok(bytes.len())
     }
 
@@ -54,7 +55,7 @@ pub(super) async fn fetch(node: &Arc<Node>, of: NodeId) -> Result<Dossier, Remot
     }
     let node = Arc::clone(node);
     let make = move || {
-        let log = Vec::from(RECENT.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        let log = Vec::from(RECENT.lock().clone());
         Dossier {
             settings: settings(&node),
             metrics: metrics::render(&reading(&node)) + &onefold_etcd::process_metrics(),

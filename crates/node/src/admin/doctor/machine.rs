@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use onefold_admin::doctor::{Disk, Machine, OpenFiles, Syncs};
+use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 
 use crate::node::Node;
@@ -28,7 +28,7 @@ struct Sample {
 
 impl DiskHistory {
     fn add(&self, sample: Sample) {
-        let mut samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut samples = self.0.lock();
         if samples.len() == SAMPLES_MAX {
             samples.pop_front();
         }
@@ -37,13 +37,13 @@ impl DiskHistory {
 
     /// The syncs of the last minutes, of all that there were.
     fn recent(&self, all: Syncs) -> Syncs {
-        let samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let samples = self.0.lock();
         samples.iter().nth_back(SYNC_SAMPLES).map_or(all, |earlier| all.since(earlier.syncs))
     }
 
     /// What was filled in the calmer half of the last hour: one large upload is no pace.
     fn filled(&self) -> Option<(u64, Duration)> {
-        let samples = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let samples = self.0.lock();
         let (last, middle) = (samples.get(SAMPLES_MAX - 1)?, &samples[SAMPLES_MAX / 2]);
         let between = |from: &Sample, to: &Sample| {
             (from.free_bytes.saturating_sub(to.free_bytes), to.at - from.at)

@@ -1,7 +1,7 @@
 //! What a replica's store tells its simulated node.
 
 use std::sync::{
-    Arc, Mutex, MutexGuard,
+    Arc,
     atomic::{AtomicU64, Ordering},
 };
 use std::time::Duration;
@@ -13,6 +13,7 @@ use onefold_kv_core::{
     watch::{self, Hub, SharedHub},
 };
 use onefold_types::Revision;
+use parking_lot::{Mutex, MutexGuard};
 
 /// All that a revision changed.
 pub(in super::super) type Change = (Revision, Vec<Event>);
@@ -45,7 +46,7 @@ impl Attendant {
 
     pub(super) fn heard(&self) -> MutexGuard<'_, Heard> {
         // Watches are dropped after a panic, too.
-        self.heard.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.heard.lock()
     }
 
     /// Looks at the book of leases, at the time that is shown.
