@@ -310,7 +310,11 @@ fn route(text: &str) -> anyhow::Result<(String, String)> {
 }
 
 fn split(address: &str) -> anyhow::Result<(&str, u16)> {
+    let is_host = |host: &str| {
+        !host.contains('/') && host != "[]" && host.starts_with('[') == host.ends_with(']')
+    };
     onefold_types::address::split(address)
+        .filter(|(host, _)| is_host(host))
         .with_context(|| format!("{address:?} is no address; write it as HOST:PORT"))
 }
 
@@ -355,7 +359,7 @@ mod tests {
     #[test]
     fn addresses_need_host_and_port() {
         assert!(matches!(split("h:1"), Ok(("h", 1))));
-        for address in ["h", ":1", "h:", "h:99999"] {
+        for address in ["http://h:1", "[]:1", "[::1:1", "h", ":1", "h:", "h:99999"] {
             assert!(split(address).is_err(), "{address}");
         }
     }
