@@ -96,7 +96,12 @@ impl World {
         let Some(record) = self.record(chunk) else { return true };
         let others = self.sound(chunk, &record).into_iter().filter(|other| *other != node);
         let others = others.filter(|other| self.node(*other).disk.files.contains_key(&chunk));
-        record.references == 0 && record.state == ChunkState::Sealed || others.count() > 0
+        // A slow writer may still make a file of a chunk that none refers to.
+        let mut running = self.nodes.iter().filter_map(|node| node.running.as_ref());
+        let is_garbage = record.references == 0
+            && record.state == ChunkState::Sealed
+            && !running.any(|running| running.held.chunks().contains(&chunk));
+        is_garbage || others.count() > 0
     }
 
     /// A primary acknowledges an append.
