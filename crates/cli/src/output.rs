@@ -44,21 +44,19 @@ impl FromStr for Output {
 
 /// Reads a number of bytes: `1000`, or in units of 1,024 `64K`, `10M`, `5GiB`, `2T`.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
-    const WHOLE: &str = "write a whole number of bytes without a sign, such as 500M";
     let digits = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
+    if number.is_empty() || unit.starts_with(['.', ',']) {
+        return Err("write a whole number of bytes without a sign, such as 500M".to_owned());
+    }
     let shift = match unit.trim_start().trim_end_matches("iB").trim_end_matches('B') {
         "" => 0,
         "K" | "k" => 10,
         "M" => 20,
         "G" => 30,
         "T" => 40,
-        _ if unit.starts_with(['.', ',', '-']) => return Err(WHOLE.to_owned()),
         _ => return Err(format!("{unit:?} is no unit; write K, M, G or T")),
     };
-    if number.is_empty() {
-        return Err(WHOLE.to_owned());
-    }
     let bytes = number.parse::<u64>().ok().and_then(|number| number.checked_mul(1 << shift));
     bytes.ok_or_else(|| format!("{text} is too large"))
 }
