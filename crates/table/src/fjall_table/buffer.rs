@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
+use std::hint::black_box;
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
@@ -28,6 +29,10 @@ const PIECE_BYTES: usize = 64 << 10;
 /// Keys that are sorted or merged before a writer that waits has its turn.
 const STEP_KEYS: usize = 1024;
 
+/// Keys whose memory a long scan asks for at once, and the bytes that the processor fetches together.
+const FETCHED_KEYS: usize = 32;
+const CACHE_LINE_BYTES: usize = 64;
+
 /// A key and its new value, or that it is deleted.
 pub(super) type Change = (Bytes, Option<Bytes>);
 
@@ -39,11 +44,11 @@ pub(super) struct Buffer {
 
 #[derive(Default)]
 struct Writes {
-    /// For each key, by where it stands in `keys`, the number of its newest write.
-    newest: IndexMap<Range<u32>, u32, ()>,
+    /// For each key, by where it stands in `keys`, its newest write.
+    newest: IndexMap<Range<u32>, Write, ()>,
     hasher: RandomState,
     keys: Vec<u8>,
-    all: Vec<Write>,
+    superseded: Vec<Write>,
     pieces: Vec<Vec<u8>>,
     large: Vec<Bytes>,
     /// The keys, by the prefix under which they were first written: a scan of one group sorts no other's.
@@ -51,12 +56,15 @@ struct Writes {
     bytes: usize,
 }
 
+#[derive(Clone, Copy)]
 struct Write {
+    number: u32,
     value: Value,
-    /// The write of the same key before this one.
+    /// Where among the superseded ones the write of the same key before this one is.
     older: Option<u32>,
 }
 
+#[derive(Clone, Copy)]
 enum Value {
     Deleted,
     Small { piece: u32, start: u16, length: u16 },
@@ -84,6 +92,10 @@ fn within<'a>(keys: &'a [u8], key: &Range<u32>) -> &'a [u8] {
 }
 
 impl Writes {
+    fn count(&self) -> usize {
+        self.newest.len() + self.superseded.len()
+    }
+
     /// Answers the place of the key if it is a new one.
     fn add(&mut self, prefix: &[u8], operation: Operation) -> Option<u32> {
         let start = self.keys.len();
@@ -93,21 +105,22 @@ impl Writes {
             Operation::Put { value, .. } => self.keep(value),
             Operation::Delete { .. } => Value::Deleted,
         };
-        let (key, number, place) = (&self.keys[start..], narrow(self.all.len()), self.newest.len());
+        let mut write = Write { number: narrow(self.count()), value, older: None };
+        let (key, place) = (&self.keys[start..], narrow(self.newest.len()));
         let hash = self.hasher.hash_one(key);
         let entry = self.newest.raw_entry_mut_v1();
-        let older = match entry.from_hash(hash, |other| within(&self.keys, other) == key) {
+        match entry.from_hash(hash, |other| within(&self.keys, other) == key) {
             RawEntryMut::Occupied(mut entry) => {
                 self.keys.truncate(start);
-                Some(entry.insert(number))
-            }
-            RawEntryMut::Vacant(entry) => {
-                entry.insert_hashed_nocheck(hash, narrow(start)..narrow(self.keys.len()), number);
+                write.older = Some(narrow(self.superseded.len()));
+                self.superseded.push(entry.insert(write));
                 None
             }
-        };
-        self.all.push(Write { value, older });
-        older.is_none().then(|| narrow(place))
+            RawEntryMut::Vacant(entry) => {
+                entry.insert_hashed_nocheck(hash, narrow(start)..narrow(self.keys.len()), write);
+                Some(place)
+            }
+        }
     }
 
     fn keep(&mut self, value: Bytes) -> Value {
@@ -129,18 +142,35 @@ impl Writes {
     }
 
     /// What the first `count` writes left of the key whose newest write this is.
-    fn value(&self, mut number: u32, count: usize) -> Option<Option<Bytes>> {
-        while number as usize >= count {
-            number = self.all[number as usize].older?;
+    fn value<'a>(&'a self, mut write: &'a Write, count: usize) -> Option<Option<Bytes>> {
+        while write.number as usize >= count {
+            write = &self.superseded[write.older? as usize];
         }
-        Some(match self.all[number as usize].value {
+        Some(match write.value {
             Value::Deleted => None,
             Value::Large(at) => Some(self.large[at as usize].clone()),
-            Value::Small { piece, start, length } => {
-                let value = &self.pieces[piece as usize][start.into()..][..length.into()];
-                Some(Bytes::copy_from_slice(value))
-            }
+            small @ Value::Small { .. } => Some(Bytes::copy_from_slice(self.small(small))),
         })
+    }
+
+    /// The bytes of a value that lies in a piece.
+    fn small(&self, value: Value) -> &[u8] {
+        let Value::Small { piece, start, length } = value else { return &[] };
+        &self.pieces[piece as usize][start.into()..][..length.into()]
+    }
+
+    /// Brings keys and their values into the processor's caches. Keys in order lie all over the memory; reads that
+    /// follow each other closely wait for it together.
+    fn fetch(&self, places: &[u32]) {
+        let entries = || places.iter().filter_map(|&place| self.newest.get_index(place as usize));
+        black_box(entries().fold(0, |sum, (key, _)| sum ^ key.start));
+        for (key, write) in entries() {
+            let value = self.small(write.value);
+            black_box(within(&self.keys, key).last().copied());
+            for byte in value.iter().step_by(CACHE_LINE_BYTES).chain(value.last()) {
+                black_box(*byte);
+            }
+        }
     }
 
     /// Places of a section in order. Most are told apart by the first bytes of their keys, without a look at those.
@@ -175,6 +205,14 @@ impl Writes {
 }
 
 impl Buffer {
+    /// An empty buffer with room for as many keys as this one has, so that it need not grow.
+    pub(super) fn successor(&self) -> Self {
+        let writes = self.writes.read();
+        let newest = IndexMap::with_capacity_and_hasher(writes.newest.len(), ());
+        let keys = Vec::with_capacity(writes.keys.len());
+        Self { writes: RwLock::new(Writes { newest, keys, ..Writes::default() }) }
+    }
+
     /// Takes a batch, which readers see whole or not at all.
     pub(super) fn write(&self, batch: Batch) {
         let mut writes = self.writes.write();
@@ -190,7 +228,7 @@ impl Buffer {
 
     /// How many writes there are.
     pub(super) fn count(&self) -> usize {
-        self.writes.read().all.len()
+        self.writes.read().count()
     }
 
     /// About how much memory they take.
@@ -203,7 +241,7 @@ impl Buffer {
         let writes = self.writes.read();
         let is_it = |other: &Range<u32>| within(&writes.keys, other) == key;
         let found = writes.newest.raw_entry_v1().from_hash(writes.hasher.hash_one(key), is_it);
-        writes.value(*found?.1, count)
+        writes.value(found?.1, count)
     }
 
     /// Puts all keys in order at once, which is cheaper than the steps of a scan. For a buffer that nobody
@@ -246,7 +284,7 @@ impl Buffer {
                 line_up(&mut left, order, &writes, run.clone(), writes.part(run, range));
             }
         }
-        (!left.is_empty()).then(|| Changes { buffer: self.clone(), left, order, count })
+        (!left.is_empty()).then(|| Changes { buffer: self.clone(), left, order, count, passed: 0 })
     }
 }
 
@@ -288,6 +326,8 @@ pub(super) struct Changes {
     left: Vec<(u32, Run, Range<usize>)>,
     order: Order,
     count: usize,
+    /// Keys so far.
+    passed: usize,
 }
 
 /// Puts a part of a run among the others, by its first key.
@@ -313,8 +353,16 @@ impl Iterator for Changes {
         loop {
             let (place, run, part) = self.left.pop()?;
             let writes = self.buffer.writes.read();
+            self.passed += 1;
+            if self.passed > FETCHED_KEYS && part.len().is_multiple_of(FETCHED_KEYS) {
+                let mut ahead = run[part.clone()].chunks(FETCHED_KEYS);
+                let is_ascending = self.order == Order::Ascending;
+                writes.fetch(
+                    if is_ascending { ahead.next() } else { ahead.next_back() }.unwrap_or(&[]),
+                );
+            }
             line_up(&mut self.left, self.order, &writes, run, part);
-            if let Some(value) = writes.value(writes.newest[place as usize], self.count) {
+            if let Some(value) = writes.value(&writes.newest[place as usize], self.count) {
                 return Some((Bytes::copy_from_slice(writes.key(place)), value));
             }
         }

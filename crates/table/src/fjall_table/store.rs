@@ -94,7 +94,8 @@ impl Store {
     fn freeze(&self, above: Option<Buffer>) {
         self.change(|layers| {
             if layers.active.count() > 0 {
-                layers.frozen.push(std::mem::take(&mut layers.active));
+                let next = Arc::new(layers.active.successor());
+                layers.frozen.push(std::mem::replace(&mut layers.active, next));
             }
             layers.frozen.extend(above.map(Arc::new));
         });
