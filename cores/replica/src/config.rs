@@ -201,7 +201,9 @@ impl Default for Limits {
             inflight_bytes_max: 8 << 20,
             groups_max: 2048,
             apply_threads: 8,
-            apply_round_bytes_max: 4 << 20,
+            // The next round finds the memory of this one in the processor's caches, and whoever is answered has
+            // the next command logged meanwhile.
+            apply_round_bytes_max: 32 << 10,
             compact_after_bytes: 32 << 20,
             compact_after_entries: 50_000,
             keep_bytes: 16 << 20,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, mpsc};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use onefold_raft::{Membership, RoleChange};
@@ -11,7 +11,7 @@ use onefold_table::SpaceView;
 use onefold_types::{GroupId, LogIndex, NodeId, Timestamp};
 use tokio::sync::watch;
 
-use crate::apply::Work;
+use crate::apply::{Queue, Work};
 use crate::forward::{proposals, reads};
 use crate::pause::Pauses;
 use crate::replicated_time::ReplicatedTime;
@@ -33,7 +33,7 @@ pub(crate) struct GroupCell {
     /// The last entry that was held back to be applied with later ones.
     gathered: AtomicU64,
     /// To the thread that applies its entries.
-    applier: OnceLock<mpsc::Sender<Work>>,
+    applier: OnceLock<Arc<Queue>>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) published: Arc<Published>,
     role: AtomicU8,
@@ -87,15 +87,14 @@ impl GroupCell {
     }
 
     /// A thread applies its entries from now on.
-    pub(crate) fn set_applier(&self, work: mpsc::Sender<Work>) {
-        self.applier.set(work).expect("a group stays on its thread");
+    pub(crate) fn set_applier(&self, work: Arc<Queue>) {
+        assert!(self.applier.set(work).is_ok(), "a group stays on its thread");
     }
 
     /// Hands work to the thread that applies its entries, once there is one.
     pub(crate) fn tell_applier(&self, work: Work) {
-        if let Some(applier) = self.applier.get() {
-            // A thread that is gone has reported why.
-            let _ = applier.send(work);
+        if let Some(last) = self.applier.get().and_then(|applier| applier.push(work)) {
+            self.gathered_up_to(last);
         }
     }
 
@@ -120,8 +119,12 @@ impl GroupCell {
         LogIndex(self.gathered.load(Ordering::Acquire))
     }
 
-    pub(crate) fn set_gathered(&self, last: LogIndex) {
-        self.gathered.store(last.get(), Ordering::Release);
+    pub(crate) fn gathered_up_to(&self, last: LogIndex) {
+        self.gathered.fetch_max(last.get(), Ordering::AcqRel);
+    }
+
+    pub(crate) fn forget_gathered(&self) {
+        self.gathered.store(0, Ordering::Release);
     }
 
     /// What the state machine sees of the state, as it is now.

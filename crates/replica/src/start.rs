@@ -1,7 +1,7 @@
 //! From a log and a table to running threads.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,7 +14,7 @@ use onefold_transport::Peers;
 use onefold_types::GroupId;
 use tokio::sync::watch;
 
-use crate::apply::{self, Appliers};
+use crate::apply::{self, Appliers, Taker};
 use crate::cell::GroupCell;
 use crate::chores::{self, Chores};
 use crate::driver::{self, Wiring};
@@ -180,11 +180,9 @@ fn start_threads(
     groups: Vec<Restored>,
 ) -> Result<Vec<JoinHandle<()>>, HostError> {
     let count = shared.config.limits.apply_threads;
-    // Bounded by what the cores hand out: each at most `applying_bytes_max`.
-    let (appliers, works): (Vec<_>, Vec<_>) = (0..count).map(|_| mpsc::channel()).unzip();
     let mut threads = Vec::new();
-    let appliers = Appliers(appliers);
-    for (number, work) in works.into_iter().enumerate() {
+    let appliers = Appliers((0..count).map(|_| Arc::default()).collect());
+    for (number, work) in appliers.0.iter().cloned().map(Taker).enumerate() {
         let host = shared.clone();
         let run = move || apply::run(&host, &work);
         threads.push(spawn(shared, format!("apply-{number}"), run)?);

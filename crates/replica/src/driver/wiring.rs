@@ -75,8 +75,7 @@ impl Wiring {
         let Some(applier) = self.pinned.remove(&group) else { return };
         self.writes.push(Write::RemoveGroup { group });
         self.hand_out();
-        // An apply thread that is gone has reported why.
-        let _ = self.appliers.0[applier].send(Work::Abandon { group });
+        self.appliers.0[applier].push(Work::Abandon { group });
     }
 
     /// Whether a round would not wait for the log.

@@ -9,15 +9,17 @@
 //! same few records anew. A leader applies at once, since somebody waits for the answers; followers
 //! have time to gather, until somebody wants to read.
 
+mod queue;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use onefold_raft::{Entry, SnapshotMark};
 use onefold_replica_core::consensus::{self, Report};
-use onefold_types::{GroupId, LogIndex};
+use onefold_types::GroupId;
 
+pub(crate) use self::queue::{Queue, Taker};
 use crate::cell::GroupCell;
 use crate::inbox::Proposer;
 use crate::shared::{Shared, lock};
@@ -34,10 +36,7 @@ const READERS_EXPECTED: Duration = Duration::from_millis(100);
 const GATHERED_MAX: usize = 512;
 const GATHERED_BYTES_MAX: usize = 1 << 20;
 
-/// Fewer entries are not divided to answer some of them earlier.
-const ANSWERED_MIN: usize = 32;
-
-/// The part of what may be applied at once below which consensus hears of progress with its next round.
+/// The part of what may be applied at once for whose progress consensus is woken; of less it hears with its next round.
 const APPLYING_DIVISOR: usize = 32;
 
 /// One group's state on its apply thread, and those who see it from others.
@@ -46,11 +45,13 @@ pub(crate) struct Replica {
     state: GroupState,
     /// When somebody wanted to read last.
     hurried: Option<Instant>,
+    /// Bytes of entries that were applied since consensus was woken for that.
+    mentioned_bytes: usize,
 }
 
 impl Replica {
     pub(crate) fn new(cell: Arc<GroupCell>, state: GroupState) -> Self {
-        Self { cell, state, hurried: None }
+        Self { cell, state, hurried: None, mentioned_bytes: 0 }
     }
 }
 
@@ -75,13 +76,12 @@ pub(crate) enum Work {
 }
 
 /// The consensus thread's ways to the apply threads, which end when it does.
-pub(crate) struct Appliers(pub(crate) Vec<Sender<Work>>);
+pub(crate) struct Appliers(pub(crate) Vec<Arc<Queue>>);
 
 impl Drop for Appliers {
     fn drop(&mut self) {
         for applier in &self.0 {
-            // One that is gone has reported why.
-            let _ = applier.send(Work::End);
+            applier.push(Work::End);
         }
     }
 }
@@ -116,30 +116,8 @@ impl Backlog {
             self.gathers_until = Some(Instant::now() + GATHERING);
         }
         if let Some(last) = self.entries.back().filter(|_| self.gathers_until.is_some()) {
-            replica.cell.set_gathered(last.index);
+            replica.cell.gathered_up_to(last.index);
         }
-    }
-
-    /// Where many wait, takes out what is to be applied after the first half: whoever is answered then
-    /// has the next command logged while the rest is applied.
-    fn split_off_later(&mut self) -> VecDeque<Entry> {
-        let count = self.entries.len();
-        let first = if self.waiters.is_empty() { count } else { (count / 2).max(ANSWERED_MIN) };
-        self.entries.split_off(first.min(count))
-    }
-}
-
-/// Waits for work until something gathered is due. Answers `None` when it is.
-fn next(work: &Receiver<Work>, backlogs: &BTreeMap<GroupId, Backlog>) -> Option<Work> {
-    let Some(first) = backlogs.values().map(|backlog| backlog.gathers_until).min() else {
-        // The consensus thread does not end without a word.
-        return Some(work.recv().unwrap_or(Work::End));
-    };
-    let left = first.map_or(Duration::ZERO, |due| due.saturating_duration_since(Instant::now()));
-    match work.recv_timeout(left) {
-        Ok(item) => Some(item),
-        Err(RecvTimeoutError::Timeout) => None,
-        Err(RecvTimeoutError::Disconnected) => Some(Work::End),
     }
 }
 
@@ -147,13 +125,15 @@ fn next(work: &Receiver<Work>, backlogs: &BTreeMap<GroupId, Backlog>) -> Option<
 ///
 /// # Errors
 /// What stops the host.
-pub(crate) fn run(shared: &Arc<Shared>, work: &Receiver<Work>) -> Result<(), HostError> {
+pub(crate) fn run(shared: &Arc<Shared>, work: &Taker) -> Result<(), HostError> {
     let mut replicas: BTreeMap<GroupId, Replica> = BTreeMap::new();
     let mut backlogs: BTreeMap<GroupId, Backlog> = BTreeMap::new();
     let mut has_ended = false;
     while !has_ended || !backlogs.is_empty() {
-        let first = if has_ended { None } else { next(work, &backlogs) };
-        for item in first.into_iter().chain(work.try_iter()) {
+        let now = Instant::now();
+        let due = backlogs.iter().map(|(&group, it)| (group, it.gathers_until.unwrap_or(now)));
+        // The consensus thread does not end without a word, after which nothing is gathered.
+        for item in work.take(due) {
             match item {
                 Work::Apply { group, entries, waiters } => {
                     let replica = hosted(&mut replicas, group);
@@ -217,9 +197,7 @@ fn hosted(replicas: &mut BTreeMap<GroupId, Replica>, group: GroupId) -> &mut Rep
 
 fn round(shared: &Shared, replica: &mut Replica, backlog: &mut Backlog) -> Result<(), HostError> {
     let bytes_max = shared.config.limits.apply_round_bytes_max;
-    let later = backlog.split_off_later();
     let mut applied = replica.state.apply(&mut backlog.entries, bytes_max)?;
-    backlog.entries.extend(later);
     // Readers and watchers may see it before its proposers have their answers.
     replica.cell.applied.send_replace(applied.index);
     replica.cell.applied_time(replica.state.time());
@@ -236,9 +214,11 @@ fn round(shared: &Shared, replica: &mut Replica, backlog: &mut Backlog) -> Resul
     let last = Checkpoint { index, hash };
     let report = Report::Applied { group, bytes, last, checkpoints };
     // Entries are held back only while many bytes are being applied.
-    if backlog.bytes < shared.config.limits.applying_bytes_max / APPLYING_DIVISOR {
+    replica.mentioned_bytes += bytes;
+    if replica.mentioned_bytes < shared.config.limits.applying_bytes_max / APPLYING_DIVISOR {
         shared.inbox.mention(report);
     } else {
+        replica.mentioned_bytes = 0;
         shared.inbox.report(report);
     }
     Ok(())
@@ -256,7 +236,7 @@ fn discard(shared: &Shared, replica: &mut Replica) -> Result<(), HostError> {
     let group = replica.cell.id;
     let _root = lock(&replica.cell.root);
     let wrong = replica.state.discard()?;
-    replica.cell.set_gathered(LogIndex::ZERO);
+    replica.cell.forget_gathered();
     replica.cell.applied.send_replace(replica.state.applied());
     shared.chores.wipe(group, wrong);
     Ok(())
