@@ -19,8 +19,11 @@ const SUFFIX_NEW: &str = ".log.new";
 /// Digits of a segment's number in its file's name, so that names sort as numbers do.
 const NUMBER_DIGITS: usize = 20;
 
-/// Bytes that are made zero at a time.
-const ZERO_BYTES: usize = 1 << 20;
+/// Bytes that are looked through at a time.
+const LOOK_BYTES: usize = 1 << 20;
+
+/// A block of the usual file systems.
+pub(crate) const BLOCK_BYTES: u64 = 4 << 10;
 
 /// What a file in a log's folder is, by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +72,7 @@ pub(crate) fn is_empty(path: &Path) -> Result<bool, LogError> {
     let look = || -> io::Result<bool> {
         let mut file = File::open(path)?;
         file.seek(SeekFrom::Start(SEGMENT_HEADER_BYTES as u64))?;
-        let mut piece = vec![0; ZERO_BYTES];
+        let mut piece = vec![0; LOOK_BYTES];
         loop {
             let count = file.read(&mut piece)?;
             if count == 0 {
@@ -145,14 +148,13 @@ pub(crate) fn open_to_append(tail: &Tail) -> Result<File, LogError> {
     open().map_err(LogError::io(&tail.path))
 }
 
-fn write_zeros(file: &File, range: Range<u64>) -> io::Result<()> {
-    let zeros = vec![0; ZERO_BYTES];
+/// Block by block: the system would cache a longer write in larger pieces, each of which a sync looks through.
+pub(crate) fn write_zeros(file: &File, range: Range<u64>) -> io::Result<()> {
     let mut offset = range.start;
     while offset < range.end {
-        let bytes = (range.end - offset).min(ZERO_BYTES as u64);
-        let piece = usize::try_from(bytes).expect("a piece is at most ZERO_BYTES long");
-        file.write_all_at(&zeros[..piece], offset)?;
-        offset += bytes;
+        let end = (offset + 1).next_multiple_of(BLOCK_BYTES).min(range.end);
+        file.write_all_at(&[0; BLOCK_BYTES as usize][..(end - offset) as usize], offset)?;
+        offset = end;
     }
     Ok(())
 }

@@ -19,12 +19,15 @@ use crate::log::{Done, LogOptions};
 use crate::manifest::Manifest;
 use crate::queue::{Pending, Queue};
 use crate::recovery::Found;
-use crate::segment;
+use crate::segment::{self, BLOCK_BYTES};
 use crate::status::{Counters, count};
 use crate::{LogError, Write};
 
 /// Memory that the write buffer keeps between writes.
 const BUFFER_BYTES: usize = 1 << 20;
+
+/// Zeros that are written ahead of small appends.
+const ZEROED_BYTES: u64 = 128 << 10;
 
 /// Each segment keeps room for a batch without records at its end.
 const CONFIRMATION_BYTES: u64 = BATCH_HEADER_BYTES as u64;
@@ -42,6 +45,8 @@ struct Active {
     file_bytes: u64,
     /// Where the buffer will be written.
     offset: u64,
+    /// Up to where zeros were written ahead.
+    zeroed: u64,
 }
 
 /// Everything that belongs to the log's thread.
@@ -87,6 +92,7 @@ impl Writer {
                 path: tail.path,
                 file_bytes: tail.file_bytes,
                 offset: tail.torn.start,
+                zeroed: 0,
             }),
             None => None,
         };
@@ -220,8 +226,8 @@ impl Writer {
             }
         })?;
         self.segment_bytes.insert(number, file_bytes);
-        self.active =
-            Some(Active { number, path, file, file_bytes, offset: SEGMENT_HEADER_BYTES as u64 });
+        let offset = SEGMENT_HEADER_BYTES as u64;
+        self.active = Some(Active { number, path, file, file_bytes, offset, zeroed: 0 });
         self.is_confirmed = true;
         self.has_garbage = true;
         self.count_segments();
@@ -246,7 +252,8 @@ impl Writer {
     pub(crate) fn flush(&mut self) -> Result<(), LogError> {
         if !self.buffer.bytes().is_empty() {
             self.counters.note_writing(true);
-            let written = self.write_buffer().and_then(|()| self.sync());
+            let written = self.zero_ahead().and_then(|()| self.write_buffer());
+            let written = written.and_then(|()| self.sync());
             self.counters.note_writing(false);
             written?;
             self.durable_batch = self.last_batch;
@@ -272,6 +279,19 @@ impl Writer {
     /// Makes durable that the last appends were durable.
     fn sync_confirmation(&mut self) -> Result<(), LogError> {
         if self.is_sync_due { self.sync() } else { Ok(()) }
+    }
+
+    /// The first sync of each block that was only laid out also writes the file system's own records. Before small
+    /// appends, one sync does that for many blocks. Large ones would gain little, and write everything twice.
+    fn zero_ahead(&mut self) -> Result<(), LogError> {
+        let active = self.active.as_mut().expect("the buffer belongs to a segment");
+        let bytes = self.buffer.bytes().len() as u64;
+        let end = active.offset + bytes;
+        if bytes > BLOCK_BYTES || end + CONFIRMATION_BYTES <= active.zeroed {
+            return Ok(());
+        }
+        active.zeroed = (end + ZEROED_BYTES).next_multiple_of(BLOCK_BYTES).min(active.file_bytes);
+        segment::write_zeros(&active.file, end..active.zeroed).map_err(LogError::io(&active.path))
     }
 
     fn write_buffer(&mut self) -> Result<(), LogError> {
