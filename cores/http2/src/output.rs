@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use crate::frame::{StreamId, kind};
 
 /// Payloads from this length on are not copied: the socket gathers them.
-const SHARED_BYTES_MIN: usize = 8 << 10;
+const SHARED_BYTES_MIN: usize = 2 << 10;
 
 /// Frames, in pieces of memory.
 #[derive(Default)]

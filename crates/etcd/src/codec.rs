@@ -1,15 +1,20 @@
-//! Protobuf for tonic.
+//! Protobuf for tonic, and what gRPC puts around messages.
 //!
 //! prost writes a number byte by byte, and tonic's buffer takes each with a call of `memcpy`. So small messages,
 //! which are mostly numbers, are put together on the stack first.
 
 use std::marker::PhantomData;
 
-use bytes::BufMut;
+use axum::http::HeaderMap;
+use bytes::{BufMut, Bytes};
+use http_body::Frame;
 use prost::Message;
 use tonic::Status;
 use tonic::codec::{self, BufferSettings, EncodeBuf};
 use tonic_prost::ProstDecoder;
+
+/// Before a message: whether it is compressed, and its length.
+pub(crate) const PREFIX_BYTES: usize = 5;
 
 /// Most bytes of a small message.
 const SMALL_BYTES_MAX: usize = 1 << 10;
@@ -50,31 +55,27 @@ impl<T: Message> codec::Encoder for Encoder<T> {
     }
 }
 
-/// Sends messages that are encoded already, and decodes `U`.
-#[derive(Default)]
-pub(crate) struct Verbatim<U>(PhantomData<U>);
-
-impl<U: Message + Default + 'static> codec::Codec for Verbatim<U> {
-    type Encode = Vec<u8>;
-    type Decode = U;
-    type Encoder = Self;
-    type Decoder = ProstDecoder<U>;
-
-    fn encoder(&mut self) -> Self {
-        Self(PhantomData)
-    }
-
-    fn decoder(&mut self) -> ProstDecoder<U> {
-        ProstDecoder::new(BufferSettings::default())
-    }
+/// Adds what stands before a message of so many bytes.
+pub(crate) fn add_prefix(length: u32, out: &mut Vec<u8>) {
+    out.push(0);
+    out.put_u32(length);
 }
 
-impl<U> codec::Encoder for Verbatim<U> {
-    type Item = Vec<u8>;
-    type Error = Status;
+/// Begins a message whose length is not known yet. Answers where, for [`end_message`].
+pub(crate) fn begin_message(out: &mut Vec<u8>) -> usize {
+    add_prefix(0, out);
+    out.len()
+}
 
-    fn encode(&mut self, message: Vec<u8>, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        out.put_slice(&message);
-        Ok(())
-    }
+/// Ends a message with what was added since it began.
+pub(crate) fn end_message(start: usize, out: &mut [u8]) {
+    let length = u32::try_from(out.len() - start).expect("messages are bounded far below 4 GiB");
+    out[start - size_of::<u32>()..start].copy_from_slice(&length.to_be_bytes());
+}
+
+/// What ends the answer to a call.
+pub(crate) fn trailers(status: &Status) -> Frame<Bytes> {
+    let mut fields = HeaderMap::new();
+    status.add_header(&mut fields).expect("tonic escapes what a field cannot hold");
+    Frame::trailers(fields)
 }

@@ -1,20 +1,19 @@
 //! gRPC messages as they stand in the body of a call.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::BodyExt;
 use tonic::Status;
 use tonic::body::Body;
 
-/// Bytes in front of each message: whether it is compressed, and its length.
-const HEADER_BYTES: usize = 5;
+use crate::codec::{PREFIX_BYTES, begin_message, end_message};
 
-/// A message behind its header.
+/// A message behind its prefix.
 pub(crate) fn frame(message: &[u8]) -> Bytes {
-    let mut frame = BytesMut::with_capacity(HEADER_BYTES + message.len());
-    frame.put_u8(0);
-    frame.put_u32(u32::try_from(message.len()).expect("messages are bounded far below 4 GiB"));
-    frame.put_slice(message);
-    frame.freeze()
+    let mut frame = Vec::with_capacity(PREFIX_BYTES + message.len());
+    let start = begin_message(&mut frame);
+    frame.extend_from_slice(message);
+    end_message(start, &mut frame);
+    frame.into()
 }
 
 /// The messages of an answer, one after the other.
@@ -65,12 +64,12 @@ impl Messages {
     }
 
     fn take(&mut self) -> Option<Bytes> {
-        let header = self.read.get(1..HEADER_BYTES)?;
+        let header = self.read.get(1..PREFIX_BYTES)?;
         let length = u32::from_be_bytes(header.try_into().ok()?) as usize;
-        if self.read.len() < HEADER_BYTES + length {
+        if self.read.len() < PREFIX_BYTES + length {
             return None;
         }
-        self.read.advance(HEADER_BYTES);
+        self.read.advance(PREFIX_BYTES);
         Some(self.read.split_to(length).freeze())
     }
 }

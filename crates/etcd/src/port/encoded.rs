@@ -6,8 +6,7 @@
 use std::convert::Infallible;
 use std::{iter, mem};
 
-use axum::http::{HeaderMap, HeaderValue};
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use futures::stream;
 use http_body::Frame;
 use http_body_util::StreamBody;
@@ -16,11 +15,9 @@ use prost::Message;
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::codec::{PREFIX_BYTES, add_prefix, trailers};
 use crate::errors::status;
 use crate::proto::etcdserverpb::{DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse};
-
-/// Before a message: whether it is compressed, and its length.
-pub(super) const PREFIX_BYTES: usize = 5;
 
 /// Bytes of records beyond which a part takes no further one.
 const PART_BYTES: usize = 64 << 10;
@@ -69,17 +66,15 @@ impl Encoded {
         let prefix = u32::try_from(length).map_err(|_| status(KvError::AnswerTooLarge))?;
         let rest = (length > 2 * PART_BYTES).then(|| answer.split_off().map(body)).flatten();
         let mut first = Vec::with_capacity(PREFIX_BYTES + if rest.is_some() { 0 } else { length });
-        first.put_u8(0);
-        first.put_u32(prefix);
+        add_prefix(prefix, &mut first);
         answer.encode(&mut first).expect("a vector has room");
         Ok(Self { first: first.into(), rest })
     }
 }
 
 fn body(parts: impl Iterator<Item = impl Message> + Send + 'static) -> Body {
-    let trailers = HeaderMap::from_iter([(Status::GRPC_STATUS, HeaderValue::from_static("0"))]);
     let parts = parts.map(|part| Frame::data(Bytes::from(part.encode_to_vec())));
-    let frames = parts.chain([Frame::trailers(trailers)]).map(Ok::<_, Infallible>);
+    let frames = parts.chain([trailers(&Status::ok(""))]).map(Ok::<_, Infallible>);
     Body::new(StreamBody::new(stream::iter(frames)))
 }
 

@@ -14,8 +14,9 @@ use prost::Message;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Request, Status};
 
-use super::encoded::{Answer, Encoded, PREFIX_BYTES};
+use super::encoded::{Answer, Encoded};
 use super::{Visit, call};
+use crate::codec::PREFIX_BYTES;
 use crate::errors::request_too_large;
 use crate::gateway::{Gateway, Reply};
 use crate::metrics::Call;

@@ -1,21 +1,22 @@
-//! The answers of a stream that are made and not taken yet, as protobuf.
+//! The answers of a stream that are made and not taken yet, as gRPC sends them.
 //!
 //! An event may be for thousands of watches. So it is encoded from where it lies: a copy for each of them would
 //! have all threads of the node count references in the same place.
 
-use std::collections::VecDeque;
-
+use bytes::Bytes;
 use onefold_kv::limits::REQUEST_BYTES_MAX;
 use onefold_kv::{EventKind, EventRef, Header, KeyValue};
 use prost::Message;
 use prost::length_delimiter_len;
 
+use crate::codec::{begin_message, end_message};
 use crate::convert::number;
 use crate::gateway::Gateway;
 use crate::proto::etcdserverpb::{ResponseHeader, WatchResponse};
 
-/// Room with which an answer of events begins.
-const ANSWER_BYTES_EXPECTED: usize = 512;
+/// Room with which answers of events begin, and their bytes beyond which no further ones are made.
+const WAITING_BYTES_EXPECTED: usize = 4 << 10;
+const WAITING_BYTES_FULL: usize = 32 << 10;
 
 /// Most bytes of events in a fragment; an event that is larger travels alone.
 const FRAGMENT_BYTES_MAX: usize = REQUEST_BYTES_MAX;
@@ -28,7 +29,7 @@ pub(super) struct Answers {
     member: ResponseHeader,
     /// The header of the last events, and its field.
     encoded: (Header, Vec<u8>),
-    waiting: VecDeque<Vec<u8>>,
+    waiting: Vec<u8>,
 }
 
 impl Answers {
@@ -38,13 +39,18 @@ impl Answers {
             latest,
             member: gateway.header(latest).unwrap_or_default(),
             encoded: Default::default(),
-            waiting: VecDeque::new(),
+            waiting: Vec::new(),
         }
     }
 
-    /// The oldest.
-    pub(super) fn take(&mut self) -> Option<Vec<u8>> {
-        self.waiting.pop_front()
+    /// Whether they are enough for one part of the body.
+    pub(super) fn is_full(&self) -> bool {
+        self.waiting.len() >= WAITING_BYTES_FULL
+    }
+
+    /// All of them, with their memory: a stream that rests has none.
+    pub(super) fn take(&mut self) -> Option<Bytes> {
+        (!self.waiting.is_empty()).then(|| std::mem::take(&mut self.waiting).into())
     }
 
     /// An answer about a watch that says no more than where the store stands.
@@ -60,7 +66,9 @@ impl Answers {
     }
 
     pub(super) fn add(&mut self, response: &WatchResponse) {
-        self.waiting.push_back(response.encode_to_vec());
+        let start = begin_message(&mut self.waiting);
+        response.encode(&mut self.waiting).expect("a vector has room");
+        end_message(start, &mut self.waiting);
     }
 
     /// Adds events of a watch, which may want large answers in fragments.
@@ -73,34 +81,37 @@ impl Answers {
         if self.encoded.0 != self.latest || self.encoded.1.is_empty() {
             self.encoded = (self.latest, self.about(0).encode_to_vec());
         }
-        let mut answer = Vec::with_capacity(ANSWER_BYTES_EXPECTED);
-        answer.extend_from_slice(&self.encoded.1);
-        Value::Number(watch_id.cast_unsigned()).write(2, &mut answer);
-        let bytes_max = if wants_fragments { FRAGMENT_BYTES_MAX } else { usize::MAX };
-        fill(answer, events, bytes_max, &mut self.waiting);
+        let out = &mut self.waiting;
+        out.reserve(WAITING_BYTES_EXPECTED.saturating_sub(out.len()));
+        let start = begin_message(out);
+        out.extend_from_slice(&self.encoded.1);
+        Value::Number(watch_id.cast_unsigned()).write(2, out);
+        fill(start, events, if wants_fragments { FRAGMENT_BYTES_MAX } else { usize::MAX }, out);
     }
 }
 
-/// Completes an answer with events: in several parts, each but the last marked as a fragment, if they have more
-/// than `bytes_max`.
+/// Completes the answer that began at `start` with events: in several parts, each but the last marked as a fragment,
+/// if they have more than `bytes_max`.
 fn fill<'a>(
-    mut answer: Vec<u8>,
+    mut start: usize,
     events: impl Iterator<Item = EventRef<'a>>,
     bytes_max: usize,
-    out: &mut VecDeque<Vec<u8>>,
+    out: &mut Vec<u8>,
 ) {
-    let head = answer.len();
+    let head = start..out.len();
     for event in events {
-        let before = answer.len();
-        append(event, &mut answer);
-        if before > head && answer.len() - head > bytes_max {
-            let next = [&answer[..head], &answer[before..]].concat();
-            answer.truncate(before);
-            Value::Number(1).write(7, &mut answer);
-            out.push_back(std::mem::replace(&mut answer, next));
+        let (first, before) = (start + head.len(), out.len());
+        append(event, out);
+        if before > first && out.len() - first > bytes_max {
+            out.truncate(before);
+            Value::Number(1).write(7, out);
+            end_message(start, out);
+            start = begin_message(out);
+            out.extend_from_within(head.clone());
+            append(event, out);
         }
     }
-    out.push_back(answer);
+    end_message(start, out);
 }
 
 /// The value of a field whose number is below 16, so that its key takes one byte.
@@ -184,6 +195,7 @@ fn append(event: EventRef<'_>, out: &mut Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Buf;
     use onefold_kv::{Event, LeaseId};
     use onefold_types::Revision;
     use proptest::prelude::*;
@@ -204,16 +216,19 @@ mod tests {
             let kv = KeyValue { value: vec![7; length].into(), ..KeyValue::default() };
             Event { kind: EventKind::Put, kv, prev_kv: None }
         };
-        let (events, mut parts) = (lengths.iter().map(put).collect::<Vec<_>>(), VecDeque::new());
-        let head = WatchResponse { watch_id: 3, ..WatchResponse::default() }.encode_to_vec();
-        fill(head, events.iter().map(Into::into), 100, &mut parts);
-        let read = |part: Vec<u8>| {
-            let part = WatchResponse::decode(&part[..]).expect("a message");
+        let (events, mut out) = (lengths.iter().map(put).collect::<Vec<_>>(), Vec::new());
+        let start = begin_message(&mut out);
+        WatchResponse { watch_id: 3, ..WatchResponse::default() }.encode(&mut out).unwrap();
+        fill(start, events.iter().map(Into::into), 100, &mut out);
+        let (mut rest, mut parts) = (&out[..], Vec::new());
+        while rest.try_get_u8().is_ok() {
+            let length = rest.get_u32() as usize;
+            let part = WatchResponse::decode(rest.copy_to_bytes(length)).expect("a message");
             assert_eq!(part.watch_id, 3);
             let records = part.events.into_iter().filter_map(|event| event.kv);
-            (records.map(|kv| kv.value.len()).collect(), part.fragment)
-        };
-        parts.into_iter().map(read).collect()
+            parts.push((records.map(|kv| kv.value.len()).collect(), part.fragment));
+        }
+        parts
     }
 
     #[test]

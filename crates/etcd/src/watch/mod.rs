@@ -17,17 +17,19 @@ mod progress;
 mod session;
 
 use std::convert::Infallible;
+use std::future::{Ready, ready};
 use std::task::{Context, Poll};
 
 use axum::http;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use futures::stream::{Empty, empty};
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::server::{Grpc, NamedService, StreamingService};
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::codec::Verbatim;
+use crate::codec::Codec;
 use crate::gateway::{Gateway, Reply};
 use crate::proto::etcdserverpb::{WatchRequest, watch_server};
 use session::Session;
@@ -50,28 +52,36 @@ impl Service<http::Request<Body>> for WatchServer {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let (server, bytes_max) = (self.clone(), self.0.options.message_bytes_max());
+        let (gateway, bytes_max) = (self.0.clone(), self.0.options.message_bytes_max());
         let answer = async move {
             if request.uri().path() != "/etcdserverpb.Watch/Watch" {
                 return Status::unimplemented("").into_http();
             }
-            let mut grpc = Grpc::new(Verbatim::default()).max_decoding_message_size(bytes_max);
-            grpc.streaming(server, request).await
+            // Tonic checks the request and makes the head of the answer. The session encodes the body itself.
+            let mut grpc =
+                Grpc::new(Codec::<(), _>::default()).max_decoding_message_size(bytes_max);
+            let mut accepted = None;
+            let response = grpc.streaming(Accept(&mut accepted), request).await;
+            let Some(request) = accepted else { return response };
+            match gateway.admit_stream(request).await {
+                Ok(stream) => response.map(|_| Body::new(Session::new(gateway, stream))),
+                Err(status) => status.into_http(),
+            }
         };
         answer.map(Ok).boxed()
     }
 }
 
-impl StreamingService<WatchRequest> for WatchServer {
-    type Response = Vec<u8>;
-    type ResponseStream = Session;
-    type Future = BoxFuture<'static, Reply<Session>>;
+/// Keeps the request that tonic has found in order.
+struct Accept<'a>(&'a mut Option<Request<Streaming<WatchRequest>>>);
+
+impl StreamingService<WatchRequest> for Accept<'_> {
+    type Response = ();
+    type ResponseStream = Empty<Result<(), Status>>;
+    type Future = Ready<Reply<Self::ResponseStream>>;
 
     fn call(&mut self, request: Request<Streaming<WatchRequest>>) -> Self::Future {
-        let gateway = self.0.clone();
-        Box::pin(async move {
-            let stream = gateway.admit_stream(request).await?;
-            Ok(Response::new(Session::new(gateway, stream)))
-        })
+        *self.0 = Some(request);
+        ready(Ok(Response::new(empty())))
     }
 }

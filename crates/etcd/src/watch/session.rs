@@ -4,10 +4,12 @@ use std::future::{self, Future};
 use std::mem;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 
+use bytes::Bytes;
+use futures::FutureExt;
 use futures::future::BoxFuture;
-use futures::{FutureExt, Stream};
+use http_body::{Body, Frame};
 use onefold_kv::{Header, Kv, KvError, Watcher};
 use onefold_types::Revision;
 use tokio::time::{self, Instant, Interval};
@@ -19,6 +21,7 @@ use super::follow::{Following, News};
 use super::leader::LeaderCheck;
 use super::progress::{Asked, Round};
 use crate::bells::{Bell, Bells};
+use crate::codec::trailers;
 use crate::convert::number;
 use crate::errors;
 use crate::gateway::{AdmittedStream, Gateway, present, present_with};
@@ -88,22 +91,32 @@ enum End {
     Quiet,
     /// The client is told.
     Told(Status),
+    /// The trailers are out.
+    Over,
 }
 
-impl Stream for Session {
-    type Item = Result<Vec<u8>, Status>;
+impl Body for Session {
+    type Data = Bytes;
+    type Error = Status;
 
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        loop {
-            if let Some(answer) = self.answers.take() {
-                return Poll::Ready(Some(Ok(answer)));
-            }
-            match self.end.as_mut().map(|end| mem::replace(end, End::Quiet)) {
-                Some(End::Quiet) => return Poll::Ready(None),
-                Some(End::Told(status)) => return Poll::Ready(Some(Err(status))),
-                None => self.end = ready!(self.poll_step(context)).err(),
-            }
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        while self.end.is_none() && !self.answers.is_full() {
+            let Poll::Ready(step) = self.poll_step(context) else { break };
+            self.end = step.err();
         }
+        if let Some(answers) = self.answers.take() {
+            return Poll::Ready(Some(Ok(Frame::data(answers))));
+        }
+        let status = match self.end.as_mut().map(|end| mem::replace(end, End::Over)) {
+            None => return Poll::Pending,
+            Some(End::Over) => return Poll::Ready(None),
+            Some(End::Quiet) => Status::ok(""),
+            Some(End::Told(status)) => status,
+        };
+        Poll::Ready(Some(Ok(trailers(&status))))
     }
 }
 
@@ -138,7 +151,7 @@ impl Session {
         }
     }
 
-    /// Deals with the news of one watch, and with one thing beside them.
+    /// Deals with one thing beside events, and with the news of watches until there is enough to send.
     fn poll_step(&mut self, context: &Context<'_>) -> Poll<Result<(), End>> {
         self.bells.begin_pass(context);
         if self.bells.next().is_some() {
@@ -148,20 +161,23 @@ impl Session {
                 self.bells.ring(&self.bell);
             }
         }
-        let answers = &mut self.answers;
-        let news = self.following.poll(context, &mut |id, watch, header, events| {
-            answers.latest = header;
-            let mut events = events.peekable();
-            if events.peek().is_some() {
-                watch.is_quiet = false;
-                answers.add_events(id, watch.fragment, events);
+        while !self.answers.is_full() {
+            let answers = &mut self.answers;
+            let news = self.following.poll(context, &mut |id, watch, header, events| {
+                answers.latest = header;
+                let mut events = events.peekable();
+                if events.peek().is_some() {
+                    watch.is_quiet = false;
+                    answers.add_events(id, watch.fragment, events);
+                }
+            });
+            match news {
+                Poll::Ready((id, news)) => self.news(id, news)?,
+                Poll::Pending if self.bells.has_more() => break,
+                Poll::Pending => return Poll::Pending,
             }
-        });
-        match news {
-            Poll::Ready((id, news)) => Poll::Ready(self.news(id, news)),
-            Poll::Pending if self.bells.has_more() => Poll::Ready(Ok(())),
-            Poll::Pending => Poll::Pending,
         }
+        Poll::Ready(Ok(()))
     }
 
     /// Waits for what comes first beside events, and deals with it. Dropping the future loses nothing.
