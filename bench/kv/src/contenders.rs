@@ -16,9 +16,9 @@ use crate::wire::Wire;
 /// Which servers to measure, and where their data goes.
 #[derive(Args, Clone)]
 pub(crate) struct Servers {
-    /// The product's program.
-    #[arg(long)]
-    onefold: PathBuf,
+    /// The product's program; several, to compare builds.
+    #[arg(long, required = true)]
+    onefold: Vec<PathBuf>,
     /// Programs of etcd, of any versions.
     #[arg(long)]
     etcd: Vec<PathBuf>,
@@ -73,9 +73,9 @@ impl Servers {
 
     /// The servers that speak the etcd API.
     pub(crate) fn list(&self) -> impl Iterator<Item = Server<'_>> {
-        let onefold = Server { kind: Kind::Onefold, program: &self.onefold };
+        let onefold = self.onefold.iter().map(|program| Server { kind: Kind::Onefold, program });
         let etcd = self.etcd.iter().map(|program| Server { kind: Kind::Etcd, program });
-        std::iter::once(onefold).chain(etcd)
+        onefold.chain(etcd)
     }
 
     /// Starts one cluster.
@@ -88,7 +88,8 @@ impl Servers {
             .await
             .with_context(|| format!("{} cannot be measured", server.program.display()))?;
         let name = match server.kind {
-            Kind::Onefold => "onefold".to_owned(),
+            Kind::Onefold if self.onefold.len() == 1 => "onefold".to_owned(),
+            Kind::Onefold => server.program.display().to_string(),
             Kind::Etcd => format!("etcd {}", etcd_version(server.program)?),
             Kind::ZooKeeper => {
                 format!("zookeeper {}", zookeeper_version(&members.clients()[0]).await?)

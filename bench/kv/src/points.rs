@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
-use onefold_bench_common::limits;
+use onefold_bench_common::limits::{self, SyncsAndTrips};
 use onefold_bench_common::members::Kind;
 use onefold_bench_common::report::{Page, Table};
 use onefold_bench_common::statistics::Outcome;
@@ -145,7 +145,11 @@ async fn run(arguments: &Arguments, rows: Vec<Row>) -> Result<()> {
     for row in rows {
         let mut table = Table::new(row.title.clone());
         let load = Load::new(arguments.turns, row.clients, arguments.keys, arguments.bytes);
+        let mut alone = SyncsAndTrips::default();
         for _ in 0..arguments.turns.rounds {
+            if has_floor && row.clients == 1 {
+                alone.measure(&arguments.servers.data_dir)?;
+            }
             for contender in &contenders {
                 let outcome = match contender.members.kind() {
                     Kind::Onefold | Kind::Etcd => turn::<Connection>(contender, load, &row).await?,
@@ -159,6 +163,7 @@ async fn run(arguments: &Arguments, rows: Vec<Row>) -> Result<()> {
             }
         }
         page.add(table);
+        alone.print();
     }
     page.print();
     Ok(())
