@@ -5,9 +5,10 @@
 //! matters: whoever leads the system group next derives the same from what it sees, so a step that
 //! was lost half-way is simply taken again.
 //!
-//! Three rules keep it safe. A group takes one change at a time, and none that would leave it
-//! without a majority of voters that answer. Who shall leave goes last: after those who come were
-//! made voters, and after its chunks were copied. And a leader hands over before it leaves.
+//! Four rules keep it safe. A group takes one change at a time, and none that would leave it
+//! without a majority of voters that answer. No change leaves it with fewer voters than the nodes
+//! that stay can give it. Who shall leave goes last: after those who come were made voters, and
+//! after its chunks were copied. And a leader hands over before it leaves.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
@@ -17,6 +18,7 @@ use onefold_raft::MembershipChange;
 use onefold_types::{GroupId, NodeId, Term};
 
 use crate::api::{GroupMembers, NodeState, group_name};
+use crate::catalog::REPLICAS;
 use crate::placement::{GroupView, World};
 use crate::registry::NodeRecord;
 
@@ -308,8 +310,8 @@ fn promotions(world: &World, view: &GroupView) -> BTreeSet<NodeId> {
     let seated: Vec<_> = seated.filter(|node| is(*node, NodeState::is_staying)).collect();
     let mut candidates: Vec<NodeId> = world
         .registry
-        .having(|state| matches!(state, NodeState::Joining | NodeState::Active))
-        .filter(|record| !record.is_learner)
+        .members()
+        .filter(|record| record.may_get_vote())
         .map(|record| record.id)
         .filter(|node| world.up.contains(node) && is_wanted(world, view.group, *node))
         .filter(|node| !members.voters.contains(node) && !members.joining.contains(node))
@@ -341,9 +343,26 @@ fn departures(world: &World, view: &GroupView) -> BTreeSet<NodeId> {
     let mut voters: Vec<NodeId> = members.voters.iter().copied().filter(goes).collect();
     // The dead first: they only raise the number that a majority needs.
     voters.sort_by_key(|node| (world.up.contains(node), *node));
-    let safe = |node: &NodeId| keeps_majority(world, members, &BTreeSet::from([*node]));
+    let safe = |node: &NodeId| {
+        keeps_majority(world, members, &BTreeSet::from([*node]))
+            && members.voters.len() > voters_needed(world, view, *node)
+    };
     leaving.extend(voters.into_iter().find(safe));
     leaving
+}
+
+/// The voters that a group must still have when `leaver` has gone: its full number, or as many as
+/// there are nodes for. It does not depend on the catalog, which follows the registry only later.
+fn voters_needed(world: &World, view: &GroupView, leaver: NodeId) -> usize {
+    // A replica that works is not given up for a node that is down; one that is lost anyway is.
+    let is_forced = world.registry.all.get(&leaver).is_some_and(|record| record.force);
+    let awaits_all = world.up.contains(&leaver) && !is_forced;
+    let can_vote = |record: &&NodeRecord| {
+        view.members.voters.contains(&record.id)
+            || record.may_get_vote() && (awaits_all || world.up.contains(&record.id))
+    };
+    let full = if view.group.is_keyspace() { REPLICAS } else { VOTERS_MAX };
+    world.registry.having(NodeState::is_staying).filter(can_vote).count().min(full)
 }
 
 /// Whether a majority of the voters answers, now and without those who leave.

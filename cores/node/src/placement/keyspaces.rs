@@ -99,7 +99,12 @@ fn placed(
     };
     let mut members = record.members.clone();
     members.retain(|node| !is_gone(node));
-    let is_staying = |node: NodeId| registry.state(node).is_some_and(NodeState::is_staying);
+    // A learner that holds a replica makes up for no voter; founders vote in any case.
+    let is_staying = |node: NodeId| {
+        registry.all.get(&node).is_some_and(|it| {
+            it.state.is_staying() && (!it.is_learner || record.founders.contains(&node))
+        })
+    };
     let staying = members.iter().filter(|node| is_staying(**node)).count();
     let present: BTreeSet<_> = members.union(&record.members).copied().collect();
     let more = REPLICAS.saturating_sub(staying);
@@ -119,7 +124,7 @@ pub fn founders(catalog: &Catalog, registry: &Registry, up: &BTreeSet<NodeId>) -
     registry.locations().choose(&[], &nodes, REPLICAS).into_iter().collect()
 }
 
-/// Active nodes that answer, those with the fewest replicas first. Among equals the order of each
+/// Active nodes that answer and may vote, those with the fewest replicas first. Among equals the order of each
 /// group begins with another node.
 fn emptiest(
     registry: &Registry,
@@ -130,6 +135,7 @@ fn emptiest(
 ) -> Vec<NodeId> {
     let nodes: Vec<NodeId> = registry
         .having(|state| state == NodeState::Active)
+        .filter(|record| record.may_get_vote())
         .map(|record| record.id)
         .filter(|node| up.contains(node) && !except.contains(node))
         .collect();

@@ -4,6 +4,8 @@ mod groups;
 mod keyspaces;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod tests;
 mod world;
 
 pub use groups::{CAUGHT_UP_ENTRIES, MajorityLost, Planner, Step, election_rank, may_remove};

@@ -1,12 +1,14 @@
 //! Worlds for tests.
 
+#![allow(clippy::unwrap_used)]
+
 use alloc::collections::BTreeSet;
 use alloc::format;
 
 use onefold_types::{GroupId, NodeId, Term};
 
 use crate::api::{GroupMembers, NodeState};
-use crate::placement::{GroupView, World};
+use crate::placement::{GroupView, Step, World};
 use crate::registry::NodeRecord;
 
 pub(super) fn set(nodes: &[u64]) -> BTreeSet<NodeId> {
@@ -34,4 +36,35 @@ pub(super) fn world(states: &[NodeState]) -> World {
 pub(super) fn view(group: u64, leader: u64, members: GroupMembers) -> GroupView {
     let lag = (1..10).map(|node| (NodeId(node), 0)).collect();
     GroupView { group: GroupId(group), leader: NodeId(leader), term: Term(1), members, lag }
+}
+
+/// Takes a step as a cluster would.
+pub(super) fn take(world: &mut World, step: &Step) {
+    match step {
+        Step::Change(group, change) => {
+            let view = world.groups.iter_mut().find(|view| view.group == *group).unwrap();
+            let members = &mut view.members;
+            assert!(!change.remove.contains(&view.leader), "a leader hands over first");
+            for gone in &change.remove {
+                members.voters.remove(gone);
+                members.learners.remove(gone);
+            }
+            members.learners.extend(&change.learn);
+            // The leader promotes who has caught up.
+            members.voters.extend(&change.join);
+            members.learners.retain(|node| !change.join.contains(node));
+            let up = members.voters.intersection(&world.up).count();
+            assert!(2 * up > members.voters.len(), "group {group} lost its majority");
+        }
+        Step::Transfer { group, from, to } => {
+            let view = world.groups.iter_mut().find(|view| view.group == *group).unwrap();
+            assert_eq!(view.leader, *from);
+            view.leader = *to;
+            view.term = view.term.next();
+        }
+        Step::Settle(node) => world.registry.all.get_mut(node).unwrap().state = NodeState::Active,
+        Step::Bury(node) => {
+            world.registry.all.get_mut(node).unwrap().state = NodeState::Removed;
+        }
+    }
 }

@@ -70,6 +70,11 @@ impl NodeRecord {
             location,
         }
     }
+
+    /// Whether groups may make it a voter.
+    pub fn may_get_vote(&self) -> bool {
+        matches!(self.state, NodeState::Joining | NodeState::Active) && !self.is_learner
+    }
 }
 
 impl records::Record for NodeRecord {
@@ -119,11 +124,17 @@ impl Registry {
         self.having(|state| state == NodeState::Removed).map(|record| record.id).collect()
     }
 
-    /// The nodes that shall hold no files' data, and those that left.
+    /// The nodes that shall hold no files' data, and those that left. One that is replaced keeps its
+    /// data until the new node can take it.
     pub fn leaving(&self) -> BTreeSet<NodeId> {
         let leaves =
             |state| matches!(state, NodeState::Draining | NodeState::Removing | NodeState::Removed);
-        self.having(leaves).map(|record| record.id).collect()
+        let waits = |record: &NodeRecord| {
+            record.state == NodeState::Removing
+                && !record.force
+                && self.replacement(record.id).is_some_and(|new| new.state == NodeState::Joining)
+        };
+        self.having(leaves).filter(|record| !waits(record)).map(|record| record.id).collect()
     }
 
     /// Where the members stand.

@@ -1,7 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
-use crate::placement::testing::{set, view, voters, world};
+use crate::placement::testing::{set, take, view, voters, world};
 
 fn with_groups(mut world: World, groups: Vec<GroupView>) -> World {
     world.hosted = groups.len();
@@ -32,36 +32,6 @@ fn settle(world: &mut World, rounds: usize) -> Vec<Step> {
         }
     }
     taken
-}
-
-fn take(world: &mut World, step: &Step) {
-    match step {
-        Step::Change(group, change) => {
-            let view = world.groups.iter_mut().find(|view| view.group == *group).unwrap();
-            let members = &mut view.members;
-            assert!(!change.remove.contains(&view.leader), "a leader hands over first");
-            for gone in &change.remove {
-                members.voters.remove(gone);
-                members.learners.remove(gone);
-            }
-            members.learners.extend(&change.learn);
-            // The leader promotes who has caught up.
-            members.voters.extend(&change.join);
-            members.learners.retain(|node| !change.join.contains(node));
-            let up = members.voters.intersection(&world.up).count();
-            assert!(2 * up > members.voters.len(), "group {group} lost its majority");
-        }
-        Step::Transfer { group, from, to } => {
-            let view = world.groups.iter_mut().find(|view| view.group == *group).unwrap();
-            assert_eq!(view.leader, *from);
-            view.leader = *to;
-            view.term = view.term.next();
-        }
-        Step::Settle(node) => world.registry.all.get_mut(node).unwrap().state = A,
-        Step::Bury(node) => {
-            world.registry.all.get_mut(node).unwrap().state = NodeState::Removed;
-        }
-    }
 }
 
 #[test]
@@ -131,7 +101,9 @@ fn a_node_beyond_the_voters_learns_and_takes_a_seat_when_one_is_free() {
     world.groups[0].members.joining = set(&[6]);
     assert_eq!(change(&world, &world.groups[0]), None, "node 6 is awaited");
     world.up.remove(&NodeId(6));
-    assert_eq!(change(&world, &world.groups[0]), remove(&[2]), "the dead are not awaited");
+    assert_eq!(change(&world, &world.groups[0]), None, "node 2 still holds a copy");
+    world.up.remove(&NodeId(2));
+    assert_eq!(change(&world, &world.groups[0]), remove(&[2]), "the dead wait for no dead");
 }
 
 #[test]
@@ -315,7 +287,7 @@ fn a_keyspace_is_only_on_the_nodes_that_shall_hold_it() {
     let mut world = placing(world, 16, &[1, 2, 3]);
     assert_eq!(change(&world, &world.groups[0]), None, "others are not wanted");
     world.registry.all.get_mut(&NodeId(2)).unwrap().state = R;
-    assert_eq!(change(&world, &world.groups[0]), remove(&[2]), "nobody is to come");
+    assert_eq!(change(&world, &world.groups[0]), None, "others can take its place");
     let mut world = placing(world, 16, &[1, 2, 3, 5]);
     assert_eq!(change(&world, &world.groups[0]), join(&[5]), "before node 2 leaves");
     world.groups[0].members = voters(&[1, 2, 3, 5]);
