@@ -1,14 +1,17 @@
 //! Nodes come and go while the cluster serves.
 
 use std::collections::BTreeMap;
-use std::process::Stdio;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
 
 use onefold_kv::{PutRequest, RangeRequest};
 use serde_json::Value;
 
-use crate::local_cluster::{LocalCluster, onefold};
+use crate::local_cluster::{LocalCluster, PATIENCE, onefold};
 
 /// The groups that every cluster has.
 const GROUPS: usize = 3;
@@ -201,6 +204,56 @@ fn a_member_that_lost_its_folder_founds_no_cluster_of_its_own() {
     cluster.stop();
 }
 
+fn local(port: u16) -> String {
+    format!("127.0.0.1:{port}")
+}
+
+/// Starts a node on four ports from `base`. It logs beside its folder, and ends with its standard input.
+fn start_at(data_dir: &Path, base: u16, flags: &[&str]) -> Child {
+    onefold()
+        .args(["start", "--stop-with-stdin", "--listen", &local(base)])
+        .args(["--etcd-listen", &local(base + 1), "--s3-listen", &local(base + 2)])
+        .args(["--http-listen", &local(base + 3), "--data-dir"])
+        .arg(data_dir)
+        .args(flags)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(File::create(data_dir.with_extension("moved.log")).expect("a writable folder"))
+        .spawn()
+        .expect("the program starts")
+}
+
+#[test]
+fn nodes_that_all_moved_find_each_other_once() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let cluster = LocalCluster::start(folder.path(), 3);
+    let data_dirs = [1, 2, 3].map(|id| cluster.data_dir().join(format!("node{id}")));
+    let bases = [5, 15, 25].map(|offset| cluster.base_port() + offset);
+    cluster.stop();
+    let endpoints = bases.map(local).join(",");
+    let start =
+        |(data_dir, base): (&PathBuf, u16)| start_at(data_dir, base, &["--join", &endpoints]);
+    let moved: Vec<Child> = data_dirs.iter().zip(bases).map(start).collect();
+    let are_noted = || {
+        let listed = onefold().args(["--endpoint", &endpoints, "node", "list"]).output();
+        let listed = String::from_utf8(listed.expect("the program starts").stdout).expect("text");
+        bases.iter().all(|base| listed.contains(&local(*base)))
+    };
+    let give_up = Instant::now() + PATIENCE;
+    while !are_noted() {
+        assert!(Instant::now() < give_up, "the new addresses are not noted");
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    for (mut node, data_dir) in moved.into_iter().zip(data_dirs) {
+        drop(node.stdin.take());
+        node.wait().expect("it can be waited for");
+        let log = std::fs::read_to_string(data_dir.with_extension("moved.log")).expect("a log");
+        for id in 1..=3 {
+            assert!(log.matches(&format!("node {id} is found at")).count() <= 1, "{log}");
+        }
+    }
+}
+
 #[test]
 fn a_node_that_moved_is_found_at_its_new_address() {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -208,24 +261,14 @@ fn a_node_that_moved_is_found_at_its_new_address() {
     cluster.act("stop", 3);
     cluster.must(&["kv", "put", "colour", "blue"]);
     let base = cluster.base_port() + 30;
-    let address = |port: u16| format!("127.0.0.1:{}", base + port);
-    let mut moved = onefold()
-        .args(["start", "--stop-with-stdin", "--listen", &address(0)])
-        .args(["--etcd-listen", &address(1), "--s3-listen", &address(2)])
-        .args(["--http-listen", &address(3), "--data-dir"])
-        .arg(cluster.data_dir().join("node3"))
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("the program starts");
+    let mut moved = start_at(&cluster.data_dir().join("node3"), base, &[]);
     cluster.wait_for("the node at its new address", |cluster| {
         let node = &nodes(cluster)[&3];
-        node["address"] == address(0).as_str() && node["up"] == true
+        node["address"] == local(base).as_str() && node["up"] == true
     });
     cluster.wait_for("the node to answer", |_| {
         let output = onefold()
-            .args(["--endpoint", &address(0), "kv", "get", "colour", "--print-value-only"])
+            .args(["--endpoint", &local(base), "kv", "get", "colour", "--print-value-only"])
             .output()
             .expect("the program starts");
         output.stdout == b"blue\n"

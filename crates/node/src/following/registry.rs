@@ -1,6 +1,7 @@
 //! What a node does about the registry: it knows the members, refuses the removed, keeps its data
 //! folder up to date, and stops when it was removed itself.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -70,12 +71,13 @@ pub(crate) async fn close_folder(node: &Node) -> FolderError {
 /// Acts on every change of the registry until it says that this node was removed.
 async fn keep(node: &Node) -> Result<(), FolderError> {
     let mut changes = node.registry.subscribe();
+    let mut recorded = node.formed.members.iter().map(|it| (it.id, it.address.clone())).collect();
     loop {
         let registry = changes.borrow_and_update().clone();
         if registry.state(node.id) == Some(NodeState::Removed) {
             return Ok(());
         }
-        adopt(node, &registry);
+        adopt(node, &registry, &mut recorded);
         tell_systems(node, &registry);
         write_down(node, &registry).await?;
         changes.changed().await.expect("the node has the sender");
@@ -93,8 +95,9 @@ fn tell_systems(node: &Node, registry: &Registry) {
     }
 }
 
-/// Knows the members, and refuses those that were removed.
-fn adopt(node: &Node, registry: &Registry) {
+/// Knows the members, and refuses those that were removed. `recorded` has the addresses of the last
+/// registry: one that is unchanged is no news, and does not replace where a member was found since.
+fn adopt(node: &Node, registry: &Registry, recorded: &mut BTreeMap<NodeId, String>) {
     note_removed(node, registry);
     // A node that lost its folder is found nowhere: its address is another node's.
     let has_address = |id: NodeId, address: &str| {
@@ -103,8 +106,11 @@ fn adopt(node: &Node, registry: &Registry) {
     };
     let mut gone = node.peers.addresses();
     for record in registry.members().filter(|r| has_address(r.id, &r.address)) {
-        gone.remove(&record.id);
-        node.peers.set_address(record.id, record.address.clone());
+        let is_known = gone.remove(&record.id).is_some();
+        let before = recorded.insert(record.id, record.address.clone());
+        if !is_known || before.as_ref() != Some(&record.address) {
+            node.peers.set_address(record.id, record.address.clone());
+        }
     }
     for id in gone.into_keys().filter(|id| *id != node.id) {
         node.peers.remove_address(id);

@@ -57,8 +57,10 @@ async fn hear(node: &Node, from: NodeId, address: String) {
     }
 }
 
-/// Greets the others for as long as the cluster has this node at another address. Never ends.
+/// Greets the others for as long as the cluster has this node at another address, and once in any
+/// case: they may have found it elsewhere before it came back to the recorded one. Never ends.
 pub(crate) async fn greet(node: &Node) {
+    let mut has_greeted = false;
     loop {
         tokio::time::sleep(INTERVAL).await;
         let own = node.introduction.get();
@@ -66,7 +68,7 @@ pub(crate) async fn greet(node: &Node) {
         let is_noted = |member: &Member| {
             member.incarnation == own.incarnation && member.address == own.address
         };
-        if members.iter().any(is_noted) {
+        if std::mem::replace(&mut has_greeted, true) && members.iter().any(is_noted) {
             continue;
         }
         let address = &own.address;
