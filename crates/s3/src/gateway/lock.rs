@@ -300,7 +300,7 @@ pub(super) async fn put_object_retention(
         _ => return Err(s3_error!(MalformedXML, "a retention has a Mode and a RetainUntilDate")),
     };
     let decide = |attributes: &Attributes| {
-        if weakens(attributes, wanted.as_ref(), bypass) {
+        if overrides(attributes, wanted.as_ref(), bypass) {
             return Err(s3_error!(AccessDenied, "the object is protected by its retention"));
         }
         let (mode, until) =
@@ -312,19 +312,15 @@ pub(super) async fn put_object_retention(
     Ok(S3Response::new(PutObjectRetentionOutput::default()))
 }
 
-/// Whether a new retention would protect less than the one that is there. Nobody may do that in
-/// compliance mode, and in governance mode who asks for it.
-fn weakens(attributes: &Attributes, wanted: Option<&(String, u64)>, bypass: bool) -> bool {
+/// Whether a new retention would do more than prolong the one that is there. Nobody may do that in
+/// compliance mode, and in governance mode who asks to bypass it: a change to compliance mode, too,
+/// since it cannot be taken back.
+fn overrides(attributes: &Attributes, wanted: Option<&(String, u64)>, bypass: bool) -> bool {
     let Some((mode, until_s)) = lock::retention(attributes, now()) else { return false };
     if mode == GOVERNANCE && bypass {
         return false;
     }
-    match wanted {
-        None => true,
-        Some((new_mode, new_until_s)) => {
-            *new_until_s < until_s || mode == COMPLIANCE && new_mode != COMPLIANCE
-        }
-    }
+    wanted.is_none_or(|(new_mode, new_until_s)| *new_until_s < until_s || *new_mode != mode)
 }
 
 pub(super) async fn put_object_legal_hold(

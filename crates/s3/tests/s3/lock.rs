@@ -56,6 +56,22 @@ async fn a_retention_keeps_a_version_from_being_removed() {
 }
 
 #[tokio::test]
+async fn governance_becomes_compliance_only_for_who_bypasses_it() {
+    let server = Server::start().await;
+    let client = lockable(&server).await;
+    let until = ("x-amz-object-lock-retain-until-date", "2100-01-01T00:00:00Z");
+    let version = put(&client, &[("x-amz-object-lock-mode", "GOVERNANCE"), until]).await;
+    let path = version.replace('?', "?retention&");
+    let change = |mode| Request::new("PUT", &path).body(retention(mode, 2110));
+    let bypassing = |mode| change(mode).header("x-amz-bypass-governance-retention", "true");
+    assert_eq!(client.send(change("COMPLIANCE")).await.error(), (403, "AccessDenied"));
+    assert_eq!(client.get(&path).await.one("Mode"), "GOVERNANCE");
+    assert_eq!(client.send(bypassing("COMPLIANCE")).await.status, 200);
+    assert_eq!(client.send(bypassing("GOVERNANCE")).await.error(), (403, "AccessDenied"));
+    assert_eq!(client.get(&path).await.one("Mode"), "COMPLIANCE");
+}
+
+#[tokio::test]
 async fn a_legal_hold_lasts_until_it_is_lifted() {
     let server = Server::start().await;
     let client = lockable(&server).await;
