@@ -193,10 +193,9 @@ async fn without_a_majority_no_change_succeeds_and_none_hangs() {
     let group = cluster.group(last);
     let others = (1..=3).filter(|id| *id != last.get());
     let change = group.change_membership(remove(others), Duration::from_millis(500)).await;
-    assert!(
-        matches!(change, Err(ChangeError::NoLeader { .. } | ChangeError::Unfinished { .. })),
-        "{change:?}"
-    );
+    // Busy, if the others stopped before the leader had committed an entry of its term.
+    use ChangeError::{Busy, NoLeader, Unfinished};
+    assert!(matches!(change, Err(NoLeader { .. } | Unfinished { .. } | Busy { .. })), "{change:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,10 +5,19 @@ use std::process::{Command, Output};
 
 use crate::server::{ACCESS_KEY, SECRET_KEY, Server};
 
-/// Debian's place first: a shim of another installation may be in the path.
-fn aws_program() -> Option<&'static str> {
+/// The program in the environment in which the tests run it. The path stays, since launchers and shims
+/// find their interpreter there; credentials and settings of whoever runs the tests do not.
+fn command(program: &str, home: &Path) -> Command {
+    let mut command = Command::new(program);
+    command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+    command.env("HOME", home).env("AWS_EC2_METADATA_DISABLED", "true");
+    command
+}
+
+/// Debian's, or else the one on the path, if it starts in that environment.
+fn aws_program(home: &Path) -> Option<&'static str> {
     let works = |program: &&str| {
-        Command::new(program).arg("--version").output().is_ok_and(|output| output.status.success())
+        command(program, home).arg("--version").output().is_ok_and(|it| it.status.success())
     };
     ["/usr/bin/aws", "aws"].into_iter().find(works)
 }
@@ -21,16 +30,12 @@ struct Aws {
 
 impl Aws {
     fn run(&self, arguments: &[&str]) -> Output {
-        let output = Command::new(self.program)
+        let output = command(self.program, self.home.path())
             .args(["--endpoint-url", &self.endpoint])
             .args(arguments)
-            .env_clear()
-            .env("PATH", "/usr/bin:/bin")
-            .env("HOME", self.home.path())
             .env("AWS_ACCESS_KEY_ID", ACCESS_KEY)
             .env("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
             .env("AWS_DEFAULT_REGION", "us-east-1")
-            .env("AWS_EC2_METADATA_DISABLED", "true")
             .output();
         output.expect("the AWS CLI starts")
     }
@@ -51,13 +56,16 @@ impl Aws {
 
 /// Runs a session of commands against a server of its own.
 async fn with_aws(session: fn(Aws)) {
-    let Some(program) = aws_program() else {
-        eprintln!("SKIPPED: the AWS CLI is not installed (Debian: apt-get install awscli)");
+    let home = tempfile::tempdir().unwrap();
+    let Some(program) = aws_program(home.path()) else {
+        eprintln!(
+            "SKIPPED: the AWS CLI is not installed or does not start (Debian: apt-get install awscli)"
+        );
         return;
     };
     let server = Server::start().await;
     let endpoint = format!("http://{}", server.address);
-    let aws = Aws { program, endpoint, home: tempfile::tempdir().unwrap() };
+    let aws = Aws { program, endpoint, home };
     tokio::task::spawn_blocking(move || session(aws)).await.unwrap();
 }
 
