@@ -1,38 +1,19 @@
-"""Starts a build on the data of the last release, and reads everything back from every node."""
+"""Starts a build on the data of level 1, and reads everything back from every node."""
 
 import argparse
 import json
 import re
-import sys
-import tarfile
-import tempfile
-import time
 import uuid
-from base64 import b64decode, b64encode
+from base64 import b64decode
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from urllib.parse import quote, unquote
 
-from cluster import PATIENCE_SECONDS, Node, sha256
+from cluster import Node, b64, running, same, sha256, unpacked
 
-HERE = Path(__file__).parent
+HERE = Path(__file__).parent / "level1"
 WANTED = json.loads((HERE / "contents.json").read_bytes())
-
-
-def same(what: object, got: object, wanted: object) -> None:
-    if got != wanted:
-        raise SystemExit(f"{what!s:.600}: {got!s:.600} in place of {wanted!s:.600}")
-
-
-def must(node: Node, program: str, *arguments: str) -> bytes:
-    done = node.run(program, *arguments)
-    same((program, node.number, arguments, done.stderr, done.stdout), done.returncode, 0)
-    return done.stdout
-
-
-def b64(data: bytes) -> str:
-    return b64encode(data).decode()
 
 
 def read_keys(node: Node) -> None:
@@ -88,35 +69,35 @@ def read_objects(node: Node) -> None:
 
 def read_by_commands(node: Node, program: str) -> None:
     for file in WANTED["records"]:
-        tail = must(node, program, "fs", "tail", "--from-record", str(file["from"]), file["path"])
+        tail = node.must(program, "fs", "tail", "--from-record", str(file["from"]), file["path"])
         same(file, sha256(tail), file["sha256"])
     for command, pattern in [
         ("kv keyspace list", "second.*active"),
         (f"mr status {WANTED['job']}", "(?i)succeeded"),
         ("fs quota /versions", re.escape(WANTED["quota"])),
     ]:
-        said = must(node, program, *command.split()).decode()
+        said = node.must(program, *command.split()).decode()
         same(said, bool(re.search(pattern, said)), True)
 
 
 def write(node: Node, other: Node, program: str) -> None:
     name, text = uuid.uuid4().hex, b"word\n" * 20_000
     for keyspace in ([], ["--keyspace", "second"]):
-        must(node, program, "kv", *keyspace, "put", "new", name)
-        same("a put", name.encode() in must(other, program, "kv", *keyspace, "get", "new"), True)
-    must(node, program, "fs", "mkdir", f"/{name}")
+        node.must(program, "kv", *keyspace, "put", "new", name)
+        same("a put", name.encode() in other.must(program, "kv", *keyspace, "get", "new"), True)
+    node.must(program, "fs", "mkdir", f"/{name}")
     (node.folder / "text").write_bytes(text)
-    must(node, program, "fs", "put", str(node.folder / "text"), f"/{name}/first")
-    must(node, program, "fs", "mv", f"/{name}/first", f"/{name}/in/a")
+    node.must(program, "fs", "put", str(node.folder / "text"), f"/{name}/first")
+    node.must(program, "fs", "mv", f"/{name}/first", f"/{name}/in/a")
     same("an upload", node.s3("PUT", f"/{name}/in/b", body=text).status, 200)
     same("its download", other.s3("GET", f"/{name}/in/b").body, text)
     job = ["mr", "run", "wordcount", f"--input=/{name}/in/", f"--output=/{name}/out"]
-    must(node, program, *job)
-    must(node, program, *job, "--overwrite")
-    must(node, program, "fs", "rm", f"/{name}/in/a")
-    must(node, program, "fs", "undelete", f"/{name}/in/a")
-    parts = re.findall(r"part-r-\d+", must(other, program, "fs", "ls", f"/{name}/out/").decode())
-    counts = [must(other, program, "fs", "cat", f"/{name}/out/{part}") for part in parts]
+    node.must(program, *job)
+    node.must(program, *job, "--overwrite")
+    node.must(program, "fs", "rm", f"/{name}/in/a")
+    node.must(program, "fs", "undelete", f"/{name}/in/a")
+    parts = re.findall(r"part-r-\d+", other.must(program, "fs", "ls", f"/{name}/out/").decode())
+    counts = [other.must(program, "fs", "cat", f"/{name}/out/{part}") for part in parts]
     same("a job", b"".join(counts), b"word\t40000\n")
 
 
@@ -129,29 +110,17 @@ def check(nodes: list[Node], programs: list[str], only: Node | None = None) -> N
         for program in programs:
             read_by_commands(node, program)
             write(node, nodes[node.number % len(nodes)], program)
-    until = time.monotonic() + PATIENCE_SECONDS
-    while nodes[0].run(programs[0], "status").returncode and time.monotonic() < until:
-        time.sleep(0.5)
-    must(nodes[0], programs[0], "status")
+    nodes[0].wait_until_healthy(programs[0])
 
 
 @contextmanager
 def released_nodes(program: str, base_port: int) -> Iterator[list[Node]]:
-    with tempfile.TemporaryDirectory(prefix="onefold-released-") as folder:
-        with tarfile.open(HERE / "data.tar.xz") as archive:
-            archive.extractall(folder)
-        nodes = [Node(number, Path(folder), base_port) for number in (1, 2, 3)]
-        try:
+    with unpacked(HERE / "data.tar.xz") as folder:
+        nodes = [Node(number, folder, base_port) for number in (1, 2, 3)]
+        with running(nodes):
             for node in nodes:
                 node.start(program, nodes)
             yield nodes
-        except BaseException:
-            for node in nodes:
-                print(f"node {node.number}: {node.log().read_text()[-3000:]}", file=sys.stderr)
-            raise
-        finally:
-            for node in nodes:
-                node.stop(in_order=False)
 
 
 def main() -> None:
