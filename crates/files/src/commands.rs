@@ -112,20 +112,6 @@ impl Commands {
         }
     }
 
-    /// Checks early what a command will check again, so that nobody sends bytes in vain. A state that
-    /// lags is enough to let somebody in; only a refusal is worth asking the leader for a newer one.
-    pub(crate) async fn check_early(
-        &self,
-        check: impl Fn(&SpaceView) -> Result<(), FilesError>,
-    ) -> Result<(), FilesError> {
-        let known =
-            self.inner.group.read(Consistency::Local, DEADLINE).await.map_err(read_failed)?;
-        if check(&known).is_ok() {
-            return Ok(());
-        }
-        check(&self.view().await?)
-    }
-
     /// A state that shows everything acknowledged before the call.
     pub(crate) async fn view(&self) -> Result<SpaceView, FilesError> {
         self.inner.group.read(Consistency::Linearizable, DEADLINE).await.map_err(read_failed)

@@ -14,6 +14,10 @@ use crate::api::{
 };
 use crate::namespace::{Command, FileRecord, Query, Reply};
 
+/// How long the last linearizable read stands for the reads that follow it in the same request. A view
+/// with any bound on its lag has all that this read saw.
+pub(crate) const RECENT: Duration = Duration::from_secs(1);
+
 /// A file system in the same process as its namespace.
 pub(crate) trait Hosted: FileSystem {
     /// Carries out a command, once.
@@ -24,6 +28,11 @@ pub(crate) trait Hosted: FileSystem {
         &self,
         lag_max: Option<Duration>,
     ) -> impl Future<Output = Result<SpaceView, FilesError>> + Send;
+
+    /// Opens a file that was looked up.
+    fn reader_of(&self, record: FileRecord) -> Result<FileReader, FilesError> {
+        Ok(FileReader::new(record.info, self.source(record.content)?))
+    }
 
     /// Carries out a command that answers a `T`.
     fn change<T: TryFrom<Response, Error = FilesError>>(
@@ -50,9 +59,16 @@ impl<F: Hosted> VersionedFiles for F {
         key: &str,
         version: Option<Version>,
     ) -> Result<FileReader, FilesError> {
-        let view = self.view(None).await?;
-        let FileRecord { info, content, .. } = Query(&view).version(bucket, key, version)?;
-        Ok(FileReader::new(info, self.source(content)?))
+        self.reader_of(Query(&self.view(None).await?).version(bucket, key, version)?)
+    }
+
+    async fn open_recent(
+        &self,
+        bucket: &str,
+        key: &str,
+        version: Option<Version>,
+    ) -> Result<FileReader, FilesError> {
+        self.reader_of(Query(&self.view(Some(RECENT)).await?).version(bucket, key, version)?)
     }
 
     async fn list_versions(&self, request: VersionsRequest) -> Result<VersionPage, FilesError> {

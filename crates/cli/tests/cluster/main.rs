@@ -6,6 +6,7 @@
 mod aws;
 mod backups;
 mod bad_input;
+mod bucket_settings;
 mod console;
 mod demo;
 mod dev;

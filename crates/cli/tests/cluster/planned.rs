@@ -16,7 +16,7 @@ const COPIES_MAX: usize = 500;
 const KV: u64 = 2;
 
 /// One request over a connection of its own; the answer's first line and body.
-fn ask(address: &str, request: &str, body: &str) -> std::io::Result<(String, String)> {
+pub fn ask(address: &str, request: &str, body: &str) -> std::io::Result<(String, String)> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(PATIENCE))?;
     let length = body.len();

@@ -37,6 +37,20 @@ pub trait VersionedFiles: FileSystem {
         version: Option<Version>,
     ) -> Result<FileReader, FilesError>;
 
+    /// The same in a state no older than that of the last read through this file system, which saves a
+    /// round trip to the leader for a request that has just made one.
+    ///
+    /// # Errors
+    /// As for [`open_version`](Self::open_version).
+    async fn open_recent(
+        &self,
+        bucket: &str,
+        key: &str,
+        version: Option<Version>,
+    ) -> Result<FileReader, FilesError> {
+        self.open_version(bucket, key, version).await
+    }
+
     /// A page of versions.
     ///
     /// # Errors

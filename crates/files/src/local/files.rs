@@ -23,7 +23,7 @@ use crate::namespace::{Command, Content, FileRecord, Query, Reply, Work};
 use crate::read::{ChunkReader, Counts, LocalSource};
 use crate::remote::methods::{Append, AppendCall};
 use crate::sessions::Once;
-use crate::versioned::Hosted;
+use crate::versioned::{Hosted, RECENT};
 use crate::write::{Appender, ChunkPool, HeldChunks, LocalWriter, check_append};
 
 /// The longest that a client waits for a change with one call: less than it waits for an answer.
@@ -42,9 +42,18 @@ pub struct LocalFiles {
     pub(super) leader: Leader,
     pub(super) appender: Appender,
     pub(super) peers: Peers,
+    /// See [`for_gateway`](Self::for_gateway).
+    pub(super) caller_reads_settings: bool,
 }
 
 impl LocalFiles {
+    /// The same file system for a caller that begins each request with a linearizable read of the
+    /// bucket's settings. Its writes do not ask the leader for them a second time.
+    #[must_use]
+    pub fn for_gateway(&self) -> Self {
+        Self { caller_reads_settings: true, ..self.clone() }
+    }
+
     /// The same file system for one change, which is carried out once under this name.
     pub(crate) fn named(&self, once: Once) -> Self {
         Self { commands: self.commands.named(once), ..self.clone() }
@@ -114,12 +123,9 @@ impl LocalFiles {
         Ok(info)
     }
 
-    /// Whether a bucket encrypts by default, as far as this node has heard.
-    fn encrypts(&self, bucket: &str) -> bool {
-        matches!(
-            Query(&self.commands.group().view()).setting(bucket, Setting::Encryption),
-            Ok(Some(_))
-        )
+    /// The state in which a new write finds its bucket's settings: with all that was acknowledged.
+    async fn settings_view(&self) -> Result<SpaceView, FilesError> {
+        self.view(self.caller_reads_settings.then_some(RECENT)).await
     }
 
     /// Reads chunks on behalf of this node.
@@ -135,9 +141,6 @@ impl LocalFiles {
         bytes: Bytes,
     ) -> Result<Appended, FilesError> {
         check_append(&call.request, &bytes)?;
-        if self.encrypts(&call.request.bucket) {
-            return Err(no_appends());
-        }
         let mut doubt = None;
         let leader = self.commands.group().leadership().borrow().leader;
         let is_small = bytes.len() < PIECE_BYTES_MAX;
@@ -154,13 +157,24 @@ impl LocalFiles {
                 }
             }
         }
-        match (self.appender.append(call.request, bytes, call.once).await, doubt) {
+        let appended = async {
+            if encrypts(&self.settings_view().await?, &call.request.bucket) {
+                return Err(no_appends());
+            }
+            self.appender.append(call.request, bytes, call.once).await
+        };
+        match (appended.await, doubt) {
             (Err(error), Some(reason)) if error.is_retryable() => {
                 Err(FilesError::Unknown { reason })
             }
             (appended, _) => appended,
         }
     }
+}
+
+/// Whether a bucket encrypts by default.
+fn encrypts(view: &SpaceView, bucket: &str) -> bool {
+    matches!(Query(view).setting(bucket, Setting::Encryption), Ok(Some(_)))
 }
 
 #[async_trait]
@@ -178,20 +192,23 @@ impl FileSystem for LocalFiles {
 
     async fn writer(&self, mut target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
         target.validate()?;
-        let check = |view: &SpaceView| target.check(&Query(view));
-        match target {
+        let view = match target {
             // Where a file ends changes too often for a state that lags.
-            WriteTarget::Record { .. } => check(&self.commands.view().await?)?,
-            _ => self.commands.check_early(check).await?,
-        }
+            WriteTarget::Record { .. } => self.commands.view().await?,
+            _ => self.settings_view().await?,
+        };
+        // The command checks it again; this is so that nobody sends bytes in vain.
+        target.check(&Query(&view))?;
         let (commands, pool) = (self.commands.clone(), self.pool.clone());
         let key = match &mut target {
             WriteTarget::File { bucket, options, .. }
-                if !options.attributes.is_encrypted() && self.encrypts(bucket) =>
+                if !options.attributes.is_encrypted() && encrypts(&view, bucket) =>
             {
                 Some(FileKey::create(&mut options.attributes, None))
             }
-            WriteTarget::Record { bucket, .. } if self.encrypts(bucket) => return Err(no_appends()),
+            WriteTarget::Record { bucket, .. } if encrypts(&view, bucket) => {
+                return Err(no_appends());
+            }
             _ => None,
         };
         let writer = Box::new(LocalWriter::new(commands, pool, &self.held, target));

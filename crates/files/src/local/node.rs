@@ -128,7 +128,16 @@ impl FilesNode {
         host.spawn(leader.clone().heartbeats(pool.clone()));
         let held = HeldChunks::default();
         let appender = Appender::new(commands.clone(), pool.clone(), held.clone(), reader.clone());
-        let files = LocalFiles { commands, pool, held, reader, leader, appender, peers };
+        let files = LocalFiles {
+            commands,
+            pool,
+            held,
+            reader,
+            leader,
+            appender,
+            peers,
+            caller_reads_settings: false,
+        };
         let remote = RemoteService::new(files.clone());
         let started = Self { files, host, scrubber, remote, tasks, shutdown };
         started.tasks.spawn(started.scrubber.clone().run(started.shutdown.clone()));

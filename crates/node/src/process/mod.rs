@@ -203,7 +203,7 @@ fn serve_clients(node: &Node, listeners: Listeners, tasks: &mut Tasks) {
     });
     tasks.for_clients("the S3 port", async move |node, until| {
         let (files, keys) =
-            (Arc::new(node.files.files()), Arc::new(security::S3Door(node.clone())));
+            (Arc::new(node.files.files().for_gateway()), Arc::new(security::S3Door(node.clone())));
         let (domain, connections_max) = (node.config.s3_domain.clone(), node.open_files.s3);
         let traffic = node.charted.s3.clone();
         let config = onefold_s3::Config { domain, connections_max, traffic, ..Default::default() };

@@ -12,7 +12,6 @@ mod signed;
 mod user;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use async_trait::async_trait;
 use hyper::Uri;
@@ -20,7 +19,7 @@ use hyper::header::{AUTHORIZATION, HeaderMap};
 use onefold_files::VersionedFiles;
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::Credentials;
-use s3s::{S3ErrorCode, S3Result, s3_error};
+use s3s::{S3Result, s3_error};
 
 use crate::credentials::ConnectionAuth;
 use crate::policy::{Needed, Resource, needed};
@@ -31,9 +30,6 @@ pub(crate) use refusals::names_subresource;
 pub(crate) use rights::{Requester, Rights};
 pub(crate) use signed::check_expiry;
 pub use user::{NotAllowed, Scope, User};
-
-/// How long a node may go on allowing what is allowed no more.
-const LAG_MAX: Duration = Duration::from_secs(1);
 
 /// The checks behind the signature, for the requests of one connection.
 pub(crate) struct Access {
@@ -58,16 +54,7 @@ impl S3Access for Access {
         let version = query::value(uri, "versionId").filter(|version| !version.is_empty());
         let request = rights::Request { requester, peer: self.auth.peer(), headers, uri };
         let needed = needed(operation, &resource, version.as_deref(), headers)?;
-        // Of DeleteObjects each key is judged later, by what is known now.
-        let lag_max = (operation != "DeleteObjects").then_some(LAG_MAX);
-        let (rights, opened) =
-            match self.admit((operation, bucket), &request, &needed, lag_max).await {
-                // It may have been allowed a moment ago.
-                Err(error) if lag_max.is_some() && *error.code() == S3ErrorCode::AccessDenied => {
-                    self.admit((operation, bucket), &request, &needed, None).await?
-                }
-                admitted => admitted?,
-            };
+        let (rights, opened) = self.admit((operation, bucket), &request, &needed).await?;
         context.extensions_mut().insert(rights);
         context.extensions_mut().insert(opened);
         Ok(())
@@ -81,11 +68,10 @@ impl Access {
         (operation, bucket): (&str, &str),
         request: &rights::Request<'_>,
         needed: &[Needed],
-        lag_max: Option<Duration>,
     ) -> S3Result<(Rights, Opened)> {
         // Nobody's rules hold for a bucket that is to be created.
         let ruled = if operation == "CreateBucket" { "" } else { bucket };
-        let rights = Rights::load(&*self.files, ruled, request, lag_max).await?;
+        let rights = Rights::load(&*self.files, ruled, request).await?;
         rights.expect_owner(request.headers, "x-amz-expected-bucket-owner")?;
         let mut opened = Opened::default();
         for needed in needed {
@@ -93,7 +79,7 @@ impl Access {
             let there = if !needed.is_source || needed.bucket == bucket {
                 &rights
             } else {
-                elsewhere = Rights::load(&*self.files, &needed.bucket, request, lag_max).await?;
+                elsewhere = Rights::load(&*self.files, &needed.bucket, request).await?;
                 &elsewhere
             };
             if needed.is_source {

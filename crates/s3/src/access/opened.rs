@@ -33,7 +33,8 @@ impl Opened {
         let opened = extensions.get::<Self>().into_iter().flat_map(|opened| &opened.0);
         match opened.into_iter().find(|(needed, _)| is_it(needed)) {
             Some((_, reader)) => Ok(reader.clone()),
-            None => files.open_version(bucket, key, version).await,
+            // Reading the bucket's settings has brought this node up to date.
+            None => files.open_recent(bucket, key, version).await,
         }
     }
 

@@ -6,7 +6,6 @@
 //! needs only that.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Uri};
@@ -76,7 +75,8 @@ struct Refusal {
 }
 
 impl Rights {
-    /// Finds out about a bucket as it is, or (with `lag_max`) perhaps as it was so long ago.
+    /// Finds out about a bucket with a linearizable read, so that a setting holds at every node from
+    /// the moment at which it is acknowledged.
     ///
     /// # Errors
     /// `NoSuchBucket` for those who could not create it; `ServiceUnavailable` where nobody knows.
@@ -84,10 +84,9 @@ impl Rights {
         files: &dyn VersionedFiles,
         bucket: &str,
         request: &Request<'_>,
-        lag_max: Option<Duration>,
     ) -> S3Result<Self> {
         let Request { requester, peer, headers, uri } = request;
-        let mut kept = match settings(files, bucket, lag_max).await {
+        let mut kept = match settings(files, bucket).await {
             Err(FilesError::NoSuchBucket { .. }) if requester.access_key.is_some() => None,
             kept => kept.map_err(|error| from_files(&error))?,
         };
@@ -235,7 +234,7 @@ impl Rights {
         else {
             return self.require(action, &resource).map(|()| None);
         };
-        let found = async || files.open_version(resource.bucket, key, needed.version).await;
+        let found = async || files.open_recent(resource.bucket, key, needed.version).await;
         if level == Level::Bucket {
             let Err(refusal) = self.judge(action, &resource, &ownership.owner) else {
                 return Ok(None);
@@ -371,21 +370,13 @@ fn is_absence(error: &FilesError) -> bool {
 async fn settings(
     files: &dyn VersionedFiles,
     bucket: &str,
-    lag_max: Option<Duration>,
 ) -> Result<Option<Vec<Option<bytes::Bytes>>>, FilesError> {
     if bucket.is_empty() {
         return Ok(None);
     }
     let mut settings = Ownership::SETTINGS.to_vec();
     settings.extend([Setting::Policy, Setting::Encryption]);
-    let kept = match files.settings(bucket, &settings, lag_max).await {
-        // A bucket that is not there yet has no owner who would keep anybody out.
-        Err(FilesError::NoSuchBucket { .. }) if lag_max.is_some() => {
-            files.settings(bucket, &settings, None).await
-        }
-        kept => kept,
-    };
-    kept.map(Some)
+    files.settings(bucket, &settings, None).await.map(Some)
 }
 
 fn damaged(bucket: &str, error: &crate::PolicyError) -> S3Error {

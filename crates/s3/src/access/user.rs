@@ -9,7 +9,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use s3s::{S3ErrorCode, S3Result, s3_error};
 
 use super::rights::Request;
-use super::{LAG_MAX, Requester, Rights};
+use super::{Requester, Rights};
 use crate::credentials::Peer;
 use crate::policy::{Action, BucketAccess, Policy, PolicyError, Resource};
 
@@ -125,7 +125,7 @@ impl User {
             headers,
             uri,
         };
-        let rights = Rights::load(files, bucket, &request, Some(LAG_MAX)).await?;
+        let rights = Rights::load(files, bucket, &request).await?;
         let at = |key| Resource { bucket, key: Some(key) };
         match scope {
             Scope::Bucket(_) => rights.require(action, &Resource { bucket, key: None }),
