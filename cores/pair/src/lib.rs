@@ -82,7 +82,7 @@ pub use message::{Held, Installed, Message, Records, ReplicaId};
 pub use primary::{Primary, PrimaryOutput};
 pub use service::{
     ApartError, Base, Cause, ChannelId, ChannelKind, Chunk, Delivery, Digest, Entry, EntryError,
-    Event, Fault, Finding, Host, Image, Inbound, ModuleId, Modules, Number, Order, Ordered, Orders,
-    Outside, Program, Question, Reply, Service, ServiceState, Step,
+    Event, Fault, Finding, Host, Image, Inbound, KEYS_EXHAUSTED, ModuleId, Modules, Number, Order,
+    Ordered, Orders, Outside, Program, Question, Reply, Service, ServiceState, Step,
 };
 pub use view::{Epoch, Mode, View};

@@ -54,6 +54,12 @@ pub const ANSWERS_BYTES_MAX: usize = 512 << 20;
 /// Most timers that are set at once.
 pub const TIMERS_MAX: usize = 100_000;
 
+/// Milliseconds after which a timer whose event failed is tried again; doubled with each failure.
+pub const TIMER_RETRY_MS_MIN: u64 = 1_000;
+
+/// Most milliseconds between two tries of such a timer.
+pub const TIMER_RETRY_MS_MAX: u64 = 60_000;
+
 /// Most orders that wait to be carried out.
 pub const ORDERS_MAX: usize = 10_000;
 

@@ -119,6 +119,11 @@ impl Primary {
         self.view
     }
 
+    /// The backup, or the node that is becoming it.
+    pub fn partner(&self) -> Option<NodeId> {
+        self.partner.as_ref().map(|partner| partner.node)
+    }
+
     /// Whether a state that arrives from the primary of a view may take its place: not unless this one was
     /// deposed and does not know.
     pub fn gives_way_to(&self, view: View) -> bool {

@@ -55,6 +55,16 @@ pub struct View {
 }
 
 impl View {
+    /// The primary, then the backup.
+    pub fn members(self) -> impl Iterator<Item = NodeId> {
+        core::iter::once(self.primary).chain(self.backup)
+    }
+
+    /// Whether a node is the primary or the backup.
+    pub fn names(self, node: NodeId) -> bool {
+        self.members().any(|member| member == node)
+    }
+
     /// The view after this one.
     #[must_use]
     pub const fn succeeded_by(self, primary: NodeId, backup: Option<NodeId>) -> Self {

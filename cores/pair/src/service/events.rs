@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::channels::{ChannelKind, Reply};
 use super::entry::Cause;
-use super::keyed::Known;
+use super::keyed::{KEYS_EXHAUSTED, Known};
 use super::program::{Event, Fault, ModuleId, Modules, Number, Program};
 use super::turn::Turn;
 
@@ -73,6 +73,7 @@ pub(super) fn skip(turn: &mut Turn<'_>, cause: &Cause, reason: String) {
             }
         }
         Cause::Close { channel } => drop(close(turn, *channel)),
+        // Only in logs of earlier releases, which did not try a timer again.
         Cause::Timer { timer } => drop(turn.state.timers.remove(*timer)),
         Cause::Done { .. } => drop(turn.state.orders.waiting.pop_front()),
         Cause::Start
@@ -147,8 +148,7 @@ fn ask(
             Ok(())
         }
         Known::Full => {
-            let reason = "too many answers are kept for requests with keys; try again later";
-            turn.reply(request, &Reply::Failed(reason.to_string()));
+            turn.reply(request, &Reply::Failed(KEYS_EXHAUSTED.to_string()));
             Ok(())
         }
     }

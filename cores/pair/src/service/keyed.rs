@@ -14,6 +14,10 @@ use super::digest::{Digested, fold};
 use super::program::Number;
 use crate::limits::{KEYED_BYTES_MAX, KEYED_MAX, KEYED_MS};
 
+/// The reason of the [`Reply::Failed`] for a request with a key that was refused for lack of room.
+pub const KEYS_EXHAUSTED: &str =
+    "too many answers are kept for requests with keys; try again later";
+
 /// What became of a request with a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Keyed {

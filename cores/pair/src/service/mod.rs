@@ -17,6 +17,7 @@ mod events;
 mod image;
 mod keyed;
 mod program;
+mod retries;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ pub use base::Base;
 pub use channels::{ChannelId, ChannelKind, Reply};
 pub use entry::{Cause, Entry, EntryError};
 pub use image::{Chunk, Digest, Image};
+pub use keyed::KEYS_EXHAUSTED;
 pub use program::{
     Event, Fault, Finding, Host, ModuleId, Modules, Number, Order, Program, Question,
 };
@@ -41,6 +43,7 @@ pub use turn::Outside;
 use crate::limits::{ANSWERS_BYTES_MAX, CHANNELS_MAX, KEY_BYTES_MAX};
 use crate::{Mark, Position};
 use clock::Clock;
+use retries::Retries;
 use turn::{Recorded, Turn};
 
 /// What a front passes on from a client.
@@ -114,6 +117,7 @@ pub struct Service<M: Modules> {
     state: ServiceState,
     base: Base,
     clock: Clock,
+    retries: Retries,
 }
 
 impl<M: Modules> Service<M> {
@@ -126,7 +130,7 @@ impl<M: Modules> Service<M> {
         let mut program = modules.make(module)?;
         let state = ServiceState::new(module, seed);
         let base = Base::of(program.as_mut(), &state);
-        Ok(Self { modules, program, state, base, clock: Clock::default() })
+        Ok(Self::from_parts(modules, program, state, base))
     }
 
     /// A service from a state that was taken elsewhere.
@@ -142,7 +146,16 @@ impl<M: Modules> Service<M> {
         if base.digest != taken.digest {
             return Err(ApartError::Different { position });
         }
-        Ok(Self { modules, program, state: taken.state, base, clock: Clock::default() })
+        Ok(Self::from_parts(modules, program, taken.state, base))
+    }
+
+    fn from_parts(
+        modules: M,
+        program: Box<dyn Program + Send>,
+        state: ServiceState,
+        base: Base,
+    ) -> Self {
+        Self { modules, program, state, base, clock: Clock::default(), retries: Retries::default() }
     }
 
     /// The entries that made the present state.
@@ -160,9 +173,10 @@ impl<M: Modules> Service<M> {
         Base::of(self.program.as_mut(), &self.state)
     }
 
-    /// In how many milliseconds the next timer is due, and which.
+    /// In how many milliseconds the next timer is due, and which. One whose event failed is due again after
+    /// a pause, which doubles with each failure.
     pub fn next_timer(&mut self, now_ms: u64) -> Option<(u64, u64)> {
-        let (due_ms, timer) = self.state.timers.next()?;
+        let (due_ms, timer) = self.retries.next(&self.state.timers)?;
         let time_ms = self.clock.read(now_ms, self.state.time_ms);
         Some((due_ms.saturating_sub(time_ms), timer))
     }
@@ -261,6 +275,13 @@ impl<M: Modules> Service<M> {
             Err(Fault(reason)) => {
                 self.undo(since(self.base.state.mark.position))?;
                 entry.fault = Some(reason);
+                if let Cause::Timer { timer } = entry.cause
+                    && let Some(due) = self.state.timers.due(timer)
+                {
+                    // The entry of a timer would remove it on every replica, even with a fault.
+                    entry.cause = Cause::Checkpoint;
+                    self.retries.postpone(due, self.state.time_ms.saturating_add(elapsed_ms));
+                }
                 self.skip(&entry)
             }
         };

@@ -1,6 +1,7 @@
 //! What is replicated beside the program's own memory.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use core::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
@@ -63,17 +64,30 @@ pub struct Orders {
     pub waiting: VecDeque<Ordered>,
 }
 
+/// When a timer is due, in milliseconds, and its number.
+pub(super) type Due = (u64, u64);
+
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Timers {
     due_ms: BTreeMap<u64, u64>,
     /// The same, the next one first.
-    next: BTreeSet<(u64, u64)>,
+    next: BTreeSet<Due>,
 }
 
 impl Timers {
-    /// The next one and when it is due.
-    pub(super) fn next(&self) -> Option<(u64, u64)> {
-        self.next.first().copied()
+    /// The first one, or the first after another.
+    pub(super) fn next_after(&self, other: Option<Due>) -> Option<Due> {
+        let start = other.map_or(Bound::Unbounded, Bound::Excluded);
+        self.next.range((start, Bound::Unbounded)).next().copied()
+    }
+
+    /// When a timer is due, if it is set.
+    pub(super) fn due(&self, timer: u64) -> Option<Due> {
+        self.due_ms.get(&timer).map(|due_ms| (*due_ms, timer))
+    }
+
+    pub(super) fn contains(&self, due: Due) -> bool {
+        self.next.contains(&due)
     }
 
     /// Sets a timer. False if there are too many.

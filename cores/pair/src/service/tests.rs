@@ -35,6 +35,7 @@ impl Program for Adder {
                         host.set_timer(1, Some(50))?;
                         return Ok(());
                     }
+                    "tick" => host.set_timer(2, Some(100))?,
                     "draw" => {
                         let mut drawn = [0; 3];
                         host.random(&mut drawn);
@@ -57,6 +58,9 @@ impl Program for Adder {
                 Some(request) => host.send(request, format!("at {}", host.time_ms()).into()),
                 None => Ok(()),
             },
+            // Periodic, and fails while the sum is odd.
+            Event::Timer(2) if self.sum % 2 == 1 => Err(Fault::new("the sum is odd")),
+            Event::Timer(2) => host.set_timer(2, Some(100)),
             Event::Closed(number) => {
                 self.patient.take_if(|patient| *patient == number);
                 Ok(())
@@ -332,4 +336,45 @@ fn a_request_without_an_answer_is_told_when_nobody_waits() {
     let step = running.run(Cause::Timer { timer: 1 });
     assert_eq!(step.replies, [], "the program forgot the request");
     running.repeated();
+}
+
+#[test]
+fn a_timer_whose_event_fails_is_tried_again_after_growing_pauses() {
+    let mut running = Running::new();
+    running.ask("tick");
+    running.ask("1");
+    running.now_ms += 100;
+    for pause_s in [1, 2, 4, 8, 16, 32, 60, 60] {
+        assert_eq!(running.service.next_timer(running.now_ms), Some((0, 2)));
+        assert!(running.run(Cause::Timer { timer: 2 }).fault.is_some());
+        assert_eq!(running.service.next_timer(running.now_ms), Some((pause_s * 1_000, 2)));
+        running.now_ms += pause_s * 1_000;
+    }
+    running.ask("1");
+    assert_eq!(running.run(Cause::Timer { timer: 2 }).fault, None);
+    assert_eq!(running.service.next_timer(running.now_ms), Some((100, 2)));
+    running.repeated();
+}
+
+#[test]
+fn a_failed_timer_holds_up_no_other_and_outlives_its_primary() {
+    let mut running = Running::new();
+    running.ask("tick");
+    running.ask("1");
+    running.now_ms += 100;
+    assert!(running.run(Cause::Timer { timer: 2 }).fault.is_some());
+    assert_eq!(running.repeated().next_timer(running.now_ms), Some((0, 2)));
+
+    running.ask("later");
+    assert_eq!(running.service.next_timer(running.now_ms), Some((50, 1)));
+    running.now_ms += 50;
+    running.received += running.run(Cause::Timer { timer: 1 }).replies.len() as u64;
+    assert_eq!(running.service.next_timer(running.now_ms), Some((950, 2)));
+
+    // Setting it anew takes the place of the retry.
+    running.ask("tick");
+    assert_eq!(running.service.next_timer(running.now_ms), Some((100, 2)));
+    running.now_ms += 100;
+    assert!(running.run(Cause::Timer { timer: 2 }).fault.is_some());
+    assert_eq!(running.service.next_timer(running.now_ms), Some((1_000, 2)));
 }
