@@ -14,6 +14,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use onefold_pair::{ChannelId, ChannelKind, Inbound, Reply};
 use onefold_tls::Stream as Connection;
 use onefold_types::share::Taken;
+use rustix::net::sockopt;
 use tokio::io::AsyncWrite;
 use tokio::time::{Instant, Sleep, sleep};
 use tokio_util::io::{poll_read_buf, poll_write_buf};
@@ -49,6 +50,13 @@ enum Fate {
     Over,
     /// In the middle, for this reason. The client has to notice.
     Broken(String),
+}
+
+/// Why a connection ends that neither the service nor the client has closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CutShort {
+    ProgramFailed,
+    PortClosed,
 }
 
 type Answer = Result<Vec<(u64, Reply)>, PassageError>;
@@ -90,6 +98,8 @@ pub(super) struct Stream<'a> {
     is_gone: bool,
     /// The service says nothing more.
     is_ended: bool,
+    /// Why the connection ends with a reset, once the client has what there is for it.
+    cut_short: Option<CutShort>,
     /// The last message was handled without a reply.
     is_owed: bool,
     /// Bytes of replies that the service keeps, since it has not heard that they are here.
@@ -123,6 +133,7 @@ impl<'a> Stream<'a> {
             output: Output::default(),
             is_gone: false,
             is_ended: false,
+            cut_short: None,
             is_owed: false,
             kept_bytes: 0,
             is_talking: false,
@@ -137,7 +148,16 @@ impl<'a> Stream<'a> {
 
     /// Passes bytes on until either side has enough, or the client turns out to speak HTTP.
     pub(super) async fn run(mut self, shutdown: &CancellationToken) -> Ended {
-        let fate = self.pass_on(pin!(shutdown.cancelled())).await;
+        // The system closes the sockets of a process that dies as if all were said, unless it is told
+        // otherwise.
+        set_reset_on_close(&self.client, true);
+        let fate = match (self.pass_on(pin!(shutdown.cancelled())).await, self.cut_short) {
+            (Fate::Over, Some(why)) => Fate::Broken(format!("{why:?}")),
+            (fate, _) => fate,
+        };
+        if !matches!(fate, Fate::Broken(_)) {
+            set_reset_on_close(&self.client, false);
+        }
         let opened = (self.sent > 0).then_some(self.channel);
         let Self { client, passage, input, exchange, .. } = self;
         drop(exchange);
@@ -149,7 +169,6 @@ impl<'a> Stream<'a> {
             Fate::Broken(reason) => {
                 tracing::debug!(reason, "a client's connection to a service was broken off");
                 // It ends with an error, as if the service's machine had: not all was said.
-                drop(client.socket().set_zero_linger());
                 drop(client);
                 close(passage, opened).await;
             }
@@ -182,7 +201,12 @@ impl<'a> Stream<'a> {
                     self.is_gone |= outcome.is_err();
                     self.end_input();
                 }
-                Event::Shutdown => self.end_input(),
+                Event::Shutdown => {
+                    if !self.is_ended {
+                        self.cut_short.get_or_insert(CutShort::PortClosed);
+                    }
+                    self.end_input();
+                }
                 Event::Due if self.output.has_remaining() => {
                     return Fate::Broken("the client takes nothing".to_owned());
                 }
@@ -295,8 +319,12 @@ impl<'a> Stream<'a> {
                 // The end follows.
                 Reply::Failed(reason) => {
                     tracing::debug!(reason, "a program failed at a client's bytes");
+                    self.cut_short = Some(CutShort::ProgramFailed);
                 }
-                Reply::End => self.is_ended = true,
+                Reply::End => {
+                    self.cut_short.take_if(|why| *why == CutShort::PortClosed);
+                    self.is_ended = true;
+                }
             }
         }
         let is_silent = self.received == received;
@@ -439,5 +467,13 @@ impl<'a> Stream<'a> {
         } else {
             self.active_at.max(self.asked_at) + Limits::QUESTION_PAUSE
         }
+    }
+}
+
+/// Chooses whether closing the socket resets the connection, or ends it in order.
+fn set_reset_on_close(client: &Connection, resets: bool) {
+    let linger = resets.then_some(Duration::ZERO);
+    if let Err(error) = sockopt::set_socket_linger(client.socket(), linger) {
+        tracing::debug!(%error, "SO_LINGER was refused");
     }
 }

@@ -146,7 +146,8 @@ async fn open_requests_end_before_the_port_does() {
     mock.set_running(true);
     let answer = open.answer().await;
     assert_eq!((answer.status, answer.has("connection: close")), (200, true));
-    assert!(["3\n", "4\n"].contains(&plain.rest().await.unwrap().as_str()));
+    assert!(["3\n", "4\n"].contains(&plain.line().await.as_str()));
+    assert!(plain.rest().await.is_err(), "an end would look as if the service had closed it");
     drop((idle, open, plain));
     port.ended().await;
     assert_eq!(mock.channels(), 0);

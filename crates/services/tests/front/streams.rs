@@ -1,5 +1,6 @@
 //! Plain connections.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -114,9 +115,15 @@ async fn a_program_closes_after_its_last_word() {
     let mut client = Client::new(port.connect().await);
     client.send("add 1\nquit\nadd 1\n").await;
     assert_eq!(client.rest().await.unwrap(), "1\nbye\n");
+    eventually("all is closed", || mock.channels() == 0).await;
+}
+
+#[tokio::test]
+async fn a_connection_whose_bytes_the_program_fails_at_is_reset() {
+    let (mock, port) = service().await;
     let mut client = Client::new(port.connect().await);
     client.send("fail\n").await;
-    assert_eq!(client.rest().await.unwrap(), "");
+    assert_eq!(client.rest().await.unwrap_err().kind(), ErrorKind::ConnectionReset);
     eventually("all is closed", || mock.channels() == 0).await;
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::{Method, Request, Response, StatusCode};
-use onefold_pair::{ChannelId, ChannelKind, Inbound, Reply};
+use onefold_pair::{ChannelId, ChannelKind, Inbound, KEYS_EXHAUSTED, Reply};
 use tokio::sync::{Mutex, Notify};
 use tokio::time::{Instant, sleep};
 
@@ -79,6 +79,9 @@ impl<'a> Conversation<'a> {
         async move {
             let answered = match self.ask(asked).await {
                 Ok(Reply::Bytes(answer)) => answer::response(answer, is_head, &self.port.bytes),
+                Ok(Reply::Failed(reason)) if reason == KEYS_EXHAUSTED => {
+                    Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason))
+                }
                 Ok(Reply::Failed(reason)) => {
                     let reason = format!("the service failed at this request: {reason}");
                     Err(Refusal::of_program(StatusCode::INTERNAL_SERVER_ERROR, reason))
@@ -102,7 +105,8 @@ impl<'a> Conversation<'a> {
         let answer_time = self.port.limits().answer_time;
         let until = Instant::now() + answer_time;
         let message = self.next_message(&mut exchanged, asked.key.take(), text);
-        let mut replies = self.passage.exchange(message, answer_time).await?;
+        let wait = answer_time.min(Limits::QUESTION_WAIT);
+        let mut replies = self.passage.exchange(message, wait).await?;
         loop {
             if let Some((number, reply)) = replies.into_iter().find(|(it, _)| *it > received) {
                 exchanged.received = number;
