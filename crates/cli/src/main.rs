@@ -36,6 +36,7 @@ mod torture;
 mod transfer;
 mod upgrade;
 mod waiting;
+mod watchdog;
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;

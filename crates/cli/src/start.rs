@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use clap::Args;
 use onefold_files::FilesConfig;
-use onefold_node::{Encryption, EtcdOptions, NodeConfig, NodeEvent, SecurityConfig};
+use onefold_node::{Encryption, EtcdOptions, NodeConfig, NodeEvent, STOP_TIME_MAX, SecurityConfig};
 use onefold_types::{LOCATION_NAME_CHARACTERS_MAX, Location};
 use tokio::io::AsyncReadExt;
 use tokio_util::sync::CancellationToken;
@@ -20,6 +20,7 @@ use crate::security::flags::SecurityArgs;
 use crate::security::login;
 use crate::store_options::StoreArgs;
 use crate::waiting::StopSignals;
+use crate::watchdog::Watchdog;
 
 /// The least pace of copies that can be chosen, in bytes a second: a chunk takes a minute.
 const COPY_RATE_MIN: u64 = 1 << 20;
@@ -153,10 +154,12 @@ pub async fn run(arguments: StartArgs, settings: Option<PathBuf>) -> anyhow::Res
     let arguments = StartArgs { settings, ..arguments };
     let config = config(&arguments)?;
     let shutdown = CancellationToken::new();
-    stop_on_signals(shutdown.clone(), arguments.stop_with_stdin)?;
+    let watchdog = Watchdog::start()?;
+    stop_on_signals(shutdown.clone(), watchdog.clone(), arguments.stop_with_stdin)?;
     onefold_node::run(config, shutdown, |event| {
-        let mut out = std::io::stdout().lock();
+        let mut out = std::io::stdout();
         let said = match event {
+            NodeEvent::Stopping { within } => return watchdog.arm(within),
             NodeEvent::Ready { node, cluster } => {
                 tell_of_login(&SecurityConfig::admin_login(&arguments.data_dir));
                 writeln!(out, "node {node} of cluster {cluster} is ready")
@@ -324,13 +327,18 @@ pub fn is_loopback(host: &str) -> bool {
     bare == "localhost" || bare.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-fn stop_on_signals(shutdown: CancellationToken, with_stdin: bool) -> anyhow::Result<()> {
+fn stop_on_signals(
+    shutdown: CancellationToken,
+    watchdog: Watchdog,
+    with_stdin: bool,
+) -> anyhow::Result<()> {
     let mut signals = StopSignals::listen()?;
     tokio::spawn(async move {
         tokio::select! {
             () = signals.received() => {}
             () = stdin_closed(), if with_stdin => {}
         }
+        watchdog.arm(STOP_TIME_MAX);
         shutdown.cancel();
     });
     Ok(())

@@ -84,6 +84,11 @@ pub enum NodeEvent {
         /// Its secret.
         secret_key: String,
     },
+    /// The node begins to stop, because it was asked to or a part of it failed.
+    Stopping {
+        /// If it has not stopped by then, a part hangs and the process should be ended.
+        within: Duration,
+    },
 }
 
 /// Why a node can't run, or no longer.

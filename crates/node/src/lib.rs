@@ -58,4 +58,5 @@ pub use folder::mending::{Repair, RepairOptions, repair, repair_as};
 pub use joining::formation;
 pub use process::listening::client_address;
 pub use process::run;
+pub use process::stop::STOP_TIME_MAX;
 pub use security::{Encryption, SecurityConfig, SecurityError};

@@ -1,17 +1,15 @@
 //! What people ask about services, answered by any node.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
 use onefold_admin::{
     DeployService, GetServiceLog, ListServices, MoveService, NewService, RemoveService,
-    ServiceInfo, ServiceLine, ServiceReport, ServiceState, UpgradeService,
+    ServiceInfo, ServiceLine, UpgradeService,
 };
 use onefold_pair::{Epoch, ModuleId, View};
 use onefold_transport::{Class, Method, RemoteCode, RemoteError, Router};
-use onefold_types::{NodeId, Timestamp};
+use onefold_types::Timestamp;
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
@@ -19,17 +17,12 @@ use crate::bucket;
 use crate::catalog::Known;
 use crate::context::wall_ms;
 use crate::host::forget_orders;
-use crate::methods::{HandOver, Lines, MemberReport, Replace, Report};
+use crate::methods::{HandOver, Lines, Replace, Report};
 use crate::node::ServicesNode;
 use crate::placement::choose;
 use crate::state::transfer::NOTHING;
+use crate::status::REPORT_TIMEOUT;
 use crate::store::Deployment;
-
-/// How long another node may take to say how its replicas are.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// How long the store may take to show that it has a majority.
-const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a node may take to learn which services there are.
 const INFORMED_TIMEOUT: Duration = Duration::from_secs(8);
@@ -126,7 +119,7 @@ impl ServicesNode {
         let taken = |reason: String| Err(refuse(RemoteCode::AlreadyExists, reason));
         if let Some(known) = services.get(&new.name) {
             if known.deployment.token == new.token {
-                return self.until(&new.name, |known| known.view.epoch.0 > 0).await;
+                return self.until_begun(&new.name).await;
             }
             let name = &new.name;
             return taken(format!(
@@ -155,8 +148,8 @@ impl ServicesNode {
         }
         let context = &self.keeper.context;
         let neighbourhood = self.keeper.neighbourhood.lock().clone();
-        let down = self.keeper.down();
-        let primary = choose(&neighbourhood, &down, &services, None).unwrap_or(context.node);
+        let absent = self.keeper.absent();
+        let primary = choose(&neighbourhood, &absent, &services, None).unwrap_or(context.node);
         let deployment = Deployment {
             name: new.name.clone(),
             token: new.token,
@@ -173,27 +166,31 @@ impl ServicesNode {
         if !context.store.create(&deployment, view).await.map_err(unanswered)? {
             return taken(format!("there is a service {:?} already", new.name));
         }
-        match self.until(&new.name, |known| known.view.epoch.0 > 0).await {
-            Ok(_) => self.until_running(&new.name).await,
-            Err(error) => {
-                // What never began has nothing to lose.
-                if let Err(left) = self.remove(&deployment).await {
-                    tracing::warn!(service = new.name, "stays although it did not begin: {left}");
-                }
-                Err(error)
-            }
+        let begun = self.until_begun(&new.name).await;
+        // What never served has nothing to lose.
+        if begun.is_err()
+            && let Err(left) = self.remove(&deployment).await
+        {
+            tracing::warn!(service = new.name, "stays although it did not begin: {left}");
         }
+        begun
     }
 
-    /// Waits until a service is as wished, and says how it is then.
-    async fn until(&self, name: &str, is_wished: impl Fn(&Known) -> bool) -> Outcome<ServiceInfo> {
+    /// Waits until a service that was just entered serves.
+    async fn until_begun(&self, name: &str) -> Outcome<ServiceInfo> {
+        self.until(name, |known| known.view.epoch.0 > 0).await?;
+        self.until_running(name).await
+    }
+
+    /// Waits until a service is as wished.
+    async fn until(&self, name: &str, is_wished: impl Fn(&Known) -> bool) -> Outcome<()> {
         let mut news = self.keeper.catalog.subscribe();
         let deadline = Instant::now() + BEGIN_TIMEOUT;
         loop {
             let services = std::sync::Arc::clone(&news.borrow_and_update());
             if let Some(known) = services.get(name) {
                 if is_wished(known) {
-                    return self.info(name).await;
+                    return Ok(());
                 }
                 if let Some(problem) = &known.deployment.problem
                     && known.view.epoch.0 == 0
@@ -217,38 +214,17 @@ impl ServicesNode {
             let info = self.info(name).await?;
             let (waited, has_ports) = (began.elapsed(), info.endpoints.len() >= nodes);
             let is_served = info.running.is_some() && (has_ports || waited >= PORTS_TIMEOUT);
-            if is_served || waited >= BEGIN_TIMEOUT {
+            if is_served {
                 return Ok(info);
+            }
+            if waited >= BEGIN_TIMEOUT {
+                let silent = || format!("node {} has not begun it", info.primary);
+                let why = info.problem.clone().unwrap_or_else(silent);
+                let reason = format!("the service {name:?} does not serve: {why}");
+                return Err(refuse(RemoteCode::DeadlineExceeded, reason));
             }
             tokio::time::sleep(LOOK_PAUSE).await;
         }
-    }
-
-    /// How all services are.
-    pub async fn list(&self) -> Vec<ServiceInfo> {
-        let context = &self.keeper.context;
-        let nodes = self.keeper.neighbourhood.lock().nodes.clone();
-        let count = nodes.len();
-        let asking =
-            nodes.into_iter().filter(|node| *node != context.node).map(|node| async move {
-                let call =
-                    context.peers.call::<Report>(node, Class::Call, &(), NOTHING, REPORT_TIMEOUT);
-                call.await.ok().map(|(reports, _)| (node, reports))
-            });
-        let mut reports: BTreeMap<NodeId, Vec<MemberReport>> =
-            join_all(asking).await.into_iter().flatten().collect();
-        reports.insert(context.node, self.reports());
-        let services = self.keeper.catalog.get();
-        // A primary that cannot reach the store is there, and answers nobody.
-        if let Some(name) = services.keys().next().filter(|_| reports.len() < count)
-            && !matches!(
-                tokio::time::timeout(MAJORITY_TIMEOUT, context.store.view(name)).await,
-                Ok(Ok(_))
-            )
-        {
-            reports.values_mut().flatten().for_each(|report| report.running = None);
-        }
-        services.values().map(|known| info(known, &reports)).collect()
     }
 
     async fn info(&self, name: &str) -> Outcome<ServiceInfo> {
@@ -258,28 +234,6 @@ impl ServicesNode {
 
     fn known(&self, name: &str) -> Outcome<Known> {
         self.keeper.catalog.get().get(name).cloned().ok_or_else(|| no_such(name))
-    }
-
-    /// The services that this node is the primary of.
-    pub fn running(&self) -> Vec<(String, ServiceReport)> {
-        let leading = self.keeper.all().into_iter().filter(|member| member.leads());
-        leading.map(|member| (member.deployment.name.clone(), member.report())).collect()
-    }
-
-    /// What this node's replicas and ports say.
-    fn reports(&self) -> Vec<MemberReport> {
-        let services = self.keeper.catalog.get();
-        let report = |(name, known): (&String, &Known)| {
-            let member = self.keeper.member(name).filter(|member| member.leads());
-            let ports = self.ports.get();
-            MemberReport {
-                service: name.clone(),
-                module: member.as_ref().and_then(|member| member.module()),
-                running: member.map(|member| member.report()),
-                endpoint: ports.and_then(|it| it.endpoint(self.keeper.context.node, name, known)),
-            }
-        };
-        services.iter().map(report).collect()
     }
 
     /// Calls the primary of a service.
@@ -407,36 +361,4 @@ fn validate(new: &NewService) -> Outcome<()> {
         return Err(refuse(RemoteCode::Invalid, "port 0 is none; choose one from 1 to 65535"));
     }
     Ok(())
-}
-
-fn info(known: &Known, reports: &BTreeMap<NodeId, Vec<MemberReport>>) -> ServiceInfo {
-    let Known { deployment, view, fail_overs } = known;
-    let of = |node: &NodeId| {
-        let reports = reports.get(node)?;
-        reports.iter().find(|report| report.service == deployment.name)
-    };
-    let running = of(&view.primary).and_then(|report| report.running.clone());
-    let running = running.map(|report| ServiceReport { fail_overs: *fail_overs, ..report });
-    let state = match (&running, view.backup.filter(|node| reports.contains_key(node))) {
-        _ if view.epoch.0 == 0 => ServiceState::Starting,
-        (None, _) => ServiceState::Unavailable,
-        (Some(_), Some(_)) => ServiceState::Protected,
-        (Some(_), None) => ServiceState::Alone,
-    };
-    let endpoints = reports.keys().filter_map(|node| of(node)?.endpoint.clone()).collect();
-    ServiceInfo {
-        name: deployment.name.clone(),
-        state,
-        mode: deployment.mode,
-        port: deployment.port,
-        protocol: deployment.protocol,
-        module: of(&view.primary).and_then(|report| report.module).unwrap_or(deployment.module),
-        deployed: deployment.deployed,
-        epoch: view.epoch,
-        primary: view.primary,
-        backup: view.backup,
-        endpoints,
-        running,
-        problem: deployment.problem.clone(),
-    }
 }

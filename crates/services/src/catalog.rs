@@ -123,7 +123,11 @@ impl Catalog {
                 let is_put = event.kind == EventKind::Put;
                 learned.learn(&event.kv.key, is_put.then_some(&event.kv.value[..]));
             }
-            self.current.send_replace(Arc::new(learned.services()));
+            // A view that is written unchanged is no news.
+            let services = learned.services();
+            if services != *self.get() {
+                self.current.send_replace(Arc::new(services));
+            }
         }
     }
 }

@@ -8,7 +8,7 @@
 //! state      a state outside the replicas: transfers, snapshots, the durable log
 //! catalog, store   which services there are and who serves them, in the system keyspace
 //! upkeep     what is done at leisure: snapshots, tidying up
-//! ports, admin   a node's ports, and what people ask
+//! ports, admin, status   a node's ports, what people ask, and how services are
 //! library, bucket   their modules, and where these and snapshots are
 //! ```
 //!
@@ -31,14 +31,16 @@ mod placement;
 mod ports;
 mod road;
 mod state;
+mod status;
 mod store;
 #[cfg(test)]
 mod testing;
 mod upkeep;
 
-pub use keeper::Journals;
+pub use keeper::{Journals, SystemLeader};
 pub use library::{Compiled, Engine};
 pub use node::{Parts, ServicesNode};
 pub use passage::{Passage, PassageError};
 pub use placement::Neighbourhood;
 pub use ports::Listening;
+pub use state::journal::LogKeyspace;

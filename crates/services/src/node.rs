@@ -18,7 +18,7 @@ use tokio_util::task::TaskTracker;
 use crate::context::Context;
 use crate::front::Front;
 use crate::host::{Letter, MESSAGES};
-use crate::keeper::{Journals, Keeper};
+use crate::keeper::{Journals, Keeper, SystemLeader};
 use crate::library::{Engine, Library};
 use crate::methods::{
     CloseChannel, Exchange, ExchangeRequest, GetFront, HandOver, Holds, Install, Lines, Piece,
@@ -51,9 +51,8 @@ pub struct Parts {
     pub engine: Arc<dyn Engine>,
     /// The lives of the other nodes.
     pub lives: watch::Receiver<Lives>,
-    /// Whether this node leads the system group at the moment: then it decides for services that nobody
-    /// runs any more.
-    pub leads: Box<dyn Fn() -> bool + Send + Sync>,
+    /// Who leads the system group at the moment, and so decides for services that nobody runs any more.
+    pub leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
     /// Where the durable logs of services are.
     pub journals: Journals,
     /// The node's own folder for states of services.
@@ -76,15 +75,26 @@ impl ServicesNode {
     /// Starts to follow the services and to run replicas. [`Self::register`] its methods before the
     /// node's server serves.
     pub fn start(parts: Parts) -> Self {
-        let Parts { node, peers, system, kv, files, engine, lives, leads, journals, folder, vault } =
-            parts;
+        let Parts {
+            node,
+            peers,
+            system,
+            kv,
+            files,
+            engine,
+            lives,
+            leader,
+            journals,
+            folder,
+            vault,
+        } = parts;
         let (store, library) = (Store::new(system), Library::new(engine, Arc::clone(&files)));
         let context = Arc::new(Context::new(node, peers, store.clone(), kv, files, library));
         let (wishes, wished) = mpsc::channel(WISHES_MAX);
         let keeper = Keeper::new(
             context,
             wishes,
-            leads,
+            leader,
             journals,
             States::new(vault, folder.join("states")),
         );
@@ -92,6 +102,8 @@ impl ServicesNode {
         tasks.spawn(Arc::clone(&keeper).run(wished, lives, stop.clone()));
         let (upkeeping, token) = (upkeep::run(Arc::clone(&keeper)), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(upkeeping).await });
+        let (prober, token) = (Arc::clone(&keeper), stop.clone());
+        tasks.spawn(async move { token.run_until_cancelled(prober.probe()).await });
         let (catalog, token) = (keeper.catalog.clone(), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(catalog.follow(&store)).await });
         Self { keeper, arrivals: Arc::default(), ports: Arc::default(), tasks, stop }
@@ -168,7 +180,13 @@ impl ServicesNode {
 
     fn register_questions(&self, router: &mut Router) {
         let keeper = Arc::clone(&self.keeper);
-        router.node_call::<Holds, _, _>(move |_, service, _| {
+        router.node_call::<Holds, _, _>(move |asker, service, _| {
+            // A primary asks this only when it has no replica any more.
+            if let Some(member) = keeper.member(&service)
+                && member.view().is_some_and(|view| view.primary == asker)
+            {
+                member.node_down(asker);
+            }
             let keeper = Arc::clone(&keeper);
             async move {
                 let unknown = |reason| RemoteError::new(RemoteCode::Unavailable, reason);
@@ -206,6 +224,11 @@ impl ServicesNode {
                 Ok(((), NOTHING))
             }
         });
+    }
+
+    /// Bytes of states that [`Self::shutdown`] would write to disk now.
+    pub fn state_bytes(&self) -> u64 {
+        self.keeper.state_bytes()
     }
 
     /// Hands services over to their backups, and ends the replicas.

@@ -26,7 +26,7 @@ pub(crate) fn choose(
 ) -> Option<NodeId> {
     let mut load: BTreeMap<NodeId, usize> = BTreeMap::new();
     for known in services.values() {
-        for node in [Some(known.view.primary), known.view.backup].into_iter().flatten() {
+        for node in known.view.members() {
             *load.entry(node).or_default() += 1;
         }
     }

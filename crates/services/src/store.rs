@@ -58,6 +58,38 @@ impl Store {
     /// Replaces a view by the next one, if it is still the one. Tries until the fate is known, and says
     /// which view there is then; `None` when the service is gone.
     pub(crate) async fn replace(&self, service: &str, from: View, to: View) -> Option<View> {
+        loop {
+            match self.try_to_replace(service, from, to).await {
+                Ok(view) => return view,
+                Err(error) => tracing::debug!(service, "changing who serves it: {error}"),
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// A node that can call others but cannot be called takes all of them for dead, and must not act on
+    /// that. So the view is first written unchanged and read back: the read waits for this node's own
+    /// replica, which gets the write only if the leader reaches it.
+    async fn try_to_replace(
+        &self,
+        service: &str,
+        from: View,
+        to: View,
+    ) -> Result<Option<View>, KvError> {
+        let found = self.compare_and_swap(service, from, from).await?;
+        if found != Some(from) {
+            return Ok(found);
+        }
+        self.view(service).await?;
+        self.compare_and_swap(service, from, to).await
+    }
+
+    async fn compare_and_swap(
+        &self,
+        service: &str,
+        from: View,
+        to: View,
+    ) -> Result<Option<View>, KvError> {
         let key = view_key(service);
         let request = TxnRequest {
             compare: vec![Compare::new(
@@ -68,20 +100,14 @@ impl Store {
             success: vec![Operation::Put(PutRequest::new(key.clone(), encode(&to)))],
             failure: vec![Operation::Range(RangeRequest::key(key))],
         };
-        loop {
-            match self.kv.txn(request.clone()).await {
-                Ok(answer) if answer.succeeded => return Some(to),
-                Ok(answer) => {
-                    let found = answer.responses.into_iter().find_map(|response| match response {
-                        OperationResponse::Range(range) => Some(range.kvs),
-                        _ => None,
-                    });
-                    return found?.first().and_then(|found| decode(&found.value));
-                }
-                Err(error) => tracing::debug!(service, "changing who serves it: {error}"),
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
+        let answer = self.kv.txn(request).await?;
+        if answer.succeeded {
+            return Ok(Some(to));
         }
+        Ok(answer.responses.into_iter().find_map(|response| match response {
+            OperationResponse::Range(range) => decode(&range.kvs.first()?.value),
+            _ => None,
+        }))
     }
 
     /// The present view; `None` when the service is gone.

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::local_cluster::{LocalCluster, PATIENCE};
 
-const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
+pub const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
 const READER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/reader.wat");
 
 /// A service of a cluster.
@@ -62,7 +62,7 @@ impl<'a> Service<'a> {
 }
 
 /// One request; what did not come back is asked again under the same key.
-fn ask(address: &str, body: &str) -> String {
+pub fn ask(address: &str, body: &str) -> String {
     static ASKED: std::sync::atomic::AtomicU64 = std::sync::atomic::AtomicU64::new(0);
     let number = ASKED.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     let request = format!(
@@ -86,7 +86,7 @@ fn ask(address: &str, body: &str) -> String {
     }
 }
 
-fn node(status: &Value, role: &str) -> u64 {
+pub fn node(status: &Value, role: &str) -> u64 {
     status[role].as_u64().unwrap_or_else(|| panic!("no {role}: {status}"))
 }
 

@@ -5,8 +5,9 @@ pub(crate) mod listening;
 mod open;
 pub(crate) mod open_files;
 mod reception;
+mod service_logs;
 mod services;
-mod stop;
+pub(crate) mod stop;
 pub(crate) mod tasks;
 
 use std::sync::Arc;
@@ -133,6 +134,7 @@ async fn live(
             Err(NodeError::Ended { part: "the peer port", reason: String::new() })
         }
     };
+    notify(NodeEvent::Stopping { within: stop::time_allowed(&node) });
     if let Err(NodeError::Host(HostError::Table(error))) = &outcome
         && error.is_damage()
         && let Err(error) = node.write_folder(Folder::note_table_damage).await

@@ -70,7 +70,9 @@ impl Node {
         life.set(Phase::Opening("looking through the chunks"));
         let files = start_files(config, &joined, &host, &level).await?;
         let mapreduce = start_mapreduce(config, &joined, &system, &files).await?;
-        let services = services::start(config, &host, &joined, &system, &kv, &files);
+        let catalog = Followed::new(Arc::new(system.clone()), Catalog::default());
+        let services =
+            services::start(config, &host, &joined, &system, &kv, &files, catalog.subscribe());
         joined.folder.close_to_others();
 
         let Joined { id, folder, formed, peers, identity, introduction, security } = joined;
@@ -81,7 +83,7 @@ impl Node {
             folder: Arc::new(Mutex::new(folder)),
             keys: S3Keys::new(Arc::new(system.clone())),
             registry: Followed::new(Arc::new(system.clone()), Registry::of_folder(&formed)),
-            catalog: Followed::new(Arc::new(system.clone()), Catalog::default()),
+            catalog,
             room: Room::new(open_files.etcd),
             open_files,
             started,

@@ -5,12 +5,20 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
+use onefold_services::ServicesNode;
 use onefold_transport::TransportStatus;
 use tokio::time::timeout_at;
 
 use crate::node::Node;
 use crate::process::READY_POLL_INTERVAL;
 use crate::process::tasks::Tasks;
+
+/// How long a stop may take in all. Each step that waits for other nodes has a shorter bound of its own;
+/// this one is for what cannot be interrupted, such as a disk that does not answer.
+pub const STOP_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// The pace that is expected of the disk when the states of services are written to it.
+const STATE_BYTES_PER_SECOND: u64 = 16 << 20;
 
 /// How long open requests may take to end when the node stops. Who runs it may kill it after ten
 /// seconds.
@@ -22,6 +30,12 @@ const LEADER_PATIENCE: Duration = Duration::from_secs(1);
 
 /// How long each part may take to hand to other nodes what this one does.
 const HAND_OVER_PATIENCE: Duration = Duration::from_secs(1);
+
+/// How long this node's stop may take.
+pub(super) fn time_allowed(node: &Node) -> Duration {
+    let bytes = node.services.as_ref().map_or(0, ServicesNode::state_bytes);
+    STOP_TIME_MAX + Duration::from_secs(bytes / STATE_BYTES_PER_SECOND)
+}
 
 /// Returns when no group has had a leader for a while.
 async fn abandoned(node: &Node) {

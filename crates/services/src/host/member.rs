@@ -74,6 +74,9 @@ const SAFE_PATIENCE: Duration = Duration::from_secs(15);
 /// Pause between two looks at that.
 const SAFE_PAUSE: Duration = Duration::from_millis(2);
 
+/// How long a node that stops waits for the program to end its event.
+const STOP_TIMEOUT: Duration = Duration::from_secs(8);
+
 /// What a member wants of the node.
 pub(crate) enum Wish {
     /// Another backup.
@@ -202,6 +205,15 @@ impl Member {
         self.end.borrow().clone()
     }
 
+    /// Awaits something, and gives it up when the replica ends.
+    pub(crate) async fn unless_ended<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut end = self.end.subscribe();
+        tokio::select! {
+            outcome = work => Some(outcome),
+            _ = end.wait_for(Option::is_some) => None,
+        }
+    }
+
     /// Passes a client's message to the program, and waits for replies for as long as `wait`. Whatever it
     /// says but a refusal means that the message is safe.
     pub(crate) async fn ask(&self, inbound: Inbound, wait: Duration) -> Answer {
@@ -251,7 +263,7 @@ impl Member {
             if released >= position {
                 return true;
             }
-            self.as_primary(Primary::keep_contact);
+            self.keep_contact();
             tokio::time::sleep(SAFE_PAUSE).await;
         }
         false
@@ -293,6 +305,21 @@ impl Member {
             Role::Backup(backup) => backup.node_down(node, now),
             Role::Changing | Role::Ended => {}
         });
+    }
+
+    /// The node that this replica sends its log to, or gets it from.
+    pub(crate) fn partner(&self) -> Option<NodeId> {
+        match &self.core.lock().role {
+            Role::Primary(primary) => primary.partner(),
+            Role::Backup(backup) => backup.view().members().find(|it| *it != self.context.node),
+            Role::Changing | Role::Ended => None,
+        }
+    }
+
+    /// Has a primary ask the store even if no client waits. Without an answer it tells its backup to take
+    /// over.
+    pub(crate) fn keep_contact(self: &Arc<Self>) {
+        self.as_primary(Primary::keep_contact);
     }
 
     /// Time passed.
@@ -397,10 +424,18 @@ impl Member {
         };
         let (answer, last) = oneshot::channel();
         self.queue.order(Order::Stop { answer });
-        let last = last.await.ok();
+        let last = tokio::time::timeout(STOP_TIMEOUT, last).await;
         self.finish(MemberEnd::Replaced);
-        let view = view.filter(|view| view.primary == node || view.backup == Some(node))?;
-        Some((view.epoch, last?))
+        let view = view.filter(|view| view.names(node))?;
+        let Ok(last) = last else {
+            let service = &self.deployment.name;
+            tracing::warn!(
+                service,
+                "its state is not kept on this node: the program is still busy"
+            );
+            return None;
+        };
+        Some((view.epoch, last.ok()?))
     }
 
     /// The last lines of the service's log.

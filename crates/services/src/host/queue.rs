@@ -57,7 +57,7 @@ pub(super) enum Order {
 pub(super) enum Next {
     Order(Order),
     Messages(Vec<Asked>),
-    /// Nothing came in time.
+    /// Nothing came, but a timer may be due.
     Nothing,
     /// The replica ends.
     End,
@@ -69,6 +69,8 @@ struct Lists {
     messages: VecDeque<Asked>,
     /// Whether messages may be handled now.
     accepts: bool,
+    /// It accepts again, and the thread has not looked at its timers since.
+    has_resumed: bool,
     ended: bool,
 }
 
@@ -109,7 +111,7 @@ impl Queue {
     pub(super) fn set_accepts(&self, accepts: bool) {
         let mut lists = self.lists.lock();
         if lists.accepts != accepts {
-            lists.accepts = accepts;
+            (lists.accepts, lists.has_resumed) = (accepts, accepts);
             self.news.notify_one();
         }
     }
@@ -141,6 +143,9 @@ impl Queue {
                 let count = lists.messages.iter().take(BATCH_MAX).take_while(fits).count().max(1);
                 return Next::Messages(lists.messages.drain(..count).collect());
             }
+            if std::mem::take(&mut lists.has_resumed) {
+                return Next::Nothing;
+            }
             match patience {
                 None => self.news.wait(&mut lists),
                 Some(patience) if self.news.wait_for(&mut lists, patience).timed_out() => {
@@ -155,6 +160,13 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn timers_are_looked_at_when_a_primary_goes_on_after_a_pause() {
+        let queue = Queue::default();
+        queue.set_accepts(true);
+        assert!(matches!(queue.next(None), Next::Nothing));
+    }
 
     #[test]
     fn nobody_waits_for_a_replica_that_has_ended() {

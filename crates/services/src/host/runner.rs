@@ -103,13 +103,21 @@ impl Runner {
 
     /// Ends the timers that are due.
     fn ring(&mut self) -> Result<(), ApartError> {
+        let faults = self.faults();
         for _ in 0..TIMERS_MAX {
             match self.service.next_timer(wall_ms()) {
-                Some((0, timer)) if self.accepts() => drop(self.make(Cause::Timer { timer })?),
+                // Undoing a fault takes long, so clients get their turn after each.
+                Some((0, timer)) if self.accepts() && self.faults() == faults => {
+                    self.make(Cause::Timer { timer })?;
+                }
                 _ => break,
             }
         }
         self.flush()
+    }
+
+    fn faults(&self) -> u64 {
+        self.member.counts.faults.load(Ordering::Relaxed)
     }
 
     /// Whether this is the primary, and does not hand over.
@@ -295,7 +303,12 @@ impl Runner {
                 false => Err("another node leads since".to_owned()),
             }
         };
-        match self.member.context.runtime.block_on(reading) {
+        // The log may have no majority for any time.
+        let Some(read) = self.member.context.runtime.block_on(self.member.unless_ended(reading))
+        else {
+            return;
+        };
+        match read {
             Ok((entries, durable)) => {
                 self.member.step(|role, _| {
                     if let Role::Backup(backup) = role {
@@ -335,9 +348,9 @@ impl Runner {
             let _ = answer.send(Err("the service is busy or moves; try again".to_owned()));
             return Ok(());
         }
-        let faults = self.member.counts.faults.load(Ordering::Relaxed);
+        let faults = self.faults();
         let position = self.make(Cause::Upgrade { module })?;
-        let has_failed = self.member.counts.faults.load(Ordering::Relaxed) > faults;
+        let has_failed = self.faults() > faults;
         let reason = || self.member.lines().pop().map(|line| line.text).unwrap_or_default();
         let outcome = if has_failed { Err(reason()) } else { Ok(position) };
         // So that undoing a later fault does not repeat the upgrade.

@@ -151,7 +151,8 @@ impl Member {
         self.stored(async move { Some(store.replace(&service, from, to).await) });
     }
 
-    fn ask_store(self: &Arc<Self>) {
+    /// Has the core learn the present view.
+    pub(crate) fn ask_store(self: &Arc<Self>) {
         let (store, service) = (self.context.store.clone(), self.deployment.name.clone());
         // Without an answer it is asked again.
         self.stored(async move { store.view(&service).await.ok() });
@@ -165,7 +166,7 @@ impl Member {
         let member = Arc::clone(self);
         self.context.runtime.spawn(async move {
             let asked_at = member.context.now();
-            match asking.await {
+            match member.unless_ended(asking).await.flatten() {
                 Some(Some(view)) => member.step(|role, _| match role {
                     Role::Primary(primary) => primary.stored(view, asked_at),
                     Role::Backup(backup) => backup.stored(view, asked_at),

@@ -1,5 +1,7 @@
 //! Keeps the replicas on this node as the views say, and each service served by somebody.
 
+mod appoint;
+mod probes;
 mod take_up;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,8 +10,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, join_all};
-use onefold_kv::Kv;
-use onefold_pair::limits::ABANDONED_MS;
 use onefold_pair::{Base, Installed, Log, Mode, View};
 use onefold_replica::Lives;
 use onefold_types::NodeId;
@@ -21,7 +21,7 @@ use crate::catalog::{Catalog, Known, Services};
 use crate::context::Context;
 use crate::host::{Member, MemberEnd, Start, StartRole, Wish};
 use crate::placement::{Neighbourhood, choose};
-use crate::state::journal::Journal;
+use crate::state::journal::{Journal, LogKeyspace};
 use crate::state::kept::States;
 use crate::state::transfer;
 use crate::store::Deployment;
@@ -38,8 +38,24 @@ const HAND_OVER_PATIENCE: Duration = Duration::from_secs(1);
 /// How long a node is not asked again to take a replica after it failed to.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
 
-/// How long the members of a durable service are waited for: its log has all that they have.
-const DURABLE_ABANDONED_MS: u64 = 3_000;
+/// Who leads the system group, as far as a node knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SystemLeader {
+    /// The node itself.
+    This,
+    /// Another node.
+    Other,
+    /// Nobody: there is no majority, or the node is cut off from it.
+    Unknown,
+}
+
+/// What is done for a service in the background. Each may wait for long, and holds up no other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Work {
+    TakeUp,
+    AddBackup,
+    Appoint,
+}
 
 /// The replicas of a node, and what it takes to keep them.
 pub(crate) struct Keeper {
@@ -48,16 +64,17 @@ pub(crate) struct Keeper {
     pub(crate) members: Mutex<BTreeMap<String, Arc<Member>>>,
     pub(crate) neighbourhood: Mutex<Neighbourhood>,
     pub(crate) wishes: mpsc::Sender<(String, Wish)>,
-    /// Services for which something is under way.
-    busy: Mutex<BTreeSet<String>>,
+    /// What is under way, and for which service.
+    busy: Mutex<BTreeSet<(String, Work)>>,
     /// Nodes that could not take a replica lately.
     refused: Mutex<BTreeMap<(String, NodeId), Instant>>,
-    /// Since when a service has nobody who runs it.
-    abandoned: Mutex<BTreeMap<String, Instant>>,
-    /// The nodes that are silent.
+    /// By service, the view of which no member has the state, and since when.
+    abandoned: Mutex<BTreeMap<String, (View, Instant)>>,
+    /// The nodes whose beats do not arrive.
     silent: Mutex<BTreeSet<NodeId>>,
-    /// Whether this node decides for services that nobody runs.
-    leads: Box<dyn Fn() -> bool + Send + Sync>,
+    /// The nodes that answer no call.
+    unreachable: Mutex<BTreeSet<NodeId>>,
+    leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
     /// Where durable logs are.
     journals: Journals,
     pub(crate) states: States,
@@ -66,13 +83,13 @@ pub(crate) struct Keeper {
 }
 
 /// Finds the keyspace for durable logs, and makes it if there is none.
-pub type Journals = Box<dyn Fn() -> BoxFuture<'static, Result<Arc<dyn Kv>, String>> + Send + Sync>;
+pub type Journals = Box<dyn Fn() -> BoxFuture<'static, Result<LogKeyspace, String>> + Send + Sync>;
 
 impl Keeper {
     pub(crate) fn new(
         context: Arc<Context>,
         wishes: mpsc::Sender<(String, Wish)>,
-        leads: Box<dyn Fn() -> bool + Send + Sync>,
+        leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
         journals: Journals,
         states: States,
     ) -> Arc<Self> {
@@ -86,7 +103,8 @@ impl Keeper {
             refused: Mutex::default(),
             abandoned: Mutex::default(),
             silent: Mutex::default(),
-            leads,
+            unreachable: Mutex::default(),
+            leader,
             journals,
             states,
             leaves: AtomicBool::new(false),
@@ -98,9 +116,11 @@ impl Keeper {
         self.members.lock().get(service).filter(|member| member.end().is_none()).cloned()
     }
 
-    /// The nodes that are silent.
-    pub(crate) fn down(&self) -> BTreeSet<NodeId> {
-        self.silent.lock().clone()
+    /// The nodes that are silent or unreachable.
+    pub(crate) fn absent(&self) -> BTreeSet<NodeId> {
+        let mut absent = self.silent.lock().clone();
+        absent.extend(self.unreachable.lock().iter());
+        absent
     }
 
     /// All replicas here.
@@ -127,7 +147,13 @@ impl Keeper {
                 () = stop.cancelled() => return,
                 _ = ticks.tick(), if has_members => {
                     tick += 1;
-                    self.all().iter().for_each(|member| member.tick(tick));
+                    let is_cut_off = (self.leader)() == SystemLeader::Unknown;
+                    for member in self.all() {
+                        if is_cut_off {
+                            member.keep_contact();
+                        }
+                        member.tick(tick);
+                    }
                     continue;
                 }
                 _ = lives.changed() => {
@@ -167,27 +193,39 @@ impl Keeper {
         }
         let services = self.catalog.get();
         self.tidy(&services);
-        let down: BTreeSet<NodeId> =
-            lives.iter().filter(|(_, life)| life.is_down).map(|(node, _)| *node).collect();
-        self.silent.lock().clone_from(&down);
-        let own = self.context.node;
+        let silent = lives.iter().filter(|(_, life)| life.is_down);
+        *self.silent.lock() = silent.map(|(node, _)| *node).collect();
+        let absent = self.absent();
         for (name, known) in services.iter() {
             match self.member(name) {
-                Some(member) if member.leads() && self.leave_if_asked(&member) => {}
-                Some(member) if member.wants_backup() => {
-                    self.begin(
-                        name,
-                        Self::add_backup(Arc::clone(self), known.clone(), member, down.clone()),
-                    );
-                }
-                Some(_) => {}
-                None if known.view.primary == own || known.view.backup == Some(own) => {
-                    let is_given_up = self.is_given_up(known, &down);
-                    self.begin(name, Self::take_up(Arc::clone(self), known.clone(), is_given_up));
+                Some(member) => self.tend(known, member, &absent),
+                None if known.view.names(self.context.node) => {
+                    let taking_up = Arc::clone(self).take_up(known.clone(), absent.clone());
+                    self.begin(name, Work::TakeUp, taking_up);
                 }
                 None => {}
             }
-            self.appoint(known, &services, &down);
+            if self.may_appoint(known, &absent) {
+                let appointing = Arc::clone(self).appoint(known.clone(), absent.clone());
+                self.begin(name, Work::Appoint, appointing);
+            } else {
+                self.abandoned.lock().remove(name);
+            }
+        }
+    }
+
+    /// Tells a replica what it cannot hear from its partner, and finds a primary its backup.
+    fn tend(self: &Arc<Self>, known: &Known, member: Arc<Member>, absent: &BTreeSet<NodeId>) {
+        if member.view().is_some_and(|view| view.epoch < known.view.epoch) {
+            member.ask_store();
+        }
+        if let Some(partner) = member.partner().filter(|node| absent.contains(node)) {
+            member.node_down(partner);
+        }
+        let is_moving = member.leads() && self.leave_if_asked(&member);
+        if !is_moving && member.wants_backup() {
+            let adding = Arc::clone(self).add_backup(known.clone(), member, absent.clone());
+            self.begin(&known.deployment.name, Work::AddBackup, adding);
         }
     }
 
@@ -223,59 +261,20 @@ impl Keeper {
         is_leaving
     }
 
-    /// Does something for a service, unless something is under way.
-    fn begin(self: &Arc<Self>, name: &str, work: impl Future<Output = ()> + Send + 'static) {
-        if !self.busy.lock().insert(name.to_owned()) {
+    /// Does something for a service, unless that is under way.
+    fn begin(
+        self: &Arc<Self>,
+        name: &str,
+        kind: Work,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let (keeper, key) = (Arc::clone(self), (name.to_owned(), kind));
+        if !self.busy.lock().insert(key.clone()) {
             return;
         }
-        let (keeper, name) = (Arc::clone(self), name.to_owned());
         tokio::spawn(async move {
             work.await;
-            keeper.busy.lock().remove(&name);
-        });
-    }
-
-    /// Whether nobody can be waited for any more who may have the state of a service: its members are silent,
-    /// or forgot it.
-    fn is_given_up(&self, known: &Known, down: &BTreeSet<NodeId>) -> bool {
-        let View { primary, backup, epoch } = known.view;
-        let name = &known.deployment.name;
-        let is_here = self.member(name).is_some();
-        let is_gone = |node: NodeId| match node == self.context.node {
-            true => !is_here,
-            false => down.contains(&node),
-        };
-        let mut abandoned = self.abandoned.lock();
-        if !is_gone(primary) || !backup.is_none_or(is_gone) {
-            abandoned.remove(name);
-            return false;
-        }
-        let patience = match known.deployment.mode {
-            // Who has served nobody yet has nothing to lose.
-            _ if epoch.0 == 0 => 0,
-            Mode::Durable => DURABLE_ABANDONED_MS,
-            Mode::Pair => ABANDONED_MS,
-        };
-        let since = abandoned.entry(name.clone()).or_insert_with(Instant::now);
-        since.elapsed() >= Duration::from_millis(patience)
-    }
-
-    /// Gives a service whose members are all gone another primary, which begins from a snapshot.
-    fn appoint(self: &Arc<Self>, known: &Known, services: &Services, down: &BTreeSet<NodeId>) {
-        let (name, view) = (&known.deployment.name, known.view);
-        if view.primary == self.context.node || !self.is_given_up(known, down) || !(self.leads)() {
-            return;
-        }
-        let neighbourhood = self.neighbourhood.lock().clone();
-        let Some(node) = choose(&neighbourhood, down, services, None) else { return };
-        let (store, service) = (self.context.store.clone(), name.clone());
-        self.begin(name, async move {
-            tracing::warn!(service, %node, "nobody runs the service any more: this node shall");
-            let next = match view.epoch.0 {
-                0 => View { primary: node, ..view },
-                _ => view.succeeded_by(node, None),
-            };
-            store.replace(&service, view, next).await;
+            keeper.busy.lock().remove(&key);
         });
     }
 
@@ -284,8 +283,8 @@ impl Keeper {
         match deployment.mode {
             Mode::Pair => Ok(None),
             Mode::Durable => {
-                let kv = (self.journals)().await?;
-                Ok(Some(Journal::new(kv, deployment.token)))
+                let keyspace = (self.journals)().await?;
+                Ok(Some(Journal::new(keyspace, deployment.token)))
             }
         }
     }
@@ -328,8 +327,8 @@ impl Keeper {
         let name = deployment.name.clone();
         let mut members = self.members.lock();
         if let Some(former) = members.get(&name) {
-            if let StartRole::Backup { view } = start.role
-                && former.deployment.token == deployment.token
+            let (StartRole::Primary { view, .. } | StartRole::Backup { view }) = start.role;
+            if former.deployment.token == deployment.token
                 && !former.give_way(view, start.service.mark())
             {
                 return None;
@@ -367,6 +366,12 @@ impl Keeper {
         Ok(member.and_then(|member| member.installed()))
     }
 
+    /// Bytes of memory that [`Self::leave`] writes to disk.
+    pub(crate) fn state_bytes(&self) -> u64 {
+        let kept = self.all().into_iter().filter(|member| member.journal.is_none());
+        kept.map(|member| member.report().memory_bytes).sum()
+    }
+
     /// Ends all replicas in order: backups take over where there are some, and what is here is kept for the
     /// next start.
     pub(crate) async fn leave(&self) {
@@ -382,11 +387,11 @@ impl Keeper {
             });
         join_all(handing).await;
         let keeping = members.into_iter().map(|member| async move {
-            let Some((epoch, base)) = member.stop().await else { return };
             if member.journal.is_some() {
                 // It goes on from its log, which this state may be ahead of.
-                return;
+                return member.finish(MemberEnd::Replaced);
             }
+            let Some((epoch, base)) = member.stop().await else { return };
             let (states, deployment) = (self.states.clone(), member.deployment.clone());
             let name = deployment.name.clone();
             let kept = tokio::task::spawn_blocking(move || states.keep(&deployment, epoch, &base));
@@ -397,13 +402,15 @@ impl Keeper {
         join_all(keeping).await;
     }
 
-    /// Writes down what went wrong with a service.
-    async fn note(&self, deployment: &Deployment, problem: &str) {
+    /// Writes down what went wrong with a service, or that it is over.
+    async fn note(&self, deployment: &Deployment, problem: Option<String>) {
         let name = &deployment.name;
-        tracing::warn!(service = name, "{problem}");
-        let noted = Deployment { problem: Some(problem.to_owned()), ..deployment.clone() };
-        if deployment.problem.as_deref() != Some(problem)
-            && let Err(error) = self.context.store.update(&noted).await
+        if let Some(problem) = &problem {
+            tracing::warn!(service = name, "{problem}");
+        }
+        if deployment.problem != problem
+            && let Err(error) =
+                self.context.store.update(&Deployment { problem, ..deployment.clone() }).await
         {
             tracing::debug!(service = name, "writing down what went wrong: {error}");
         }

@@ -1,5 +1,6 @@
 //! Taking up a service that nobody runs: for the first time, after a stop in order, or from a snapshot.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -25,27 +26,39 @@ const HOLDS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause after a service could not be taken up.
 const FAILURE_PAUSE: Duration = Duration::from_millis(500);
 
+/// The one problem that stays noted when the service runs again.
+const STATE_LOST: &str = "all who ran it were gone: it was begun anew from its last snapshot, and whatever \
+                          came after that is lost";
+
 impl Keeper {
     /// Begins to serve a service whose view names this node and which nobody runs here.
-    pub(super) async fn take_up(self: Arc<Self>, known: Known, is_given_up: bool) {
-        if let Err(problem) = self.try_to_take_up(&known, is_given_up).await {
-            self.note(&known.deployment, &problem).await;
+    pub(super) async fn take_up(self: Arc<Self>, known: Known, absent: BTreeSet<NodeId>) {
+        if let Err(problem) = self.try_to_take_up(&known, &absent).await {
+            self.note(&known.deployment, Some(problem)).await;
             tokio::time::sleep(FAILURE_PAUSE).await;
         }
     }
 
-    async fn try_to_take_up(&self, known: &Known, is_given_up: bool) -> Result<(), String> {
+    /// Whether this node, which has no replica, shall lead and not the other member.
+    async fn has_turn(&self, known: &Known, has_kept: bool, absent: &BTreeSet<NodeId>) -> bool {
+        let (service, View { primary, backup, .. }) = (&known.deployment.name, known.view);
+        if primary != self.context.node {
+            // What a backup kept has all that was answered in its view.
+            return has_kept
+                && (absent.contains(&primary) || !self.may_be_held(primary, service).await);
+        }
+        match backup.filter(|_| !has_kept) {
+            // One that stays absent is given up by `appoint`.
+            Some(backup) => !absent.contains(&backup) && !self.may_be_held(backup, service).await,
+            None => true,
+        }
+    }
+
+    async fn try_to_take_up(&self, known: &Known, absent: &BTreeSet<NodeId>) -> Result<(), String> {
         let Known { deployment, view, .. } = known;
         let (context, node) = (&self.context, self.context.node);
         let kept = self.kept(deployment, *view).await;
-        let other = if view.primary == node { view.backup } else { Some(view.primary) };
-        // This node lost what it had, or knows that the other one may have gone on since.
-        let is_asked = !is_given_up && (kept.is_none() || view.primary != node);
-        let is_elsewhere = match other.filter(|_| is_asked) {
-            Some(other) => self.may_be_held(other, &deployment.name).await,
-            None => false,
-        };
-        if is_elsewhere || (kept.is_none() && view.primary != node) {
+        if !self.has_turn(known, kept.is_some(), absent).await {
             return Ok(());
         }
         let is_first = view.epoch.0 == 0;
@@ -77,9 +90,9 @@ impl Keeper {
         let (service, log) =
             recover(context, deployment, next.epoch, journal.as_ref(), at_hand).await?;
         if !has_everything {
-            let lost = "all who ran it were gone: it was begun anew from its last snapshot, and whatever came \
-                        after that is lost";
-            self.note(deployment, &format!("{lost} (epoch {})", next.epoch)).await;
+            self.note(deployment, Some(format!("{STATE_LOST} (epoch {})", next.epoch))).await;
+        } else if deployment.problem.as_ref().is_some_and(|it| !it.starts_with(STATE_LOST)) {
+            self.note(deployment, None).await;
         }
         let role = StartRole::Primary { view: next, asked_at, is_anew: !has_everything };
         self.host(deployment.clone(), Start { service, log, role, journal });
@@ -115,15 +128,17 @@ impl Keeper {
         Ok(self.kept(&known.deployment, view).await.map(|_| view))
     }
 
-    /// Whether another node has a replica, or may have one.
-    async fn may_be_held(&self, node: NodeId, service: &str) -> bool {
+    /// Whether a node has a replica, or may have one.
+    pub(super) async fn may_be_held(&self, node: NodeId, service: &str) -> bool {
+        if node == self.context.node {
+            return self.holds(service).await != Ok(None);
+        }
         let (peers, service) = (&self.context.peers, service.to_owned());
         let asking = peers.call::<Holds>(node, Class::Call, &service, NOTHING, HOLDS_TIMEOUT);
         match asking.await {
             Ok((view, _)) => view.is_some(),
             Err(error) => {
                 tracing::debug!(%node, service, "may still run the service: {error}");
-                // Somebody decides about services whose members stay away.
                 true
             }
         }

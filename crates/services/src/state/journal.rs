@@ -31,16 +31,29 @@ const PART_BYTES: usize = 1280 << 10;
 /// Pause before the store is asked again that did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
+/// Gives a client for the keyspace of durable logs. It is called for each request, since the keyspace moves
+/// as nodes come and go.
+pub type LogKeyspace = Arc<dyn Fn() -> Arc<dyn Kv> + Send + Sync>;
+
 /// The durable log of one service. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Journal {
-    kv: Arc<dyn Kv>,
+    keyspace: LogKeyspace,
     token: u64,
 }
 
 impl Journal {
-    pub(crate) fn new(kv: Arc<dyn Kv>, token: u64) -> Self {
-        Self { kv, token }
+    pub(crate) fn new(keyspace: LogKeyspace, token: u64) -> Self {
+        Self { keyspace, token }
+    }
+
+    fn kv(&self) -> Arc<dyn Kv> {
+        (self.keyspace)()
+    }
+
+    /// Whether a majority of the keyspace's replicas answers.
+    pub(crate) async fn is_available(&self) -> bool {
+        self.kv().range(RangeRequest::key(self.fence_key())).await.is_ok()
     }
 
     fn fence_key(&self) -> String {
@@ -73,7 +86,7 @@ impl Journal {
                     failure: vec![Operation::Range(RangeRequest::key(key.clone()))],
                 })],
             };
-            match self.kv.txn(absent).await {
+            match self.kv().txn(absent).await {
                 Ok(answer) => {
                     let inner = answer.responses.into_iter().find_map(|response| match response {
                         OperationResponse::Txn(inner) => Some(inner),
@@ -123,13 +136,13 @@ impl Journal {
             success: vec![Operation::Put(PutRequest::new(key, value))],
             failure: Vec::new(),
         };
-        Ok(self.kv.txn(request).await?.succeeded)
+        Ok(self.kv().txn(request).await?.succeeded)
     }
 
     /// Tries until the store answers.
     async fn range(&self, request: RangeRequest) -> RangeResponse {
         loop {
-            match self.kv.range(request.clone()).await {
+            match self.kv().range(request.clone()).await {
                 Ok(found) => return found,
                 Err(error) => tracing::debug!("reading a service's log: {error}"),
             }
@@ -207,7 +220,7 @@ impl Journal {
     /// Removes the whole log of a service that is removed.
     pub(crate) async fn remove(&self) -> Result<(), KvError> {
         // Without a fence nobody adds to it.
-        self.kv.delete_range(DeleteRangeRequest::key(self.fence_key())).await?;
+        self.kv().delete_range(DeleteRangeRequest::key(self.fence_key())).await?;
         self.delete_before(Position(u64::MAX)).await
     }
 
@@ -226,10 +239,10 @@ impl Journal {
             ..RangeRequest::key(key.clone())
         };
         loop {
-            let found = self.kv.range(first.clone()).await?;
+            let found = self.kv().range(first.clone()).await?;
             let Some(last) = found.kvs.last() else { return Ok(()) };
             let range_end = if found.more { &last.key } else { &range_end }.clone();
-            self.kv
+            self.kv()
                 .delete_range(DeleteRangeRequest {
                     range_end,
                     ..DeleteRangeRequest::key(key.clone())

@@ -1,0 +1,300 @@
+//! Services serve whenever a majority does, and never keep a node from stopping.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::process::{Child, ExitStatus, Output, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+
+use crate::local_cluster::{PATIENCE, free_base_port, onefold};
+use crate::services::{COUNTER, ask, node};
+
+/// Stands before a node's peer port. Once closed it swallows all that comes, as a firewall does; connections
+/// that the node opens itself do not pass it.
+struct Firewall {
+    address: String,
+    is_closed: Arc<AtomicBool>,
+}
+
+impl Firewall {
+    fn before(target: String) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let address = listener.local_addr().expect("it is bound").to_string();
+        let is_closed = Arc::new(AtomicBool::new(false));
+        let shared = Arc::clone(&is_closed);
+        thread::spawn(move || {
+            for outside in listener.incoming().flatten() {
+                let Ok(inside) = TcpStream::connect(&target) else { continue };
+                for (from, to) in [(&outside, &inside), (&inside, &outside)] {
+                    let (Ok(from), Ok(to)) = (from.try_clone(), to.try_clone()) else { continue };
+                    let is_closed = Arc::clone(&shared);
+                    thread::spawn(move || Self::forward(from, to, &is_closed));
+                }
+            }
+        });
+        Self { address, is_closed }
+    }
+
+    fn forward(mut from: TcpStream, mut to: TcpStream, is_closed: &AtomicBool) {
+        let _ = to.set_nodelay(true);
+        let mut buffer = vec![0; 64 << 10];
+        while let Ok(count @ 1..) = from.read(&mut buffer) {
+            if !is_closed.load(Ordering::Relaxed) && to.write_all(&buffer[..count]).is_err() {
+                break;
+            }
+        }
+        let _ = to.shutdown(std::net::Shutdown::Both);
+    }
+}
+
+/// Nodes that were each started by hand. Dropping it kills them.
+pub struct Nodes {
+    folder: tempfile::TempDir,
+    base_port: u16,
+    flags: Vec<String>,
+    firewalls: Vec<Firewall>,
+    /// By place, which gives a node its ports.
+    processes: BTreeMap<u16, Child>,
+    places: BTreeMap<u64, u16>,
+    services: u16,
+}
+
+impl Nodes {
+    pub fn start(count: u16, flags: &[&str]) -> Self {
+        let base_port = free_base_port();
+        let firewall = |place| Firewall::before(format!("127.0.0.1:{}", base_port + 10 * place));
+        let mut nodes = Self {
+            folder: tempfile::tempdir().expect("a temporary folder"),
+            base_port,
+            flags: flags.iter().map(ToString::to_string).collect(),
+            firewalls: (0..count).map(firewall).collect(),
+            processes: BTreeMap::new(),
+            places: BTreeMap::new(),
+            services: 0,
+        };
+        (0..count).for_each(|place| nodes.spawn(place));
+        for place in 0..count {
+            let id = nodes.until("a node is ready", || {
+                let log = nodes.log(place);
+                let line = log.lines().find(|line| line.ends_with("is ready"))?;
+                line.split(' ').nth(1)?.parse().ok()
+            });
+            nodes.places.insert(id, place);
+        }
+        nodes
+    }
+
+    fn address(&self, place: u16, port: u16) -> String {
+        format!("127.0.0.1:{}", self.base_port + 10 * place + port)
+    }
+
+    fn spawn(&mut self, place: u16) {
+        let join: Vec<_> = self.firewalls.iter().map(|it| it.address.as_str()).collect();
+        let path = self.folder.path().join(format!("{place}.log"));
+        let log = fs::File::options().create(true).append(true).open(path).expect("writable");
+        let process = onefold()
+            .args(["start", "--join", &join.join(","), "--advertise", join[usize::from(place)]])
+            .args(["--listen", &self.address(place, 0), "--etcd-listen", &self.address(place, 1)])
+            .args(["--s3-listen", &self.address(place, 2)])
+            .args(["--http-listen", &self.address(place, 3)])
+            .args(["--keyspace-port-offset", &place.to_string(), "--data-dir"])
+            .arg(self.folder.path().join(place.to_string()))
+            .args(&self.flags)
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().expect("a file can be shared"))
+            .stderr(log)
+            .spawn();
+        self.processes.insert(place, process.expect("the program starts"));
+    }
+
+    fn log(&self, place: u16) -> String {
+        fs::read_to_string(self.folder.path().join(format!("{place}.log"))).unwrap_or_default()
+    }
+
+    /// What all processes have logged so far.
+    pub fn logs(&self) -> String {
+        (0..).zip(&self.firewalls).map(|(place, _)| self.log(place)).collect()
+    }
+
+    pub fn data_dir(&self, node: u64) -> PathBuf {
+        self.folder.path().join(self.places[&node].to_string())
+    }
+
+    pub fn until<T>(&self, what: &str, found: impl Fn() -> Option<T>) -> T {
+        let give_up = Instant::now() + PATIENCE;
+        loop {
+            if let Some(found) = found() {
+                return found;
+            }
+            assert!(Instant::now() < give_up, "waited in vain until {what}:\n{}", self.logs());
+            thread::sleep(Duration::from_millis(100));
+        }
+    }
+
+    pub fn restart(&mut self, node: u64) {
+        self.spawn(self.places[&node]);
+    }
+
+    /// Sends a signal, and waits until the node has ended.
+    pub fn end(&mut self, node: u64, signal: Signal) -> ExitStatus {
+        let mut process = self.processes.remove(&self.places[&node]).expect("the node runs");
+        kill_process(Pid::from_child(&process), signal).expect("it runs");
+        process.wait().expect("a child can be waited for")
+    }
+
+    fn close_firewall(&self, node: u64) {
+        self.firewalls[usize::from(self.places[&node])].is_closed.store(true, Ordering::Relaxed);
+    }
+
+    pub fn run(&self, arguments: &[&str]) -> Output {
+        let running: Vec<_> = self.processes.keys().map(|place| self.address(*place, 0)).collect();
+        let output = onefold().args(["--endpoint", &running.join(",")]).args(arguments).output();
+        output.expect("the program starts")
+    }
+
+    fn json(&self, arguments: &[&str]) -> Value {
+        let output = self.run(&[arguments, &["--output", "json"]].concat());
+        serde_json::from_slice(&output.stdout).unwrap_or_default()
+    }
+
+    /// Deploys a counter, and waits until it has a backup.
+    pub fn deploy(&mut self, name: &str, mode: &str) -> Counter {
+        let port = self.base_port + 50 + 5 * self.services;
+        self.services += 1;
+        let flags = ["--name", name, "--port", &port.to_string(), "--mode", mode];
+        let output = self.run(&[&["service", "deploy", COUNTER], &flags[..]].concat());
+        assert!(output.status.success(), "{output:?}\n{}", self.logs());
+        let counter = Counter { name: name.to_owned(), port, count: 0 };
+        self.members(&counter);
+        counter
+    }
+
+    /// The primary and the backup, once there are both.
+    pub fn members(&self, counter: &Counter) -> (u64, u64) {
+        let status = self.until("the service has a backup", || {
+            let status = self.json(&["service", "status", &counter.name]);
+            (status["state"] == "protected").then_some(status)
+        });
+        (node(&status, "primary"), node(&status, "backup"))
+    }
+
+    /// Asks at a node, and checks that no earlier request was lost or done twice.
+    pub fn count(&self, counter: &mut Counter, node: u64) {
+        counter.count += 1;
+        let answer = ask(&format!("127.0.0.1:{}", counter.port + self.places[&node]), "");
+        assert_eq!(answer, format!("{}\n", counter.count), "{}", self.logs());
+    }
+}
+
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        for process in self.processes.values_mut() {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
+/// A service that counts its requests.
+pub struct Counter {
+    name: String,
+    port: u16,
+    count: u64,
+}
+
+#[test]
+fn durable_services_run_away_from_their_log_and_nodes_stop_while_it_has_no_majority() {
+    let mut nodes = Nodes::start(5, &[]);
+    let mut counters = ["a", "b", "c"].map(|name| nodes.deploy(name, "durable"));
+    let keyspaces = nodes.json(&["kv", "keyspace", "list"]);
+    let mut keyspaces = keyspaces.as_array().into_iter().flatten();
+    let log = keyspaces.find(|it| it["name"] == "onefold-services").expect("it was created");
+    let holders: BTreeSet<u64> = serde_json::from_value(log["members"].clone()).expect("nodes");
+
+    // Three pairs use all five nodes, and each member leads once.
+    let mut primaries = BTreeSet::new();
+    for counter in &mut counters {
+        primaries.insert(nodes.members(counter).0);
+        nodes.count(counter, 1);
+        assert!(nodes.run(&["service", "move", &counter.name]).status.success());
+        primaries.insert(nodes.members(counter).0);
+        nodes.count(counter, 5);
+    }
+    assert!(!primaries.is_subset(&holders), "{primaries:?} all hold the log");
+
+    let (counter, primary, backup) = nodes.until("a primary holds the log", || {
+        counters.iter().find_map(|counter| {
+            let (primary, backup) = nodes.members(counter);
+            if holders.contains(&backup) && !holders.contains(&primary) {
+                nodes.run(&["service", "move", &counter.name]);
+            }
+            holders.contains(&primary).then_some((counter, primary, backup))
+        })
+    });
+    let other = holders.iter().find(|node| ![primary, backup].contains(node)).expect("three");
+    nodes.end(*other, Signal::KILL);
+    nodes.end(primary, Signal::KILL);
+    nodes.until("the backup takes over, and says why it cannot", || {
+        let status = nodes.json(&["service", "status", &counter.name]);
+        let is_explained = status["problem"].as_str()?.contains("its log has no majority");
+        (is_explained && status["primary"] == backup && status["state"] == "unavailable")
+            .then_some(())
+    });
+    assert!(nodes.end(backup, Signal::TERM).success(), "{}", nodes.logs());
+}
+
+#[test]
+fn a_durable_service_goes_on_with_whichever_of_its_nodes_returns() {
+    let mut nodes = Nodes::start(3, &[]);
+    let mut counter = nodes.deploy("tally", "durable");
+    for backup_returns in [true, false] {
+        let (primary, backup) = nodes.members(&counter);
+        let third = 6 - primary - backup;
+        nodes.count(&mut counter, third);
+        // Without a majority the view cannot change between the two deaths.
+        for node in [third, primary, backup] {
+            nodes.end(node, Signal::KILL);
+        }
+        let (first, last) = if backup_returns { (backup, primary) } else { (primary, backup) };
+        nodes.restart(third);
+        nodes.restart(first);
+        nodes.count(&mut counter, third);
+        nodes.restart(last);
+    }
+}
+
+#[test]
+fn a_pair_goes_on_from_the_state_that_its_backup_kept() {
+    let mut nodes = Nodes::start(3, &[]);
+    let mut counter = nodes.deploy("tally", "pair");
+    let (primary, backup) = nodes.members(&counter);
+    let third = 6 - primary - backup;
+    (0..3).for_each(|_| nodes.count(&mut counter, third));
+    nodes.end(third, Signal::KILL);
+    nodes.end(primary, Signal::KILL);
+    assert!(nodes.end(backup, Signal::TERM).success());
+    nodes.restart(third);
+    nodes.restart(backup);
+    nodes.count(&mut counter, third);
+    assert!(!nodes.logs().contains("nobody runs the service"), "it waited for the primary");
+}
+
+#[test]
+fn services_leave_a_node_that_lets_nothing_in() {
+    let mut nodes = Nodes::start(3, &[]);
+    let mut counters = [("a", "pair"), ("b", "durable"), ("c", "pair")]
+        .map(|(name, mode)| nodes.deploy(name, mode));
+    let (closed, open) = nodes.members(&counters[0]);
+    // It is the primary of one service, and probably a backup or primary of another.
+    counters.iter_mut().for_each(|counter| nodes.count(counter, open));
+    nodes.close_firewall(closed);
+    counters.iter_mut().for_each(|counter| nodes.count(counter, open));
+    assert!(!nodes.logs().contains("begun anew"), "{}", nodes.logs());
+}

@@ -1,0 +1,143 @@
+//! How the services are, from what every node says.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use onefold_admin::{ServiceInfo, ServiceReport, ServiceState};
+use onefold_pair::Mode;
+use onefold_pair::limits::ABANDONED_MS;
+use onefold_types::NodeId;
+use tokio::time::timeout;
+
+use crate::catalog::{Known, Services};
+use crate::methods::{MemberReport, Report};
+use crate::node::ServicesNode;
+
+/// How long another node may take to say how its replicas are.
+pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a keyspace may take to show that it has a majority.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);
+
+const NO_MAJORITY: &str = "the cluster has no majority; start the nodes that are down";
+
+const NO_LOG: &str = "its log has no majority; start the nodes that `onefold kv keyspace list` shows for \
+                      onefold-services";
+
+/// What the nodes said that answered.
+type Reports = BTreeMap<NodeId, Vec<MemberReport>>;
+
+impl ServicesNode {
+    /// How all services are.
+    pub async fn list(&self) -> Vec<ServiceInfo> {
+        let context = &self.keeper.context;
+        let nodes = self.keeper.neighbourhood.lock().nodes.clone();
+        let asking = nodes.iter().filter(|node| **node != context.node).map(|node| async move {
+            Some((*node, context.peers.ask::<Report>(*node, &(), REPORT_TIMEOUT).await.ok()?))
+        });
+        let mut reports: Reports = join_all(asking).await.into_iter().flatten().collect();
+        reports.insert(context.node, self.reports());
+        let services = self.keeper.catalog.get();
+        // A primary that reaches no majority is there, and answers nobody.
+        let (has_store, has_log) = match reports.len() < nodes.len() {
+            true => tokio::join!(self.has_store(&services), self.has_log(&services)),
+            false => (true, true),
+        };
+        let obstacle = |known: &Known| match known.deployment.mode {
+            _ if !has_store => Some(NO_MAJORITY),
+            Mode::Durable if !has_log => Some(NO_LOG),
+            Mode::Durable | Mode::Pair => None,
+        };
+        services.values().map(|known| info(known, &reports, obstacle(known))).collect()
+    }
+
+    /// Whether the system keyspace answers, if any service needs it.
+    async fn has_store(&self, services: &Services) -> bool {
+        let Some(name) = services.keys().next() else { return true };
+        matches!(timeout(MAJORITY_TIMEOUT, self.keeper.context.store.view(name)).await, Ok(Ok(_)))
+    }
+
+    /// Whether the keyspace of durable logs answers, if any service needs it.
+    async fn has_log(&self, services: &Services) -> bool {
+        let Some(known) = services.values().find(|it| it.deployment.mode == Mode::Durable) else {
+            return true;
+        };
+        let asking = async {
+            let journal = self.keeper.journal(&known.deployment).await;
+            let Ok(Some(journal)) = journal else { return false };
+            journal.is_available().await
+        };
+        timeout(MAJORITY_TIMEOUT, asking).await.unwrap_or(false)
+    }
+
+    /// The services that this node is the primary of.
+    pub fn running(&self) -> Vec<(String, ServiceReport)> {
+        let leading = self.keeper.all().into_iter().filter(|member| member.leads());
+        leading.map(|member| (member.deployment.name.clone(), member.report())).collect()
+    }
+
+    /// What this node's replicas and ports say.
+    pub(crate) fn reports(&self) -> Vec<MemberReport> {
+        let services = self.keeper.catalog.get();
+        let report = |(name, known): (&String, &Known)| {
+            let member = self.keeper.member(name).filter(|member| member.leads());
+            let ports = self.ports.get();
+            MemberReport {
+                service: name.clone(),
+                module: member.as_ref().and_then(|member| member.module()),
+                running: member.map(|member| member.report()),
+                endpoint: ports.and_then(|it| it.endpoint(self.keeper.context.node, name, known)),
+            }
+        };
+        services.iter().map(report).collect()
+    }
+}
+
+/// Says whom a service waits for that would lose its latest state by going on without them.
+fn waiting_for(known: &Known, reports: &Reports) -> Option<String> {
+    let absent = known.view.members().filter(|node| !reports.contains_key(node));
+    let absent: Vec<String> = absent.map(|node| format!("node {node}")).collect();
+    (known.deployment.mode == Mode::Pair && !absent.is_empty()).then(|| {
+        format!(
+            "it waits for {}, which may have its state; after {} s it begins again from its last snapshot",
+            absent.join(" and "),
+            ABANDONED_MS / 1000
+        )
+    })
+}
+
+fn info(known: &Known, reports: &Reports, obstacle: Option<&str>) -> ServiceInfo {
+    let Known { deployment, view, fail_overs } = known;
+    let of = |node: &NodeId| {
+        let reports = reports.get(node)?;
+        reports.iter().find(|report| report.service == deployment.name)
+    };
+    let running = of(&view.primary).and_then(|report| report.running.clone());
+    let running = running.filter(|_| obstacle.is_none());
+    let running = running.map(|report| ServiceReport { fail_overs: *fail_overs, ..report });
+    let state = match (&running, view.backup.filter(|node| reports.contains_key(node))) {
+        _ if view.epoch.0 == 0 => ServiceState::Starting,
+        (None, _) => ServiceState::Unavailable,
+        (Some(_), Some(_)) => ServiceState::Protected,
+        (Some(_), None) => ServiceState::Alone,
+    };
+    let waiting = || waiting_for(known, reports).filter(|_| state == ServiceState::Unavailable);
+    let problem = obstacle.map(str::to_owned).or_else(waiting).or(deployment.problem.clone());
+    let endpoints = reports.keys().filter_map(|node| of(node)?.endpoint.clone()).collect();
+    ServiceInfo {
+        name: deployment.name.clone(),
+        state,
+        mode: deployment.mode,
+        port: deployment.port,
+        protocol: deployment.protocol,
+        module: of(&view.primary).and_then(|report| report.module).unwrap_or(deployment.module),
+        deployed: deployment.deployed,
+        epoch: view.epoch,
+        primary: view.primary,
+        backup: view.backup,
+        endpoints,
+        running,
+        problem,
+    }
+}
