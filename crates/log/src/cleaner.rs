@@ -4,13 +4,11 @@
 //! oldest one goes at once when it holds no live entry. When live entries of slow groups hold it
 //! back while most of the log is garbage, they are written once more, in steps between appends.
 
-use std::fs;
-
 use onefold_types::GroupId;
 
 use crate::LogError;
 use crate::format::{BATCH_HEADER_BYTES, EntryRecord, Origin, Reader, Record};
-use crate::manifest::{Manifest, sync_folder};
+use crate::manifest::Manifest;
 use crate::segment::{SegmentScan, segment_path};
 use crate::status::count;
 use crate::types::{HardState, SnapshotMark};
@@ -161,8 +159,7 @@ impl Writer {
         }
         let manifest = Manifest { oldest: segment + 1, ..self.manifest };
         self.manifest = manifest.write(&self.folder)?;
-        fs::remove_file(&path).map_err(LogError::io(&path))?;
-        sync_folder(&self.folder)?;
+        onefold_disk::remove_file(&path).map_err(LogError::io(&path))?;
         self.segment_bytes.remove(&segment);
         count(&self.counters.removed_segments, 1);
         self.count_segments();

@@ -1,6 +1,6 @@
 //! The handle of an open log.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -98,7 +98,7 @@ impl Log {
         options: LogOptions,
     ) -> Result<(Self, Recovered), LogError> {
         assert!(options.segment_bytes >= SEGMENT_BYTES_MIN, "a segment is at least 4 KiB long");
-        fs::create_dir_all(path).map_err(LogError::io(path))?;
+        onefold_disk::create_folders(path).map_err(LogError::io(path))?;
         let manifest = Manifest::read(path, options.owner)?;
         if manifest.is_none() {
             check_foreign(path)?;

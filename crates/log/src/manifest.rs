@@ -1,7 +1,7 @@
 //! The manifest: which segments must exist, so that a lost one is noticed.
 
-use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use crc_fast::crc32_iscsi as crc32c;
@@ -108,21 +108,9 @@ impl Manifest {
         bytes.extend_from_slice(&self.oldest.to_le_bytes());
         bytes.extend_from_slice(&self.newest.to_le_bytes());
         bytes.extend_from_slice(&crc32c(&bytes).to_le_bytes());
-        let new = folder.join(FILE_NEW);
-        let replace = || -> io::Result<()> {
-            let mut file = File::create(&new)?;
-            file.write_all(&bytes)?;
-            file.sync_all()?;
-            fs::rename(&new, Self::path(folder))
-        };
         let path = Self::path(folder);
-        replace().map_err(|error| LogError::disk_full_or_io(&path, BYTES as u64, error))?;
-        sync_folder(folder)?;
+        onefold_disk::replace(&path, &bytes)
+            .map_err(|error| LogError::disk_full_or_io(&path, BYTES as u64, error))?;
         Ok(self)
     }
-}
-
-/// Makes what was created, renamed or removed in a folder durable.
-pub(crate) fn sync_folder(folder: &Path) -> Result<(), LogError> {
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(LogError::io(folder))
 }

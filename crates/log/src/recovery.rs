@@ -9,11 +9,11 @@ use onefold_types::{GroupId, LogIndex};
 
 use crate::LogError;
 use crate::format::{
-    EntryRecord, Origin, Reader, Reading, Record, SEGMENT_HEADER_BYTES, SegmentHeader, batch_at,
-    find_confirmation,
+    BATCH_HEADER_BYTES, BatchHeader, EntryRecord, Origin, Reader, Reading, Record,
+    SEGMENT_HEADER_BYTES, SegmentHeader, batch_at, find_confirmation,
 };
 use crate::index::{Index, Place};
-use crate::manifest::{Manifest, sync_folder};
+use crate::manifest::Manifest;
 use crate::segment::{self, FileKind, file_kind, segment_path};
 use crate::types::{GroupState, Recovered, RecoveredEntry};
 
@@ -46,6 +46,15 @@ pub(crate) struct Tail {
     pub(crate) file_bytes: u64,
 }
 
+/// A batch without records that is missing at the end of a sealed segment. Earlier releases began the
+/// next segment without syncing it.
+#[derive(Clone, Copy)]
+pub(crate) struct LostConfirmation {
+    pub(crate) origin: Origin,
+    pub(crate) offset: u64,
+    pub(crate) number: u64,
+}
+
 /// Whether a folder holds files of which none says that it is a log.
 pub(crate) fn check_foreign(folder: &Path) -> Result<(), LogError> {
     for name in file_names(folder)? {
@@ -61,7 +70,7 @@ pub(crate) fn check_foreign(folder: &Path) -> Result<(), LogError> {
 }
 
 /// Reads a log. Once all of it is read and found well, removes files that never held anything or
-/// are not needed any more; until then nothing is changed.
+/// are not needed any more, and restores lost confirmations; until then nothing is changed.
 pub(crate) fn recover(folder: &Path, manifest: Manifest) -> Result<Found, LogError> {
     let useless = check_files(folder, manifest)?;
     let mut replay = Replay::default();
@@ -73,16 +82,24 @@ pub(crate) fn recover(folder: &Path, manifest: Manifest) -> Result<Found, LogErr
         segment_bytes: BTreeMap::new(),
         tail: None,
     };
-    let mut next_batch = None;
+    let mut previous: Option<End> = None;
+    let mut lost_confirmations = Vec::new();
     for number in manifest.oldest..=manifest.newest {
         let path = segment_path(folder, number);
         let (header, bytes) = segment::read(&path)?;
         let origin = Origin { owner: manifest.owner, segment: number };
-        check_header(&path, header, origin, next_batch)?;
+        check_header(&path, header, origin)?;
         let is_newest = number == manifest.newest;
         let segment = Segment { path: &path, origin, bytes: &bytes, is_newest };
+        if let Some(previous) = previous {
+            lost_confirmations.extend(segment.check_follows(
+                folder,
+                previous,
+                header.first_batch,
+            )?);
+        }
         let end = segment.replay(header.first_batch, &mut replay)?;
-        next_batch = Some(end.next_batch);
+        previous = Some(end);
         found.last_batch = end.next_batch - 1;
         found.segment_bytes.insert(number, bytes.len() as u64);
         if is_newest {
@@ -99,7 +116,18 @@ pub(crate) fn recover(folder: &Path, manifest: Manifest) -> Result<Found, LogErr
     }
     found.recovered = replay.finish(folder)?;
     found.index = replay.index;
-    remove(folder, &useless)?;
+    // The last process may have died between replacing the manifest and the sync of its name.
+    onefold_disk::sync_folder(folder).map_err(LogError::io(folder))?;
+    for path in useless {
+        onefold_disk::remove_file(&path).map_err(LogError::io(&path))?;
+    }
+    for lost in lost_confirmations {
+        tracing::warn!(
+            segment = lost.origin.segment,
+            "restoring a confirmation that a power loss took from the log; it held no data"
+        );
+        segment::restore_confirmation(folder, lost)?;
+    }
     Ok(found)
 }
 
@@ -145,13 +173,6 @@ fn check_files(folder: &Path, manifest: Manifest) -> Result<Vec<PathBuf>, LogErr
     Ok(useless)
 }
 
-fn remove(folder: &Path, useless: &[PathBuf]) -> Result<(), LogError> {
-    for path in useless {
-        fs::remove_file(path).map_err(LogError::io(path))?;
-    }
-    if useless.is_empty() { Ok(()) } else { sync_folder(folder) }
-}
-
 fn file_names(folder: &Path) -> Result<Vec<String>, LogError> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder).map_err(LogError::io(folder))? {
@@ -162,13 +183,8 @@ fn file_names(folder: &Path) -> Result<Vec<String>, LogError> {
     Ok(names)
 }
 
-/// A segment must be the one that its name says, of this log, and follow the one before it.
-fn check_header(
-    path: &Path,
-    header: SegmentHeader,
-    origin: Origin,
-    next_batch: Option<u64>,
-) -> Result<(), LogError> {
+/// A segment must be the one that its name says, of this log.
+fn check_header(path: &Path, header: SegmentHeader, origin: Origin) -> Result<(), LogError> {
     if header.owner != origin.owner {
         let (path, found, expected) = (path.to_owned(), header.owner, origin.owner);
         return Err(LogError::OtherOwner { path, found, expected });
@@ -177,22 +193,10 @@ fn check_header(
         let reason = format!("its header says that it is segment {}", header.segment);
         return Err(LogError::corrupt(path, 0, reason));
     }
-    match next_batch {
-        Some(next) if next != header.first_batch => {
-            let before = path.parent().unwrap_or(Path::new(""));
-            let before = segment_path(before, origin.segment - 1);
-            let reason = format!(
-                "it ends before batch {next}, but the segment after it begins at batch {}",
-                header.first_batch
-            );
-            let end = fs::metadata(&before).map_or(0, |file| file.len());
-            Err(LogError::corrupt(&before, end, reason))
-        }
-        _ if header.first_batch == 0 => {
-            Err(LogError::corrupt(path, 0, "its header has an impossible batch number"))
-        }
-        _ => Ok(()),
+    if header.first_batch == 0 {
+        return Err(LogError::corrupt(path, 0, "its header has an impossible batch number"));
     }
+    Ok(())
 }
 
 /// One segment's file in memory.
@@ -204,6 +208,7 @@ struct Segment<'a> {
 }
 
 /// Where a segment's batches end.
+#[derive(Clone, Copy)]
 struct End {
     next_batch: u64,
     /// From here on none says that batches were durable.
@@ -214,9 +219,43 @@ struct End {
     batches: usize,
     /// Behind the last byte that is not zero, if that comes later.
     torn: usize,
+    file_bytes: usize,
 }
 
 impl Segment<'_> {
+    /// Checks that the segment begins with the batch after the last one of the segment before, or that
+    /// only a confirmation is missing between them.
+    fn check_follows(
+        &self,
+        folder: &Path,
+        previous: End,
+        first_batch: u64,
+    ) -> Result<Option<LostConfirmation>, LogError> {
+        let (number, offset) = (previous.next_batch, previous.batches as u64);
+        if first_batch == number {
+            return Ok(None);
+        }
+        let origin = Origin { segment: self.origin.segment - 1, ..self.origin };
+        let has_place_for_confirmation =
+            !previous.is_confirmed && previous.batches + BATCH_HEADER_BYTES <= previous.file_bytes;
+        if first_batch - 1 == number && has_place_for_confirmation && !self.confirms(number) {
+            return Ok(Some(LostConfirmation { origin, offset, number }));
+        }
+        let reason = format!(
+            "it ends before batch {number}, but the segment after it begins at batch {first_batch}"
+        );
+        Err(LogError::corrupt(&segment_path(folder, origin.segment), offset, reason))
+    }
+
+    /// Whether the last batch of the segment before has to be taken for one that was synced. The first
+    /// batch here tells: it names that batch as durable if it had records, and the one before it if it was
+    /// a confirmation. Without a first batch the power failed right after this segment was created.
+    fn confirms(&self, number: u64) -> bool {
+        let rest = &self.bytes[SEGMENT_HEADER_BYTES..];
+        let first = BatchHeader::decode(rest, self.origin, SEGMENT_HEADER_BYTES as u64);
+        first.map_or(!self.is_newest, |first| first.durable >= number)
+    }
+
     fn replay(&self, first_batch: u64, replay: &mut Replay) -> Result<End, LogError> {
         let mut offset = SEGMENT_HEADER_BYTES;
         let mut next_batch = first_batch;
@@ -250,6 +289,7 @@ impl Segment<'_> {
                         is_confirmed,
                         batches: offset,
                         torn,
+                        file_bytes: self.bytes.len(),
                     });
                 }
                 Reading::Damaged(what) => {

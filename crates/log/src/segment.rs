@@ -1,18 +1,20 @@
 //! Segment files.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use onefold_disk::Staged;
 use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
 use crate::LogError;
-use crate::format::{BATCH_HEADER_BYTES, BatchHeader, Origin, SEGMENT_HEADER_BYTES, SegmentHeader};
-use crate::manifest::sync_folder;
-use crate::recovery::Tail;
+use crate::format::{
+    BATCH_HEADER_BYTES, BatchHeader, BatchWriter, Origin, SEGMENT_HEADER_BYTES, SegmentHeader,
+};
+use crate::recovery::{LostConfirmation, Tail};
 
 const SUFFIX: &str = ".log";
 const SUFFIX_NEW: &str = ".log.new";
@@ -90,31 +92,13 @@ pub(crate) fn is_empty(path: &Path) -> Result<bool, LogError> {
 /// and durable.
 pub(crate) fn create(folder: &Path, header: SegmentHeader) -> Result<File, LogError> {
     let path = segment_path(folder, header.segment);
-    let new = path.with_extension("log.new");
-    let created = create_at(&new, header).and_then(|file| {
-        fs::rename(&new, &path)?;
-        Ok(file)
-    });
-    match created {
-        Ok(file) => {
-            sync_folder(folder)?;
-            Ok(file)
-        }
-        Err(error) => {
-            // Best effort: what is left is removed when the log is opened.
-            let _ = fs::remove_file(&new);
-            Err(LogError::disk_full_or_io(&path, header.file_bytes, error))
-        }
-    }
-}
-
-fn create_at(path: &Path, header: SegmentHeader) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    let file = options.read(true).write(true).create(true).truncate(true).open(path)?;
-    allocate(&file, header.file_bytes)?;
-    file.write_all_at(&header.encode(), 0)?;
-    file.sync_all()?;
-    Ok(file)
+    let create = || -> io::Result<File> {
+        let staged = Staged::beside(&path)?;
+        allocate(staged.file(), header.file_bytes)?;
+        staged.file().write_all_at(&header.encode(), 0)?;
+        staged.commit()
+    };
+    create().map_err(|error| LogError::disk_full_or_io(&path, header.file_bytes, error))
 }
 
 /// Lays a file out to a length, so that writing into it does not change its length.
@@ -142,10 +126,24 @@ pub(crate) fn open_to_append(tail: &Tail) -> Result<File, LogError> {
         file.write_all_at(&tail.unconfirmed, valid_bytes - tail.unconfirmed.len() as u64)?;
         // What a torn write left must never be taken for a batch.
         write_zeros(&file, tail.torn.clone())?;
-        file.sync_all()?;
+        onefold_disk::sync_all(&file, &tail.path)?;
         Ok(file)
     };
     open().map_err(LogError::io(&tail.path))
+}
+
+/// Writes a confirmation again that a power loss took from the end of a sealed segment.
+pub(crate) fn restore_confirmation(folder: &Path, lost: LostConfirmation) -> Result<(), LogError> {
+    let LostConfirmation { origin, offset, number } = lost;
+    let path = segment_path(folder, origin.segment);
+    let mut batch = BatchWriter::default();
+    batch.push(origin, offset, (number, number - 1), [], |_, _| {});
+    let restore = || -> io::Result<()> {
+        let file = OpenOptions::new().write(true).open(&path)?;
+        file.write_all_at(batch.bytes(), offset)?;
+        onefold_disk::sync_data(&file, &path)
+    };
+    restore().map_err(LogError::io(&path))
 }
 
 /// Block by block: the system would cache a longer write in larger pieces, each of which a sync looks through.

@@ -207,8 +207,10 @@ impl Writer {
                 return Ok(());
             }
         }
-        // A segment is sealed whole: everything in it is durable before the next one exists.
+        // A segment is sealed whole: everything in it is durable before the next one exists. That
+        // includes a confirmation at its end, which has a number like any batch.
         self.flush()?;
+        self.sync_confirmation()?;
         let number = self.manifest.newest + 1;
         let needed_bytes = SEGMENT_HEADER_BYTES as u64 + batch_bytes + CONFIRMATION_BYTES;
         let file_bytes = self.options.segment_bytes.max(needed_bytes);
@@ -269,7 +271,7 @@ impl Writer {
     fn sync(&mut self) -> Result<(), LogError> {
         let active = self.active.as_ref().expect("there is something to sync");
         let began = Instant::now();
-        active.file.sync_data().map_err(LogError::io(&active.path))?;
+        onefold_disk::sync_data(&active.file, &active.path).map_err(LogError::io(&active.path))?;
         self.counters.fsync_durations.add(began.elapsed());
         self.is_sync_due = false;
         count(&self.counters.fsyncs, 1);
@@ -348,6 +350,12 @@ impl Writer {
     #[cfg(test)]
     pub(crate) fn replace_file(&mut self, file: File) {
         self.active.as_mut().expect("something was written").file = file;
+    }
+
+    /// Forgets that the last confirmation is not durable yet.
+    #[cfg(test)]
+    pub(crate) fn skip_confirmation_sync(&mut self) {
+        self.is_sync_due = false;
     }
 
     pub(crate) fn active_segment(&self) -> Option<u64> {

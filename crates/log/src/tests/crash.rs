@@ -38,7 +38,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 /// The appends of a group as writes, and the state of the log after each of them, before all first.
-fn plan(model: &Recovered, group: &[Vec<Sketch>]) -> (Vec<Vec<Write>>, Vec<Recovered>) {
+pub(super) fn plan(model: &Recovered, group: &[Vec<Sketch>]) -> (Vec<Vec<Write>>, Vec<Recovered>) {
     let mut states = vec![model.clone()];
     let mut appends = Vec::new();
     for sketches in group {

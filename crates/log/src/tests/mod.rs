@@ -7,6 +7,7 @@ mod damage;
 mod failure;
 mod fuzz;
 mod model;
+mod power_loss;
 mod recovery;
 
 use std::path::Path;
