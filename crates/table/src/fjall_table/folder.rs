@@ -48,7 +48,7 @@ impl Folder {
         owner: u64,
         create: impl FnOnce(&Path) -> Result<(), TableError>,
     ) -> Result<Self, TableError> {
-        fs::create_dir_all(path).map_err(io_error(path))?;
+        onefold_disk::create_folders(path).map_err(io_error(path))?;
         let is_new = !path.join(DATA).exists();
         if is_new && holds_other_files(path)? {
             return Err(TableError::Foreign(path.to_owned()));
@@ -61,6 +61,11 @@ impl Folder {
         if let Some(found) = found.filter(|found| *found != owner) {
             return Err(TableError::OtherOwner { path: path.to_owned(), found, expected: owner });
         }
+        // The last process may have died between a rename and its sync, here or within fjall, which
+        // is about to remove the files that the renamed ones replace.
+        let data = path.join(DATA);
+        onefold_disk::sync_folder(path).map_err(io_error(path))?;
+        onefold_disk::sync_folder_tree(&data).map_err(io_error(&data))?;
         if format != TABLE_FORMAT {
             folder.upgrade(owner)?;
         }
@@ -81,10 +86,8 @@ impl Folder {
 
     /// Makes a table of an older format one of this format: it only lacks what this one may have.
     fn upgrade(&self, owner: u64) -> Result<(), TableError> {
-        let (new, data) = (self.path.join(DATA).join(NEW), self.path.join(DATA));
-        let replaced = write_format(&new, owner).and_then(|()| fs::rename(&new, data.join(FORMAT)));
-        replaced.map_err(io_error(&new))?;
-        sync_folder(&data)
+        let path = self.path.join(DATA).join(FORMAT);
+        onefold_disk::replace(&path, &encode_format(owner)).map_err(io_error(&path))
     }
 
     fn create(
@@ -100,10 +103,10 @@ impl Folder {
         create(&new.join(STORE))?;
         SyncedFile::create(&new.join(SYNCED))?;
         let format = new.join(FORMAT);
-        write_format(&format, owner).map_err(io_error(&format))?;
-        sync_folder(&new)?;
-        fs::rename(&new, self.path.join(DATA)).map_err(io_error(&new))?;
-        sync_folder(&self.path)
+        onefold_disk::write_new(&format, &encode_format(owner)).map_err(io_error(&format))?;
+        // fjall syncs its files, but not the names of all folders that it creates.
+        onefold_disk::sync_folder_tree(&new).map_err(io_error(&new))?;
+        onefold_disk::rename(&new, &self.path.join(DATA)).map_err(io_error(&new))
     }
 }
 
@@ -130,14 +133,13 @@ fn take_lock(folder: &Path) -> Result<File, TableError> {
     }
 }
 
-fn write_format(path: &Path, owner: u64) -> io::Result<()> {
+fn encode_format(owner: u64) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(FORMAT_FILE_BYTES);
     bytes.extend_from_slice(MAGIC);
     bytes.extend_from_slice(&TABLE_FORMAT.to_le_bytes());
     bytes.extend_from_slice(&owner.to_le_bytes());
     bytes.extend_from_slice(&crc32c(&bytes).to_le_bytes());
-    fs::write(path, bytes)?;
-    File::open(path)?.sync_all()
+    bytes
 }
 
 /// The format of a table and whose it is, which the first format does not say.
@@ -176,9 +178,4 @@ fn read_format(folder: &Path, path: &Path) -> Result<(u32, Option<u64>), TableEr
 
 pub(super) fn io_error(path: &Path) -> impl FnOnce(io::Error) -> TableError + '_ {
     move |source| TableError::Io { path: path.to_owned(), source }
-}
-
-/// Makes what was created, renamed or removed in a folder durable.
-pub(super) fn sync_folder(path: &Path) -> Result<(), TableError> {
-    File::open(path).and_then(|folder| folder.sync_all()).map_err(io_error(path))
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use rustix::io::Errno;
 
+use super::blobs::FailedSync;
 use super::verify;
 use crate::TableError;
 
@@ -41,11 +42,17 @@ impl Guard {
         match catch_unwind(AssertUnwindSafe(call)) {
             Ok(Ok(value)) => Ok(value),
             Ok(Err(error)) => Err(self.translate(error)),
-            Err(panic) => {
-                let reason = panic_text(&*panic);
-                self.stop(reason.clone());
-                Err(self.corrupt(reason))
-            }
+            Err(panic) => match panic.downcast::<FailedSync>() {
+                Ok(failed) => {
+                    self.stop(failed.0.to_string());
+                    Err(TableError::Io { path: self.path.clone(), source: failed.0 })
+                }
+                Err(panic) => {
+                    let reason = panic_text(&*panic);
+                    self.stop(reason.clone());
+                    Err(self.corrupt(reason))
+                }
+            },
         }
     }
 

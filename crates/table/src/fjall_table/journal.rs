@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::folder::{io_error, sync_folder};
+use super::folder::io_error;
 use super::tree::SEQUENCE_KEY;
 use crate::TableError;
 
@@ -83,8 +83,7 @@ pub(super) fn empty(store: &Path) -> Result<(), TableError> {
     let paths = journal_paths(store)?;
     let Some((newest, older)) = paths.split_last() else { return Ok(()) };
     for path in older {
-        fs::remove_file(path).map_err(io_error(path))?;
-        sync_folder(store)?;
+        onefold_disk::remove_file(path).map_err(io_error(path))?;
     }
     cut(newest, 0)
 }
@@ -138,7 +137,7 @@ fn cut(path: &Path, valid_bytes: u64) -> Result<(), TableError> {
         .open(path)
         .and_then(|file| {
             file.set_len(valid_bytes)?;
-            file.sync_all()
+            onefold_disk::sync_all(&file, path)
         })
         .map_err(io_error(path))
 }
@@ -223,11 +222,11 @@ impl JournalReader {
     /// Whether what follows the last valid batch is the zeros of a file laid out in advance.
     fn end_or_invalid(&mut self) -> io::Result<Next> {
         self.reader.seek(SeekFrom::Start(self.valid_bytes))?;
-        let mut buffer = vec![0; READ_BUFFER_BYTES];
+        let (mut buffer, zeros) = (vec![0; READ_BUFFER_BYTES], vec![0; READ_BUFFER_BYTES]);
         loop {
             match self.reader.read(&mut buffer)? {
                 0 => return Ok(Next::End),
-                read if buffer[..read].iter().all(|&byte| byte == 0) => {}
+                read if buffer[..read] == zeros[..read] => {}
                 _ => return Ok(Next::Invalid),
             }
         }

@@ -10,12 +10,15 @@
 //! that a tree which has lost one is noticed. Damage that fjall meets may panic: a panic becomes an error
 //! that stops the table.
 
+mod blobs;
 mod buffer;
 mod folder;
 mod guard;
 mod journal;
 mod layers;
 mod pieces;
+#[cfg(test)]
+mod power_loss;
 mod pressure;
 mod store;
 mod synced;

@@ -30,9 +30,7 @@ impl SyncedFile {
         for slot in bytes.chunks_mut(SLOT_BYTES) {
             slot.copy_from_slice(&encode(0));
         }
-        std::fs::write(path, bytes)
-            .and_then(|()| File::open(path)?.sync_all())
-            .map_err(io_error(path))
+        onefold_disk::write_new(path, &bytes).map_err(io_error(path))
     }
 
     pub(super) fn open(path: &Path) -> Result<Self, TableError> {
@@ -69,7 +67,7 @@ impl SyncedFile {
         let offset = (self.next_slot * SLOT_BYTES) as u64;
         self.file
             .write_all_at(&encode(sequence), offset)
-            .and_then(|()| self.file.sync_data())
+            .and_then(|()| onefold_disk::sync_data(&self.file, &self.path))
             .map_err(io_error(&self.path))?;
         self.sequence = sequence;
         self.next_slot = (self.next_slot + 1) % SLOTS;

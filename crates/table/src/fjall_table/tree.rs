@@ -15,6 +15,7 @@ use lsm_tree::{
 };
 use parking_lot::Mutex;
 
+use super::blobs::BlobFolder;
 use super::buffer::Change;
 use super::folder::{Folder, io_error};
 use super::guard::Guard;
@@ -45,6 +46,7 @@ pub(super) struct Tree {
     readers: Mutex<Vec<(SeqNo, Weak<Files>)>>,
     /// Has the number of the newest flush.
     synced: Mutex<SyncedFile>,
+    blobs: BlobFolder,
     pub(super) guard: Guard,
     pub(super) folder: Folder,
 }
@@ -58,7 +60,8 @@ impl Tree {
         verify::check_manifests(&store)?;
         let journals = journal::check(&store, synced.sequence())?;
         let guard = Guard::new(&store);
-        let (database, keyspace) = guard.run(|| open_database(&store, options))?;
+        let blobs = BlobFolder::default();
+        let (database, keyspace) = guard.run(|| open_database(&store, options, &blobs))?;
         let sequence =
             match guard.run(|| keyspace.get(SEQUENCE_KEY))? {
                 Some(bytes) => u64::from_be_bytes(bytes[..].try_into().map_err(|_| {
@@ -77,7 +80,10 @@ impl Tree {
             return Err(guard.corrupt(reason));
         }
         let lsm = keyspace.tree.clone();
-        guard.run_write(|| Ok(lsm.flush_active_memtable(0)?))?;
+        guard.run_write(|| {
+            lsm.flush_active_memtable(0)?;
+            Ok(blobs.sync()?)
+        })?;
         let next = database.supervisor.seqno.clone();
         let visible = database.supervisor.snapshot_tracker.get_ref();
         drop((keyspace, database));
@@ -87,7 +93,7 @@ impl Tree {
             journal::empty(&store)?;
         }
         let (readers, synced) = (Mutex::default(), Mutex::new(synced));
-        let tree = Arc::new(Self { lsm, next, visible, readers, synced, guard, folder });
+        let tree = Arc::new(Self { lsm, next, visible, readers, synced, blobs, guard, folder });
         pieces::finish(&tree)?;
         Ok(tree)
     }
@@ -127,6 +133,9 @@ impl Tree {
         });
         self.guard.run_write(|| {
             if let Some((tables, values)) = self.lsm.flush_to_tables(records)? {
+                if values.as_ref().is_some_and(|files| !files.is_empty()) {
+                    self.blobs.sync()?;
+                }
                 self.lsm.register_tables(&tables, values.as_deref(), None, &[], 0)?;
             }
             Ok(())
@@ -163,14 +172,21 @@ impl Tree {
 /// Creates an empty store and closes it again.
 fn create(path: &Path, options: TableOptions) -> Result<(), TableError> {
     fs::create_dir(path).map_err(io_error(path))?;
-    Guard::new(path).run(|| open_database(path, options)?.0.persist(PersistMode::SyncAll))
+    let open = || open_database(path, options, &BlobFolder::default());
+    Guard::new(path).run(|| open()?.0.persist(PersistMode::SyncAll))
 }
 
-fn open_database(path: &Path, options: TableOptions) -> fjall::Result<(Database, Keyspace)> {
+fn open_database(
+    path: &Path,
+    options: TableOptions,
+    blobs: &BlobFolder,
+) -> fjall::Result<(Database, Keyspace)> {
+    let filter = Arc::new(blobs.clone());
     let database = Database::builder(path)
         .cache_size(options.cache_bytes)
         .max_cached_files(Some(options.open_files))
         .worker_threads_unchecked(0)
+        .with_compaction_filter_factories(Arc::new(move |_| Some(filter.clone())))
         .open()?;
     let keyspace = database.keyspace(KEYSPACE, || {
         // Values of a kibibyte and more lie in files of their own, which are written anew only once a good part of
@@ -179,6 +195,7 @@ fn open_database(path: &Path, options: TableOptions) -> fjall::Result<(Database,
             .max_memtable_size(options.memtable_bytes)
             .with_kv_separation(Some(KvSeparationOptions::default()))
     })?;
+    blobs.locate(&keyspace.tree);
     Ok((database, keyspace))
 }
 
