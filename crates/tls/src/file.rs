@@ -1,9 +1,11 @@
 //! Files of certificates and keys.
 
-use std::fs::{self, File, Permissions};
+use std::fs::{File, Permissions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
+
+use onefold_disk::Staged;
 
 use crate::TlsError;
 
@@ -69,12 +71,9 @@ pub fn write_public(path: &Path, text: &str) -> Result<(), TlsError> {
 fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let path = std::path::absolute(path)?;
     let folder = path.parent().ok_or(io::ErrorKind::IsADirectory)?;
-    let is_new = !folder.exists();
-    fs::create_dir_all(folder)?;
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
-    file.write_all(text.as_bytes())?;
-    file.as_file().set_permissions(Permissions::from_mode(mode))?;
-    file.as_file().sync_all()?;
-    file.persist(&path)?;
-    folder.ancestors().take(1 + usize::from(is_new)).try_for_each(|it| File::open(it)?.sync_all())
+    onefold_disk::create_folders(folder)?;
+    let staged = Staged::unique(&path, ".tmp")?;
+    staged.file().write_all(text.as_bytes())?;
+    staged.file().set_permissions(Permissions::from_mode(mode))?;
+    staged.commit().map(drop)
 }

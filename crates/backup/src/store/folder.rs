@@ -1,14 +1,14 @@
 //! Objects as files of a folder that only its owner can read.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use tempfile::NamedTempFile;
+use onefold_disk::{Staged, create_private_folder};
 
 use super::{Listed, OBJECT_BYTES_MAX, Store};
 use crate::Error;
@@ -38,20 +38,10 @@ fn folder_of(path: &Path) -> &Path {
     path.parent().unwrap_or(path)
 }
 
-fn make_folder(path: &Path) -> io::Result<()> {
-    match DirBuilder::new().mode(0o700).create(path) {
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
-        // Also when another writer made it, who may not have synced yet.
-        _ => File::open(folder_of(path))?.sync_all(),
-    }
-}
-
-/// A durable file beside `path` that goes unless it is given a name.
-fn unnamed(path: &Path, content: &[u8]) -> io::Result<NamedTempFile> {
-    let mut file = NamedTempFile::with_prefix_in(UNNAMED_PREFIX, folder_of(path))?;
-    file.as_file_mut().write_all(content)?;
-    file.as_file().sync_all()?;
-    Ok(file)
+fn stage(path: &Path, content: &[u8]) -> io::Result<Staged> {
+    let staged = Staged::unique(path, UNNAMED_PREFIX)?;
+    staged.file().write_all(content)?;
+    Ok(staged)
 }
 
 #[async_trait]
@@ -59,21 +49,20 @@ impl Store for Folder {
     async fn put(&self, name: &str, content: Bytes) -> io::Result<()> {
         self.at(name, move |path| {
             // One level only: a target that is no longer mounted must not be made anew.
-            make_folder(folder_of(path))?;
-            unnamed(path, &content)?.persist(path)?;
-            File::open(folder_of(path))?.sync_all()
+            create_private_folder(folder_of(path))?;
+            stage(path, &content)?.commit().map(drop)
         })
         .await
     }
 
     async fn put_new(&self, name: &str, content: Bytes) -> io::Result<()> {
         self.at(name, move |path| {
-            let missing: Vec<_> = path.ancestors().skip(1).take_while(|it| !it.exists()).collect();
-            missing.into_iter().rev().try_for_each(make_folder)?;
-            match unnamed(path, &content)?.persist_noclobber(path) {
-                Err(failed) if failed.error.kind() != ErrorKind::AlreadyExists => Err(failed.error),
-                _ => File::open(folder_of(path))?.sync_all(),
-            }
+            // The innermost folder that exists is among them: its creator may not have synced it.
+            let folders = || path.ancestors().skip(1);
+            let missing = folders().take_while(|it| !it.exists()).count();
+            let folders: Vec<_> = folders().take(missing + 1).collect();
+            folders.into_iter().rev().try_for_each(create_private_folder)?;
+            stage(path, &content)?.commit_unless_present()
         })
         .await
     }
@@ -118,11 +107,7 @@ impl Store for Folder {
     }
 
     async fn delete(&self, name: &str) -> io::Result<()> {
-        self.at(name, |path| match fs::remove_file(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            // A backup must not come back after a crash when its packs are gone.
-            removed => removed.and_then(|()| File::open(folder_of(path))?.sync_all()),
-        })
-        .await
+        // Durably: a backup must not come back after a crash when its packs are gone.
+        self.at(name, onefold_disk::remove_file).await
     }
 }

@@ -49,7 +49,7 @@ impl Bundle {
                 None => vec!["no node answers".to_owned()],
             };
             let file = self.archive.into_inner()?.finish()?;
-            file.as_file().sync_all()?;
+            onefold_disk::sync_all(file.as_file(), file.path())?;
             file.persist_noclobber(&self.path)?;
             Ok::<_, io::Error>(missing)
         };

@@ -35,12 +35,12 @@ pub(super) fn examine(folder: &Path) -> anyhow::Result<Report> {
 fn time_syncs(folder: &Path) -> io::Result<Syncs> {
     let file = tempfile::tempfile_in(folder)?;
     file.write_all_at(&vec![0; SYNCS_MAX as usize * WRITE_BYTES], 0)?;
-    file.sync_all()?;
+    onefold_disk::sync_all(&file, folder)?;
     let (durations, began) = (DurationHistogram::default(), Instant::now());
     for number in (0..SYNCS_MAX).take_while(|_| began.elapsed() < SYNC_TIME_MAX) {
         file.write_all_at(&[1; WRITE_BYTES], number * WRITE_BYTES as u64)?;
         let asked = Instant::now();
-        file.sync_data()?;
+        onefold_disk::sync_data(&file, folder)?;
         durations.add(asked.elapsed());
     }
     Ok(durations.counts().into())

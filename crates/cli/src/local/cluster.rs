@@ -83,7 +83,7 @@ impl LocalCluster {
                 "a local cluster has 1 to {NODES_MAX} nodes, not {nodes}; choose another --nodes"
             );
         }
-        std::fs::create_dir_all(&options.folder)
+        onefold_disk::create_folders(&options.folder)
             .with_context(|| format!("cannot create {}", options.folder.display()))?;
         let folder = std::fs::canonicalize(&options.folder)?;
         let lock = take_lock(&folder)?;

@@ -178,14 +178,10 @@ fn read_nodes(path: &Path) -> anyhow::Result<Option<Vec<NodeEntry>>> {
 /// the old or the new list, and no `dev.json` while nodes start.
 pub fn write_state(folder: &Path, nodes: &[NodeEntry], serve: bool) -> anyhow::Result<()> {
     let (path, starting) = (folder.join(STATE_FILE), folder.join(STARTING_FILE));
-    let fresh = folder.join(format!("{STATE_FILE}.new"));
+    let (present, absent) = if serve { (&path, &starting) } else { (&starting, &path) };
     let write = || {
-        std::fs::write(&fresh, serde_json::to_vec_pretty(nodes)?)?;
-        std::fs::rename(&fresh, if serve { &path } else { &starting })?;
-        match std::fs::remove_file(if serve { &starting } else { &path }) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
-        }
+        onefold_disk::replace(present, &serde_json::to_vec_pretty(nodes)?)?;
+        onefold_disk::remove_file(absent)
     };
     write().with_context(|| format!("cannot write {}", path.display()))
 }

@@ -1,6 +1,6 @@
 //! One replica on disk: appending, reading, recovering. Blocks the calling thread.
 
-use std::fs::{File, OpenOptions};
+use std::fs::OpenOptions;
 use std::io;
 use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
@@ -58,17 +58,14 @@ impl ChunkFile {
         let file = vault.create_file(path).map_err(failed)?;
         let image = Image::new(version, crc32c);
         let header = image.header(identity.chunk, identity.cluster);
-        file.write_all_at(&header, 0).and_then(|()| file.raw().sync_all()).map_err(failed)?;
+        file.write_all_at(&header, 0).map_err(failed)?;
+        onefold_disk::sync_all(file.raw(), path).map_err(failed)?;
         Ok(Self::new(identity, path, file, image))
     }
 
     /// Gives the file its final name, durably.
     pub(super) fn move_to(mut self, path: &Path) -> Result<Self, ChunkError> {
-        let folder = path.parent().unwrap_or(Path::new("."));
-        let moved = std::fs::rename(&self.path, path)
-            .and_then(|()| File::open(folder))
-            .and_then(|folder| folder.sync_all());
-        moved.map_err(|error| self.io(&error))?;
+        onefold_disk::rename(&self.path, path).map_err(|error| self.io(&error))?;
         path.clone_into(&mut self.path);
         Ok(self)
     }
@@ -111,7 +108,8 @@ impl ChunkFile {
         if let Some(change) = self.image().plan(&mut self.medium(), operation)? {
             let mut writes = change.writes.iter();
             let written = writes.try_for_each(|(at, bytes)| self.file.write_all_at(bytes, *at));
-            if let Err(error) = written.and_then(|()| self.file.raw().sync_data()) {
+            let sync = |()| onefold_disk::sync_data(self.file.raw(), &self.path);
+            if let Err(error) = written.and_then(sync) {
                 Arc::make_mut(&mut self.image.lock()).failed(&change);
                 return Err(self.io(&error));
             }
@@ -182,7 +180,7 @@ impl Medium for OnDisk<'_> {
     }
 
     fn flush(&mut self) {
-        let _ = self.file.raw().sync_data();
+        let _ = onefold_disk::sync_data(self.file.raw(), self.path);
     }
 
     fn forget(&mut self, at: u64, length: u64) {

@@ -53,7 +53,9 @@ impl Files {
         node: NodeId,
     ) -> Result<(Self, BTreeMap<ChunkId, Summary>), StoreError> {
         let io = |source| StoreError::Io { path: folder.to_owned(), source };
-        fs::create_dir_all(folder).map_err(io)?;
+        onefold_disk::create_folders(folder).map_err(io)?;
+        // The last process may have died between naming a replica and the sync of that name.
+        onefold_disk::sync_folder(folder).map_err(io)?;
         let mut names = Vec::new();
         for entry in fs::read_dir(folder).map_err(io)? {
             names.push(entry.map_err(io)?.path());

@@ -95,18 +95,16 @@ pub(super) fn check_marker(
     write_marker(&path, cluster)
 }
 
-/// Whether a file is there for the folder's own use.
+/// Whether a file is there for the folder's own use, or is what a crash left while one was replaced.
 pub(super) fn is_bookkeeping(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name == MARKER || name == SCRUB)
+    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    [MARKER, SCRUB].contains(&name.strip_suffix(".new").unwrap_or(name))
 }
 
 fn write_marker(path: &Path, cluster: ClusterId) -> Result<(), StoreError> {
     let io = |source| StoreError::Io { path: path.to_owned(), source };
     let text = format!("onefold chunks {FOLDER_FORMAT}\ncluster {cluster}\n");
-    fs::write(path, text).map_err(io)?;
-    let synced = fs::File::open(path).and_then(|file| file.sync_all());
-    let folder = path.parent().unwrap_or(path);
-    synced.and_then(|()| fs::File::open(folder)?.sync_all()).map_err(io)
+    onefold_disk::replace(path, text.as_bytes()).map_err(io)
 }
 
 fn read_marker(folder: &Path, path: &Path, cluster: ClusterId) -> Result<(), StoreError> {

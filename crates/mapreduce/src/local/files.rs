@@ -172,7 +172,7 @@ impl OutputFile for DiskOutput {
     }
 
     fn finish(self: Box<Self>) -> Result<(), TaskError> {
-        let synced: io::Result<()> = self.file.sync_all();
+        let synced = onefold_disk::sync_all(&self.file, &self.path);
         synced.map_err(|source| TaskError::disk("sync", &self.path, source))
     }
 }

@@ -107,6 +107,13 @@ impl Output {
     pub(super) fn succeed(&self) -> io::Result<()> {
         fs::remove_dir_all(self.temporary())?;
         fs::write(self.making.join("_SUCCESS"), b"")?;
+        // A power loss must leave the former output or all of this one.
+        onefold_disk::sync_folder_tree(&self.making)?;
+        self.put_in_place()?;
+        onefold_disk::sync_folder(&self.place.folder.join(".."))
+    }
+
+    fn put_in_place(&self) -> io::Result<()> {
         let (making, folder) = (&self.making, &self.place.folder);
         if !self.place.exists {
             return fs::rename(making, folder);

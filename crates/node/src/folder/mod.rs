@@ -14,7 +14,7 @@ pub(crate) mod mending;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -164,12 +164,14 @@ impl Folder {
     /// # Errors
     /// When it is in use, foreign, damaged, of a newer format or not accessible.
     pub fn open(path: &Path) -> Result<Self, FolderError> {
-        fs::create_dir_all(path).map_err(io_error(path))?;
+        onefold_disk::create_folders(path).map_err(io_error(path))?;
         let is_known = [IDENTITY_FILE, IDENTITY_COPY].iter().any(|name| path.join(name).exists());
         if !is_known && holds_files(path)? && log_owner(path).is_none() {
             return Err(FolderError::Foreign(path.to_owned()));
         }
         let lock = take_lock(path)?;
+        // The last process may have died between a rename and its sync.
+        onefold_disk::sync_folder(path).map_err(io_error(path))?;
         let identity = settle_identity(path)?;
         let member = identity.formed.as_ref().filter(|_| identity.removed);
         if let Some(formed) = member
@@ -283,7 +285,7 @@ impl Folder {
         let former =
             serde_json::to_vec_pretty(&self.identity).expect("plain data always serializes");
         let kept = aside.join(IDENTITY_FILE);
-        fs::write(&kept, former).map_err(io_error(&kept))?;
+        onefold_disk::replace(&kept, &former).map_err(io_error(&kept))?;
         self.change(|identity| {
             *identity = IdentityFile::new(rand::random(), false);
             identity.rejoins = members;
@@ -294,18 +296,16 @@ impl Folder {
     fn set_aside(&self, parts: &[&str]) -> Result<PathBuf, FolderError> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let aside = self.path.join(ASIDE).join(now.as_secs().to_string());
-        fs::create_dir_all(&aside).map_err(io_error(&aside))?;
+        onefold_disk::create_folders(&aside).map_err(io_error(&aside))?;
         for part in parts {
             let from = self.part(part);
-            match fs::rename(&from, aside.join(part)) {
+            match onefold_disk::rename(&from, &aside.join(part)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
                     return Err(io_error(&from)(error));
                 }
                 _ => {}
             }
         }
-        let synced = File::open(&self.path).and_then(|folder| folder.sync_all());
-        synced.map_err(io_error(&self.path))?;
         Ok(aside)
     }
 
@@ -324,7 +324,7 @@ impl Folder {
                 0 => Ok(()),
                 _ => fs::set_permissions(&path, fs::Permissions::from_mode(0o700)),
             };
-            if let Err(error) = fs::create_dir_all(&path).and_then(|()| close()) {
+            if let Err(error) = onefold_disk::create_folders(&path).and_then(|()| close()) {
                 tracing::warn!(
                     "run `chmod 700` on {}, which others may read: {error}",
                     path.display()
@@ -491,15 +491,7 @@ fn write_identity(folder: &Path, identity: &IdentityFile) -> Result<(), FolderEr
     });
     for name in [IDENTITY_COPY, IDENTITY_FILE] {
         let path = folder.join(name);
-        let fresh = folder.join(format!("{name}.new"));
-        let write = || -> io::Result<()> {
-            let mut file = File::create(&fresh)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&fresh, &path)?;
-            File::open(folder)?.sync_all()
-        };
-        write().map_err(io_error(&path))?;
+        onefold_disk::replace(&path, text.as_bytes()).map_err(io_error(&path))?;
     }
     Ok(())
 }

@@ -75,8 +75,7 @@ async fn save(source: &EtcdEndpoint, path: &Path) -> anyhow::Result<()> {
         receive(source, &partial).await?;
         let (file, _) = import::examine(partial.clone()).await?;
         ensure!(file.has_digest(), "the snapshot came without its digest; try again");
-        tokio::fs::rename(&partial, path)
-            .await
+        onefold_disk::rename(&partial, path)
             .with_context(|| format!("cannot write {}", path.display()))
     };
     let outcome = outcome.await;
@@ -101,7 +100,8 @@ async fn receive(source: &EtcdEndpoint, path: &Path) -> anyhow::Result<()> {
         progress.set(received, received + piece.remaining_bytes);
     }
     progress.finish();
-    file.sync_all().await.with_context(cannot_write)
+    file.flush().await.with_context(cannot_write)?;
+    onefold_disk::sync_all(&file.into_std().await, path).with_context(cannot_write)
 }
 
 /// What a file holds.
