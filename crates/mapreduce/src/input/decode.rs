@@ -4,6 +4,7 @@ use std::io::{self, BufRead, Read};
 
 use bytes::{Buf, Bytes, BytesMut};
 use encoding_rs::{CoderResult, Decoder, Encoding};
+use flate2::bufread::ZlibDecoder;
 
 use crate::task::{Pieces, TaskError};
 
@@ -21,6 +22,7 @@ pub(super) enum Compression {
     Zstandard,
     Xz,
     Lz4,
+    Lz4Legacy,
     Snappy,
     Zlib,
 }
@@ -52,7 +54,8 @@ impl Compression {
                 Some(Self::Zstandard)
             }
             [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Self::Xz),
-            [0x04, 0x22, 0x4d, 0x18, ..] | [0x02, 0x21, 0x4c, 0x18, ..] => Some(Self::Lz4),
+            [0x04, 0x22, 0x4d, 0x18, ..] => Some(Self::Lz4),
+            [0x02, 0x21, 0x4c, 0x18, ..] => Some(Self::Lz4Legacy),
             [0xff, 6, 0, 0, b's', b'N', b'a', b'P', b'p', b'Y', ..] => Some(Self::Snappy),
             [method, flags, ..] if name.ends_with(".deflate") || name.ends_with(".zz") => {
                 let is_zlib =
@@ -69,7 +72,7 @@ impl Compression {
             Self::Bzip2 => "bzip2",
             Self::Zstandard => "zstd",
             Self::Xz => "xz",
-            Self::Lz4 => "lz4",
+            Self::Lz4 | Self::Lz4Legacy => "lz4",
             Self::Snappy => "snappy",
             Self::Zlib => "zlib",
         }
@@ -81,10 +84,10 @@ impl Compression {
         pieces: Box<dyn Pieces + 'a>,
         file: &'a str,
     ) -> Result<Box<dyn Pieces + 'a>, TaskError> {
-        let input = PieceReader { pieces, piece: Bytes::new() };
+        let input = PieceReader { pieces, piece: Bytes::new(), was_overrun: false };
         let reader: io::Result<Box<dyn Read + Send + 'a>> = match self {
             Self::Gzip => Ok(Box::new(flate2::bufread::MultiGzDecoder::new(input))),
-            Self::Zlib => Ok(Box::new(flate2::bufread::ZlibDecoder::new(input))),
+            Self::Zlib => Ok(Box::new(ZlibStreams(Some(ZlibDecoder::new(input))))),
             Self::Bzip2 => Ok(Box::new(bzip2::bufread::MultiBzDecoder::new(input))),
             Self::Zstandard => zstd::stream::read::Decoder::with_buffer(input)
                 .map(|decoder| Box::new(decoder) as Box<dyn Read + Send + 'a>),
@@ -97,7 +100,10 @@ impl Compression {
                     })
                     .map_err(io::Error::from)
             }
-            Self::Lz4 => Ok(Box::new(Lz4Frames(lz4_flex::frame::FrameDecoder::new(input)))),
+            Self::Lz4 | Self::Lz4Legacy => Ok(Box::new(Lz4Frames {
+                decoder: lz4_flex::frame::FrameDecoder::new(input),
+                expects_end_mark: self == Self::Lz4,
+            })),
             Self::Snappy => Ok(Box::new(snap::read::FrameDecoder::new(input))),
         };
         let reader = reader.map_err(|error| self.broken(file, error))?;
@@ -121,6 +127,8 @@ impl Compression {
 struct PieceReader<'a> {
     pieces: Box<dyn Pieces + 'a>,
     piece: Bytes,
+    /// Whether `read` was asked for more than there is.
+    was_overrun: bool,
 }
 
 impl BufRead for PieceReader<'_> {
@@ -143,21 +151,51 @@ impl Read for PieceReader<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let bytes = self.fill_buf()?.read(into)?;
         self.consume(bytes);
+        self.was_overrun |= bytes == 0 && !into.is_empty();
         Ok(bytes)
     }
 }
 
 /// The decoder ends with each frame; a file may have several.
-struct Lz4Frames<'a>(lz4_flex::frame::FrameDecoder<PieceReader<'a>>);
+struct Lz4Frames<'a> {
+    decoder: lz4_flex::frame::FrameDecoder<PieceReader<'a>>,
+    expects_end_mark: bool,
+}
 
 impl Read for Lz4Frames<'_> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         loop {
-            let bytes = self.0.read(into)?;
-            if bytes > 0 || into.is_empty() || self.0.get_mut().fill_buf()?.is_empty() {
+            let bytes = self.decoder.read(into)?;
+            let input = self.decoder.get_mut();
+            // The decoder accepts a file that ends between two blocks, as a killed writer leaves it.
+            if input.was_overrun && self.expects_end_mark {
+                return Err(io::Error::other("its last frame has no end"));
+            }
+            if bytes > 0 || into.is_empty() {
                 return Ok(bytes);
             }
+            if input.fill_buf()?.is_empty() {
+                // Further calls overrun the file, although it was whole.
+                self.expects_end_mark = false;
+                return Ok(0);
+            }
         }
+    }
+}
+
+/// The decoder ends with each stream; parts that were concatenated have several.
+struct ZlibStreams<'a>(Option<ZlibDecoder<PieceReader<'a>>>);
+
+impl Read for ZlibStreams<'_> {
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        while let Some(decoder) = &mut self.0 {
+            let bytes = decoder.read(into)?;
+            if bytes > 0 || into.is_empty() || decoder.get_mut().fill_buf()?.is_empty() {
+                return Ok(bytes);
+            }
+            self.0 = self.0.take().map(|ended| ZlibDecoder::new(ended.into_inner()));
+        }
+        Ok(0)
     }
 }
 

@@ -107,8 +107,9 @@ impl InputFile for ClusterFile {
         Self: 'a,
     {
         let (pieces, receiver) = mpsc::channel(PIECES_AHEAD);
+        let left_bytes = range.end.min(self.size()).saturating_sub(range.start);
         self.runtime.spawn(pump(self.source.clone(), self.reader.clone(), range, pieces));
-        Box::new(Pumped(receiver))
+        Box::new(Pumped { receiver, left_bytes })
     }
 }
 
@@ -158,11 +159,24 @@ async fn pump(
     }
 }
 
-struct Pumped(mpsc::Receiver<Result<Bytes, FilesError>>);
+struct Pumped {
+    receiver: mpsc::Receiver<Result<Bytes, FilesError>>,
+    left_bytes: u64,
+}
 
 impl Pieces for Pumped {
     fn next(&mut self) -> Result<Option<Bytes>, TaskError> {
-        Ok(self.0.blocking_recv().transpose()?)
+        let piece = self.receiver.blocking_recv().transpose()?;
+        match &piece {
+            Some(piece) => self.left_bytes = self.left_bytes.saturating_sub(piece.len() as u64),
+            // The channel also closes when the node stops, which is not the end of the file.
+            None if self.left_bytes > 0 => {
+                let reason = "reading the input was interrupted".to_owned();
+                return Err(FilesError::Unavailable { reason }.into());
+            }
+            None => {}
+        }
+        Ok(piece)
     }
 }
 
