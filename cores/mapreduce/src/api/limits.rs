@@ -58,6 +58,9 @@ pub const LOGS_ANSWER_BYTES_MAX: usize = 4 << 20;
 /// Counters of one job; further names are dropped.
 pub const COUNTERS_MAX: usize = 1000;
 
+/// Files that a job's status names in one warning; further ones are only counted.
+pub const FILES_NAMED_MAX: usize = 10;
+
 /// Bytes of the reason that is given for a failed attempt.
 pub const REASON_BYTES_MAX: usize = 4 << 10;
 

@@ -12,7 +12,7 @@ use onefold_types::{NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::error::MapReduceError;
-use super::limits::COUNTERS_MAX;
+use super::limits::{COUNTERS_MAX, FILES_NAMED_MAX};
 
 /// One job; later jobs have greater numbers. Shown as `job-000017`.
 #[derive(
@@ -154,14 +154,24 @@ impl Counters {
     /// The group of the counters that every job has.
     pub const TASK: &'static str = "task";
 
+    /// What groups begin with whose counters are named after files of the input. Each has at most
+    /// [`FILES_NAMED_MAX`](super::limits::FILES_NAMED_MAX).
+    pub const FILES_PREFIX: &'static str = "task.files.";
+
     /// Adds to a counter, which is created if need be and there are fewer than
     /// [`COUNTERS_MAX`](super::limits::COUNTERS_MAX).
     pub fn add(&mut self, group: &str, name: &str, amount: u64) {
         if let Some(value) = self.0.get_mut(group).and_then(|names| names.get_mut(name)) {
             *value = value.saturating_add(amount);
-        } else if self.len() < COUNTERS_MAX {
+        } else if self.has_room_in(group) {
             self.0.entry(group.to_owned()).or_default().insert(name.to_owned(), amount);
         }
+    }
+
+    fn has_room_in(&self, group: &str) -> bool {
+        let is_full = group.starts_with(Self::FILES_PREFIX)
+            && self.0.get(group).is_some_and(|names| names.len() >= FILES_NAMED_MAX);
+        !is_full && self.len() < COUNTERS_MAX
     }
 
     /// Adds all counters of another set.

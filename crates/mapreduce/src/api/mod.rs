@@ -4,9 +4,12 @@ mod settings;
 mod spec;
 mod system;
 mod timeline;
+mod warnings;
 
 pub use onefold_mapreduce_core::api::*;
 pub use settings::{InputFormat, Words};
 pub use spec::{JobSpec, Program, ShippedFile};
 pub use system::{JobPage, LogRequest, MapReduce, wait};
 pub use timeline::{AttemptOutcome, AttemptSpan, JobTimeline};
+pub use warnings::warnings;
+pub(crate) use warnings::{BYTES_NOT_UTF8, IGNORED_FAILURES};

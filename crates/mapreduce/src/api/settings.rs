@@ -51,8 +51,8 @@ pub enum Words {
 }
 
 impl JobSpec {
-    /// Settings of a new job. A mapper that begins by decompressing, hashing or unpacking its input
-    /// is given the bytes.
+    /// Settings of a new job. A mapper that begins by decompressing, hashing or unpacking its standard
+    /// input is given the bytes.
     pub(super) fn set_defaults(&mut self) {
         let reads_bytes = match &self.program {
             Program::Streaming { mapper, .. } => shell::reads_bytes(mapper),
@@ -197,6 +197,12 @@ impl JobSpec {
     /// What is wrong with a setting.
     pub(super) fn broken_setting(&self) -> Option<String> {
         let label = self.encoding()?;
+        if self.input_format() == Some(InputFormat::Raw) {
+            return Some(format!(
+                "its input is read raw, so it cannot be decoded from {label}; leave out --encoding, \
+                 or give --input-format text and a mapper that reads lines"
+            ));
+        }
         if encoding_rs::Encoding::for_label(label.as_bytes()).is_some() {
             return None;
         }

@@ -1,12 +1,14 @@
 //! From the files that a job reads to its splits.
 
+use std::collections::BTreeMap;
+
 use futures::StreamExt;
 use onefold_files::{CopyOptions, FileSystem, FilesError, Split, SplitRequest, has_appended};
 
 use super::output::OutputFolder;
-use super::select::find_files;
+use super::select::{find_files, notes};
 use crate::api::limits::MAP_TASKS_MAX;
-use crate::api::{JobSpec, MapReduceError};
+use crate::api::{Counters, JobSpec, MapReduceError};
 use crate::input::{FileRange, MapInput, SplitPlanner, is_splittable};
 
 /// Files that are split in one request.
@@ -21,8 +23,16 @@ pub(super) struct Input {
     target_bytes: u64,
     /// Whether a mapper wants each file as a whole.
     wants_whole: bool,
-    /// The splits of each file that may be appended to while the job runs.
-    growing: Vec<Vec<Split>>,
+    /// The files that may be appended to while the job runs, by their paths.
+    growing: BTreeMap<String, Growing>,
+    /// What its user is to know about it.
+    pub(super) notes: Counters,
+}
+
+struct Growing {
+    splits: Vec<Split>,
+    /// Input paths that lead to it.
+    times: usize,
 }
 
 impl Input {
@@ -37,8 +47,11 @@ impl Input {
             planner: SplitPlanner::new(spec.split_bytes, slots),
             target_bytes: spec.split_bytes,
             wants_whole: spec.wants_whole_files(),
-            growing: Vec::new(),
+            growing: BTreeMap::new(),
+            notes: Counters::default(),
         };
+        let mut growing = BTreeMap::new();
+        let mut selections = Vec::new();
         for path in &spec.input {
             let selection = find_files(files, path, output).await?;
             let request = SplitRequest {
@@ -51,18 +64,20 @@ impl Input {
                 let key = split.file.key();
                 selection.means(key) && !output.holds(&selection.bucket, key)
             };
-            let mut growing = Vec::new();
             input
                 .add_all(files, request, |file| {
                     let grows = is_input(&file[0]) && has_appended(&file[0].etag);
                     if grows {
-                        growing.push(file.to_vec());
+                        let new = || Growing { splits: file.to_vec(), times: 0 };
+                        growing.entry(file[0].file.to_string()).or_insert_with(new).times += 1;
                     }
-                    is_input(&file[0]) && !grows
+                    usize::from(is_input(&file[0]) && !grows)
                 })
                 .await?;
-            input.growing.extend(growing);
+            selections.push(selection);
         }
+        input.growing = growing;
+        input.notes = notes(files, &selections, spec, output).await?;
         Ok(input)
     }
 
@@ -78,9 +93,11 @@ impl Input {
             return Ok(self.planner.finish());
         }
         let copies = output.copies()?;
-        let mut copied = futures::stream::iter(growing)
+        let times: BTreeMap<String, usize> =
+            growing.iter().map(|(path, file)| (path.clone(), file.times)).collect();
+        let mut copied = futures::stream::iter(growing.into_values())
             .map(|file| async {
-                let from = &file[0].file;
+                let from = &file.splits[0].file;
                 let to = copies.join(&from.to_string());
                 let copied = match to {
                     Ok(to) => files.copy(from, &to, CopyOptions::default()).await.map(|_| ()),
@@ -94,8 +111,9 @@ impl Input {
                 Ok(()) => {}
                 Err(error) if error.is_retryable() => return Err(error.into()),
                 Err(error) => {
-                    tracing::debug!(file = %file[0].file, %error, "reading a growing file itself");
-                    self.add(&file);
+                    let Growing { splits, times } = file;
+                    tracing::debug!(file = %splits[0].file, %error, "reading a growing file itself");
+                    (0..times).for_each(|_| self.add(&splits));
                 }
             }
         }
@@ -105,7 +123,11 @@ impl Input {
             prefix: format!("{}/", copies.key()),
             ..self.request()
         };
-        self.add_all(files, request, |_| true).await?;
+        let times_of_copy = |file: &[Split]| {
+            let original = file[0].file.key().strip_prefix(copies.key());
+            original.and_then(|path| times.get(path)).copied().unwrap_or(0)
+        };
+        self.add_all(files, request, times_of_copy).await?;
         Ok(self.planner.finish())
     }
 
@@ -114,17 +136,17 @@ impl Input {
         SplitRequest { target_bytes, limit, ..SplitRequest::default() }
     }
 
-    /// Adds the files that are wanted, each of which is asked about with all its splits.
+    /// Adds each file as often as `times` says, which is asked with all its splits.
     async fn add_all(
         &mut self,
         files: &dyn FileSystem,
         mut request: SplitRequest,
-        mut is_wanted: impl FnMut(&[Split]) -> bool,
+        mut times: impl FnMut(&[Split]) -> usize,
     ) -> Result<(), MapReduceError> {
         loop {
             let page = files.splits(request.clone()).await?;
             for file in page.splits.chunk_by(|a, b| a.file == b.file) {
-                if is_wanted(file) {
+                for _ in 0..times(file) {
                     self.add(file);
                 }
             }

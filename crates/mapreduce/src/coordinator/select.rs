@@ -1,10 +1,11 @@
 //! Which files an input path means.
 
-use onefold_files::{ErrorKind, FilePath, FileSystem, ListRequest};
+use onefold_files::{ErrorKind, FilePath, FileSystem, ListEntry, ListRequest};
 
 use super::output::OutputFolder;
-use crate::api::MapReduceError;
-use crate::input::pattern::{Pattern, leads_through_hidden};
+use crate::api::{Counters, JobSpec, MapReduceError};
+use crate::input::pattern::{Pattern, is_hidden, leads_through_hidden};
+use crate::input::{Note, is_bookkeeping};
 
 /// Names in one look at a folder.
 const PAGE_FILES: usize = 1000;
@@ -44,13 +45,40 @@ impl Selection {
             Kind::Pattern(pattern) => pattern.means(key),
         }
     }
+
+    /// Of a file that is not meant: its key up to the hidden name that keeps it out, unless it would not
+    /// be meant anyway or holds no data.
+    fn hidden_part<'e>(&self, entry: &'e ListEntry) -> Option<&'e str> {
+        let key = entry.key.as_str();
+        let mut end = match &self.kind {
+            Kind::Folder => self.prefix.len(),
+            Kind::Pattern(pattern) if pattern.covers(key) => pattern.start.len(),
+            Kind::Pattern(_) | Kind::File => return None,
+        };
+        let name = key[end..].split_inclusive('/').find(|name| {
+            end += name.len();
+            is_hidden(name)
+        })?;
+        (name.ends_with('/') || !is_bookkeeping(name, entry.info.size)).then(|| &key[..end])
+    }
+
+    fn listing(&self) -> ListRequest {
+        ListRequest {
+            bucket: self.bucket.clone(),
+            prefix: self.prefix.clone(),
+            // A file's own key is the first with that prefix.
+            limit: if self.is_file() { 1 } else { PAGE_FILES },
+            ..ListRequest::default()
+        }
+    }
 }
 
 /// Finds the file of that name; else, all below the folder of that name; else, if the path has
 /// wildcards, all that matches and what is below. What lies in the job's own output is never meant.
 ///
 /// # Errors
-/// When there is nothing, or the path leads into the output.
+/// When there is no such file or folder, when all data in it is left out, or when the path leads into
+/// the output.
 pub(crate) async fn find_files(
     files: &dyn FileSystem,
     input: &str,
@@ -61,30 +89,83 @@ pub(crate) async fn find_files(
     if output.holds(&selection.bucket, &format!("{}/", selection.prefix)) {
         return refused("lies in its output; write somewhere else");
     }
-    let mut request = ListRequest {
-        bucket: selection.bucket.clone(),
-        prefix: selection.prefix.clone(),
-        limit: PAGE_FILES,
-        ..ListRequest::default()
-    };
+    let mut request = selection.listing();
+    let is_folder = matches!(selection.kind, Kind::Folder);
+    let mut exists = is_folder && selection.prefix.is_empty();
     let mut left_out = None;
     loop {
         let page = files.list(request.clone()).await?;
         for entry in &page.entries {
+            let is_marker = entry.key.ends_with('/') && entry.info.size == 0;
             if output.holds(&selection.bucket, &entry.key) {
                 left_out = Some("has nothing but what lies in its output; write somewhere else");
             } else if selection.means(&entry.key) {
-                return Ok(selection);
-            } else if matches!(selection.kind, Kind::Folder) {
+                if !is_marker {
+                    return Ok(selection);
+                }
+                exists = true;
+            } else if selection.hidden_part(entry).is_some() {
                 left_out = Some("has only names that begin with . or _; name those that you want");
             }
+            exists |= is_folder;
         }
         match (page.next, left_out) {
             (Some(next), _) => request.start_after = Some(next),
             (None, Some(what)) => return refused(what),
+            (None, None) if exists => return Ok(selection),
             (None, None) => return Err(MapReduceError::NoInput { path: input.to_owned() }),
         }
     }
+}
+
+/// Notes what the input paths of a job lead to and it does not read, or reads more than once.
+pub(super) async fn notes(
+    files: &dyn FileSystem,
+    selections: &[Selection],
+    spec: &JobSpec,
+    output: &OutputFolder,
+) -> Result<Counters, MapReduceError> {
+    let staged: Vec<FilePath> = spec.staged_folders().collect();
+    let mut notes = Counters::default();
+    for (at, selection) in selections.iter().enumerate() {
+        let bucket = selection.bucket.as_str();
+        let any_means = |selections: &[Selection], key: &str| {
+            selections.iter().any(|other| other.bucket == bucket && other.means(key))
+        };
+        let is_staged =
+            |key: &str| staged.iter().any(|it| it.bucket() == bucket && key.starts_with(it.key()));
+        let note_of = |entry: &ListEntry| {
+            let key = entry.key.as_str();
+            let path = |key: &str| format!("/{bucket}/{key}");
+            if output.holds(bucket, key) {
+                selection.means(key).then(|| (Note::OwnOutput, spec.output.clone()))
+            } else if selection.means(key) {
+                let is_repeated = entry.info.size > 0 && any_means(&selections[..at], key);
+                is_repeated.then(|| (Note::Repeated, path(key)))
+            } else {
+                let hidden = selection.hidden_part(entry)?;
+                (!is_staged(key) && !any_means(selections, key))
+                    .then(|| (Note::Hidden, path(hidden)))
+            }
+        };
+        let mut request = selection.listing();
+        let mut last = None;
+        loop {
+            let page = files.list(request.clone()).await?;
+            for noted in page.entries.iter().filter_map(note_of) {
+                // The files of a folder follow each other, and it is noted once.
+                if last.as_ref() != Some(&noted) {
+                    noted.0.add(&mut notes, &noted.1);
+                    last = Some(noted);
+                }
+            }
+            match page.next {
+                Some(next) if !selection.is_file() => request.start_after = Some(next),
+                _ => break,
+            }
+        }
+    }
+    Ok(notes)
 }
 
 async fn select(files: &dyn FileSystem, input: &str) -> Result<Selection, MapReduceError> {

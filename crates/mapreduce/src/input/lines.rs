@@ -143,6 +143,11 @@ impl<'a> LineBlocks<'a> {
         self.is_decoded
     }
 
+    /// Whether the file was recognised as text.
+    pub(crate) fn is_text(&self) -> bool {
+        self.ends.is_some()
+    }
+
     /// Whether the last line so far lacks its end.
     pub(crate) fn is_open(&self) -> bool {
         self.is_open

@@ -6,6 +6,7 @@ mod decode;
 mod lines;
 #[cfg(test)]
 mod lines_tests;
+mod notes;
 pub(crate) mod pattern;
 mod result;
 mod split;
@@ -13,6 +14,7 @@ mod text;
 
 pub(crate) use decode::is_splittable;
 pub(crate) use lines::{LineBlock, LineBlocks};
+pub(crate) use notes::{Note, is_bookkeeping, update_status};
 pub(crate) use result::ResultNames;
 pub(crate) use split::{COPY, FileRange, MapInput, SplitPlanner};
 pub(crate) use text::Reading;

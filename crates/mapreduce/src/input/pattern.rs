@@ -34,12 +34,15 @@ pub(crate) enum Part {
 impl Part {
     /// Whether a name matches. A hidden one has to be meant.
     pub(crate) fn matches(&self, name: &str) -> bool {
+        let is_meant = matches!(self, Self::Name { text, .. } if text.get(..1) == name.get(..1));
+        (is_meant || !is_hidden(name)) && self.covers(name)
+    }
+
+    /// Whether a name matches, or would if it were not hidden.
+    pub(crate) fn covers(&self, name: &str) -> bool {
         match self {
-            Self::Folders => !is_hidden(name),
-            Self::Name { text, matcher } => {
-                let is_meant = !is_hidden(name) || text.get(..1) == name.get(..1);
-                is_meant && matcher.is_match(name)
-            }
+            Self::Folders => true,
+            Self::Name { matcher, .. } => matcher.is_match(name),
         }
     }
 }
@@ -76,20 +79,32 @@ impl Pattern {
 
     /// Whether it means a file.
     pub(crate) fn means(&self, path: &str) -> bool {
+        self.matches(path, Part::matches)
+    }
+
+    /// Whether it means a file, or would if no name were hidden.
+    pub(crate) fn covers(&self, path: &str) -> bool {
+        self.matches(path, Part::covers)
+    }
+
+    fn matches(&self, path: &str, fits: Fits) -> bool {
         let Some(rest) = path.strip_prefix(&self.start) else { return false };
         let names: Vec<&str> = rest.split('/').collect();
-        means(&self.parts, &names)
+        matches(&self.parts, &names, fits)
     }
 }
 
-fn means(parts: &[Part], names: &[&str]) -> bool {
+/// Whether a name is taken for a part of a pattern.
+type Fits = fn(&Part, &str) -> bool;
+
+fn matches(parts: &[Part], names: &[&str], fits: Fits) -> bool {
     match (parts, names) {
-        ([], rest) => !rest.iter().any(|name| is_hidden(name)),
+        ([], rest) => rest.iter().all(|name| fits(&Part::Folders, name)),
         (_, []) => false,
         ([part @ Part::Folders, rest @ ..], [name, below @ ..]) => {
-            means(rest, names) || (part.matches(name) && means(parts, below))
+            matches(rest, names, fits) || (fits(part, name) && matches(parts, below, fits))
         }
-        ([part, rest @ ..], [name, below @ ..]) => part.matches(name) && means(rest, below),
+        ([part, rest @ ..], [name, below @ ..]) => fits(part, name) && matches(rest, below, fits),
     }
 }
 

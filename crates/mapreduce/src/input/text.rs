@@ -15,7 +15,7 @@ pub(super) const HEAD_BYTES: usize = 64 << 10;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reading {
     /// Read as text; else no byte is changed.
-    pub(super) is_text: bool,
+    pub(crate) is_text: bool,
     /// What text without a byte-order mark is in.
     encoding: &'static Encoding,
     /// Whoever reads needs whole lines. A command does not: its input is one stream.
@@ -65,8 +65,8 @@ pub(super) enum LineEnd {
     Return = b'\r',
 }
 
-/// Formats that hold text in a way that cannot be read, by their first bytes.
-const UNREADABLE: [(&[u8], &str); 11] = [
+/// Formats that hold text or records in a way that cannot be read, by their first bytes.
+const UNREADABLE: [(&[u8], &str); 20] = [
     (b"PK\x03\x04", "a zip archive, as spreadsheets and documents are"),
     (b"7z\xbc\xaf\x27\x1c", "a 7z archive"),
     (b"Rar!\x1a\x07", "a rar archive"),
@@ -74,8 +74,17 @@ const UNREADABLE: [(&[u8], &str); 11] = [
     (b"\x89LZO\0", "compressed by lzop"),
     (b"%PDF-", "a PDF document"),
     (b"PAR1", "a Parquet file"),
+    (b"PARE", "an encrypted Parquet file"),
+    (b"ORC", "an ORC file"),
+    (b"RCF\x01", "an RCFile of Hive"),
+    (b"ARROW1", "an Arrow file"),
+    (b"FEA1", "a Feather file"),
+    (b"SQLite format 3\0", "an SQLite database"),
+    (b"\x89HDF\r\n", "an HDF5 file"),
+    (b"\x93NUMPY", "an array of NumPy"),
+    (b"\x82SNAPPY\0", "compressed by snappy-java"),
     (b"Obj\x01", "an Avro file"),
-    (b"SEQ\x06", "a sequence file of Hadoop"),
+    (b"SEQ", "a sequence file of Hadoop"),
     (b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1", "an old Office document"),
     (b"\x5d\0\0", "compressed by `lzma`"),
 ];
@@ -104,6 +113,9 @@ impl Form {
         if head.starts_with(b"\xff\xfe\0\0") || head.starts_with(b"\0\0\xfe\xff") {
             return Err(unreadable(name, "in UTF-32"));
         }
+        if let Some(what) = unreadable_format(head) {
+            return Err(unreadable(name, what));
+        }
         if let Some((encoding, mark)) = Encoding::for_bom(head) {
             if encoding == UTF_8 {
                 return Ok(Self::text(head, mark));
@@ -120,21 +132,12 @@ impl Form {
                 return Ok(Self::Encoded(encoding, 0));
             }
         }
-        if reading.whole_lines
-            && let Some((_, what)) = UNREADABLE.iter().find(|(magic, _)| head.starts_with(magic))
-        {
-            return Err(unreadable(name, what));
-        }
-        if reading.whole_lines && Compression::of(head, "").is_some() {
-            return Err(unreadable(name, "compressed twice"));
-        }
-        if memchr(0, head).is_none() {
-            return Ok(Self::text(head, 0));
-        }
-        if reading.whole_lines && head.get(257..262) == Some(b"ustar") {
-            return Err(unreadable(name, "a tar archive"));
-        }
-        Ok(Self::Binary)
+        Ok(Self::unmarked(head))
+    }
+
+    /// The form of what is in UTF-8, if it is text at all.
+    fn unmarked(head: &[u8]) -> Self {
+        if memchr(0, head).is_none() { Self::text(head, 0) } else { Self::Binary }
     }
 
     fn text(head: &[u8], mark: usize) -> Self {
@@ -170,10 +173,24 @@ impl Form {
             Self::Encoded(encoding, mark) => {
                 let text = Transcoded::new(pieces, mark, encoding, name);
                 let text = Peeked::new(Box::new(text))?;
-                Ok((Self::text(&text.head, 0), Box::new(text)))
+                Ok((Self::unmarked(&text.head), Box::new(text)))
             }
             Self::Text { .. } | Self::Binary => Ok((self, pieces)),
         }
+    }
+}
+
+/// What a file is, if it is known not to consist of lines.
+fn unreadable_format(head: &[u8]) -> Option<&'static str> {
+    let is_binary = memchr(0, head).is_some();
+    // Text may well begin with `ORCL` or `SEQ_ID`.
+    let is_certain = |magic: &[u8]| is_binary || !magic.iter().all(u8::is_ascii_alphanumeric);
+    let known = UNREADABLE.iter().find(|(magic, _)| head.starts_with(magic) && is_certain(magic));
+    match known {
+        Some((_, what)) => Some(what),
+        None if Compression::of(head, "").is_some() => Some("compressed twice"),
+        None if is_binary && head.get(257..262) == Some(b"ustar") => Some("a tar archive"),
+        None => None,
     }
 }
 
@@ -246,7 +263,7 @@ mod tests {
             let refused = Form::of_content(content, "/b/x", &reading).expect_err(what).to_string();
             assert!(refused.contains(what), "{refused}");
             let stream = Reading { whole_lines: false, ..reading };
-            assert_eq!(Form::of_content(content, "/b/x", &stream).ok(), Some(Form::Binary));
+            Form::of_content(content, "/b/x", &stream).expect_err("nor is it text to a command");
         }
     }
 

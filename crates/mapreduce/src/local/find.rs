@@ -7,23 +7,38 @@ use std::path::{Path, PathBuf};
 
 use super::files::size_and_etag;
 use crate::api::limits::MAP_TASKS_MAX;
-use crate::api::{JobSpec, MapReduceError};
+use crate::api::{Counters, JobSpec, MapReduceError};
 use crate::input::pattern::{Part, Pattern, is_hidden};
-use crate::input::{FileRange, MapInput, SplitPlanner, is_splittable};
+use crate::input::{FileRange, MapInput, Note, SplitPlanner, is_bookkeeping, is_splittable};
 
-/// The splits of all inputs of a job that writes to the folder `output`, for so many threads.
+/// The splits of all inputs of a job that writes to the folder `output`, for so many threads; and what
+/// its user is to know about them.
 pub(super) fn splits(
     spec: &JobSpec,
     output: &Path,
     threads: usize,
-) -> Result<Vec<MapInput>, MapReduceError> {
+) -> Result<(Vec<MapInput>, Counters), MapReduceError> {
     let mut planner = SplitPlanner::new(spec.split_bytes, threads);
+    let mut notes = Counters::default();
+    let (mut reached, mut left_out) = (BTreeSet::new(), BTreeSet::new());
     for input in &spec.input {
-        for path in files_of(input, output)? {
-            add_file(&mut planner, &path, spec)?;
+        let walk = Walk::through(input, output)?;
+        for (path, real) in &walk.files {
+            add_file(&mut planner, path, spec)?;
+            if reached.contains(real) {
+                Note::Repeated.add(&mut notes, &path.to_string_lossy());
+            }
+        }
+        reached.extend(walk.seen);
+        left_out.extend(walk.left_out);
+    }
+    for (note, path) in left_out {
+        // Another path may have named it.
+        if real(&path).is_none_or(|real| note != Note::Hidden || !reached.contains(&real)) {
+            note.add(&mut notes, &path.to_string_lossy());
         }
     }
-    Ok(planner.finish())
+    Ok((planner.finish(), notes))
 }
 
 fn add_file(planner: &mut SplitPlanner, path: &Path, spec: &JobSpec) -> Result<(), MapReduceError> {
@@ -48,115 +63,135 @@ fn add_file(planner: &mut SplitPlanner, path: &Path, spec: &JobSpec) -> Result<(
     Ok(())
 }
 
-/// The files of one input path, in the order of their names.
-fn files_of(input: &str, output: &Path) -> Result<Vec<PathBuf>, MapReduceError> {
-    let path = Path::new(input);
-    let refused = |what| Err(MapReduceError::invalid(format!("its input {input} {what}")));
-    let pattern = if path.exists() { None } else { Pattern::parse(input) };
-    let named = match &pattern {
-        Some(pattern) => {
-            let start = if pattern.start.is_empty() { "." } else { &pattern.start };
-            if real(Path::new(start)).is_some_and(|real| real.starts_with(output)) {
-                return refused("lies in its output; write somewhere else");
-            }
-            let mut matching = Vec::new();
-            expand(Path::new(&pattern.start), &pattern.parts, &mut matching)?;
-            matching
-        }
-        None => vec![path.to_owned()],
-    };
-    let mut walk =
-        Walk { output, seen: BTreeSet::new(), links: VecDeque::new(), files: Vec::new() };
-    for path in named {
-        let Some(real) = real(&path) else { continue };
-        if pattern.is_none() && real.starts_with(output) {
-            return refused("lies in its output; write somewhere else");
-        }
-        walk.take(&path, &real)?;
-    }
-    // What is also reachable without a link is known by now.
-    while let Some(link) = walk.links.pop_front() {
-        if let Some(real) = real(&link) {
-            walk.take(&link, &real)?;
-        }
-    }
-    walk.files.sort();
-    if !walk.files.is_empty() {
-        return Ok(walk.files);
-    }
-    match fs::metadata(path) {
-        Ok(metadata) if metadata.is_dir() => {
-            refused("has no files, but for names that begin with . or _; name those that you want")
-        }
-        Ok(_) => refused("is a pipe or a device; write it into a file first"),
-        Err(_) => Err(MapReduceError::NoInput { path: input.to_owned() }),
-    }
-}
-
 fn real(path: &Path) -> Option<PathBuf> {
     path.canonicalize().ok()
 }
 
-/// The paths that match the rest of a pattern.
-fn expand(
-    folder: &Path,
-    parts: &[Part],
-    matching: &mut Vec<PathBuf>,
-) -> Result<(), MapReduceError> {
-    let [part, rest @ ..] = parts else {
-        matching.push(folder.to_owned());
-        return Ok(());
-    };
-    let is_any = matches!(part, Part::Folders);
-    if is_any {
-        expand(folder, rest, matching)?;
-    }
-    let shown = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
-    if !shown.is_dir() {
-        return Ok(());
-    }
-    for entry in sorted_entries(shown)? {
-        let Some(name) = entry.file_name() else { continue };
-        if part.matches(&name.to_string_lossy()) {
-            let below = if is_any && !entry.is_symlink() { parts } else { rest };
-            expand(&folder.join(name), below, matching)?;
-        }
-    }
-    Ok(())
-}
-
+/// What one input path leads to.
 struct Walk<'a> {
     output: &'a Path,
     /// Everything that was taken, by its path without links: nothing is read twice, and no circle of
     /// links has no end.
     seen: BTreeSet<PathBuf>,
     links: VecDeque<PathBuf>,
-    files: Vec<PathBuf>,
+    /// Each file as it was reached, and without links; in the end sorted.
+    files: Vec<(PathBuf, PathBuf)>,
+    left_out: Vec<(Note, PathBuf)>,
 }
 
-impl Walk<'_> {
+impl<'a> Walk<'a> {
+    fn through(input: &str, output: &'a Path) -> Result<Self, MapReduceError> {
+        let path = Path::new(input);
+        let refused =
+            |what: &str| Err(MapReduceError::invalid(format!("its input {input} {what}")));
+        let pattern = if path.exists() { None } else { Pattern::parse(input) };
+        let start = pattern.as_ref().map_or(path, |pattern| Path::new(&pattern.start));
+        if real(listable(start)).is_some_and(|real| real.starts_with(output)) {
+            return refused("lies in its output; write somewhere else");
+        }
+        let (seen, links, files, left_out) = Default::default();
+        let mut walk = Self { output, seen, links, files, left_out };
+        match &pattern {
+            Some(pattern) => walk.expand(start, &pattern.parts)?,
+            None if path.exists() => walk.follow(path)?,
+            None => {}
+        }
+        // What is also reachable without a link is known by now.
+        while let Some(link) = walk.links.pop_front() {
+            walk.follow(&link)?;
+        }
+        walk.files.sort();
+        match walk.left_out.first() {
+            _ if !walk.files.is_empty() => Ok(walk),
+            None if !walk.seen.is_empty() => Ok(walk),
+            None => Err(MapReduceError::NoInput { path: input.to_owned() }),
+            Some((Note::Hidden, _)) => refused(
+                "has no files, but for names that begin with . or _; name those that you want",
+            ),
+            Some((Note::OwnOutput, _)) => {
+                refused("has nothing but what lies in its output; write somewhere else")
+            }
+            Some((_, other)) if other == path => {
+                refused("is a pipe or a device; write it into a file first")
+            }
+            Some((_, other)) => refused(&format!(
+                "has no files; {} is a broken link, a pipe or a device",
+                other.display()
+            )),
+        }
+    }
+
+    /// Takes what matches the rest of a pattern.
+    fn expand(&mut self, folder: &Path, parts: &[Part]) -> Result<(), MapReduceError> {
+        let [part, rest @ ..] = parts else { return self.follow(folder) };
+        let is_any = matches!(part, Part::Folders);
+        if is_any {
+            self.expand(folder, rest)?;
+        }
+        if !listable(folder).is_dir() {
+            return Ok(());
+        }
+        for entry in sorted_entries(listable(folder))? {
+            let Some(name) = entry.file_name() else { continue };
+            let (path, name) = (folder.join(name), name.to_string_lossy());
+            if part.matches(&name) {
+                self.expand(&path, if is_any && !entry.is_symlink() { parts } else { rest })?;
+            } else if part.covers(&name) && (rest.is_empty() || path.is_dir()) {
+                self.leave_hidden(path, &name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes what a path leads to that may have links in it.
+    fn follow(&mut self, path: &Path) -> Result<(), MapReduceError> {
+        match real(path) {
+            Some(real) => self.take(path, &real),
+            None => {
+                self.left_out.push((Note::NoFile, path.to_owned()));
+                Ok(())
+            }
+        }
+    }
+
     fn take(&mut self, path: &Path, real: &Path) -> Result<(), MapReduceError> {
-        if real.starts_with(self.output) || !self.seen.insert(real.to_owned()) {
+        if real.starts_with(self.output) {
+            self.left_out.push((Note::OwnOutput, self.output.to_owned()));
+            return Ok(());
+        }
+        if !self.seen.insert(real.to_owned()) {
             return Ok(());
         }
         let metadata = fs::metadata(path).map_err(|error| unreadable(path, &error))?;
         if metadata.is_file() {
-            self.files.push(path.to_owned());
+            self.files.push((path.to_owned(), real.to_owned()));
         } else if metadata.is_dir() {
             for entry in sorted_entries(path)? {
                 let Some(name) = entry.file_name() else { continue };
                 if is_hidden(&name.to_string_lossy()) {
-                    continue;
-                }
-                if entry.is_symlink() {
+                    self.leave_hidden(entry.clone(), &name.to_string_lossy());
+                } else if entry.is_symlink() {
                     self.links.push_back(entry);
                 } else {
                     self.take(&entry, &real.join(name))?;
                 }
             }
+        } else {
+            self.left_out.push((Note::NoFile, path.to_owned()));
         }
         Ok(())
     }
+
+    fn leave_hidden(&mut self, path: PathBuf, name: &str) {
+        if !fs::metadata(&path).is_ok_and(|it| it.is_file() && is_bookkeeping(name, it.len())) {
+            self.left_out.push((Note::Hidden, path));
+        }
+    }
+}
+
+/// The folder that a pattern starts in, which is empty if the pattern begins with a wildcard.
+fn listable(folder: &Path) -> &Path {
+    if folder.as_os_str().is_empty() { Path::new(".") } else { folder }
 }
 
 fn sorted_entries(folder: &Path) -> Result<Vec<PathBuf>, MapReduceError> {

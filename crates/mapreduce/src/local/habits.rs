@@ -53,6 +53,7 @@ fn bookkeeping_is_no_input_unless_it_is_named() {
         ("._sales", b"b\n"),
         ("_logs/x", b"c\n"),
         ("deep/.x.crc", b"d\n"),
+        ("deep/_late", b"e\n"),
     ]);
     let run = |input: &str| {
         let mut spec = place.spec(Program::WordCount);

@@ -10,6 +10,8 @@ mod run;
 mod habits;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod wrong_results;
 
 pub use files::local_etag;
 pub use run::{LocalOptions, run_local};

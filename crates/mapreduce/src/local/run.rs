@@ -14,7 +14,7 @@ use super::files::DiskFiles;
 use super::find::splits;
 use super::output::{Output, Place};
 use crate::api::{JobId, JobSpec, JobStatus, MapReduceError, Phase, TaskKind, TaskName};
-use crate::input::MapInput;
+use crate::input::{MapInput, update_status};
 use crate::job::{
     Action, AttemptId, AttemptName, AttemptReport, Heartbeat, Job, MapSource, Outcome, Report,
     Scheduler, Work, WorkerId,
@@ -76,7 +76,7 @@ pub(super) fn run_with_limits(
 ) -> Result<JobStatus, MapReduceError> {
     spec.validate()?;
     let place = Place::check(&spec)?;
-    let inputs = splits(&spec, &place.folder, options.threads)?;
+    let (inputs, notes) = splits(&spec, &place.folder, options.threads)?;
     let scratch = match &options.scratch {
         Some(folder) => tempfile::tempdir_in(folder),
         None => tempfile::tempdir(),
@@ -90,6 +90,7 @@ pub(super) fn run_with_limits(
     status.summary.started = Some(status.summary.submitted);
     status.input_bytes = inputs.iter().map(MapInput::bytes).sum();
     status.workers = 1;
+    status.counters = notes;
     let run = LocalRun {
         files: DiskFiles { temporary: output.temporary() },
         spec: Arc::new(spec),
@@ -152,7 +153,7 @@ impl LocalRun {
                 if let Some(outcome) = self.act(&mut scheduler) {
                     break outcome;
                 }
-                scheduler.job(JOB).expect("the job").describe(&mut status);
+                update_status(&mut status, scheduler.job(JOB).expect("the job"));
                 progress(&status);
                 collect(&inbox, &mut finished);
             };
@@ -161,7 +162,7 @@ impl LocalRun {
             }
             outcome
         });
-        scheduler.job(JOB).expect("the job").describe(&mut status);
+        update_status(&mut status, scheduler.job(JOB).expect("the job"));
         self.end(&mut status, outcome);
         progress(&status);
         status
@@ -188,7 +189,9 @@ impl LocalRun {
     fn attempt(&self, name: AttemptName) -> Attempt {
         let maps = u32::try_from(self.inputs.len()).expect("the number of splits is bounded");
         let scratch = self.scratch.join(format!("{}-{}", name.task, name.attempt));
-        Attempt::new(name, self.spec.clone(), maps, self.reduces, scratch, self.limits)
+        let attempt =
+            Attempt::new(name, self.spec.clone(), maps, self.reduces, scratch, self.limits);
+        Attempt { is_local: true, ..attempt }
     }
 
     fn start<'scope, 'env: 'scope>(

@@ -72,6 +72,8 @@ pub(crate) struct Attempt {
     pub(crate) limits: TaskLimits,
     /// What contains its commands.
     pub(crate) sandbox: Option<Arc<Sandbox>>,
+    /// Whether it runs in its user's own process, whose environment its commands then inherit.
+    pub(crate) is_local: bool,
     /// How to stop it, and its signs of life.
     pub(crate) stop: Stop,
     /// Share of the input that was read, in thousandths.
@@ -104,6 +106,7 @@ impl Attempt {
             scratch,
             limits,
             sandbox: None,
+            is_local: false,
             stop,
             progress,
             log,
@@ -125,7 +128,8 @@ impl Attempt {
 
     /// Adds to a counter of the user's; says no when the name is too long or there are too many.
     pub(crate) fn count_for_user(&self, group: &str, name: &str, amount: u64) -> bool {
-        if group.len().max(name.len()) > COUNTER_NAME_BYTES_MAX || group == Counters::TASK {
+        let is_reserved = group == Counters::TASK || group.starts_with(Counters::FILES_PREFIX);
+        if group.len().max(name.len()) > COUNTER_NAME_BYTES_MAX || is_reserved {
             return false;
         }
         let mut counters = self.lock_counters();

@@ -6,8 +6,8 @@ use super::attempt::Attempt;
 use super::error::TaskError;
 use super::files::TaskFiles;
 use super::part::Part;
-use crate::api::Program;
-use crate::input::{FileRange, LineBlocks, MapInput, Reading};
+use crate::api::{BYTES_NOT_UTF8, Program};
+use crate::input::{FileRange, LineBlocks, MapInput, Note, Reading};
 use crate::program::grep::MatchCounter;
 use crate::program::streaming::{self, CommandCombiner, MapLines};
 use crate::program::wordcount::WordCounter;
@@ -54,7 +54,7 @@ pub(crate) fn run_map<'a>(
             let words = attempt.spec.words();
             let mut mapper = WordCounter::new(words, attempt.limits.count_bytes);
             map_natively(attempt, input, files, &mut mapper, &mut collector)?;
-            attempt.count("bytes_not_utf8", mapper.not_utf8());
+            attempt.count(BYTES_NOT_UTF8, mapper.not_utf8());
         }
         Program::Grep { pattern } => {
             let mut mapper = MatchCounter::new(pattern, attempt.limits.count_bytes)?;
@@ -101,7 +101,7 @@ fn map_natively(
     let reading = Reading::of(&attempt.spec, attempt.limits.record_bytes);
     let mut progress = Progress::new(attempt, input);
     for range in &input.ranges {
-        let mut blocks = LineBlocks::open(files, range, &reading)?;
+        let mut blocks = open(attempt, files, range, &reading)?;
         while let Some(block) = blocks.next()? {
             progress.note(range, &block)?;
             mapper.map(&block, out)?;
@@ -112,7 +112,7 @@ fn map_natively(
 }
 
 /// Runs the command once for each range, so that it can tell from its environment which file it
-/// reads.
+/// reads. A range in which no line starts needs no run.
 fn map_by_command(
     attempt: &Attempt,
     input: &MapInput,
@@ -120,37 +120,70 @@ fn map_by_command(
     command: &str,
     sink: &mut dyn streaming::LineSink,
 ) -> Result<(), TaskError> {
-    let folder = streaming::working_folder(attempt)?;
     let reading = Reading::of(&attempt.spec, attempt.limits.record_bytes);
     let mut progress = Progress::new(attempt, input);
     for range in &input.ranges {
-        let mut blocks = LineBlocks::open(files, range, &reading)?;
+        let mut blocks = open(attempt, files, range, &reading)?;
+        let mut next = blocks.next()?;
+        if next.is_none() {
+            progress.end(range, false);
+            continue;
+        }
         let is_decoded = blocks.is_decoded();
+        let folder = streaming::fresh_working_folder(attempt)?;
         let command = streaming::Command::mapper(attempt, command, &folder, range);
         let progress = &mut progress;
         let ran = command.run(
             move |stdin| {
-                while let Some(block) = blocks.next()? {
+                while let Some(block) = next {
                     progress.note(range, &block)?;
-                    if !stdin.write(&block.bytes)? {
-                        break;
-                    }
+                    next = if stdin.write(&block.bytes)? { blocks.next()? } else { None };
+                }
+                // `wc -l` and `while read` would lose a last line without its end.
+                if blocks.is_open() && blocks.is_text() {
+                    stdin.write(b"\n")?;
                 }
                 progress.end(range, blocks.is_open());
                 Ok(())
             },
             sink,
         );
-        ran.map_err(|error| match error {
-            TaskError::User { reason } if is_decoded => TaskError::user(format!(
-                "{reason}\n{} was given to it as plain text; with --input-format raw it gets the \
-                 bytes as they are stored",
-                range.shown_name()
-            )),
-            other => other,
-        })?;
+        ran.map_err(|error| name_input(error, range, is_decoded))?;
     }
     Ok(())
+}
+
+/// Opens a range, and notes a file that is to be read as text and seems to be none.
+fn open<'a>(
+    attempt: &Attempt,
+    files: &'a dyn TaskFiles,
+    range: &'a FileRange,
+    reading: &'a Reading,
+) -> Result<LineBlocks<'a>, TaskError> {
+    let blocks = LineBlocks::open(files, range, reading)?;
+    if reading.is_text && !blocks.is_text() && range.offset == 0 {
+        Note::NotText.add(&mut attempt.lock_counters(), range.shown_name());
+    }
+    Ok(blocks)
+}
+
+/// Adds to the failure of a command what it was reading.
+fn name_input(error: TaskError, range: &FileRange, is_decoded: bool) -> TaskError {
+    if !matches!(error, TaskError::User { .. } | TaskError::TimedOut { .. }) {
+        return error;
+    }
+    let name = range.shown_name();
+    let mut reason = match range.offset {
+        0 => format!("reading {name}: {error}"),
+        offset => format!("reading {name} from byte {offset}: {error}"),
+    };
+    if is_decoded {
+        reason.push_str(
+            "\nthe file was given to it as plain text; with --input-format raw it gets the bytes as \
+             they are stored",
+        );
+    }
+    TaskError::user(reason)
 }
 
 /// How much of a split has been read.

@@ -5,7 +5,7 @@ use super::error::TaskError;
 use super::files::TaskFiles;
 use super::part::Part;
 use crate::api::Program;
-use crate::program::streaming;
+use crate::program::streaming::{self, append_line};
 use crate::shuffle::{Merge, Source, decode_count, merge_passes};
 
 /// Records between two notes of progress.
@@ -108,18 +108,15 @@ fn pass_on(input: &mut Input<'_>, part: &mut Part<'_>) -> Result<(), TaskError> 
     Ok(())
 }
 
-fn append_line(out: &mut Vec<u8>, key: &[u8], value: &[u8]) {
-    out.extend_from_slice(key);
-    out.push(b'\t');
-    out.extend_from_slice(value);
-    out.push(b'\n');
-}
-
 fn reduce_by_command(
     input: &mut Input<'_>,
     command: &str,
     part: &mut Part<'_>,
 ) -> Result<(), TaskError> {
+    // Most reducers print their last key at the end, also if they saw none. Hadoop drops that, too.
+    if input.merge.peek().is_none() {
+        return Ok(());
+    }
     let attempt = input.attempt;
     let folder = streaming::working_folder(attempt)?;
     let mut sink = streaming::Verbatim::new(part);

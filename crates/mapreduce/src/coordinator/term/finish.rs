@@ -6,6 +6,7 @@ use super::{Done, RETRY_PAUSE, Term};
 use crate::api::{JobId, JobStatus, Phase};
 use crate::coordinator::output::remove_side_files;
 use crate::coordinator::store::FencedError;
+use crate::input::update_status;
 use crate::job::Outcome;
 use crate::timing::wall_clock;
 
@@ -42,7 +43,7 @@ impl Term {
         let active = self.jobs.get(&id)?;
         let job = self.scheduler.job(id)?;
         let mut status = active.status.clone();
-        job.describe(&mut status);
+        update_status(&mut status, job);
         status.summary.started = Some(active.plan.started);
         status.input_bytes = active.plan.input_bytes;
         status.workers = u32::try_from(self.scheduler.workers_alive()).unwrap_or(u32::MAX);

@@ -9,7 +9,7 @@ use crate::coordinator::election::Context;
 use crate::coordinator::output::OutputFolder;
 use crate::coordinator::plan::{Input, is_final};
 use crate::coordinator::records::PlanRecord;
-use crate::coordinator::store::{FencedError, put_plan, put_split};
+use crate::coordinator::store::{FencedError, put_plan, put_split, put_status};
 use crate::input::MapInput;
 use crate::job::TaskRecord;
 use crate::timing::wall_clock;
@@ -113,7 +113,7 @@ impl Prepare {
     async fn prepare_or_load(&self) -> Result<Prepared, Failure> {
         let store = &self.context.store;
         let spec = store.spec(self.job).await?.spec;
-        let status = store.status(self.job).await?;
+        let mut status = store.status(self.job).await?;
         let mut output = OutputFolder::new(self.context.files.clone(), &spec.output, self.job)?;
         if let Some(plan) = store.plan(self.job).await? {
             if plan.replaces {
@@ -135,14 +135,15 @@ impl Prepare {
             return Err(Failure::Unplanned);
         }
         let files = self.context.files.as_ref();
-        let input = Input::find(files, &spec, &output, self.slots).await?;
+        let mut input = Input::find(files, &spec, &output, self.slots).await?;
+        status.counters = std::mem::take(&mut input.notes);
         let replaces = self.must_replace(&spec, &output).await?;
         if replaces {
             output = output.replacing();
         }
         output.create().await?;
         let inputs = input.splits(files, &output).await?;
-        let plan = self.write_plan(&spec, &inputs, replaces).await?;
+        let plan = self.write_plan(&spec, &inputs, &status, replaces).await?;
         Ok(Prepared { spec, plan, inputs, records: Vec::new(), output, status })
     }
 
@@ -166,6 +167,7 @@ impl Prepare {
         &self,
         spec: &JobSpec,
         inputs: &[MapInput],
+        status: &JobStatus,
         replaces: bool,
     ) -> Result<PlanRecord, Failure> {
         let mut batch: Vec<Operation> = Vec::new();
@@ -190,7 +192,7 @@ impl Prepare {
             started: wall_clock(),
             replaces,
         };
-        batch.push(put_plan(self.job, &plan));
+        batch.extend([put_plan(self.job, &plan), put_status(status)]);
         self.context.store.fenced(self.epoch, batch).await?;
         Ok(plan)
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::command::Command;
 use super::folder::working_folder;
-use super::output::{LineSink, each_line, split_line};
+use super::output::{LineSink, append_line, each_line, split_line};
 use crate::shuffle::{Combiner, RunWriter, Sorted, partition_of};
 use crate::task::{Attempt, TaskError};
 
@@ -27,15 +27,14 @@ impl<'a> CommandCombiner<'a> {
 
 impl Combiner for CommandCombiner<'_> {
     fn combine(&mut self, input: &mut dyn Sorted, out: &mut RunWriter) -> Result<(), TaskError> {
+        let Some((_, key, value)) = input.next()? else { return Ok(()) };
+        let mut lines = Vec::with_capacity(FEED_BYTES + 1024);
+        append_line(&mut lines, key, value);
         let mut sink = InOrder { partitions: self.attempt.reduces, last: None, out };
         Command::combiner(self.attempt, self.command, &self.folder).run(
             |stdin| {
-                let mut lines = Vec::with_capacity(FEED_BYTES + 1024);
                 while let Some((_, key, value)) = input.next()? {
-                    lines.extend_from_slice(key);
-                    lines.push(b'\t');
-                    lines.extend_from_slice(value);
-                    lines.push(b'\n');
+                    append_line(&mut lines, key, value);
                     if lines.len() >= FEED_BYTES {
                         if !stdin.write(&lines)? {
                             return Ok(());

@@ -12,8 +12,9 @@ use super::environment::environment;
 use super::folder::{script_without_interpreter, shared_folder};
 use super::output::{self, LineSink};
 use super::reporter;
+use crate::api::IGNORED_FAILURES;
 use crate::input::FileRange;
-use crate::program::shell;
+use crate::program::shell::{Script, Verdict};
 use crate::task::{Attempt, TaskError};
 
 /// One run of a command.
@@ -73,14 +74,15 @@ impl<'a> Command<'a> {
         sink: &mut dyn LineSink,
     ) -> Result<(), TaskError> {
         let attempt = self.attempt;
-        let (mut child, cgroup) = self.spawn()?;
+        let script = Script::new(self.line);
+        let (mut child, cgroup) = self.spawn(&script.instrumented())?;
         let group = group_of(&child);
         attempt.stop.watch_group(group);
         let stdin = child.stdin.take().expect("it was asked for");
         let stdout = child.stdout.take().expect("it was asked for");
         let stderr = child.stderr.take().expect("it was asked for");
-        let (fed, read, status) = std::thread::scope(|scope| {
-            scope.spawn(move || reporter::follow(attempt, stderr));
+        let (fed, read, status, codes) = std::thread::scope(|scope| {
+            let reporter = scope.spawn(move || reporter::follow(attempt, stderr));
             let feeder = scope.spawn(move || {
                 let fed = feed(&mut Input { stdin });
                 if fed.is_err() {
@@ -98,7 +100,8 @@ impl<'a> Command<'a> {
             }
             let fed = feeder.join().expect("the feeding thread does not panic");
             let status = waiter.join().expect("the waiting thread does not panic");
-            (fed, read, status)
+            let codes = reporter.join().expect("the reporting thread does not panic");
+            (fed, read, status, codes)
         });
         // Why it was stopped says more than how it ended then.
         attempt.stop.check()?;
@@ -107,17 +110,31 @@ impl<'a> Command<'a> {
         let status = status.map_err(|error| {
             TaskError::user(format!("the {} cannot be waited for: {error}", self.role))
         })?;
-        // Even if it ended well: the shell tells only of the last program of a pipe.
-        if let Some(limit) = cgroup.limit_met().filter(|it| *it == "memory" || !status.success()) {
+        let verdict = script.judge(codes, status.code());
+        // Even if it ended well: a script may hide that one of its programs was killed.
+        if let Some(limit) =
+            cgroup.limit_met().filter(|it| *it == "memory" || verdict != Verdict::Succeeded)
+        {
             return Err(self.explain(TaskError::user(format!("it needs more {limit} than it may have; raise --{limit}, or the nodes' --job-{limit}"))));
         }
-        // `grep` says so when no line matched, which is no failure.
-        let found_nothing = status.code() == Some(1) && shell::ends_with_search(self.line);
-        if status.success() || found_nothing { Ok(()) } else { Err(self.failure(status)) }
+        match verdict {
+            Verdict::Succeeded => Ok(()),
+            Verdict::IgnoredFailure { command, code } => {
+                let note = format!("[`{}` {}; the shell went on]\n", shown(command), exited(code));
+                attempt.lock_log().append(note.as_bytes());
+                attempt.count(IGNORED_FAILURES, 1);
+                Ok(())
+            }
+            Verdict::CommandFailed { command, code } => {
+                let how = format!("is incomplete, since `{}` {}", shown(command), exited(code));
+                Err(self.failure(&how, command))
+            }
+            Verdict::Failed => Err(self.failure(&ended(status), self.line)),
+        }
     }
 
-    fn spawn(&self) -> Result<(Child, Cgroup), TaskError> {
-        let Self { attempt, line, folder, environment, .. } = self;
+    fn spawn(&self, line: &str) -> Result<(Child, Cgroup), TaskError> {
+        let Self { attempt, folder, environment, .. } = self;
         let job = Job {
             line,
             environment,
@@ -151,31 +168,38 @@ impl<'a> Command<'a> {
         }
     }
 
-    fn failure(&self, status: ExitStatus) -> TaskError {
-        let how = match (status.code(), status.signal()) {
-            (Some(127), _) => {
-                "was not found (exit code 127); a command must be installed on every node (see --job-path), or be \
-                 sent along with --file"
-                    .to_owned()
-            }
-            (Some(1), _) if self.line.contains("grep") => {
-                "failed with exit code 1, with which grep also says that no line matched (then add \
-                 `|| [ $? = 1 ]` behind it)"
-                    .to_owned()
-            }
-            (Some(126), _) => "cannot be executed (exit code 126); is it executable?".to_owned(),
-            (Some(code), _) => format!("failed with exit code {code}"),
-            (None, Some(signal)) => format!("was killed by signal {signal}"),
-            (None, None) => "ended in an unknown way".to_owned(),
-        };
+    /// The error of a run that ended in some way because of `culprit`, the line or a part of it.
+    fn failure(&self, how: &str, culprit: &str) -> TaskError {
         let last = self.attempt.lock_log().last_lines();
-        let log = if last.is_empty() {
+        let log = if last.is_empty() && how.ends_with("exit code 1") {
+            "; it wrote nothing to standard error (if 1 is no failure there, write \
+             `{ COMMAND || [ $? = 1 ]; }`)"
+                .to_owned()
+        } else if last.is_empty() {
             "; it wrote nothing to standard error".to_owned()
         } else {
             format!("; the end of its standard error:\n{last}")
         };
-        let script = script_without_interpreter(self.attempt, self.line).unwrap_or_default();
+        let script = script_without_interpreter(self.attempt, culprit).unwrap_or_default();
         TaskError::user(format!("the {} `{}` {how}{script}{log}", self.role, shown(self.line)))
+    }
+}
+
+fn ended(status: ExitStatus) -> String {
+    match (status.code(), status.signal()) {
+        (Some(code), _) => exited(code),
+        (None, Some(signal)) => format!("was killed by signal {signal}"),
+        (None, None) => "ended in an unknown way".to_owned(),
+    }
+}
+
+fn exited(code: i32) -> String {
+    match code {
+        127 => "was not found (exit code 127); a command must be installed on every node (see \
+                --job-path), or be sent along with --file"
+            .to_owned(),
+        126 => "cannot be executed (exit code 126); is it executable?".to_owned(),
+        _ => format!("failed with exit code {code}"),
     }
 }
 

@@ -12,22 +12,37 @@ const INHERITED: [&str; 5] = ["LANG", "LC_ALL", "TZ", "USER", "SHELL"];
 /// `PATH` when the node has none.
 const PATH_DEFAULT: &str = "/usr/local/bin:/usr/bin:/bin";
 
-/// All variables of a command: inherited ones, Hadoop Streaming's, and the job's own on top.
+/// Hadoop's variables, and the names that they had before version 2. Commands see both.
+const OLD_NAMES: [(&str, &str); 11] = [
+    ("mapreduce_job_id", "mapred_job_id"),
+    ("mapreduce_job_name", "mapred_job_name"),
+    ("mapreduce_job_maps", "mapred_map_tasks"),
+    ("mapreduce_job_reduces", "mapred_reduce_tasks"),
+    ("mapreduce_task_id", "mapred_tip_id"),
+    ("mapreduce_task_attempt_id", "mapred_task_id"),
+    ("mapreduce_task_partition", "mapred_task_partition"),
+    ("mapreduce_task_ismap", "mapred_task_is_map"),
+    ("mapreduce_map_input_file", "map_input_file"),
+    ("mapreduce_map_input_start", "map_input_start"),
+    ("mapreduce_map_input_length", "map_input_length"),
+];
+
+/// All variables of a command: inherited ones, Hadoop Streaming's, and the job's own on top. Of two
+/// with one name the later one counts.
 pub(super) fn environment(
     attempt: &Attempt,
     folder: &Path,
     range: Option<&FileRange>,
 ) -> Vec<(String, String)> {
+    let mut variables = if attempt.is_local { of_user() } else { of_node() };
+    let mut set = |name: &str, value: String| {
+        let old = OLD_NAMES.iter().filter(|(new, _)| *new == name);
+        variables.extend(old.map(|(_, old)| ((*old).to_owned(), value.clone())));
+        variables.push((name.to_owned(), value));
+    };
     // A file that was sent along is found by its name, unless an installed command has it.
     let path = std::env::var("PATH").unwrap_or_else(|_| PATH_DEFAULT.to_owned());
-    let path = format!("{path}:{}", folder.display());
-    let mut variables: Vec<(String, String)> = vec![("PATH".to_owned(), path)];
-    let inherited = INHERITED.iter().filter_map(|name| {
-        let value = std::env::var(name).ok()?;
-        Some(((*name).to_owned(), value))
-    });
-    variables.extend(inherited);
-    let mut set = |name: &str, value: String| variables.push((name.to_owned(), value));
+    set("PATH", format!("{path}:{}", folder.display()));
     set("HOME", folder.display().to_string());
     set("TMPDIR", folder.display().to_string());
     set("mapreduce_job_id", attempt.job.to_string());
@@ -46,4 +61,19 @@ pub(super) fn environment(
     let own = attempt.spec.environment.iter();
     variables.extend(own.map(|(name, value)| (name.clone(), value.clone())));
     variables
+}
+
+fn of_node() -> Vec<(String, String)> {
+    let variable = |name: &&str| Some(((*name).to_owned(), std::env::var(name).ok()?));
+    INHERITED.iter().filter_map(variable).collect()
+}
+
+/// The environment of the shell that started a local run. `HOME` is not kept, since tasks that run at
+/// once use it as their own; so Python is told where the user's modules are.
+fn of_user() -> Vec<(String, String)> {
+    let home = std::env::var("HOME").ok();
+    let modules = home.map(|home| ("PYTHONUSERBASE".to_owned(), format!("{home}/.local")));
+    let all = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
+    modules.into_iter().chain(all).collect()
 }

@@ -11,9 +11,12 @@ use memchr::{memchr, memmem};
 use crate::program::shell;
 use crate::task::{Attempt, TaskError, TaskFiles};
 
+/// The commands' folder within that of their attempt.
+const WORK: &str = "work";
+
 /// Makes the folder where the commands of an attempt run, with the files that came with the job.
 pub(crate) fn working_folder(attempt: &Attempt) -> Result<PathBuf, TaskError> {
-    let folder = attempt.scratch.join("work");
+    let folder = attempt.scratch.join(WORK);
     if folder.exists() {
         return Ok(folder);
     }
@@ -31,6 +34,17 @@ pub(crate) fn working_folder(attempt: &Attempt) -> Result<PathBuf, TaskError> {
             .map_err(|source| TaskError::disk("write", &path, source))?;
     }
     Ok(folder)
+}
+
+/// Makes that folder anew, so that a mapper does not meet what its run over another file left there.
+pub(crate) fn fresh_working_folder(attempt: &Attempt) -> Result<PathBuf, TaskError> {
+    let folder = attempt.scratch.join(WORK);
+    if fs::remove_dir_all(&folder).is_err() && folder.exists() {
+        // An archive may have brought folders that are read-only.
+        let aside = attempt.scratch.join(format!("{WORK}-{:016x}", rand::random::<u64>()));
+        fs::rename(&folder, aside).map_err(|source| TaskError::disk("rename", &folder, source))?;
+    }
+    working_folder(attempt)
 }
 
 /// Where the attempts of a job on this node share its side files.

@@ -13,5 +13,5 @@ mod reporter;
 
 pub(crate) use combiner::CommandCombiner;
 pub(crate) use command::Command;
-pub(crate) use folder::{fetch_side_files, working_folder};
-pub(crate) use output::{LineSink, MapLines, Verbatim};
+pub(crate) use folder::{fetch_side_files, fresh_working_folder, working_folder};
+pub(crate) use output::{LineSink, MapLines, Verbatim, append_line};

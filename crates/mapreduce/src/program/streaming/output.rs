@@ -68,6 +68,14 @@ pub(super) fn split_line(line: &[u8]) -> (&[u8], &[u8]) {
     }
 }
 
+/// Writes a key and its value as a line.
+pub(crate) fn append_line(out: &mut Vec<u8>, key: &[u8], value: &[u8]) {
+    out.extend_from_slice(key);
+    out.push(b'\t');
+    out.extend_from_slice(value);
+    out.push(b'\n');
+}
+
 /// The lines of `lines` without their line feeds.
 pub(super) fn each_line(lines: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut start = 0;

@@ -6,6 +6,7 @@ use std::io::Read;
 
 use memchr::memchr;
 
+use crate::program::shell::ExitCodes;
 use crate::task::Attempt;
 
 const READ_BYTES: usize = 16 << 10;
@@ -13,8 +14,9 @@ const READ_BYTES: usize = 16 << 10;
 /// A line longer than this is logged in parts.
 const LINE_BYTES_MAX: usize = 64 << 10;
 
-/// Reads standard error to its end.
-pub(super) fn follow(attempt: &Attempt, mut stderr: impl Read) {
+/// Reads standard error to its end. Answers the exit codes that were reported on it.
+pub(super) fn follow(attempt: &Attempt, mut stderr: impl Read) -> ExitCodes {
+    let mut codes = ExitCodes::default();
     let mut pending = Vec::new();
     let mut buffer = vec![0; READ_BYTES];
     loop {
@@ -28,18 +30,21 @@ pub(super) fn follow(attempt: &Attempt, mut stderr: impl Read) {
         pending.extend_from_slice(&buffer[..bytes]);
         let mut start = 0;
         while let Some(feed) = memchr(b'\n', &pending[start..]) {
-            take_line(attempt, &pending[start..=start + feed]);
+            take_line(attempt, codes.take_report(&pending[start..=start + feed]));
             start += feed + 1;
         }
         pending.drain(..start);
         if pending.len() > LINE_BYTES_MAX {
-            attempt.lock_log().append(&pending);
-            pending.clear();
+            // Its end may be the beginning of a report.
+            let logged = pending.len() - ExitCodes::REPORT_BYTES_MAX;
+            attempt.lock_log().append(&pending[..logged]);
+            pending.drain(..logged);
         }
     }
     if !pending.is_empty() {
         take_line(attempt, &pending);
     }
+    codes
 }
 
 fn take_line(attempt: &Attempt, line: &[u8]) {

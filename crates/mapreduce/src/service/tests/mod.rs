@@ -2,5 +2,6 @@
 
 mod failures;
 mod fixture;
+mod inputs;
 mod jobs;
 mod results;

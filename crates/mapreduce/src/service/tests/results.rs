@@ -5,7 +5,7 @@ use onefold_files::{AppendRequest, FileSystem};
 use super::fixture::{Cluster, spec, streaming};
 use crate::{JobSpec, MapReduce, MapReduceError, Phase, Program};
 
-async fn append(cluster: &Cluster, key: &str, line: &'static [u8]) {
+pub(super) async fn append(cluster: &Cluster, key: &str, line: &'static [u8]) {
     let request = AppendRequest {
         bucket: "books".to_owned(),
         key: key.to_owned(),

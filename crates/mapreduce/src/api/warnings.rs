@@ -1,0 +1,32 @@
+//! What may make a result other than its user expects, although the job has not failed.
+
+use super::{Counters, JobStatus, Phase};
+use crate::input::Note;
+
+/// Runs of commands in which the shell went on behind a failure.
+pub(crate) const IGNORED_FAILURES: &str = "ignored_command_failures";
+
+/// Bytes that the built-in count could not decode.
+pub(crate) const BYTES_NOT_UTF8: &str = "bytes_not_utf8";
+
+/// What a job's user should know about its input and its commands, a sentence for each.
+pub fn warnings(status: &JobStatus) -> Vec<String> {
+    let mut warnings: Vec<String> = Note::sentences(&status.counters).collect();
+    if status.summary.phase == Phase::Succeeded && status.input_bytes == 0 {
+        warnings.push("the input is empty, and so is the result".to_owned());
+    }
+    let count = |name| Some(status.counters.get(Counters::TASK, name)).filter(|&count| count > 0);
+    warnings.extend(count(BYTES_NOT_UTF8).map(|bytes| {
+        format!(
+            "{bytes} bytes are no UTF-8 and belong to no word; if the text is in an older encoding, \
+             name it, as in --encoding windows-1252"
+        )
+    }));
+    warnings.extend(count(IGNORED_FAILURES).map(|runs| {
+        format!(
+            "a command failed and the shell went on with the next one ({runs} times); join them with \
+             && if that should fail the job, or add `|| true` if it is meant"
+        )
+    }));
+    warnings
+}

@@ -1,0 +1,54 @@
+//! Input that is empty, or not read as a whole.
+
+use onefold_files::FileSystem;
+
+use super::fixture::{Cluster, spec, streaming};
+use super::results::append;
+use crate::{JobSpec, MapReduce, Program, warnings};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_is_left_out_is_said_also_by_the_next_coordinator() {
+    let mut cluster = Cluster::start(2).await;
+    for key in ["_late", "_logs/1", "_logs/2", "_named", "_SUCCESS", "deep/.a.crc", "deep/a"] {
+        cluster.put(&format!("in/{key}"), "a\n").await;
+    }
+    cluster.put("in/image", "\x01\0\x02").await;
+    append(&cluster, "in/log", b"twice\n").await;
+    cluster.files.make_directory("books", "in/unfinished/_temporary").await.expect("a marker");
+    let gate = cluster.folder.path().join("gate");
+    let mapper = format!("until [ -e {} ]; do sleep 0.05; done; grep -a twice", gate.display());
+    let mut spec = spec(streaming(&mapper, None));
+    spec.input = ["in/*", "in/_named", "in/log"].map(|key| format!("/books/{key}")).to_vec();
+    let job = cluster.client().submit(spec).await.expect("accepted");
+    cluster.wait_for(job, |status| status.summary.maps.running > 0).await;
+    cluster.kill(cluster.coordinator().await);
+    std::fs::write(gate, "").expect("a file");
+    let status = cluster.wait(job).await;
+    cluster.assert_succeeded(&status).await;
+    assert_eq!(cluster.output().await, ["twice\t", "twice\t"]);
+    let said = warnings(&status);
+    let names: Vec<&str> = said.iter().filter_map(|it| Some(it.rsplit_once(": ")?.1)).collect();
+    let hidden = "/books/in/_late, /books/in/_logs/, /books/in/unfinished/_temporary/";
+    assert_eq!(names, [hidden, "/books/in/log", "/books/in/image"]);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_empty_result_is_an_empty_input_and_an_unfinished_one_is_none() {
+    let cluster = Cluster::start(1).await;
+    cluster.put("in/events", "").await;
+    let mut first = spec(streaming("cat", None));
+    (first.reducers, first.output) = (Some(0), "/books/step".to_owned());
+    cluster.wait(cluster.client().submit(first).await.expect("accepted")).await;
+    let input = vec!["/books/step".to_owned()];
+    let status = cluster.succeed(JobSpec { input, ..spec(streaming("cat", Some("wc -l"))) }).await;
+    assert_eq!(cluster.output().await, [""; 0]);
+    assert_eq!(warnings(&status), ["the input is empty, and so is the result"]);
+
+    cluster.files.make_directory("books", "running/_temporary/job").await.expect("a marker");
+    let input = vec!["/books/running".to_owned()];
+    let early = JobSpec { input, overwrite: true, ..spec(Program::WordCount) };
+    let error = cluster.client().submit(early).await.expect_err("it is no result").to_string();
+    assert!(error.contains("begin with . or _"), "{error}");
+    cluster.stop().await;
+}
