@@ -97,7 +97,7 @@ pub struct RunArgs {
     overwrite: bool,
 
     /// How files are read: as text, whatever their compression, encoding and line ends; or raw, byte
-    /// for byte and each as a whole [default: text, unless the mapper begins with zcat, tar, md5sum …].
+    /// for byte and each as a whole [default: text, unless the mapper pipes it into zcat, tar, md5sum …].
     #[arg(long, env = "ONEFOLD_INPUT_FORMAT", value_name = "FORMAT")]
     input_format: Option<FormatName>,
 
@@ -121,7 +121,7 @@ pub struct RunArgs {
     #[arg(long, alias = "cmdenv", value_name = "NAME=VALUE")]
     env: Vec<String>,
 
-    /// A property of Hadoop, such as mapreduce.job.reduces; others are variables for the commands.
+    /// A property of Hadoop, such as mapreduce.job.reduces, or a variable for the commands.
     #[arg(short = 'D', value_name = "NAME=VALUE")]
     property: Vec<String>,
 
@@ -359,13 +359,6 @@ fn show_progress(progress: &mut Progress, status: &JobStatus) {
 
 fn conclude(status: &JobStatus, format: Format) -> anyhow::Result<ExitCode> {
     if status.summary.phase == Phase::Succeeded {
-        let foreign = status.counters.get(Counters::TASK, "bytes_not_utf8");
-        if foreign > 0 {
-            eprintln!(
-                "warning: {foreign} bytes are no UTF-8 and belong to no word; if the text is in an \
-                 older encoding, name it, as in --encoding windows-1252"
-            );
-        }
         show(status, format)?;
         return Ok(ExitCode::SUCCESS);
     }
@@ -377,6 +370,7 @@ fn conclude(status: &JobStatus, format: Format) -> anyhow::Result<ExitCode> {
 }
 
 fn show(status: &JobStatus, format: Format) -> anyhow::Result<()> {
+    onefold_mapreduce::warnings(status).into_iter().for_each(warn);
     if format == Format::Json {
         return print_json(status);
     }
@@ -398,12 +392,19 @@ fn show(status: &JobStatus, format: Format) -> anyhow::Result<()> {
     if let Some(error) = &status.error {
         println!("error      {error}");
     }
-    for (group, counters) in &status.counters.0 {
+    // The warnings name the files.
+    let groups = status.counters.0.iter();
+    for (group, counters) in groups.filter(|(group, _)| !group.starts_with(Counters::FILES_PREFIX))
+    {
         for (name, value) in counters {
             println!("counter    {group}.{name} = {value}");
         }
     }
     Ok(())
+}
+
+fn warn(warning: String) {
+    eprintln!("warning: {}", plain(warning));
 }
 
 fn spec(mut arguments: RunArgs, output: Option<&str>) -> anyhow::Result<JobSpec> {
@@ -412,6 +413,7 @@ fn spec(mut arguments: RunArgs, output: Option<&str>) -> anyhow::Result<JobSpec>
         (arguments.reducer, arguments.reducers) = (None, Some(0));
     }
     let mut words = arguments.arguments;
+    let has_pattern = arguments.pattern.is_some();
     let program = match arguments.mapper {
         Some(mapper) => {
             Program::Streaming { mapper, combiner: arguments.combiner, reducer: arguments.reducer }
@@ -421,6 +423,13 @@ fn spec(mut arguments: RunArgs, output: Option<&str>) -> anyhow::Result<JobSpec>
             builtin(&words.remove(0), arguments.pattern)?
         }
     };
+    // No errors: a variable or the file of settings may give them for every job.
+    if has_pattern && !matches!(program, Program::Grep { .. }) {
+        warn("--pattern has no effect, since only the job grep takes one".to_owned());
+    }
+    if matches!(arguments.words, WordsName::Ascii) && program != Program::WordCount {
+        warn("--words has no effect, since only the job wordcount takes it".to_owned());
+    }
     let mut input = arguments.input;
     let output = match output {
         Some(output) => output.to_owned(),
@@ -432,7 +441,7 @@ fn spec(mut arguments: RunArgs, output: Option<&str>) -> anyhow::Result<JobSpec>
     spec.overwrite = arguments.overwrite;
     // Flags say it last.
     for property in &arguments.property {
-        properties::set(&mut spec, property)?;
+        properties::set(&mut spec, property)?.into_iter().for_each(warn);
     }
     if arguments.reducers.is_some() {
         spec.reducers = arguments.reducers;
