@@ -16,6 +16,9 @@ use tonic_prost::ProstDecoder;
 /// Before a message: whether it is compressed, and its length.
 pub(crate) const PREFIX_BYTES: usize = 5;
 
+/// Most bytes of the repeated part of a message: with the rest, it stays below the 2 GiB that protobuf can decode.
+pub(crate) const MESSAGE_BYTES_MAX: usize = (2 << 30) - (1 << 20);
+
 /// Most bytes of a small message.
 const SMALL_BYTES_MAX: usize = 1 << 10;
 
@@ -67,9 +70,9 @@ pub(crate) fn begin_message(out: &mut Vec<u8>) -> usize {
     out.len()
 }
 
-/// Ends a message with what was added since it began.
+/// Ends a message with what was added since it began, which its caller keeps within [`MESSAGE_BYTES_MAX`].
 pub(crate) fn end_message(start: usize, out: &mut [u8]) {
-    let length = u32::try_from(out.len() - start).expect("messages are bounded far below 4 GiB");
+    let length = u32::try_from(out.len() - start).expect("callers keep messages below 2 GiB");
     out[start - size_of::<u32>()..start].copy_from_slice(&length.to_be_bytes());
 }
 

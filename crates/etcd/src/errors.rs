@@ -19,6 +19,10 @@ pub(crate) const EMPTY_WATCH_RANGE: &str = "mvcc: watcher range is empty";
 /// Why a watch with an id that the stream has already is refused.
 pub(crate) const DUPLICATE_WATCH_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 
+/// Why a watch is canceled whose next events do not fit into one message.
+pub(crate) const REVISION_TOO_LARGE: &str = "the events of one revision take more than the 2 GiB \
+    that a message can hold; watch with fragment, without prev_kv, or fewer keys";
+
 /// The answer for an error of the store.
 pub(crate) fn status(error: KvError) -> Status {
     let (code, text) = match &error {
@@ -72,6 +76,15 @@ pub(crate) fn status(error: KvError) -> Status {
 /// A request beyond the bound of 1.5 MiB.
 pub(crate) fn request_too_large() -> Status {
     Status::invalid_argument("etcdserver: request is too large")
+}
+
+/// What ends a stream whose next request cannot be read. Tonic calls a message beyond the bound `OutOfRange`,
+/// which etcd's clients know from revisions; etcd says `ResourceExhausted`.
+pub(crate) fn unreadable(error: Status) -> Status {
+    match error.code() {
+        Code::OutOfRange => Status::resource_exhausted(error.message()),
+        _ => error,
+    }
 }
 
 /// More in work than this node takes on.

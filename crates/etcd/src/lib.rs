@@ -44,6 +44,7 @@ mod room;
 mod server;
 mod services;
 pub mod snapshot;
+mod truncation;
 mod version;
 mod warden;
 mod watch;

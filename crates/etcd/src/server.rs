@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::middleware::map_request;
 use onefold_kv::Kv;
 use onefold_kv::limits::{REQUEST_BYTES_MAX, TXN_OPERATIONS_MAX};
 use onefold_tls::Listener;
@@ -29,17 +30,22 @@ use crate::proto::health::health_server::HealthServer;
 use crate::proto::v3electionpb::election_server::ElectionServer;
 use crate::proto::v3lockpb::lock_server::LockServer;
 use crate::room::Room;
+use crate::truncation::refuse_truncated;
 use crate::watch::WatchServer;
 use crate::{ClusterControl, ClusterView};
 
 /// How long calls in work may take to end after the shutdown.
 const DRAIN_TIME_MAX: Duration = Duration::from_secs(5);
 
+/// What kubeadm sets for etcd, whose own default is ten minutes. A quiet watch that has not heard of progress
+/// since the last compaction cannot be resumed.
+const PROGRESS_INTERVAL_DEFAULT: Duration = Duration::from_secs(5);
+
 /// What can be chosen about the service.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// How often a watch that asked for it hears of progress when it has no events. Etcd's
-    /// `--watch-progress-notify-interval`.
+    /// `--watch-progress-notify-interval`; not zero.
     pub progress_interval: Duration,
     /// Where a snapshot is put together before it is sent: it takes as much room as the store.
     pub scratch_dir: PathBuf,
@@ -65,7 +71,7 @@ impl Options {
 impl Default for Options {
     fn default() -> Self {
         Self {
-            progress_interval: Duration::from_secs(600),
+            progress_interval: PROGRESS_INTERVAL_DEFAULT,
             scratch_dir: std::env::temp_dir(),
             request_bytes_max: REQUEST_BYTES_MAX,
             txn_operations_max: TXN_OPERATIONS_MAX,
@@ -160,10 +166,11 @@ pub async fn serve_keyspace(
 /// The gRPC services of a keyspace.
 pub(crate) fn services(gateway: &Gateway) -> Routes {
     let maximum = gateway.options.message_bytes_max();
-    Routes::default()
-        .add_service(KvServer::new(gateway.clone()).max_decoding_message_size(maximum))
+    let with_streams = Routes::default()
         .add_service(WatchServer(gateway.clone()))
-        .add_service(LeaseServer::new(gateway.clone()).max_decoding_message_size(maximum))
+        .add_service(LeaseServer::new(gateway.clone()).max_decoding_message_size(maximum));
+    Routes::from(with_streams.into_axum_router().route_layer(map_request(refuse_truncated)))
+        .add_service(KvServer::new(gateway.clone()).max_decoding_message_size(maximum))
         .add_service(ClusterServer::new(gateway.clone()).max_decoding_message_size(maximum))
         .add_service(MaintenanceServer::new(gateway.clone()).max_decoding_message_size(maximum))
         .add_service(AuthServer::new(gateway.clone()).max_decoding_message_size(maximum))

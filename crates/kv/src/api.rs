@@ -140,8 +140,8 @@ pub trait Watcher: Send {
         Poll::Ready(Ok(AtHand::Never))
     }
 
-    /// As [`next`](Self::next) for one that is [behind](AtHand::Behind). It does not wait for new events, and so
-    /// may answer none.
+    /// As [`next`](Self::next) for one that is [behind](AtHand::Behind), or whose bookmark is to move on. It does
+    /// not wait for new events, and so may answer none.
     async fn catch_up(&mut self) -> Result<WatchBatch, KvError> {
         self.next().await
     }

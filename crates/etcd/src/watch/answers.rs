@@ -9,10 +9,13 @@ use onefold_kv::{EventKind, EventRef, Header, KeyValue};
 use prost::Message;
 use prost::length_delimiter_len;
 
-use crate::codec::{begin_message, end_message};
+use crate::codec::{MESSAGE_BYTES_MAX, PREFIX_BYTES, begin_message, end_message};
 use crate::convert::number;
 use crate::gateway::Gateway;
 use crate::proto::etcdserverpb::{ResponseHeader, WatchResponse};
+
+/// The id in answers about no watch.
+pub(super) const NO_WATCH: i64 = -1;
 
 /// Room with which answers of events begin, and their bytes beyond which no further ones are made.
 const WAITING_BYTES_EXPECTED: usize = 4 << 10;
@@ -21,10 +24,14 @@ const WAITING_BYTES_FULL: usize = 32 << 10;
 /// Most bytes of events in a fragment; an event that is larger travels alone.
 const FRAGMENT_BYTES_MAX: usize = REQUEST_BYTES_MAX;
 
+/// Events that must travel together do not fit into a message.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct TooLarge;
+
 /// Answers in their order.
 pub(super) struct Answers {
-    /// The latest that the stream knows of the store.
-    pub(super) latest: Header,
+    /// The latest that the stream knows of the store. No answer names a later revision.
+    latest: Header,
     /// What all headers have in common.
     member: ResponseHeader,
     /// The header of the last events, and its field.
@@ -41,6 +48,16 @@ impl Answers {
             encoded: Default::default(),
             waiting: Vec::new(),
         }
+    }
+
+    pub(super) fn latest(&self) -> Header {
+        self.latest
+    }
+
+    /// Notes where a replica of the store stood; another one may have been further already.
+    pub(super) fn note(&mut self, header: Header) {
+        self.latest.revision = self.latest.revision.max(header.revision);
+        self.latest.raft_term = self.latest.raft_term.max(header.raft_term);
     }
 
     /// Whether they are enough for one part of the body.
@@ -71,13 +88,13 @@ impl Answers {
         end_message(start, &mut self.waiting);
     }
 
-    /// Adds events of a watch, which may want large answers in fragments.
+    /// Adds events of a watch, which may want large answers in fragments. Adds all of them or none.
     pub(super) fn add_events<'a>(
         &mut self,
         watch_id: i64,
         wants_fragments: bool,
         events: impl Iterator<Item = EventRef<'a>>,
-    ) {
+    ) -> Result<(), TooLarge> {
         if self.encoded.0 != self.latest || self.encoded.1.is_empty() {
             self.encoded = (self.latest, self.about(0).encode_to_vec());
         }
@@ -86,23 +103,30 @@ impl Answers {
         let start = begin_message(out);
         out.extend_from_slice(&self.encoded.1);
         Value::Number(watch_id.cast_unsigned()).write(2, out);
-        fill(start, events, if wants_fragments { FRAGMENT_BYTES_MAX } else { usize::MAX }, out);
+        let bytes_max = if wants_fragments { FRAGMENT_BYTES_MAX } else { MESSAGE_BYTES_MAX };
+        fill(start, events, bytes_max, wants_fragments, out)
     }
 }
 
-/// Completes the answer that began at `start` with events: in several parts, each but the last marked as a fragment,
-/// if they have more than `bytes_max`.
+/// Completes the answer that began at `start` with events. If they have more than `bytes_max`, that takes several
+/// parts, each but the last marked as a fragment; an answer that may not be split is taken back.
 fn fill<'a>(
     mut start: usize,
     events: impl Iterator<Item = EventRef<'a>>,
     bytes_max: usize,
+    may_split: bool,
     out: &mut Vec<u8>,
-) {
+) -> Result<(), TooLarge> {
     let head = start..out.len();
     for event in events {
         let (first, before) = (start + head.len(), out.len());
         append(event, out);
         if before > first && out.len() - first > bytes_max {
+            if !may_split {
+                out.truncate(start - PREFIX_BYTES);
+                out.shrink_to_fit();
+                return Err(TooLarge);
+            }
             out.truncate(before);
             Value::Number(1).write(7, out);
             end_message(start, out);
@@ -112,6 +136,7 @@ fn fill<'a>(
         }
     }
     end_message(start, out);
+    Ok(())
 }
 
 /// The value of a field whose number is below 16, so that its key takes one byte.
@@ -210,16 +235,22 @@ mod tests {
         mvccpb::Event { r#type: kind.into(), kv, prev_kv }
     }
 
-    /// Of each part of an answer with values of these lengths: the lengths, and whether it is a fragment.
-    fn parts(lengths: &[usize]) -> Vec<(Vec<usize>, bool)> {
+    /// Adds an answer with values of these lengths, of which 100 bytes fit into a message.
+    fn add(lengths: &[usize], may_split: bool, out: &mut Vec<u8>) -> Result<(), TooLarge> {
         let put = |&length: &usize| {
             let kv = KeyValue { value: vec![7; length].into(), ..KeyValue::default() };
             Event { kind: EventKind::Put, kv, prev_kv: None }
         };
-        let (events, mut out) = (lengths.iter().map(put).collect::<Vec<_>>(), Vec::new());
-        let start = begin_message(&mut out);
-        WatchResponse { watch_id: 3, ..WatchResponse::default() }.encode(&mut out).unwrap();
-        fill(start, events.iter().map(Into::into), 100, &mut out);
+        let events: Vec<_> = lengths.iter().map(put).collect();
+        let start = begin_message(out);
+        WatchResponse { watch_id: 3, ..WatchResponse::default() }.encode(out).unwrap();
+        fill(start, events.iter().map(Into::into), 100, may_split, out)
+    }
+
+    /// Of each part of an answer with values of these lengths: the lengths, and whether it is a fragment.
+    fn parts(lengths: &[usize]) -> Vec<(Vec<usize>, bool)> {
+        let mut out = Vec::new();
+        add(lengths, true, &mut out).unwrap();
         let (mut rest, mut parts) = (&out[..], Vec::new());
         while rest.try_get_u8().is_ok() {
             let length = rest.get_u32() as usize;
@@ -241,6 +272,15 @@ mod tests {
     fn parts_keep_order_and_id_and_all_but_the_last_are_marked() {
         let wanted = [(vec![40, 41], true), (vec![42], true), (vec![200], true), (vec![1], false)];
         assert_eq!(parts(&[40, 41, 42, 200, 1]), wanted);
+    }
+
+    #[test]
+    fn an_answer_that_is_too_large_and_may_not_be_split_leaves_the_others_whole() {
+        let mut out = Vec::new();
+        assert_eq!(add(&[40, 41], false, &mut out), Ok(()));
+        let before = out.clone();
+        assert_eq!(add(&[40, 41, 42], false, &mut out), Err(TooLarge));
+        assert_eq!(out, before);
     }
 
     fn record() -> impl Strategy<Value = KeyValue> {

@@ -6,102 +6,168 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use onefold_kv::{AtHand, EventRef, Header, KvError, WatchBatch, Watcher};
+use onefold_kv::{AtHand, Event, EventRef, Header, KvError, WatchBatch, Watcher};
 use onefold_types::Revision;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::sleep;
 
 use crate::bells::{Bell, Bells};
 
 /// Watches of a stream that read history at once, or hold what they have read.
 const CATCHING_UP_MAX: usize = 2;
 
-/// What a watch has to say. Events go first, so that a bookmark is as late as it can be.
+/// First and longest pause before a replica that lacks the target revision is asked again.
+const LAG_PAUSE_MIN: Duration = Duration::from_millis(1);
+const LAG_PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// What a watch has to say.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum News {
+pub(super) enum News {
     /// Its events were told.
     Told,
     /// What it wants is compacted: history begins with this revision.
     Compacted(Revision),
-    /// Progress was asked for: every event before this revision was given.
-    Bookmark(Revision),
+    /// It was awaited, and has told every event up to the target revision.
+    Reached,
     /// The store cannot be read.
     Failed(KvError),
 }
 
 /// Hears of where the store stands and of the events of one watch, perhaps none.
-pub(crate) type Tell<'a, W> =
+pub(super) type Tell<'a, W> =
     dyn FnMut(i64, &mut W, Header, &mut dyn Iterator<Item = EventRef<'_>>) + 'a;
 
 /// Watchers by the id of their watch, each with what the stream knows of that: `W`.
-pub(crate) struct Following<W> {
+pub(super) struct Following<W> {
     watches: BTreeMap<i64, Slot<W>>,
     bells: Bells<i64>,
     catching_up: Arc<Semaphore>,
-    /// Changes whenever bookmarks are asked for.
-    rounds: watch::Sender<()>,
+    target: Target,
+    /// How many watches have yet to reach the target.
+    awaited: usize,
+}
+
+/// The revision up to which awaited watches are to tell their events.
+#[derive(Clone, Copy, Default)]
+struct Target {
+    revision: Revision,
+    /// No watch tells anything beyond it.
+    is_barrier: bool,
 }
 
 struct Slot<W> {
     watch: W,
     bell: Bell<i64>,
     /// One of the two has the watcher.
-    resting: Option<Followed>,
-    waiting: Option<BoxFuture<'static, (Followed, Heard)>>,
+    resting: Option<Box<dyn Watcher>>,
+    waiting: Option<BoxFuture<'static, (Box<dyn Watcher>, Heard)>>,
+    /// Dropping it ends a wait for new events, which may last for ever.
+    interrupt: Option<oneshot::Sender<()>>,
+    /// Taken from the watcher and not told yet, such as the part of a batch beyond a barrier.
+    untold: Option<Box<WatchBatch>>,
+    is_awaited: bool,
 }
 
-/// What a wait has brought; nothing if a bookmark is wanted.
+/// What a wait has brought; nothing if it was interrupted.
 type Heard = Option<Result<WatchBatch, KvError>>;
 
-struct Followed {
-    watcher: Box<dyn Watcher>,
-    rounds: watch::Receiver<()>,
+/// What a watcher has to wait for.
+enum Wait {
+    /// Its turn to read history.
+    History(Arc<Semaphore>),
+    /// Its replica to have a revision.
+    Revision(Revision),
+    /// New events, or an interruption.
+    Events(oneshot::Receiver<()>),
+}
+
+/// The outcome of one turn of a watch.
+struct Turn {
+    news: News,
+    /// The watcher rings when there is more; otherwise the watch needs another turn.
+    will_ring: bool,
 }
 
 impl<W> Following<W> {
-    pub(crate) fn new() -> Self {
+    pub(super) fn new() -> Self {
         Self {
             watches: BTreeMap::new(),
             bells: Bells::new(),
             catching_up: Arc::new(Semaphore::new(CATCHING_UP_MAX)),
-            rounds: watch::Sender::default(),
+            target: Target::default(),
+            awaited: 0,
         }
     }
 
-    /// Follows a watcher. With `is_asked`, its bookmark is wanted.
-    pub(crate) fn add(&mut self, id: i64, watch: W, watcher: Box<dyn Watcher>, is_asked: bool) {
-        let mut rounds = self.rounds.subscribe();
-        if is_asked {
-            rounds.mark_changed();
-        }
-        let (bell, resting) = (self.bells.bell(id), Some(Followed { watcher, rounds }));
+    /// Follows a watcher, which may have to reach the present target like the others.
+    pub(super) fn add(&mut self, id: i64, watch: W, watcher: Box<dyn Watcher>, is_awaited: bool) {
+        debug_assert!(!self.target.is_barrier, "a new watch may begin beyond the barrier");
+        let (bell, resting) = (self.bells.bell(id), Some(watcher));
         self.bells.ring(&bell);
-        self.watches.insert(id, Slot { watch, bell, resting, waiting: None });
+        self.awaited += usize::from(is_awaited);
+        let slot =
+            Slot { watch, bell, resting, waiting: None, interrupt: None, untold: None, is_awaited };
+        self.watches.insert(id, slot);
     }
 
     /// Ends a watcher; it says nothing any more. False if there is none.
-    pub(crate) fn remove(&mut self, id: i64) -> bool {
-        self.watches.remove(&id).is_some()
+    pub(super) fn remove(&mut self, id: i64) -> bool {
+        let Some(slot) = self.watches.remove(&id) else { return false };
+        self.awaited -= usize::from(slot.is_awaited);
+        true
     }
 
-    pub(crate) fn get_mut(&mut self, id: i64) -> Option<&mut W> {
+    pub(super) fn get_mut(&mut self, id: i64) -> Option<&mut W> {
         self.watches.get_mut(&id).map(|slot| &mut slot.watch)
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (i64, &W)> {
-        self.watches.iter().map(|(id, slot)| (*id, &slot.watch))
+    pub(super) fn iter(&self) -> impl Iterator<Item = &W> {
+        self.watches.values().map(|slot| &slot.watch)
     }
 
-    /// Has every watch tell its bookmark, once it has no events to tell.
-    pub(crate) fn ask_for_bookmarks(&mut self) {
-        self.rounds.send_replace(());
-        self.watches.values().for_each(|slot| self.bells.ring(&slot.bell));
+    /// Whether every awaited watch has reached the target, or is gone.
+    pub(super) fn has_reached(&self) -> bool {
+        self.awaited == 0
     }
 
-    /// News of any watch; they take turns.
-    pub(crate) fn poll(
+    /// Has the chosen watches say when they have [reached](News::Reached) a revision.
+    pub(super) fn await_revision(
+        &mut self,
+        revision: Revision,
+        mut choose: impl FnMut(&mut W) -> bool,
+    ) {
+        debug_assert!(self.has_reached(), "there is one target at a time");
+        self.target = Target { revision, is_barrier: false };
+        for slot in self.watches.values_mut() {
+            if choose(&mut slot.watch) {
+                (slot.is_awaited, slot.interrupt) = (true, None);
+                self.awaited += 1;
+                self.bells.ring(&slot.bell);
+            }
+        }
+    }
+
+    /// Awaits all watches at a revision, and holds later events back until [`release`](Self::release).
+    pub(super) fn hold_at(&mut self, revision: Revision) {
+        self.await_revision(revision, |_| true);
+        self.target.is_barrier = true;
+    }
+
+    /// Lifts the barrier, whether or not all watches have reached it.
+    pub(super) fn release(&mut self) {
+        (self.target.is_barrier, self.awaited) = (false, 0);
+        for slot in self.watches.values_mut() {
+            slot.is_awaited = false;
+            self.bells.ring(&slot.bell);
+        }
+    }
+
+    /// News of any watch, which is the only one that `tell` hears of; they take turns.
+    pub(super) fn poll(
         &mut self,
         context: &Context<'_>,
         tell: &mut Tell<'_, W>,
@@ -116,89 +182,133 @@ impl<W> Following<W> {
     fn poll_due(&mut self, tell: &mut Tell<'_, W>) -> Poll<(i64, News)> {
         while let Some(id) = self.bells.next() {
             let Some(slot) = self.watches.get_mut(&id) else { continue };
-            let (news, rings) = match slot.poll_at_hand(id, &self.catching_up, tell) {
-                Poll::Pending => continue,
-                Poll::Ready(Some(news)) => (news, !slot.is_asked()),
-                Poll::Ready(None) => match slot.poll_waiting(id, tell) {
-                    Poll::Pending => continue,
-                    Poll::Ready(news) => (news, false),
-                },
+            let Poll::Ready(turn) = slot.poll(id, self.target, &self.catching_up, tell) else {
+                continue;
             };
-            if !rings {
+            if !turn.will_ring {
                 self.bells.ring(&slot.bell);
             }
-            return Poll::Ready((id, news));
+            self.awaited -= usize::from(matches!(turn.news, News::Reached));
+            return Poll::Ready((id, turn.news));
         }
         Poll::Pending
     }
 }
 
 impl<W> Slot<W> {
-    /// Whether a watch that rests has a bookmark to tell.
-    fn is_asked(&self) -> bool {
-        self.resting.as_ref().is_some_and(|it| it.rounds.has_changed().is_ok_and(|has| has))
-    }
-
-    /// Nothing if it has to wait.
-    fn poll_at_hand(
+    fn poll(
         &mut self,
         id: i64,
+        target: Target,
         turns: &Arc<Semaphore>,
         tell: &mut Tell<'_, W>,
-    ) -> Poll<Option<News>> {
-        let is_asked = self.is_asked();
-        let Some(Followed { watcher, rounds }) = &mut self.resting else {
-            return Poll::Ready(None);
-        };
+    ) -> Poll<Turn> {
+        let again = |news| Poll::Ready(Turn { news, will_ring: false });
         let context = &mut self.bell.answer();
-        let watch = &mut self.watch;
-        match watcher.poll_at_hand(context, &mut |header, events| tell(id, watch, header, events)) {
-            Poll::Ready(Ok(AtHand::Told)) => Poll::Ready(Some(News::Told)),
-            Poll::Ready(Ok(found)) => {
-                let turns = (found == AtHand::Behind).then(|| turns.clone());
-                self.waiting = self.resting.take().map(|followed| followed.next(turns).boxed());
-                Poll::Ready(None)
+        loop {
+            if let Some(waiting) = &mut self.waiting {
+                let (watcher, heard) = ready!(waiting.poll_unpin(context));
+                (self.resting, self.waiting, self.interrupt) = (Some(watcher), None, None);
+                match heard.transpose() {
+                    Ok(batch) => self.untold = batch.map(Box::new),
+                    Err(error) => return again(News::Failed(error)),
+                }
             }
-            Poll::Ready(Err(error)) => Poll::Ready(Some(News::Failed(error))),
-            Poll::Pending if is_asked => {
-                rounds.mark_unchanged();
-                Poll::Ready(Some(News::Bookmark(watcher.next_revision())))
-            }
-            Poll::Pending => Poll::Pending,
-        }
-    }
-
-    fn poll_waiting(&mut self, id: i64, tell: &mut Tell<'_, W>) -> Poll<News> {
-        let waiting = self.waiting.as_mut().expect("who does not rest waits");
-        let (followed, batch) = ready!(waiting.poll_unpin(&mut self.bell.answer()));
-        let news = match batch {
-            None => News::Bookmark(followed.watcher.next_revision()),
-            Some(Err(error)) => News::Failed(error),
-            Some(Ok(batch)) => {
+            if let Some(batch) = take_tellable(&mut self.untold, target) {
                 tell(id, &mut self.watch, batch.header, &mut batch.events.iter().map(Into::into));
-                batch.compacted.map_or(News::Told, News::Compacted)
+                return again(batch.compacted.map_or(News::Told, News::Compacted));
             }
-        };
-        (self.resting, self.waiting) = (Some(followed), None);
-        Poll::Ready(news)
+            let watcher = self.resting.as_mut().expect("a watcher that does not wait rests");
+            if self.is_awaited {
+                // What is still untold lies beyond the barrier.
+                if self.untold.is_some() || watcher.next_revision() > target.revision {
+                    self.is_awaited = false;
+                    return again(News::Reached);
+                }
+            } else if target.is_barrier {
+                return Poll::Pending;
+            }
+            let (watch, untold) = (&mut self.watch, &mut self.untold);
+            let found = watcher.poll_at_hand(context, &mut |header, events| {
+                if target.is_barrier {
+                    let events = events.map(Event::from).collect();
+                    *untold = Some(Box::new(WatchBatch { header, events, ..Default::default() }));
+                } else {
+                    tell(id, watch, header, events);
+                }
+            });
+            let wait = match found {
+                Poll::Ready(Ok(AtHand::Told)) if target.is_barrier => continue,
+                Poll::Ready(Ok(AtHand::Told)) => {
+                    return Poll::Ready(Turn { news: News::Told, will_ring: !self.is_awaited });
+                }
+                Poll::Ready(Err(error)) => return again(News::Failed(error)),
+                Poll::Ready(Ok(AtHand::Behind)) => Wait::History(turns.clone()),
+                _ if self.is_awaited => Wait::Revision(target.revision),
+                Poll::Pending => return Poll::Pending,
+                Poll::Ready(Ok(AtHand::Never)) => {
+                    let (interrupt, interrupted) = oneshot::channel();
+                    self.interrupt = Some(interrupt);
+                    Wait::Events(interrupted)
+                }
+            };
+            self.waiting = self.resting.take().map(|watcher| wait.run(watcher).boxed());
+        }
     }
 }
 
-impl Followed {
-    /// Waits for events or for a question, and gives the watcher back. With `turns`, it is behind.
-    async fn next(mut self, turns: Option<Arc<Semaphore>>) -> (Self, Heard) {
-        let batch = async {
-            let Some(turns) = turns else { return self.watcher.next().await };
-            let _turn = turns.acquire().await;
-            self.watcher.catch_up().await
+/// Takes what may be told of a batch, if that is anything, and leaves the events beyond a barrier.
+fn take_tellable(untold: &mut Option<Box<WatchBatch>>, target: Target) -> Option<WatchBatch> {
+    let mut batch = *untold.take()?;
+    if target.is_barrier {
+        let before = batch.events.partition_point(|event| event.kv.mod_revision <= target.revision);
+        if before < batch.events.len() {
+            let (events, compacted) = (batch.events.split_off(before), batch.compacted.take());
+            *untold = Some(Box::new(WatchBatch { events, compacted, ..batch }));
+        }
+        batch.header.revision = batch.header.revision.min(target.revision);
+    }
+    has_news(&batch).then_some(batch)
+}
+
+fn has_news(batch: &WatchBatch) -> bool {
+    !batch.events.is_empty() || batch.compacted.is_some()
+}
+
+impl Wait {
+    /// Waits, and gives the watcher back.
+    async fn run(self, mut watcher: Box<dyn Watcher>) -> (Box<dyn Watcher>, Heard) {
+        let heard = match self {
+            Self::History(turns) => {
+                let _turn = turns.acquire().await;
+                Some(watcher.catch_up().await)
+            }
+            Self::Revision(revision) => Some(advance(&mut *watcher, revision).await),
+            Self::Events(interrupted) => tokio::select! {
+                biased;
+                batch = watcher.next() => Some(batch),
+                _ = interrupted => None,
+            },
         };
-        let batch = tokio::select! {
-            biased;
-            batch = batch => Some(batch),
-            // The other end outlives this.
-            _ = self.rounds.changed() => None,
-        };
-        (self, batch)
+        (watcher, heard)
+    }
+}
+
+/// Reads on until there are events or `revision` is passed. It polls, because a revision without events for a
+/// watcher does not wake it.
+async fn advance(watcher: &mut dyn Watcher, revision: Revision) -> Result<WatchBatch, KvError> {
+    let mut pause = LAG_PAUSE_MIN;
+    loop {
+        let from = watcher.next_revision();
+        let batch = watcher.catch_up().await?;
+        let next = watcher.next_revision();
+        if has_news(&batch) || next > revision {
+            return Ok(batch);
+        }
+        if next == from {
+            sleep(pause).await;
+            pause = LAG_PAUSE_MAX.min(2 * pause);
+        }
     }
 }
 
@@ -206,34 +316,42 @@ impl Followed {
 mod tests {
     use std::task::Waker;
 
+    use onefold_kv::{EventKind, KeyValue};
     use tokio::sync::mpsc;
     use tonic::async_trait;
 
     use super::*;
 
-    /// Tells the revisions that it is sent, at hand or not.
+    /// Stands for [`News::Reached`] among revisions.
+    const REACHED: u64 = 0;
+
+    /// Gives the batches that it is sent, at hand or not: an event for each of their revisions.
     struct Fed {
-        revisions: mpsc::UnboundedReceiver<u64>,
+        batches: mpsc::UnboundedReceiver<Vec<u64>>,
         is_at_hand: bool,
+        next: Revision,
     }
 
-    fn header(revision: Option<u64>) -> Header {
-        Header {
-            revision: Revision(revision.expect("the test keeps the sender")),
-            ..Header::default()
+    impl Fed {
+        fn take(&mut self, revisions: Option<Vec<u64>>) -> WatchBatch {
+            let revisions = revisions.expect("the test keeps the sender");
+            let revision = Revision(*revisions.last().expect("a batch has events"));
+            self.next = revision.next();
+            let event = |revision| {
+                let kv = KeyValue { mod_revision: Revision(revision), ..KeyValue::default() };
+                Event { kind: EventKind::Put, kv, prev_kv: None }
+            };
+            let events = revisions.into_iter().map(event).collect();
+            let header = Header { revision, ..Header::default() };
+            WatchBatch { header, events, ..WatchBatch::default() }
         }
     }
 
     #[async_trait]
     impl Watcher for Fed {
         async fn next(&mut self) -> Result<WatchBatch, KvError> {
-            let header = header(self.revisions.recv().await);
-            Ok(WatchBatch {
-                header,
-                events: Vec::new(),
-                next_revision: Revision::ZERO,
-                compacted: None,
-            })
+            let revisions = self.batches.recv().await;
+            Ok(self.take(revisions))
         }
 
         fn poll_at_hand(
@@ -242,14 +360,16 @@ mod tests {
             tell: &mut onefold_kv::Tell<'_>,
         ) -> Poll<Result<AtHand, KvError>> {
             if self.is_at_hand {
-                tell(header(ready!(self.revisions.poll_recv(context))), &mut std::iter::empty());
+                let revisions = ready!(self.batches.poll_recv(context));
+                let batch = self.take(revisions);
+                tell(batch.header, &mut batch.events.iter().map(Into::into));
                 context.waker().wake_by_ref();
             }
             Poll::Ready(Ok(if self.is_at_hand { AtHand::Told } else { AtHand::Never }))
         }
 
         fn next_revision(&self) -> Revision {
-            Revision::ZERO
+            self.next
         }
 
         fn header(&self) -> Header {
@@ -257,53 +377,81 @@ mod tests {
         }
     }
 
-    fn add(following: &mut Following<()>, id: i64, is_at_hand: bool) -> mpsc::UnboundedSender<u64> {
-        let (sender, revisions) = mpsc::unbounded_channel();
-        following.add(id, (), Box::new(Fed { revisions, is_at_hand }), false);
+    type Feeder = mpsc::UnboundedSender<Vec<u64>>;
+
+    fn add(following: &mut Following<()>, id: i64, is_at_hand: bool) -> Feeder {
+        let (sender, batches) = mpsc::unbounded_channel();
+        following.add(id, (), Box::new(Fed { batches, is_at_hand, next: Revision(1) }), false);
         sender
     }
 
-    /// Ids with revisions; 0 for a bookmark.
+    /// Ids with the revisions of their events, until no watch has more.
     fn all_news(following: &mut Following<()>) -> Vec<(i64, u64)> {
-        let news = std::iter::from_fn(|| {
-            let (context, mut revision) = (Context::from_waker(Waker::noop()), 0);
-            let news =
-                following.poll(&context, &mut |_, (), header, _| revision = header.revision.get());
-            let Poll::Ready((id, news)) = news else { return None };
-            assert_eq!(
-                news,
-                if revision == 0 { News::Bookmark(Revision::ZERO) } else { News::Told }
-            );
-            Some((id, revision))
-        });
-        news.collect()
+        let (context, mut all) = (Context::from_waker(Waker::noop()), Vec::new());
+        loop {
+            let news = following.poll(&context, &mut |id, (), header, events| {
+                all.extend(events.map(|event| (id, event.kv.mod_revision.get())));
+                assert_eq!(all.last(), Some(&(id, header.revision.get())));
+            });
+            match news {
+                Poll::Pending => return all,
+                Poll::Ready((id, News::Reached)) => all.push((id, REACHED)),
+                Poll::Ready((_, news)) => assert_eq!(news, News::Told),
+            }
+        }
     }
 
     #[test]
-    fn watches_take_turns_and_tell_a_bookmark_once_after_their_events() {
+    fn watches_take_turns_and_reach_a_revision_once_after_its_events() {
         let mut following = Following::new();
-        let senders = [add(&mut following, 1, true), add(&mut following, 2, false)];
+        let feeders = [add(&mut following, 1, true), add(&mut following, 2, false)];
         assert_eq!(all_news(&mut following), []);
         for revision in [7, 8] {
-            senders.iter().for_each(|sender| sender.send(revision).unwrap());
+            feeders.iter().for_each(|feeder| feeder.send(vec![revision]).unwrap());
         }
-        following.ask_for_bookmarks();
-        assert_eq!(all_news(&mut following), [(1, 7), (2, 7), (1, 8), (2, 8), (1, 0), (2, 0)]);
-        following.ask_for_bookmarks();
-        let mut bookmarks = all_news(&mut following);
-        bookmarks.sort_unstable();
-        assert_eq!(bookmarks, [(1, 0), (2, 0)]);
+        following.await_revision(Revision(8), |()| true);
+        let wanted = [(1, 7), (2, 7), (1, 8), (2, 8), (1, REACHED), (2, REACHED)];
+        assert_eq!(all_news(&mut following), wanted);
+        assert!(following.has_reached());
+    }
+
+    #[test]
+    fn a_barrier_holds_later_events_back_and_loses_none() {
+        for is_at_hand in [true, false] {
+            let mut following = Following::new();
+            let feeders = [1, 2].map(|id| add(&mut following, id, is_at_hand));
+            following.hold_at(Revision(8));
+            feeders[0].send(vec![7, 8, 8, 9]).unwrap();
+            feeders[0].send(vec![10]).unwrap();
+            assert_eq!(all_news(&mut following), [(1, 7), (1, 8), (1, 8), (1, REACHED)]);
+            assert!(!following.has_reached());
+            feeders[1].send(vec![9]).unwrap();
+            assert_eq!(all_news(&mut following), [(2, REACHED)]);
+            assert!(following.has_reached());
+            following.release();
+            assert_eq!(all_news(&mut following), [(1, 9), (2, 9), (1, 10)]);
+        }
+    }
+
+    #[test]
+    fn a_watch_that_is_gone_is_not_awaited() {
+        let mut following = Following::new();
+        let _feeder = add(&mut following, 1, true);
+        following.await_revision(Revision(8), |()| true);
+        assert!(!following.has_reached());
+        following.remove(1);
+        assert!(following.has_reached());
     }
 
     #[test]
     fn a_new_watch_with_an_old_id_hears_nothing_of_the_old_one() {
         let mut following = Following::new();
         let old = add(&mut following, 1, true);
-        old.send(7).unwrap();
+        old.send(vec![7]).unwrap();
         following.remove(1);
         assert!(old.is_closed());
         let new = add(&mut following, 1, true);
-        new.send(9).unwrap();
+        new.send(vec![9]).unwrap();
         assert_eq!(all_news(&mut following), [(1, 9)]);
     }
 }

@@ -15,6 +15,7 @@ mod follow;
 mod leader;
 mod progress;
 mod session;
+mod state;
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};

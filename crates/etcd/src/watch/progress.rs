@@ -1,126 +1,245 @@
-//! Rounds of progress: up to which revision has everything been told?
+//! Progress: the revision up to which a watch, or every watch of a stream, has been sent all its events.
 //!
-//! The store is asked first, then every watch for its bookmark. No later event can have a revision
-//! up to the lowest of these: that is the answer.
+//! Clients resume after that revision, and Kubernetes takes it as the version of its cache. So it must not be
+//! above an event that is still to come, nor below an event or a progress that was sent, nor below where a watch
+//! starts. Only one revision may satisfy that for all watches of a stream, and under load only if they wait for
+//! each other:
+//!
+//! ```text
+//! Idle ─► Asking ─► Approaching ───────────────► answer
+//!           ▲          │    └─► Holding ───────► answer
+//!           └─ Deferred ◄──────────┘
+//! ```
+//!
+//! `docs/decisions/0038-progress-at-a-barrier.md` gives the reasons.
 
-use std::collections::BTreeMap;
+use std::future;
+use std::mem;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
 
-use onefold_kv::Header;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use onefold_kv::{Header, Kv, KvError};
 use onefold_types::Revision;
+use tokio::time::{self, Instant, Interval, MissedTickBehavior, Sleep};
 
-/// Who wants to know.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Asked {
-    /// The client, about the whole stream.
-    pub(crate) by_client: bool,
-    /// The time, about each quiet watch that wants to be notified.
-    pub(crate) by_clock: bool,
+use super::answers::{Answers, NO_WATCH};
+use super::follow::Following;
+use super::state::{Activity, Watch};
+use crate::gateway::present;
+
+/// Longest time for which a barrier holds events back.
+const HOLD_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// Pause before a request that could not be answered is tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// The progress requests and notifications of one stream, one round at a time.
+pub(super) struct Progress {
+    kv: Arc<dyn Kv>,
+    interval: Duration,
+    /// Runs from the first watch on that wants notifications.
+    clock: Option<Interval>,
+    /// What the next round is for.
+    wanted: Purpose,
+    phase: Phase,
 }
 
-impl Asked {
-    /// Whether anybody does.
-    pub(crate) fn is_any(self) -> bool {
-        self.by_client || self.by_clock
-    }
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct Purpose {
+    /// The client has asked about the whole stream.
+    request: bool,
+    /// Quiet watches are to be notified.
+    notifications: bool,
 }
 
-/// One round in work.
-pub(crate) struct Round {
-    pub(crate) asked: Asked,
-    /// Where the store stood at the start.
-    present: Header,
-    /// The watches, with their bookmarks as far as they told.
-    bookmarks: BTreeMap<i64, Option<Revision>>,
+enum Phase {
+    Idle,
+    /// The store is asked for its revision.
+    Asking(BoxFuture<'static, Result<Header, KvError>>),
+    /// Watches catch up to the target. None waits for another, so that a long history delays no events.
+    Approaching {
+        target: Header,
+        is_requested: bool,
+    },
+    /// Some watches went past the target meanwhile. All stop at the newest revision that was sent.
+    Holding {
+        target: Header,
+        timeout: Pin<Box<Sleep>>,
+    },
+    /// No revision was right for all watches; the request is still open.
+    Deferred(Pin<Box<Sleep>>),
 }
 
-impl Round {
-    pub(crate) fn new(
-        asked: Asked,
-        present: Header,
-        watches: impl IntoIterator<Item = i64>,
-    ) -> Self {
-        let bookmarks = watches.into_iter().map(|id| (id, None)).collect();
-        Self { asked, present, bookmarks }
+/// What moves a round on, beside the watches.
+pub(super) enum Input {
+    Request,
+    Tick,
+    Present(Header),
+    Timeout,
+}
+
+impl Progress {
+    pub(super) fn new(kv: Arc<dyn Kv>, interval: Duration) -> Self {
+        Self { kv, interval, clock: None, wanted: Purpose::default(), phase: Phase::Idle }
     }
 
-    /// A watch was created meanwhile and has to tell, too.
-    pub(crate) fn joined(&mut self, id: i64) {
-        self.bookmarks.insert(id, None);
+    /// Starts the clock of notifications, unless it runs.
+    pub(super) fn start_clock(&mut self) {
+        self.clock.get_or_insert_with(|| {
+            let mut clock = time::interval_at(Instant::now() + self.interval, self.interval);
+            clock.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            clock
+        });
     }
 
-    /// A watch tells the first revision of which it has not told all.
-    pub(crate) fn told(&mut self, id: i64, next: Revision) {
-        if let Some(bookmark) = self.bookmarks.get_mut(&id) {
-            *bookmark = Some(next);
+    pub(super) fn is_idle(&self) -> bool {
+        matches!(self.phase, Phase::Idle)
+    }
+
+    /// Whether a new watch has to reach the target, too.
+    pub(super) fn awaits_all(&self) -> bool {
+        matches!(self.phase, Phase::Approaching { is_requested: true, .. })
+    }
+
+    /// Whether a barrier stands. No watch may be created meanwhile: it could start beyond.
+    pub(super) fn is_holding(&self) -> bool {
+        matches!(self.phase, Phase::Holding { .. })
+    }
+
+    /// Waits for the clock, the store or a timeout. Dropping the future loses nothing.
+    pub(super) async fn input(&mut self) -> Result<Input, KvError> {
+        let tick = async {
+            match &mut self.clock {
+                Some(clock) => clock.tick().await,
+                None => future::pending().await,
+            }
+        };
+        let phase = async {
+            match &mut self.phase {
+                Phase::Asking(present) => present.await.map(Input::Present),
+                Phase::Holding { timeout, .. } | Phase::Deferred(timeout) => {
+                    timeout.await;
+                    Ok(Input::Timeout)
+                }
+                Phase::Idle | Phase::Approaching { .. } => future::pending().await,
+            }
+        };
+        tokio::select! {
+            _ = tick => Ok(Input::Tick),
+            input = phase => input,
         }
     }
 
-    /// A watch is gone and will not tell.
-    pub(crate) fn gone(&mut self, id: i64) {
-        self.bookmarks.remove(&id);
+    pub(super) fn handle(
+        &mut self,
+        input: Input,
+        watches: &mut Following<Watch>,
+        answers: &mut Answers,
+    ) {
+        match input {
+            Input::Request => self.wanted.request = true,
+            Input::Tick => {
+                self.wanted.notifications = watches.iter().any(|watch| watch.progress_notify);
+            }
+            Input::Present(present) => {
+                answers.note(present);
+                self.approach(answers.latest(), watches);
+                return self.settle(watches, answers);
+            }
+            Input::Timeout if self.is_holding() => {
+                watches.release();
+                return self.defer();
+            }
+            Input::Timeout => {}
+        }
+        if matches!(self.phase, Phase::Idle | Phase::Deferred(_)) {
+            self.begin_round();
+        }
     }
 
-    /// Whether every watch has told.
-    pub(crate) fn is_complete(&self) -> bool {
-        self.bookmarks.values().all(Option::is_some)
+    /// A watch has reached the target.
+    pub(super) fn reached(
+        &mut self,
+        id: i64,
+        watches: &mut Following<Watch>,
+        answers: &mut Answers,
+    ) {
+        if let Phase::Approaching { target, .. } = self.phase
+            && let Some(watch) = watches.get_mut(id)
+            && watch.activity == Activity::Due
+        {
+            // It was sent nothing since the round began, and nothing beyond the target before.
+            watch.activity = Activity::Quiet;
+            if has_started(watch, target.revision) {
+                answers.add(&answers.at(target, id));
+            }
+        }
+        self.settle(watches, answers);
     }
 
-    /// Up to where all has been told on the stream.
-    pub(crate) fn of_stream(&self) -> Header {
-        let lowest = self.bookmarks.values().flatten().min();
-        self.up_to(lowest.copied())
+    /// Goes on with the round as far as it waits for no watch.
+    pub(super) fn settle(&mut self, watches: &mut Following<Watch>, answers: &mut Answers) {
+        while watches.has_reached() {
+            let latest = answers.latest();
+            match self.phase {
+                Phase::Idle | Phase::Asking(_) | Phase::Deferred(_) => return,
+                Phase::Approaching { is_requested: false, .. } => self.begin_round(),
+                Phase::Approaching { target, .. } => {
+                    if !watches.iter().all(|watch| has_started(watch, latest.revision)) {
+                        self.defer();
+                    } else if latest.revision == target.revision {
+                        self.answer(target, answers);
+                    } else {
+                        watches.hold_at(latest.revision);
+                        let timeout = Box::pin(time::sleep(HOLD_TIME_MAX));
+                        self.phase = Phase::Holding { target: latest, timeout };
+                    }
+                }
+                Phase::Holding { target, .. } => {
+                    self.answer(target, answers);
+                    watches.release();
+                }
+            }
+        }
     }
 
-    /// Up to where all has been told, for each watch.
-    pub(crate) fn of_watches(&self) -> impl Iterator<Item = (i64, Header)> {
-        self.bookmarks.iter().map(|(id, next)| (*id, self.up_to(*next)))
+    fn begin_round(&mut self) {
+        self.phase = if self.wanted == Purpose::default() {
+            Phase::Idle
+        } else {
+            let kv = self.kv.clone();
+            Phase::Asking(async move { present(&*kv).await }.boxed())
+        };
     }
 
-    fn up_to(&self, next: Option<Revision>) -> Header {
-        let told = next.map_or(u64::MAX, |next| next.get().saturating_sub(1));
-        let revision = Revision(told.min(self.present.revision.get()));
-        Header { revision, ..self.present }
+    fn approach(&mut self, target: Header, watches: &mut Following<Watch>) {
+        let Purpose { request, notifications } = mem::take(&mut self.wanted);
+        watches.await_revision(target.revision, |watch| {
+            if notifications && watch.progress_notify {
+                watch.activity = watch.activity.after_interval();
+            }
+            request || watch.activity == Activity::Due
+        });
+        self.phase = Phase::Approaching { target, is_requested: request };
+    }
+
+    fn answer(&mut self, target: Header, answers: &mut Answers) {
+        assert_eq!(target.revision, answers.latest().revision, "nothing later was sent");
+        answers.add(&answers.at(target, NO_WATCH));
+        self.begin_round();
+    }
+
+    fn defer(&mut self) {
+        self.wanted.request = true;
+        self.phase = Phase::Deferred(Box::pin(time::sleep(RETRY_PAUSE)));
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn round(watches: &[i64]) -> Round {
-        let present = Header { revision: Revision(20), ..Header::default() };
-        Round::new(Asked { by_client: true, by_clock: false }, present, watches.iter().copied())
-    }
-
-    #[test]
-    fn a_stream_has_told_as_much_as_its_slowest_watch() {
-        let mut round = round(&[1, 2]);
-        round.told(1, Revision(21));
-        assert!(!round.is_complete());
-        round.told(2, Revision(11));
-        assert!(round.is_complete());
-        assert_eq!(round.of_stream().revision, Revision(10));
-    }
-
-    #[test]
-    fn a_watch_of_the_future_does_not_promise_more_than_the_present() {
-        let mut round = round(&[1]);
-        round.told(1, Revision(99));
-        assert_eq!(round.of_stream().revision, Revision(20));
-    }
-
-    #[test]
-    fn nobody_waits_for_a_watch_that_is_gone() {
-        let mut round = round(&[1, 2]);
-        round.told(2, Revision(21));
-        round.gone(1);
-        assert!(round.is_complete());
-    }
-
-    #[test]
-    fn a_stream_without_watches_has_told_everything() {
-        let round = round(&[]);
-        assert!(round.is_complete());
-        assert_eq!(round.of_stream().revision, Revision(20));
-    }
+/// Whether a client that resumes after `revision` gets nothing from before the start of its watch. A watch that
+/// was resumed at a lagging node starts in that node's future.
+fn has_started(watch: &Watch, revision: Revision) -> bool {
+    watch.start <= revision.next()
 }

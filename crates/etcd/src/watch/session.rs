@@ -12,14 +12,14 @@ use futures::future::BoxFuture;
 use http_body::{Body, Frame};
 use onefold_kv::{Header, Kv, KvError, Watcher};
 use onefold_types::Revision;
-use tokio::time::{self, Instant, Interval};
 use tonic::{Status, Streaming};
 
-use super::answers::Answers;
+use super::answers::{Answers, NO_WATCH};
 use super::create::Create;
 use super::follow::{Following, News};
 use super::leader::LeaderCheck;
-use super::progress::{Asked, Round};
+use super::progress::{Input, Progress};
+use super::state::{Activity, Watch};
 use crate::bells::{Bell, Bells};
 use crate::codec::trailers;
 use crate::convert::number;
@@ -28,10 +28,6 @@ use crate::gateway::{AdmittedStream, Gateway, present, present_with};
 use crate::metrics::Counted;
 use crate::proto::etcdserverpb::watch_request::RequestUnion;
 use crate::proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
-use crate::room::Taken;
-
-/// The id in answers about no watch.
-const NO_WATCH: i64 = -1;
 
 /// The state of one stream.
 pub(crate) struct Session {
@@ -66,28 +62,9 @@ enum Creation {
     Interrupted(KvError),
 }
 
-/// One open watch.
-struct Watch {
-    fragment: bool,
-    progress_notify: bool,
-    /// Nothing was sent since the clock asked for progress last.
-    is_quiet: bool,
-    _permit: Taken,
-}
-
-/// Questions for progress.
-struct Progress {
-    clock: Interval,
-    /// What the next round is for.
-    wanted: Asked,
-    /// The store is being asked where it stands, which opens a round.
-    asking: Option<BoxFuture<'static, Result<Header, KvError>>>,
-    round: Option<Round>,
-}
-
 /// Why a session ends.
 enum End {
-    /// The client is gone or done.
+    /// The client is done.
     Quiet,
     /// The client is told.
     Told(Status),
@@ -122,13 +99,7 @@ impl Body for Session {
 
 impl Session {
     pub(crate) fn new(gateway: Gateway, stream: AdmittedStream<WatchRequest>) -> Self {
-        let period = gateway.options.progress_interval;
-        let progress = Progress {
-            clock: time::interval_at(Instant::now() + period, period),
-            wanted: Asked::default(),
-            asking: None,
-            round: None,
-        };
+        let progress = Progress::new(stream.kv.clone(), gateway.options.progress_interval);
         let mut bells = Bells::new();
         let bell = bells.bell(());
         bells.ring(&bell);
@@ -162,16 +133,20 @@ impl Session {
             }
         }
         while !self.answers.is_full() {
-            let answers = &mut self.answers;
+            let (answers, mut added) = (&mut self.answers, Ok(()));
             let news = self.following.poll(context, &mut |id, watch, header, events| {
-                answers.latest = header;
+                answers.note(header);
                 let mut events = events.peekable();
                 if events.peek().is_some() {
-                    watch.is_quiet = false;
-                    answers.add_events(id, watch.fragment, events);
+                    watch.activity = Activity::Recent;
+                    added = answers.add_events(id, watch.fragment, events);
                 }
             });
             match news {
+                Poll::Ready((id, _)) if added.is_err() => {
+                    self.cancel(id, errors::REVISION_TOO_LARGE.to_owned());
+                    self.bells.ring(&self.bell);
+                }
                 Poll::Ready((id, news)) => self.news(id, news)?,
                 Poll::Pending if self.bells.has_more() => break,
                 Poll::Pending => return Poll::Pending,
@@ -184,10 +159,11 @@ impl Session {
     async fn serve(&mut self) -> Result<(), End> {
         let is_creating = self.creating.is_some();
         let has_work =
-            is_creating || self.progress.asking.is_some() || self.following.iter().next().is_some();
+            is_creating || !self.progress.is_idle() || self.following.iter().next().is_some();
         if self.requests.is_none() && !has_work {
             return Err(End::Quiet);
         }
+        let may_create = !self.progress.is_holding();
         let request = async {
             match self.requests.as_mut().filter(|_| !is_creating) {
                 Some(requests) => requests.message().await,
@@ -199,17 +175,14 @@ impl Session {
             () = self.leader.lost(&*self.gateway.cluster) => {
                 return Err(End::Told(errors::no_leader()));
             }
-            request = request => match request.map_err(|_| End::Quiet)? {
+            request = request => match request.map_err(|error| End::Told(errors::unreadable(error)))? {
                 Some(request) => self.request(request),
                 None => self.requests = None,
             },
-            creation = finished(&mut self.creating) => self.created(creation)?,
-            present = finished(&mut self.progress.asking) => {
-                self.start_round(present.map_err(interrupted)?);
-            }
-            _ = self.progress.clock.tick() => {
-                self.progress.wanted.by_clock = true;
-                self.ask_for_progress();
+            creation = finished(&mut self.creating), if may_create => self.created(creation)?,
+            input = self.progress.input() => {
+                let input = input.map_err(interrupted)?;
+                self.progress.handle(input, &mut self.following, &mut self.answers);
             }
         }
         Ok(())
@@ -219,13 +192,10 @@ impl Session {
         match request.request_union {
             Some(RequestUnion::CreateRequest(request)) => self.create(request),
             Some(RequestUnion::CancelRequest(request)) => {
-                let canceled =
-                    WatchResponse { canceled: true, ..self.answers.about(request.watch_id) };
-                self.close(&canceled);
+                self.cancel(request.watch_id, String::new())
             }
             Some(RequestUnion::ProgressRequest(_)) => {
-                self.progress.wanted.by_client = true;
-                self.ask_for_progress();
+                self.progress.handle(Input::Request, &mut self.following, &mut self.answers);
             }
             // Etcd ignores what it does not know.
             None => {}
@@ -235,26 +205,16 @@ impl Session {
     fn news(&mut self, id: i64, news: News) -> Result<(), End> {
         match news {
             News::Told => return Ok(()),
-            News::Bookmark(next) => {
-                if let Some(round) = &mut self.progress.round {
-                    round.told(id, next);
-                }
-                self.finish_round();
-            }
+            News::Reached => self.progress.reached(id, &mut self.following, &mut self.answers),
             News::Compacted(compacted) | News::Failed(KvError::Compacted { compacted, .. }) => {
                 self.close(&compacted_response(self.answers.about(id), compacted));
             }
             News::Failed(error @ KvError::Auth(_)) => {
-                let cancel_reason = errors::status(error).message().to_owned();
-                self.close(&WatchResponse {
-                    canceled: true,
-                    cancel_reason,
-                    ..self.answers.about(id)
-                });
+                self.cancel(id, errors::status(error).message().to_owned());
             }
             News::Failed(error) => return Err(interrupted(error)),
         }
-        // That may have been the last watch, or have begun a round.
+        // That may have been the last watch, or have moved a round of progress on.
         self.bells.ring(&self.bell);
         Ok(())
     }
@@ -299,20 +259,20 @@ impl Session {
     }
 
     fn is_uninformed(&self) -> bool {
-        self.answers.latest == Header::default()
+        self.answers.latest() == Header::default()
     }
 
     fn created(&mut self, creation: Creation) -> Result<(), End> {
         match creation {
             Creation::Open(create, present, watcher) => self.open(&create, present, watcher),
             Creation::TooLate(wish, compacted, present) => {
-                self.answers.latest = present.unwrap_or(self.answers.latest);
+                self.answers.note(present.unwrap_or_default());
                 let id = self.assign(wish);
                 self.answers.add(&WatchResponse { created: true, ..self.answers.about(id) });
                 self.answers.add(&compacted_response(self.answers.about(id), compacted));
             }
             Creation::Refused(cancel_reason, present) => {
-                self.answers.latest = present.unwrap_or(self.answers.latest);
+                self.answers.note(present.unwrap_or_default());
                 let about = self.answers.about(NO_WATCH);
                 self.answers.add(&WatchResponse {
                     created: true,
@@ -331,23 +291,27 @@ impl Session {
             return self.refuse(errors::too_many_requests().message());
         };
         let id = self.assign(create.id);
-        self.answers.latest = present;
-        if create.request.from_revision == Revision::ZERO {
+        self.answers.note(present);
+        let (mut header, mut start) = (self.answers.latest(), create.request.from_revision);
+        if start == Revision::ZERO {
             // A client resumes after this revision when it has to: it must be where this watch
             // begins.
-            self.answers.latest.revision = before(watcher.next_revision());
+            start = watcher.next_revision();
+            header.revision = before(start);
+            self.answers.note(header);
         }
-        if let Some(round) = &mut self.progress.round {
-            round.joined(id);
+        if create.progress_notify {
+            self.progress.start_clock();
         }
         let watch = Watch {
+            start,
             fragment: create.fragment,
             progress_notify: create.progress_notify,
-            is_quiet: true,
+            activity: Activity::Quiet,
             _permit: permit,
         };
-        self.following.add(id, watch, watcher, self.progress.round.is_some());
-        self.answers.add(&WatchResponse { created: true, ..self.answers.about(id) });
+        self.following.add(id, watch, watcher, self.progress.awaits_all());
+        self.answers.add(&WatchResponse { created: true, ..self.answers.at(header, id) });
     }
 
     /// The wished id, or the next one that is free.
@@ -362,63 +326,17 @@ impl Session {
         self.id_next - 1
     }
 
+    fn cancel(&mut self, id: i64, cancel_reason: String) {
+        self.close(&WatchResponse { canceled: true, cancel_reason, ..self.answers.about(id) });
+    }
+
     /// Ends a watch with its last answer; one that the stream does not have is ignored, as in etcd.
     fn close(&mut self, last: &WatchResponse) {
         if !self.following.remove(last.watch_id) {
             return;
         }
         self.answers.add(last);
-        if let Some(round) = &mut self.progress.round {
-            round.gone(last.watch_id);
-        }
-        self.finish_round();
-    }
-}
-
-/// Progress.
-impl Session {
-    /// Begins a round if somebody wants one and none is in work.
-    fn ask_for_progress(&mut self) {
-        if self.progress.asking.is_some() || self.progress.round.is_some() {
-            return;
-        }
-        if !self.following.iter().any(|(_, watch)| watch.progress_notify) {
-            self.progress.wanted.by_clock = false;
-        }
-        if self.progress.wanted.is_any() {
-            let kv = self.kv.clone();
-            self.progress.asking = Some(async move { present(&*kv).await }.boxed());
-        }
-    }
-
-    fn start_round(&mut self, present: Header) {
-        self.answers.latest = present;
-        let asked = mem::take(&mut self.progress.wanted);
-        let watches = self.following.iter().map(|(id, _)| id);
-        self.progress.round = Some(Round::new(asked, present, watches));
-        self.following.ask_for_bookmarks();
-        self.finish_round();
-    }
-
-    /// Answers a round in which every watch has told.
-    fn finish_round(&mut self) {
-        let Some(round) = self.progress.round.take_if(|round| round.is_complete()) else { return };
-        if round.asked.by_clock {
-            for (id, header) in round.of_watches() {
-                self.notify(id, header);
-            }
-        }
-        if round.asked.by_client {
-            self.answers.add(&self.answers.at(round.of_stream(), NO_WATCH));
-        }
-        self.ask_for_progress();
-    }
-
-    fn notify(&mut self, id: i64, header: Header) {
-        let Some(watch) = self.following.get_mut(id) else { return };
-        if mem::replace(&mut watch.is_quiet, true) && watch.progress_notify {
-            self.answers.add(&self.answers.at(header, id));
-        }
+        self.progress.settle(&mut self.following, &mut self.answers);
     }
 }
 

@@ -148,6 +148,10 @@ impl Watcher for FaultyWatcher {
         }
     }
 
+    async fn catch_up(&mut self) -> Result<WatchBatch, KvError> {
+        self.inner.catch_up().await
+    }
+
     fn next_revision(&self) -> onefold_types::Revision {
         self.inner.next_revision()
     }

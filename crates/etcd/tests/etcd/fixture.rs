@@ -20,8 +20,8 @@ use onefold_etcd::proto::v3lockpb::lock_client::LockClient;
 use onefold_etcd::{
     Alarm, ClusterView, Member, Options, PeerView, ServeError, StatusView, serve_with,
 };
-use onefold_kv::KvError;
 use onefold_kv::testing::Replica;
+use onefold_kv::{Kv, KvError};
 use onefold_types::DurationHistogram;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -150,22 +150,27 @@ impl Node {
     }
 
     pub(crate) async fn start_with(options: Options) -> Self {
+        Self::serve(options, true).await
+    }
+
+    /// Serves the store itself, whose watchers tell from memory; it cannot be made to fail.
+    pub(crate) async fn start_unwrapped(options: Options) -> Self {
+        Self::serve(options, false).await
+    }
+
+    async fn serve(options: Options, is_faulty: bool) -> Self {
         let folder = tempfile::tempdir().expect("a folder for the test");
         let replica = Replica::alone(&folder.path().join("log")).await;
         let store = Arc::new(Faulty::new(replica.kv.clone()));
+        let served: Arc<dyn Kv> =
+            if is_faulty { store.clone() } else { Arc::new(replica.kv.clone()) };
         let view = Arc::new(TestView::default());
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("a bound listener has an address");
         let shutdown = CancellationToken::new();
         let control = Arc::new(TestControl::default());
-        let server = serve_with(
-            listener,
-            store.clone(),
-            view.clone(),
-            control.clone(),
-            options,
-            shutdown.clone(),
-        );
+        let server =
+            serve_with(listener, served, view.clone(), control.clone(), options, shutdown.clone());
         let server = tokio::spawn(server);
         let channel = connect(address).await;
         Self { address, view, control, channel, store, shutdown, server, replica, _folder: folder }

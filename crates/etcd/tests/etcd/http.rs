@@ -16,7 +16,7 @@ use crate::fixture::{LONG, MEMBER, Node};
 pub(crate) struct Answer {
     pub(crate) status: u16,
     head: String,
-    body: String,
+    pub(crate) body: String,
 }
 
 impl Answer {

@@ -1,6 +1,7 @@
 //! The etcd API over its listener, with the store on a real node behind it.
 
 mod auth;
+mod bad_streams;
 mod cluster;
 mod concurrency;
 mod control;
@@ -12,6 +13,7 @@ mod http;
 mod keys;
 mod lease;
 mod overload;
+mod progress;
 mod range_stream;
 mod snapshot;
 mod txn;

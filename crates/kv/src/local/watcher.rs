@@ -55,7 +55,12 @@ impl LocalWatcher {
     pub(super) fn batch(&self, events: Vec<Event>) -> WatchBatch {
         let next_revision = self.next_revision();
         let compacted = self.watching.compacted();
-        WatchBatch { header: self.header(), events, next_revision, compacted }
+        let mut header = self.header();
+        if let Some(last) = events.last() {
+            // History has a revision a moment before the hub has.
+            header.revision = header.revision.max(last.kv.mod_revision);
+        }
+        WatchBatch { header, events, next_revision, compacted }
     }
 
     /// Events, perhaps none, or the question that history has to answer.
