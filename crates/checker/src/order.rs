@@ -19,13 +19,12 @@ impl Sightings {
         let answers =
             answered.filter_map(|operation| Some((operation.returned, operation.answered()?.0)));
         let messages = history.watches.iter().flat_map(|watch| &watch.streams);
-        let told = messages.flat_map(|stream| &stream.messages).filter_map(|message| {
-            let revision = match &message.news {
-                News::Created | News::Progress => message.revision,
-                News::Events { events, .. } => events.iter().map(|event| event.revision).max()?,
-                News::Compacted { .. } | News::Ended(_) => return None,
+        let told = messages.flat_map(|stream| &stream.messages).map(|message| {
+            let last = match &message.news {
+                News::Events { events, .. } => events.iter().map(|event| event.revision).max(),
+                _ => None,
             };
-            Some((message.at, revision))
+            (message.at, message.revision.max(last.unwrap_or_default()))
         });
         let mut steps: Vec<_> = answers.chain(told).collect();
         steps.sort();

@@ -42,6 +42,14 @@ pub enum Promise {
     WatchResumable,
     /// After a bookmark nothing comes that it covers.
     WatchBookmarkable,
+    /// A bookmark is not below an event or a bookmark before it, nor below where its watch starts.
+    WatchProgress,
+    /// A header's revision is not below the events of its message.
+    WatchHeader,
+    /// A watch is created first and once, and is silent after its end.
+    WatchLifecycle,
+    /// A watch tells only the keys and kinds of events that were asked for.
+    WatchFiltered,
     /// What a watch tells happened in that way.
     WatchTruthful,
     /// The record before an event is the one before it.
@@ -75,6 +83,10 @@ impl Promise {
             Self::WatchAtomic => "watches are atomic",
             Self::WatchResumable => "watches are resumable",
             Self::WatchBookmarkable => "watches are bookmarkable",
+            Self::WatchProgress => "the progress of watches never goes back",
+            Self::WatchHeader => "headers are not below their events",
+            Self::WatchLifecycle => "watches speak between their creation and their end",
+            Self::WatchFiltered => "watches tell only what was asked for",
             Self::WatchTruthful => "watches tell what happened",
             Self::WatchPrevious => "watches tell what was before",
             Self::LeaseTime => "leases live as long as they were granted",

@@ -1,5 +1,7 @@
 //! Watches keep etcd's six promises: ordered, unique, reliable, atomic, resumable, bookmarkable; and
-//! what they tell is true.
+//! what they tell is true, asked for, and in the form that etcd's API reference gives.
+//!
+//! That a header names no revision of the future is judged with real time, in [`order`](crate::order).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,6 +58,7 @@ struct Told<'a> {
 struct StreamState {
     /// Whether the stream goes on where another one ended.
     is_resumed: bool,
+    life: Life,
     /// Whether it told any event yet.
     has_told: bool,
     /// The revision of the last event.
@@ -66,6 +69,15 @@ struct StreamState {
     pending: BTreeMap<Revision, Events>,
     /// The last revision of the message before, if that was told in part.
     split: Option<Revision>,
+}
+
+/// Where a watch stands on a stream.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Life {
+    #[default]
+    Requested,
+    Open,
+    Ended,
 }
 
 impl Told<'_> {
@@ -100,6 +112,7 @@ impl Told<'_> {
     }
 
     fn message(&mut self, message: &Message, stream: &Stream) {
+        self.form(message, stream);
         match &message.news {
             News::Created => {
                 // A watch from now on begins after the revision that its creation names.
@@ -120,10 +133,44 @@ impl Told<'_> {
         }
     }
 
+    /// Whether a message of this kind may come now, whatever its events are.
+    fn form(&mut self, message: &Message, stream: &Stream) {
+        let before = self.stream.life;
+        let (may_come, after) = match message.news {
+            News::Created => (before == Life::Requested, Life::Open),
+            News::Events { .. } | News::Progress => (before == Life::Open, before),
+            News::Compacted { .. } => (before == Life::Open, Life::Ended),
+            // It may be refused in place of being created.
+            News::Ended(_) => (before != Life::Ended, Life::Ended),
+        };
+        self.stream.life = after;
+        if !may_come {
+            let what = format!("this comes for a watch in the state {before:?}");
+            self.add(Promise::WatchLifecycle, what, stream, message);
+        }
+        let is_whole = self.stream.pending.is_empty();
+        match message.news {
+            News::Events { is_fragment: true, .. } if !stream.fragment => {
+                let what = "a fragment comes although none was asked for".to_owned();
+                self.add(Promise::WatchAtomic, what, stream, message);
+            }
+            News::Events { .. } => {}
+            _ if is_whole => {}
+            _ => {
+                let what = "this comes between the fragments of an answer".to_owned();
+                self.add(Promise::WatchAtomic, what, stream, message);
+            }
+        }
+    }
+
     fn events(&mut self, events: &[Event], message: &Message, stream: &Stream) {
         for event in events {
             self.place(event, message, stream);
             self.content(event, message, stream);
+            if event.revision > message.revision {
+                let what = format!("the header {} is below {event}", message.revision);
+                self.add(Promise::WatchHeader, what, stream, message);
+            }
             let told = self.stream.pending.entry(event.revision).or_default();
             if told.insert(event.key.clone(), event.clone()).is_some() {
                 let what = format!("one message tells an event twice: {event}");
@@ -175,9 +222,9 @@ impl Told<'_> {
             self.add(Promise::WatchTruthful, what, stream, message);
             return;
         };
-        if !self.watch.span.contains(&event.key) {
-            let what = format!("nobody watches that key: {event}");
-            self.add(Promise::WatchTruthful, what, stream, message);
+        if !self.watch.wants(event) {
+            let what = format!("nobody asked for {event}");
+            self.add(Promise::WatchFiltered, what, stream, message);
         }
         let right = if self.watch.previous { real.previous.as_ref() } else { None };
         if event.previous.as_ref() == right {
@@ -231,7 +278,7 @@ impl Told<'_> {
                 break;
             }
             let told = told.get(&revision);
-            let watched = events.values().filter(|event| self.watch.span.contains(&event.key));
+            let watched = events.values().filter(|event| self.watch.wants(event));
             let is_told = |event: &&Event| told.is_some_and(|told| told.contains_key(&event.key));
             if let Some(event) = watched.clone().find(|event| !is_told(event)) {
                 missing.push((revision, event.to_string()));
@@ -243,6 +290,11 @@ impl Told<'_> {
     fn bookmark(&mut self, message: &Message, stream: &Stream) {
         let Some(next) = self.next else { return };
         let bookmark = message.revision;
+        if bookmark.next() < next {
+            // Etcd's clients resume behind the latest bookmark, and would be told events again.
+            let what = format!("the bookmark {bookmark} comes when all before {next} was told");
+            self.add(Promise::WatchProgress, what, stream, message);
+        }
         if bookmark >= next {
             for (_, missing) in self.missing(next, bookmark, &BTreeMap::new()) {
                 let what = format!("the bookmark {bookmark} covers what was not told: {missing}");

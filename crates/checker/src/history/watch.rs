@@ -43,17 +43,41 @@ pub struct Watch {
     pub span: Span,
     /// Whether the records before are asked for.
     pub previous: bool,
+    /// Which events are not wanted.
+    #[serde(default)]
+    pub filter: Option<Filter>,
     /// The streams in their order.
     pub streams: Vec<Stream>,
 }
 
-/// One stream.
+impl Watch {
+    /// Whether an event is of a watched key, and passes the filter.
+    pub fn wants(&self, event: &Event) -> bool {
+        let filtered_by = if event.record.is_some() { Filter::NoPut } else { Filter::NoDelete };
+        self.span.contains(&event.key) && self.filter != Some(filtered_by)
+    }
+}
+
+/// A kind of events that a watch leaves out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Filter {
+    /// Puts.
+    NoPut,
+    /// Deletions.
+    NoDelete,
+}
+
+/// What one watch got on one stream, from the request to create it on. An answer to a progress request is
+/// for all watches of the stream that are open, and stands in the messages of each.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Stream {
     /// Which node tells.
     pub node: NodeId,
     /// The first revision that was asked for; without one what comes after the present.
     pub start: Option<Revision>,
+    /// Whether large answers may come in fragments.
+    #[serde(default)]
+    pub fragment: bool,
     /// What came, in order.
     pub messages: Vec<Message>,
 }

@@ -223,11 +223,12 @@ impl Story {
             state.apply(&events);
             messages.push(message(self.now, revision, News::Events { events, is_fragment: false }));
         }
-        let stream = Stream { node: NodeId(1), start: None, messages };
+        let stream = Stream { node: NodeId(1), start: None, fragment: true, messages };
         self.history.watches.push(Watch {
             client: 9,
             span: Span::everything(),
             previous: true,
+            filter: None,
             streams: vec![stream],
         });
         self.history.watches.last_mut().expect("it was just pushed")

@@ -5,7 +5,7 @@ use onefold_types::{NodeId, Revision};
 use super::fixture::{Story, message, put};
 use super::{assert_broken, good};
 use crate::Promise;
-use crate::history::{Action, Event, Message, News, Span, Stream, Watch};
+use crate::history::{Action, Event, Filter, Message, News, Span, Stream, Watch};
 
 /// A history with a watcher that was told everything; its third revision has two events.
 fn watched() -> Story {
@@ -41,7 +41,7 @@ fn resume(story: &mut Story, after: usize) {
     let start = Some(rest[0].revision);
     let mut all = vec![message(rest[0].at, 6, News::Created)];
     all.extend(rest);
-    watch(story).streams.push(Stream { node: NodeId(2), start, messages: all });
+    watch(story).streams.push(Stream { node: NodeId(2), start, fragment: true, messages: all });
 }
 
 #[test]
@@ -61,6 +61,7 @@ fn events_out_of_order_are_found() {
     let messages = messages(&mut story);
     let later = events(&mut messages.remove(2)).clone();
     events(&mut messages[1]).splice(0..0, later);
+    messages[1].revision = Revision(3);
     assert_broken(&story, &[Promise::WatchOrdered]);
 }
 
@@ -98,6 +99,12 @@ fn a_revision_that_is_split_is_found() {
     let News::Events { is_fragment, .. } = &mut messages(&mut story)[3].news else { panic!() };
     *is_fragment = true;
     assert_broken(&story, &[]);
+    // But only for a client that asked for them, and with nothing in between.
+    watch(&mut story).streams[0].fragment = false;
+    assert_broken(&story, &[Promise::WatchAtomic]);
+    watch(&mut story).streams[0].fragment = true;
+    messages(&mut story).insert(4, message(now, 3, News::Progress));
+    assert_broken(&story, &[Promise::WatchAtomic]);
 }
 
 #[test]
@@ -138,8 +145,9 @@ fn a_refusal_to_resume_needs_a_compaction() {
     let rest = stream.messages.split_off(1);
     stream.messages.push(message(u64::MAX, 6, News::Compacted { oldest: Revision(5) }));
     let start = Some(Revision(5));
-    let messages = rest.into_iter().skip(1).collect();
-    watch(&mut story).streams.push(Stream { node: NodeId(3), start, messages });
+    let created = stream.messages[0].clone();
+    let messages = [created].into_iter().chain(rest.into_iter().skip(1)).collect();
+    watch(&mut story).streams.push(Stream { node: NodeId(3), start, fragment: true, messages });
     assert_broken(&story, &[Promise::WatchResumable]);
     story.compact(5);
     assert_broken(&story, &[]);
@@ -154,6 +162,74 @@ fn a_bookmark_that_covers_what_comes_later_is_found() {
     // One that comes after all that it covers is good.
     messages(&mut story).swap(2, 3);
     assert_broken(&story, &[]);
+}
+
+#[test]
+fn a_bookmark_below_an_event_before_it_is_found() {
+    let mut story = watched();
+    let now = story.now();
+    messages(&mut story).insert(3, message(now, 2, News::Progress));
+    assert_broken(&story, &[Promise::WatchProgress]);
+}
+
+#[test]
+fn a_bookmark_below_the_one_before_is_found() {
+    let mut story = watched();
+    let now = story.now();
+    watch(&mut story).span = Span::key("quiet");
+    messages(&mut story).truncate(1);
+    messages(&mut story).extend([5, 5, 6].map(|revision| message(now, revision, News::Progress)));
+    assert_broken(&story, &[]);
+    messages(&mut story)[2].revision = Revision(4);
+    assert_broken(&story, &[Promise::WatchProgress]);
+}
+
+#[test]
+fn a_bookmark_of_a_lagging_node_below_the_start_of_a_resumed_watch_is_found() {
+    let mut story = watched();
+    let now = story.now();
+    resume(&mut story, 3);
+    watch(&mut story).streams[1].messages.insert(1, message(now, 3, News::Progress));
+    assert_broken(&story, &[]);
+    watch(&mut story).streams[1].messages[1].revision = Revision(2);
+    assert_broken(&story, &[Promise::WatchProgress]);
+}
+
+#[test]
+fn a_header_below_its_events_or_beyond_the_store_is_found() {
+    let mut story = watched();
+    messages(&mut story)[2].revision = Revision(2);
+    assert_broken(&story, &[Promise::WatchHeader]);
+    messages(&mut story)[2].revision = Revision(7);
+    story.wait_seconds(1);
+    story.get("k1");
+    assert_broken(&story, &[Promise::RealTime]);
+}
+
+#[test]
+fn a_watch_that_speaks_before_its_creation_or_after_its_end_is_found() {
+    let now = watched().now();
+    for (place, news) in [(2, News::Created), (2, News::Ended(String::new())), (0, News::Progress)]
+    {
+        let mut story = watched();
+        messages(&mut story).insert(place, message(now, 1, news));
+        assert_broken(&story, &[Promise::WatchLifecycle]);
+    }
+}
+
+#[test]
+fn events_that_were_not_asked_for_are_found() {
+    let mut story = watched();
+    watch(&mut story).span = Span::key("k1");
+    assert_broken(&story, &[Promise::WatchFiltered]);
+    // The last revision is the only deletion.
+    let mut story = watched();
+    watch(&mut story).filter = Some(Filter::NoDelete);
+    assert_broken(&story, &[Promise::WatchFiltered]);
+    messages(&mut story)[5].news = News::Progress;
+    assert_broken(&story, &[]);
+    watch(&mut story).filter = Some(Filter::NoPut);
+    assert_broken(&story, &[Promise::WatchBookmarkable, Promise::WatchFiltered]);
 }
 
 #[test]

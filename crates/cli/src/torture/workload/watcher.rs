@@ -1,12 +1,15 @@
-//! Clients that watch, lose their stream, and go on elsewhere with the next revision.
+//! Clients that have several watches on a stream, ask for progress, lose the stream, and go on elsewhere
+//! with the next revision.
 
+use std::ops::Range;
 use std::time::Duration;
 
-use onefold_checker::history::{Message, News, Span, Stream, Watch};
+use onefold_checker::history::{Filter, Message, News, Span, Stream, Watch};
 use onefold_etcd::proto::etcdserverpb::watch_client::WatchClient;
+use onefold_etcd::proto::etcdserverpb::watch_create_request::FilterType;
 use onefold_etcd::proto::etcdserverpb::watch_request::RequestUnion;
 use onefold_etcd::proto::etcdserverpb::{
-    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
+    WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
 use onefold_types::{NodeId, Revision};
 use rand::RngExt;
@@ -25,12 +28,18 @@ use super::session::Session;
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 /// Longest rest before a client goes on with another stream.
 const RESUME_PAUSE_MAX: Duration = Duration::from_millis(100);
-/// How often progress is asked for.
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(900);
+/// Time between two progress requests, in milliseconds. Kubernetes asks every 100 ms.
+const PROGRESS_MS: Range<u64> = 1..100;
+/// Time until a client cancels one of its watches or resumes those that ended, in milliseconds.
+const CHANGE_MS: Range<u64> = 200..4_000;
 /// How long a client stays with a stream before it leaves by itself, in milliseconds.
-const STAY_MS: std::ops::Range<u64> = 1_000..12_000;
+const STAY_MS: Range<u64> = 1_000..12_000;
 /// Requests of one stream that wait to be sent.
-const REQUESTS_MAX: usize = 4;
+const REQUESTS_MAX: usize = 16;
+/// The id in an answer to a progress request, which is for all watches of the stream.
+const ALL_WATCHES: i64 = -1;
+/// A key that nobody writes: its watch moves on by progress alone.
+const QUIET_KEY: &str = "quiet";
 
 /// When a watch is over.
 #[derive(Clone)]
@@ -41,7 +50,7 @@ pub struct Ending {
     pub give_up: CancellationToken,
 }
 
-/// A stream of one watch.
+/// A stream of watches.
 pub struct WatchStream {
     requests: mpsc::Sender<WatchRequest>,
     answers: Streaming<WatchResponse>,
@@ -56,42 +65,48 @@ pub struct Wish {
     pub fragment: bool,
 }
 
+impl Wish {
+    fn request(&self) -> WatchCreateRequest {
+        let (key, range_end) = ends(&self.span);
+        WatchCreateRequest {
+            key,
+            range_end,
+            start_revision: self.start.map_or(0, |start| signed(start.get())),
+            prev_kv: self.previous,
+            fragment: self.fragment,
+            ..Default::default()
+        }
+    }
+}
+
 impl WatchStream {
     /// Opens a stream with one watch.
     pub async fn open(channel: Channel, wish: &Wish) -> Result<Self, tonic::Status> {
+        let stream = Self::open_empty(channel).await?;
+        stream.send(RequestUnion::CreateRequest(wish.request()));
+        Ok(stream)
+    }
+
+    async fn open_empty(channel: Channel) -> Result<Self, tonic::Status> {
         let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
         let (requests, queue) = mpsc::channel(REQUESTS_MAX);
-        let (key, range_end) = ends(&wish.span);
-        let create = WatchCreateRequest {
-            key,
-            range_end,
-            start_revision: wish.start.map_or(0, |start| signed(start.get())),
-            prev_kv: wish.previous,
-            fragment: wish.fragment,
-            ..Default::default()
-        };
-        let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        // The queue is empty and its other end is here.
-        let _ = requests.try_send(create);
         let answers = client.watch(ReceiverStream::new(queue)).await?.into_inner();
         Ok(Self { requests, answers })
     }
 
-    /// Asks how far the watch has come. Too many questions at once are none.
-    pub fn ask_for_progress(&self) {
-        let request = RequestUnion::ProgressRequest(WatchProgressRequest {});
-        let _ = self.requests.try_send(WatchRequest { request_union: Some(request) });
+    /// False if the stream takes no request now.
+    fn send(&self, request: RequestUnion) -> bool {
+        self.requests.try_send(WatchRequest { request_union: Some(request) }).is_ok()
     }
 
     /// The next message; none when the stream has ended.
     pub async fn next(&mut self, recorder: &Recorder) -> Result<Option<Message>, tonic::Status> {
-        let answer = self.answers.message().await?;
-        Ok(answer.map(|answer| Message {
-            at: recorder.now(),
-            revision: revision(answer.header.as_ref()),
-            news: news(&answer),
-        }))
+        Ok(self.answers.message().await?.map(|answer| message(&answer, recorder)))
     }
+}
+
+fn message(answer: &WatchResponse, recorder: &Recorder) -> Message {
+    Message { at: recorder.now(), revision: revision(answer.header.as_ref()), news: news(answer) }
 }
 
 fn news(answer: &WatchResponse) -> News {
@@ -111,88 +126,171 @@ fn news(answer: &WatchResponse) -> News {
     News::Events { events, is_fragment: answer.fragment }
 }
 
-/// A client that watches.
-pub struct WatchingClient {
-    pub session: Session,
-    pub span: Span,
-    pub previous: bool,
-    pub ending: Ending,
+/// One watch of a client, over all streams.
+struct Tracked {
+    recorded: Watch,
     /// The first revision that was not told in full.
     next: Option<Revision>,
+    state: State,
+}
+
+/// Where a watch stands on the present stream.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Absent,
+    Requested,
+    Open,
+    Ended,
+}
+
+impl Tracked {
+    /// Asks for the watch from where it ended.
+    fn create(&mut self, stream: &WatchStream, id: i64, node: NodeId, fragment: bool) {
+        let Watch { span, previous, filter, .. } = &self.recorded;
+        let wish = Wish { span: span.clone(), start: self.next, previous: *previous, fragment };
+        let filters = filter.iter().map(|filter| match filter {
+            Filter::NoPut => i32::from(FilterType::Noput),
+            Filter::NoDelete => i32::from(FilterType::Nodelete),
+        });
+        let request = WatchCreateRequest {
+            watch_id: id,
+            filters: filters.collect(),
+            progress_notify: true,
+            ..wish.request()
+        };
+        if stream.send(RequestUnion::CreateRequest(request)) {
+            self.state = State::Requested;
+            let stream = Stream { node, start: self.next, fragment, messages: Vec::new() };
+            self.recorded.streams.push(stream);
+        }
+    }
+
+    fn record(&mut self, message: Message) {
+        let next = match &message.news {
+            News::Created => Some(self.next.unwrap_or(message.revision.next())),
+            News::Events { events, is_fragment: false } => {
+                events.iter().map(|event| event.revision.next()).max()
+            }
+            News::Progress => Some(message.revision.next()),
+            News::Compacted { oldest } => Some(*oldest),
+            News::Events { .. } | News::Ended(_) => None,
+        };
+        self.next = self.next.max(next);
+        match message.news {
+            News::Created => self.state = State::Open,
+            News::Compacted { .. } | News::Ended(_) => self.state = State::Ended,
+            News::Events { .. } | News::Progress => {}
+        }
+        if let Some(stream) = self.recorded.streams.last_mut() {
+            stream.messages.push(message);
+        }
+    }
+}
+
+/// A client that watches.
+pub struct WatchingClient {
+    session: Session,
+    ending: Ending,
+    /// Their ids count from 1.
+    watches: [Tracked; 3],
 }
 
 impl WatchingClient {
+    /// Watches a span, the same span through a filter, and a quiet key.
     pub fn new(session: Session, span: Span, previous: bool, ending: Ending) -> Self {
-        Self { session, span, previous, ending, next: None }
+        let client = session.client;
+        let filter = if previous { Filter::NoPut } else { Filter::NoDelete };
+        let watches = [(span.clone(), None), (span, Some(filter)), (Span::key(QUIET_KEY), None)];
+        let watches = watches.map(|(span, filter)| Tracked {
+            recorded: Watch { client, span, previous, filter, streams: Vec::new() },
+            next: None,
+            state: State::Absent,
+        });
+        Self { session, ending, watches }
     }
 
     /// Watches until everything up to the end was told.
     pub async fn run(mut self) {
-        let mut streams = Vec::new();
         while !self.is_over() {
             let Some((node, channel)) = self.session.connect_anywhere().await else { continue };
-            streams.push(self.listen(node, channel).await);
+            if let Ok(Ok(stream)) = timeout(SILENCE_MAX, WatchStream::open_empty(channel)).await {
+                self.listen(node, stream).await;
+            }
             self.session.rest(RESUME_PAUSE_MAX).await;
         }
-        let Self { session, span, previous, .. } = self;
-        session.recorder.watch(Watch { client: session.client, span, previous, streams });
+        for watch in self.watches {
+            self.session.recorder.watch(watch.recorded);
+        }
     }
 
     fn is_over(&self) -> bool {
-        let is_told = |until: Revision| self.next.is_some_and(|next| next > until);
+        let is_told = |until| self.watches.iter().all(|watch| watch.next > Some(until));
         self.ending.give_up.is_cancelled() || self.ending.until.borrow().is_some_and(is_told)
     }
 
+    fn after(&mut self, milliseconds: Range<u64>) -> Instant {
+        Instant::now() + Duration::from_millis(self.session.random.random_range(milliseconds))
+    }
+
     /// Listens to one stream until it ends, is silent, or the client leaves it.
-    async fn listen(&mut self, node: NodeId, channel: Channel) -> Stream {
-        let wish = Wish {
-            span: self.span.clone(),
-            start: self.next,
-            previous: self.previous,
-            fragment: self.session.random.random(),
-        };
-        let mut stream = Stream { node, start: wish.start, messages: Vec::new() };
-        let Ok(Ok(mut open)) = timeout(SILENCE_MAX, WatchStream::open(channel, &wish)).await else {
-            return stream;
-        };
-        let leaves =
-            Instant::now() + Duration::from_millis(self.session.random.random_range(STAY_MS));
+    async fn listen(&mut self, node: NodeId, mut stream: WatchStream) {
+        self.watches.iter_mut().for_each(|watch| watch.state = State::Absent);
+        self.resume(node, &stream);
+        let leaves = self.after(STAY_MS);
+        let (mut asks, mut changes) = (self.after(PROGRESS_MS), self.after(CHANGE_MS));
         let mut silent_until = Instant::now() + SILENCE_MAX;
-        let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
-        progress.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let give_up = self.ending.give_up.clone();
         while !self.is_over() {
             let is_last = self.ending.until.borrow().is_some();
             tokio::select! {
-                message = open.next(&self.session.recorder) => {
-                    let Ok(Some(message)) = message else { break };
+                answer = stream.answers.message() => {
+                    let Ok(Some(answer)) = answer else { break };
                     silent_until = Instant::now() + SILENCE_MAX;
-                    self.note(&message);
-                    let is_end = matches!(message.news, News::Compacted { .. } | News::Ended(_));
-                    stream.messages.push(message);
-                    if is_end {
+                    if !self.dispatch(&answer) {
                         break;
                     }
                 }
-                _ = progress.tick() => open.ask_for_progress(),
+                () = sleep_until(asks) => {
+                    stream.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+                    asks = self.after(PROGRESS_MS);
+                }
+                () = sleep_until(changes) => {
+                    if !self.resume(node, &stream) && !is_last {
+                        let watch_id = self.session.random.random_range(1..=self.watches.len());
+                        let request = WatchCancelRequest { watch_id: signed(watch_id as u64) };
+                        stream.send(RequestUnion::CancelRequest(request));
+                    }
+                    changes = self.after(CHANGE_MS);
+                }
                 () = sleep_until(silent_until) => break,
                 () = sleep_until(leaves), if !is_last => break,
                 () = give_up.cancelled() => break,
             }
         }
-        stream
     }
 
-    fn note(&mut self, message: &Message) {
-        let next = match &message.news {
-            News::Created => self.next.unwrap_or(message.revision.next()),
-            News::Events { events, is_fragment: false } => {
-                events.iter().map(|event| event.revision.next()).max().unwrap_or_default()
+    /// Creates the watches that the stream lacks, if any. They catch up beside those that are current.
+    fn resume(&mut self, node: NodeId, stream: &WatchStream) -> bool {
+        let mut was_lacking = false;
+        for (id, watch) in (1..).zip(&mut self.watches) {
+            if matches!(watch.state, State::Absent | State::Ended) {
+                watch.create(stream, id, node, self.session.random.random());
+                was_lacking = true;
             }
-            News::Progress => message.revision.next(),
-            News::Compacted { oldest } => *oldest,
-            News::Events { .. } | News::Ended(_) => return,
-        };
-        self.next = Some(self.next.unwrap_or_default().max(next));
+        }
+        was_lacking
+    }
+
+    /// Gives an answer to the watches that it is for, as etcd's client does. False if it is for none: a
+    /// creation was refused.
+    fn dispatch(&mut self, answer: &WatchResponse) -> bool {
+        let message = message(answer, &self.session.recorder);
+        if answer.watch_id == ALL_WATCHES && matches!(message.news, News::Progress) {
+            let open = self.watches.iter_mut().filter(|watch| watch.state == State::Open);
+            open.for_each(|watch| watch.record(message.clone()));
+            return true;
+        }
+        let named = (1..).zip(&mut self.watches).find(|(id, _)| *id == answer.watch_id);
+        named.map(|(_, watch)| watch.record(message)).is_some()
     }
 }

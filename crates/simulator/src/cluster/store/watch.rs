@@ -50,6 +50,8 @@ pub(in super::super) struct Watcher {
 struct Listening {
     node: NodeId,
     stream: Stream,
+    /// The lowest bookmark that the replica may send: its start, or what it has sent.
+    floor: Revision,
     /// When the last thing that was sent over it arrives.
     arrives: Micros,
     /// Nothing that would arrive later does.
@@ -99,7 +101,13 @@ impl Watcher {
     /// What it heard.
     pub(in super::super) fn into_watch(mut self, client: u64) -> Watch {
         self.streams.extend(self.current.take().map(|current| current.stream));
-        Watch { client, span: self.span, previous: self.previous, streams: self.streams }
+        Watch {
+            client,
+            span: self.span,
+            previous: self.previous,
+            filter: None,
+            streams: self.streams,
+        }
     }
 
     fn note(&mut self, message: &Message) {
@@ -175,7 +183,8 @@ impl World {
         }
         state.current = Some(Listening {
             node,
-            stream: Stream { node, start, messages: Vec::new() },
+            stream: Stream { node, start, fragment: false, messages: Vec::new() },
+            floor: Revision(start.unwrap_or_default().get().saturating_sub(1)),
             arrives: self.now,
             breaks: None,
             heard: self.now,
@@ -253,7 +262,10 @@ impl World {
         let told = watching.next_revision().get().saturating_sub(1);
         let current = watching.current();
         let revision = if is_hasty { current } else { Revision(told.min(current.get())) };
-        self.tell_watcher(watcher, stream, Some((revision, News::Progress)));
+        // Like the etcd port, a replica that lags behind the watcher does not answer.
+        if self.watchers[watcher].current.as_ref().is_some_and(|it| revision >= it.floor) {
+            self.tell_watcher(watcher, stream, Some((revision, News::Progress)));
+        }
     }
 
     /// A replica has applied something: whoever watches it hears of it, now or soon.
@@ -340,6 +352,9 @@ impl World {
             return;
         }
         let Some(current) = state.current.as_mut() else { return };
+        if let Some((revision, News::Progress | News::Events { .. })) = &told {
+            current.floor = current.floor.max(*revision);
+        }
         let arrives = if overtakes { now + delay } else { (now + delay).max(current.arrives + 1) };
         current.arrives = current.arrives.max(arrives);
         self.schedule_at(arrives, Event::Told { watcher, stream, told: Box::new(told) });
