@@ -111,3 +111,40 @@ impl Store for Folder {
         self.at(name, onefold_disk::remove_file).await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use onefold_crash::{Recording, scratch_folder};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_power_loss_leaves_every_acknowledged_change_and_no_partial_object() {
+        const NAMES: [&str; 3] = ["marker", "packs/1", "backups/1"];
+        // What fills each object after each step; 0 where there is none.
+        const STEPS: [[u8; 3]; 6] =
+            [[0, 0, 0], [1, 0, 0], [1, 2, 0], [1, 2, 3], [1, 2, 4], [1, 2, 0]];
+        let content = |byte| Bytes::from(vec![byte; 3000]);
+        let root = scratch_folder();
+        let recording = Recording::start(root.path());
+        let store = Folder(root.path().join("new/target"));
+        store.put_new("marker", content(1)).await.unwrap();
+        recording.acknowledge();
+        for (name, byte) in [("packs/1", 2), ("backups/1", 3), ("backups/1", 4)] {
+            store.put(name, content(byte)).await.unwrap();
+            recording.acknowledge();
+        }
+        store.delete("backups/1").await.unwrap();
+        recording.acknowledge();
+        let checked = recording.finish().check(|crash| {
+            let found = NAMES.map(|name| fs::read(crash.root.join("new/target").join(name)).ok());
+            let mut allowed = STEPS.iter().skip(crash.acknowledged).take(2);
+            let objects = |step: [u8; 3]| step.map(|it| (it > 0).then(|| content(it).to_vec()));
+            match allowed.any(|step| objects(*step) == found) {
+                true => Ok(()),
+                false => Err("the objects are those of no allowed step".into()),
+            }
+        });
+        checked.unwrap();
+    }
+}

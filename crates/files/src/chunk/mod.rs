@@ -5,6 +5,8 @@ mod file;
 mod files;
 mod folder;
 pub(crate) mod methods;
+#[cfg(test)]
+mod power_loss;
 mod scrub;
 mod server;
 mod store;

@@ -497,4 +497,6 @@ fn write_identity(folder: &Path, identity: &IdentityFile) -> Result<(), FolderEr
 }
 
 #[cfg(test)]
+mod power_loss;
+#[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@ mod lifecycle;
 mod limits_and_failures;
 mod membership;
 mod memory;
+mod power_loss;
 mod quiescence;
 mod replication;
 mod snapshots;

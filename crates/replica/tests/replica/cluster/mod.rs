@@ -446,7 +446,7 @@ pub(crate) fn counter(id: GroupId, formed: Formation) -> GroupSpec {
     GroupSpec::new(id, formed, Box::new(Counter::default()))
 }
 
-fn log_options() -> LogOptions {
+pub(crate) fn log_options() -> LogOptions {
     LogOptions { segment_bytes: 1 << 20, ..LogOptions::default() }
 }
 
