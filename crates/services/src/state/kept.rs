@@ -4,11 +4,12 @@
 //! and finds the same view after a restart, goes on without a loss, even if all nodes were stopped at once.
 //! After a crash there is none, and other ways have to do.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
 
 use onefold_cipher::{Vault, VaultFile};
+use onefold_disk::Staged;
 use onefold_pair::{Base, Epoch};
 
 use crate::state::format::{Decoder, encode};
@@ -40,16 +41,13 @@ impl States {
         epoch: Epoch,
         base: &Base,
     ) -> io::Result<()> {
-        fs::create_dir_all(&self.folder)?;
-        let path = self.path(deployment, epoch);
-        let unfinished = path.with_extension("new");
-        let mut file = self.vault.create_file(&unfinished)?;
+        onefold_disk::create_folders(&self.folder)?;
+        let staged = Staged::beside(&self.path(deployment, epoch))?;
+        let mut file = VaultFile::begin(&self.vault, staged.file().try_clone()?)?;
         for piece in encode(base) {
             file.write_all(&piece)?;
         }
-        file.raw().sync_all()?;
-        fs::rename(&unfinished, &path)?;
-        File::open(&self.folder)?.sync_all()
+        staged.commit().map(drop)
     }
 
     /// The state of a member of the view of this epoch, if it was kept whole.
@@ -68,10 +66,13 @@ impl States {
     /// Makes a state that was kept as a member of this epoch one of the epoch before.
     pub(crate) fn age(&self, deployment: &Deployment, epoch: Epoch) -> io::Result<()> {
         let (path, aged) = (self.path(deployment, epoch), self.path(deployment, epoch.before()));
-        match fs::rename(path, aged) {
-            Ok(()) => File::open(&self.folder)?.sync_all(),
+        match onefold_disk::rename(&path, &aged) {
+            // A process that died may have renamed it without a sync.
+            Err(error) if error.kind() == io::ErrorKind::NotFound && aged.exists() => {
+                onefold_disk::sync_folder(&self.folder)
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(error),
+            renamed => renamed,
         }
     }
 
@@ -79,7 +80,8 @@ impl States {
     pub(crate) fn tidy(&self, is_present: impl Fn(&str) -> bool) {
         let Ok(entries) = fs::read_dir(&self.folder) else { return };
         for entry in entries.flatten() {
-            let is_useless = |name: &str| name.ends_with(".state") && !is_present(name);
+            // A stop that was cut short leaves an unfinished one.
+            let is_useless = |name: &str| !is_present(name.strip_suffix(".new").unwrap_or(name));
             if entry.file_name().to_str().is_some_and(is_useless)
                 && let Err(error) = fs::remove_file(entry.path())
             {
