@@ -38,8 +38,9 @@ pub use onefold_node_core::api::*;
 pub use onefold_node_core::grants::{Access, Grant, Kind, Rights};
 pub use onefold_pair::{Epoch, Mode, ModuleId, Position};
 pub use services::{
-    DeployService, GetServiceLog, ListServices, MoveService, NewService, Protocol, RemoveService,
-    ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport, ServiceState, UpgradeService,
+    Compilation, DeployService, GetCompilation, GetServiceLog, ListServices, MoveService,
+    NewService, Protocol, RemoveService, ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport,
+    ServiceState, UpgradeService,
 };
 pub use status::{ClusterStatus, NodeReport};
 pub use upgrade::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, Upgrade};

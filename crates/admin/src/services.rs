@@ -18,6 +18,8 @@ methods! {
     388 pub MoveService "service.move" String => ServiceInfo;
     /// Removes a service with its state.
     389 pub RemoveService "service.remove" String => ();
+    /// Who compiles a module for a service of this name, which need not exist yet.
+    399 pub GetCompilation "service.compilation" String => Option<Compilation>;
 }
 
 /// What a service's port speaks.
@@ -135,6 +137,19 @@ pub struct ServiceReport {
     pub fail_overs: u64,
     /// When its state was last written to the cluster's files.
     pub snapshot: Option<Timestamp>,
+}
+
+/// A module that a node is compiling.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Compilation {
+    /// The service that needs it.
+    pub service: String,
+    /// The node.
+    pub node: NodeId,
+    /// The size of the module.
+    pub module_bytes: u64,
+    /// Seconds since the node began.
+    pub elapsed_s: u64,
 }
 
 /// A line of a service's log.

@@ -2,13 +2,17 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::{Subcommand, ValueEnum};
-use onefold_admin::{Mode, NewService, Protocol, ServiceInfo, ServiceState};
+use onefold_admin::{Compilation, Mode, NewService, Protocol, ServiceInfo, ServiceState};
 use onefold_client::Client;
 
 use crate::output::{Format, bytes, parse_bytes, print_json, print_outcome, print_rows, time};
+
+/// How often a compilation is reported.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
 
 /// What can be done.
 #[derive(Subcommand)]
@@ -115,7 +119,9 @@ pub async fn run(
                 token: rand::random(),
             };
             crate::upgrade::check_no_older_node(client, "services").await?;
-            let info = client.deploy_service(new, read(&module)?).await?;
+            let name = new.name.clone();
+            let deploying = client.deploy_service(new, read(&module)?);
+            let info = with_progress(client, &name, deploying).await?;
             show(&info, format)?;
             let is_open = info.endpoints.iter().any(|endpoint| endpoint.problem.is_none());
             ensure!(
@@ -146,7 +152,8 @@ pub async fn run(
             }
         }
         ServiceCommand::Upgrade { name, module } => {
-            show(&client.upgrade_service(&name, read(&module)?).await?, format)?;
+            let upgrading = client.upgrade_service(&name, read(&module)?);
+            show(&with_progress(client, &name, upgrading).await?, format)?;
         }
         ServiceCommand::Move { name } => show(&client.move_service(&name).await?, format)?,
         ServiceCommand::Remove { name } => {
@@ -156,6 +163,24 @@ pub async fn run(
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Awaits a call, and says on standard error for how long a node has been compiling the service's module.
+async fn with_progress<T>(client: &Client, service: &str, call: impl Future<Output = T>) -> T {
+    let reporting = async {
+        loop {
+            tokio::time::sleep(PROGRESS_INTERVAL).await;
+            // The call itself says what goes wrong.
+            if let Ok(Some(compilation)) = client.service_compilation(service).await {
+                let Compilation { node, module_bytes, elapsed_s, .. } = compilation;
+                eprintln!("compiling {} on node {node}: {elapsed_s} s", bytes(module_bytes));
+            }
+        }
+    };
+    tokio::select! {
+        outcome = call => outcome,
+        never = reporting => never,
+    }
 }
 
 fn read(path: &PathBuf) -> anyhow::Result<bytes::Bytes> {

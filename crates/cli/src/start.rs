@@ -211,8 +211,6 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
     }
     let security =
         arguments.security.config(is_exposed, &arguments.data_dir, &arguments.settings)?;
-    // Compiled code would lie there in the clear.
-    let compiled = security.at_rest.is_none().then(|| arguments.data_dir.join("services/compiled"));
     urls.into_iter().flatten().try_for_each(|url| check_scheme(url, &security))?;
     let join = match &security.encryption {
         Encryption::Invited(token) => [&token.addresses[..], &arguments.join].concat(),
@@ -244,7 +242,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         kv: arguments.store.options()?,
         keyspace_port_offset: arguments.keyspace_port_offset,
         create_initial_s3_key: !arguments.no_initial_s3_key,
-        engine: Some(Arc::new(LazyEngine::new(compiled))),
+        engine: Some(Arc::new(LazyEngine::default())),
     };
     ensure!(
         config.copy_bytes_per_second == 0 || config.copy_bytes_per_second >= COPY_RATE_MIN,

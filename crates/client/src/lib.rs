@@ -24,6 +24,7 @@
 //! executed once.
 
 mod doctor;
+mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,13 +32,12 @@ use std::time::Duration;
 
 use onefold_admin::{
     AddNode, AddUser, ChangeRights, ClusterStatus, CreateAccountKey, CreateKeyspace, CreateS3Key,
-    CreateUserKey, DeleteKeyspace, DeployService, DrainNode, FindKeyspace, FinishUpgrade,
-    GetClusterStatus, GetMembers, GetServiceLog, GetUpgrade, Holder, HolderInfo, Invitation,
-    InviteNode, KeyspaceInfo, LimitsChange, ListKeyspaces, ListNodes, ListRights, ListS3Accounts,
-    ListS3Keys, ListServices, ListUsers, MoveService, NewAccountKey, NewKeyspace, NewNode,
-    NewS3Key, NewService, NodeDrain, NodeInfo, NodeRemoval, RemoveGroup, RemoveNode, RemoveS3Key,
-    RemoveService, RemoveUser, RightsChange, S3Account, S3Key, S3KeyName, ScrubFiles, ServiceInfo,
-    ServiceLine, SetKeyspace, SetObjectOwnership, Upgrade, UpgradeService, User,
+    CreateUserKey, DeleteKeyspace, DrainNode, FindKeyspace, FinishUpgrade, GetClusterStatus,
+    GetMembers, GetUpgrade, Holder, HolderInfo, Invitation, InviteNode, KeyspaceInfo, LimitsChange,
+    ListKeyspaces, ListNodes, ListRights, ListS3Accounts, ListS3Keys, ListUsers, NewAccountKey,
+    NewKeyspace, NewNode, NewS3Key, NodeDrain, NodeInfo, NodeRemoval, RemoveGroup, RemoveNode,
+    RemoveS3Key, RemoveUser, RightsChange, S3Account, S3Key, S3KeyName, ScrubFiles, SetKeyspace,
+    SetObjectOwnership, Upgrade, User,
 };
 use onefold_files::{NativeFiles, RemoteFiles};
 use onefold_kv::{Kv, RemoteKv};
@@ -60,9 +60,6 @@ pub use onefold_types as types;
 
 /// How long a node may take to answer an operator's call.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long a service may take to begin, to be upgraded or to move.
-const SERVICE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// How long the nodes may take to try the target of backups.
 const SCHEDULE_TIMEOUT: Duration = Duration::from_secs(90);
@@ -492,62 +489,6 @@ impl Client {
     /// When no node answers.
     pub async fn remove_s3_key(&self, access_key: &str) -> Result<bool, ClientError> {
         self.ask::<RemoveS3Key>(&access_key.to_owned()).await
-    }
-
-    /// Deploys a service; its module is WebAssembly. Answers once it runs.
-    ///
-    /// # Errors
-    /// When the module is refused, the name or the port is taken, or no node answers.
-    pub async fn deploy_service(
-        &self,
-        new: NewService,
-        module: Bytes,
-    ) -> Result<ServiceInfo, ClientError> {
-        self.ask_with::<DeployService>(&new, module, SERVICE_TIMEOUT).await
-    }
-
-    /// The services, by name.
-    ///
-    /// # Errors
-    /// When no node answers.
-    pub async fn services(&self) -> Result<Vec<ServiceInfo>, ClientError> {
-        self.ask::<ListServices>(&()).await
-    }
-
-    /// The last lines that a service wrote into its log.
-    ///
-    /// # Errors
-    /// When there is no such service, or nobody who runs it answers.
-    pub async fn service_log(&self, service: &str) -> Result<Vec<ServiceLine>, ClientError> {
-        self.ask::<GetServiceLog>(&service.to_owned()).await
-    }
-
-    /// Has another module take over a service's state. The old one goes on if the new one cannot.
-    ///
-    /// # Errors
-    /// When it cannot, with the reason, or no node answers.
-    pub async fn upgrade_service(
-        &self,
-        service: &str,
-        module: Bytes,
-    ) -> Result<ServiceInfo, ClientError> {
-        self.ask_with::<UpgradeService>(&service.to_owned(), module, SERVICE_TIMEOUT).await
-    }
-
-    /// Lets a service's backup lead, without losing a request.
-    ///
-    /// # Errors
-    /// When it has none, or no node answers.
-    pub async fn move_service(&self, service: &str) -> Result<ServiceInfo, ClientError> {
-        self.ask_with::<MoveService>(&service.to_owned(), Bytes::new(), SERVICE_TIMEOUT).await
-    }
-
-    /// Removes a service with its state.
-    ///
-    /// # Errors
-    /// When there is none of that name, or no node answers.
-    pub async fn remove_service(&self, service: &str) -> Result<(), ClientError> {
-        self.ask::<RemoveService>(&service.to_owned()).await
     }
 
     /// A link with which a browser signs in to the console once, as this client's user.

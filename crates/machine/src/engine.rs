@@ -1,6 +1,6 @@
 //! Compiles modules.
 
-use std::path::PathBuf;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use onefold_pair::{Fault, ModuleId, Program};
@@ -12,7 +12,8 @@ use crate::compiled::compile;
 use crate::imports::{self, Signatures};
 use crate::limits::{Limits, STACK_BYTES};
 use crate::program::{Data, Machine};
-use crate::rewrite::{Parts, rewrite};
+use crate::rewrite::{Parts, Rewritten, rewrite};
+use crate::trusted::code;
 use crate::trusted::memory::Memories;
 
 /// Compiles modules and runs their programs. There is one in a process; clones are the same one.
@@ -25,7 +26,6 @@ struct Shared {
     signatures: Signatures,
     memories: Arc<Memories>,
     limits: Limits,
-    folder: Option<PathBuf>,
 }
 
 impl Engine {
@@ -34,24 +34,10 @@ impl Engine {
     /// # Panics
     /// When wasmtime does not know the machine's processor.
     pub fn new(limits: Limits) -> Self {
-        Self::with(limits, Memories::new(), None).expect("the settings are the same everywhere")
+        Self::with(limits, Memories::new()).expect("the settings are the same everywhere")
     }
 
-    /// The same, which keeps compiled modules in a folder of its own, so that the next process has them at
-    /// once. Nobody else may write there.
-    ///
-    /// # Panics
-    /// When wasmtime does not know the machine's processor.
-    pub fn with_folder(limits: Limits, folder: PathBuf) -> Self {
-        let engine = Self::with(limits, Memories::new(), Some(folder));
-        engine.expect("the settings are the same everywhere")
-    }
-
-    pub(crate) fn with(
-        limits: Limits,
-        memories: Memories,
-        folder: Option<PathBuf>,
-    ) -> wasmtime::Result<Self> {
+    pub(crate) fn with(limits: Limits, memories: Memories) -> wasmtime::Result<Self> {
         let memories = Arc::new(memories);
         let mut config = config();
         config.with_host_memory(memories.clone());
@@ -59,7 +45,7 @@ impl Engine {
         let mut linker = Linker::new(&engine);
         imports::define(&mut linker)?;
         let signatures = Signatures::of(&linker, &engine);
-        Ok(Self(Arc::new(Shared { engine, linker, signatures, memories, limits, folder })))
+        Ok(Self(Arc::new(Shared { engine, linker, signatures, memories, limits })))
     }
 
     /// Why images look at a program's whole memory here, and not only at the pages that changed: the kernel
@@ -78,18 +64,48 @@ impl Engine {
     /// # Errors
     /// When it is none, or one that cannot be a service. The reason says what to do.
     pub fn compile(&self, bytes: &[u8]) -> Result<Module, ModuleError> {
-        let Shared { engine, linker, signatures, memories, limits, folder } = &*self.0;
-        let binary = read(bytes)?;
-        let types = check(&binary, signatures)?;
-        let rewritten = rewrite(&binary, &types)?;
-        let module = compile(engine, &rewritten.bytes, folder.as_deref());
-        let module = module.map_err(|error| {
+        let rewritten = self.rewrite(bytes)?;
+        let module = compile(&self.0.engine, &rewritten.bytes).map_err(|error| {
             ModuleError::new(format_args!("it is valid, but does not compile: {error:#}"))
         })?;
-        let template = linker.instantiate_pre(&module).map_err(ModuleError::new)?;
+        self.link(bytes, rewritten, &module)
+    }
+
+    /// Names the kind of processor and the compiler with its settings. Engines with the same target can
+    /// [load](Self::load) each other's code.
+    pub fn target(&self) -> String {
+        let mut hasher = DefaultHasher::new();
+        self.0.engine.precompile_compatibility_hash().hash(&mut hasher);
+        format!("{:016x}", hasher.finish())
+    }
+
+    /// A module from its [code](Module::code), without compiling. `None` if that is damaged, or was made of
+    /// another module or for another target.
+    ///
+    /// The code runs outside of any sandbox. Damage is found, forgery is not: it must come from where only
+    /// those can write who may do all that this process may.
+    pub fn load(&self, bytes: &[u8], code: &[u8]) -> Option<Module> {
+        let rewritten = self.rewrite(bytes).ok()?;
+        let module = code::unpack(&self.0.engine, code, &Sha256::digest(&rewritten.bytes).into())?;
+        self.link(bytes, rewritten, &module).ok()
+    }
+
+    fn rewrite(&self, bytes: &[u8]) -> Result<Rewritten, ModuleError> {
+        let binary = read(bytes)?;
+        rewrite(&binary, &check(&binary, &self.0.signatures)?)
+    }
+
+    fn link(
+        &self,
+        bytes: &[u8],
+        rewritten: Rewritten,
+        module: &wasmtime::Module,
+    ) -> Result<Module, ModuleError> {
+        let Shared { linker, memories, limits, .. } = &*self.0;
         let compiled = Compiled {
             id: ModuleId(Sha256::digest(bytes).into()),
-            template,
+            source: Sha256::digest(&rewritten.bytes).into(),
+            template: linker.instantiate_pre(module).map_err(ModuleError::new)?,
             parts: rewritten.parts,
             memories: memories.clone(),
         };
@@ -136,6 +152,8 @@ pub struct Module {
 
 pub(crate) struct Compiled {
     id: ModuleId,
+    /// Of what was compiled: the module as it was rewritten.
+    source: code::Hash,
     pub(crate) template: InstancePre<Data>,
     pub(crate) parts: Parts,
     pub(crate) memories: Arc<Memories>,
@@ -145,6 +163,14 @@ impl Module {
     /// The hash of the module as it was given.
     pub fn id(&self) -> ModuleId {
         self.compiled.id
+    }
+
+    /// Its machine code, for [`Engine::load`].
+    ///
+    /// # Errors
+    /// When wasmtime cannot write it down.
+    pub fn code(&self) -> Result<Vec<u8>, ModuleError> {
+        code::pack(self.compiled.template.module(), &self.compiled.source).map_err(ModuleError::new)
     }
 
     /// The same module, whose programs may have so much memory. It has to be the same on every replica.

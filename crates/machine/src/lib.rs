@@ -3,8 +3,8 @@
 //!
 //! ```text
 //!  module ──▶ check ──▶ rewrite ──▶ compiled ──▶ program ◀──▶ imports, wasi ◀──▶ the host of an event
-//!             refuses   exports     keeps        │
-//!             what      all state   the code     └─▶ state: memory, globals, tables ◀──▶ image
+//!             refuses   exports                  │
+//!             what      all state                └─▶ state: memory, globals, tables ◀──▶ image
 //!             differs                                        of which only changed pages are looked at
 //! ```
 //!

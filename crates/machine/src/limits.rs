@@ -3,9 +3,6 @@
 /// Largest module in bytes.
 pub const MODULE_BYTES_MAX: usize = 256 << 20;
 
-/// Most bytes of compiled modules that are kept on disk.
-pub const COMPILED_BYTES_MAX: u64 = 2 << 30;
-
 /// How far a program's memory may grow when a service does not say otherwise.
 pub const MEMORY_BYTES_DEFAULT: u64 = 1 << 30;
 

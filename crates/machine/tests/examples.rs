@@ -15,6 +15,7 @@ use onefold_pair::{
     Cause, ChannelId, ChannelKind, Delivery, Fault, Finding, Inbound, ModuleId, Modules, Outside,
     Position, Program, Question, Reply, Service, Step,
 };
+use sha2::{Digest as _, Sha256};
 
 const TARGET: &str = "wasm32-unknown-unknown";
 
@@ -69,10 +70,16 @@ struct Shelf(Arc<Mutex<BTreeMap<ModuleId, Module>>>);
 impl Shelf {
     fn add(&self, bytes: &[u8]) -> ModuleId {
         static ENGINE: OnceLock<Engine> = OnceLock::new();
+        let engine = ENGINE.get_or_init(|| Engine::new(Limits::default()));
         // Compiling Go's library takes long, and once is enough.
-        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("compiled");
-        let engine = ENGINE.get_or_init(|| Engine::with_folder(Limits::default(), folder));
-        let module = engine.compile(bytes).unwrap();
+        let name = format!("{}.code", ModuleId(Sha256::digest(bytes).into()));
+        let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+        let kept = fs::read(&path).ok().and_then(|code| engine.load(bytes, &code));
+        let module = kept.unwrap_or_else(|| {
+            let module = engine.compile(bytes).unwrap();
+            fs::write(path, module.code().unwrap()).unwrap();
+            module
+        });
         let id = module.id();
         self.0.lock().unwrap().insert(id, module);
         id

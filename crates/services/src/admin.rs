@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::join_all;
 use onefold_admin::{
-    DeployService, GetServiceLog, ListServices, MoveService, NewService, RemoveService,
-    ServiceInfo, ServiceLine, UpgradeService,
+    DeployService, GetCompilation, GetServiceLog, ListServices, MoveService, NewService,
+    RemoveService, ServiceInfo, ServiceLine, UpgradeService,
 };
 use onefold_pair::{Epoch, ModuleId, View};
 use onefold_transport::{Class, Method, RemoteCode, RemoteError, Router};
@@ -17,6 +18,7 @@ use crate::bucket;
 use crate::catalog::Known;
 use crate::context::wall_ms;
 use crate::host::forget_orders;
+use crate::library::ModuleFile;
 use crate::methods::{HandOver, Lines, Replace, Report};
 use crate::node::ServicesNode;
 use crate::placement::choose;
@@ -68,6 +70,10 @@ impl ServicesNode {
             node.deploy(new, module).await
         });
         self.route::<ListServices, _>(router, async |node, (), _| Ok(node.list().await));
+        self.route::<GetCompilation, _>(router, async |node, name, _| {
+            let all = node.keeper.context.library.compilations().await;
+            Ok(all.into_iter().find(|compilation| compilation.service == name))
+        });
         self.route::<GetServiceLog, _>(router, async |node, name, _| node.log(&name).await);
         self.route::<UpgradeService, _>(router, async |node, name, module| {
             node.upgrade(&name, module).await
@@ -104,22 +110,66 @@ impl ServicesNode {
         });
     }
 
-    /// Checks the module of a deployment, and puts it where all nodes find it.
+    /// Checks and compiles the module of a deployment.
+    async fn compile(&self, deployment: &Deployment, module: Bytes) -> Outcome<()> {
+        let checked = self.keeper.context.library.check(deployment, module).await;
+        checked.map_err(|reason| refuse(RemoteCode::Invalid, reason))
+    }
+
+    /// Puts it where all nodes find it.
     async fn keep_module(&self, deployment: &Deployment, module: Bytes) -> Outcome<()> {
-        let library = &self.keeper.context.library;
-        let checked = library.check(module.clone(), deployment.memory_bytes_max).await;
-        checked.map_err(|reason| refuse(RemoteCode::Invalid, reason))?;
-        let kept = library.keep(deployment, module).await;
+        let kept = self.keeper.context.library.keep(deployment, module).await;
         kept.map_err(|error| unanswered(format_args!("its module is not stored: {error}")))
     }
 
     async fn deploy(&self, new: NewService, module: Bytes) -> Outcome<ServiceInfo> {
         validate(&new)?;
+        if self.is_entered(&new).await? {
+            return self.until_begun(&new.name).await;
+        }
+        let deployment = Deployment {
+            name: new.name.clone(),
+            token: new.token,
+            port: new.port,
+            mode: new.mode,
+            protocol: new.protocol,
+            module: ModuleId(Sha256::digest(&module).into()),
+            memory_bytes_max: new.memory_bytes_max,
+            deployed: Timestamp(wall_ms()),
+            problem: None,
+        };
+        self.compile(&deployment, module.clone()).await?;
+        // That may have taken minutes.
+        if self.is_entered(&new).await? {
+            return self.until_begun(&new.name).await;
+        }
+        self.keep_module(&deployment, module).await?;
+        let context = &self.keeper.context;
+        let neighbourhood = self.keeper.neighbourhood.lock().clone();
+        let absent = self.keeper.absent();
+        let primary = choose(&neighbourhood, &absent, &self.keeper.catalog.get(), None)
+            .unwrap_or(context.node);
+        context.library.prepare(primary, &ModuleFile::of(&deployment, deployment.module)).await;
+        let view = View { epoch: Epoch(0), primary, backup: None };
+        if !context.store.create(&deployment, view).await.map_err(unanswered)? {
+            return taken(format!("there is a service {:?} already", new.name));
+        }
+        let begun = self.until_begun(&new.name).await;
+        // What never served has nothing to lose.
+        if begun.is_err()
+            && let Err(left) = self.remove(&deployment).await
+        {
+            tracing::warn!(service = new.name, "stays although it did not begin: {left}");
+        }
+        begun
+    }
+
+    /// Whether this very service is there already, since its client asks again. Refuses one that has no place.
+    async fn is_entered(&self, new: &NewService) -> Outcome<bool> {
         let services = self.keeper.catalog.get();
-        let taken = |reason: String| Err(refuse(RemoteCode::AlreadyExists, reason));
         if let Some(known) = services.get(&new.name) {
             if known.deployment.token == new.token {
-                return self.until_begun(&new.name).await;
+                return Ok(true);
             }
             let name = &new.name;
             return taken(format!(
@@ -146,34 +196,7 @@ impl ServicesNode {
             let reason = format!("there are {SERVICES_MAX} services already, which is the most");
             return Err(refuse(RemoteCode::Overloaded, reason));
         }
-        let context = &self.keeper.context;
-        let neighbourhood = self.keeper.neighbourhood.lock().clone();
-        let absent = self.keeper.absent();
-        let primary = choose(&neighbourhood, &absent, &services, None).unwrap_or(context.node);
-        let deployment = Deployment {
-            name: new.name.clone(),
-            token: new.token,
-            port: new.port,
-            mode: new.mode,
-            protocol: new.protocol,
-            module: ModuleId(Sha256::digest(&module).into()),
-            memory_bytes_max: new.memory_bytes_max,
-            deployed: Timestamp(wall_ms()),
-            problem: None,
-        };
-        self.keep_module(&deployment, module).await?;
-        let view = View { epoch: Epoch(0), primary, backup: None };
-        if !context.store.create(&deployment, view).await.map_err(unanswered)? {
-            return taken(format!("there is a service {:?} already", new.name));
-        }
-        let begun = self.until_begun(&new.name).await;
-        // What never served has nothing to lose.
-        if begun.is_err()
-            && let Err(left) = self.remove(&deployment).await
-        {
-            tracing::warn!(service = new.name, "stays although it did not begin: {left}");
-        }
-        begun
+        Ok(false)
     }
 
     /// Waits until a service that was just entered serves.
@@ -272,7 +295,12 @@ impl ServicesNode {
         let Known { deployment, .. } = self.known(service)?;
         let id = ModuleId(Sha256::digest(&module).into());
         let upgraded = Deployment { module: id, problem: None, ..deployment };
+        self.compile(&upgraded, module.clone()).await?;
         self.keep_module(&upgraded, module).await?;
+        // Or the service would stand still while its members get the code.
+        let (library, file) = (&self.keeper.context.library, ModuleFile::of(&upgraded, id));
+        join_all(self.known(service)?.view.members().map(|node| library.prepare(node, &file)))
+            .await;
         let request = (service.to_owned(), id);
         if let Some(reason) =
             self.ask_primary::<Replace>(service, &request, UPGRADE_TIMEOUT).await?
@@ -329,6 +357,10 @@ fn overlap(service: &ServiceInfo, port: u16) -> Option<String> {
         let wanted = format!("{host}:{}", port.checked_add(offset)?);
         service.endpoints.iter().any(|it| it.address == wanted).then_some(wanted)
     })
+}
+
+fn taken<T>(reason: String) -> Outcome<T> {
+    Err(refuse(RemoteCode::AlreadyExists, reason))
 }
 
 fn no_such(name: &str) -> RemoteError {

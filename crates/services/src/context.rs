@@ -21,7 +21,7 @@ pub(crate) struct Context {
     /// The users' own keyspace.
     pub(crate) kv: Arc<dyn Kv>,
     pub(crate) files: Arc<dyn FileSystem>,
-    pub(crate) library: Library,
+    pub(crate) library: Arc<Library>,
     pub(crate) runtime: Handle,
     started: Instant,
 }
@@ -33,7 +33,7 @@ impl Context {
         store: Store,
         kv: Arc<dyn Kv>,
         files: Arc<dyn FileSystem>,
-        library: Library,
+        library: Arc<Library>,
     ) -> Self {
         let (runtime, started) = (Handle::current(), Instant::now());
         Self { node, peers, store, kv, files, library, runtime, started }

@@ -9,7 +9,7 @@
 //! catalog, store   which services there are and who serves them, in the system keyspace
 //! upkeep     what is done at leisure: snapshots, tidying up
 //! ports, admin, status   a node's ports, what people ask, and how services are
-//! library, bucket   their modules, and where these and snapshots are
+//! library, bucket   their modules and machine code, and where modules and snapshots are
 //! ```
 //!
 //! The protocol between the members of a pair is `onefold-pair`; this room feeds it. What runs modules

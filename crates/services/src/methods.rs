@@ -1,11 +1,12 @@
 //! The calls between nodes (401 to 415). Those of clients are `onefold-admin`'s.
 
 use bytes::Bytes;
-use onefold_admin::{ServiceEndpoint, ServiceLine, ServiceReport};
+use onefold_admin::{Compilation, ServiceEndpoint, ServiceLine, ServiceReport};
 use onefold_pair::{ChannelId, ChannelKind, Installed, ModuleId, Reply, View};
 use onefold_transport::methods;
 use serde::{Deserialize, Serialize};
 
+use crate::library::{CodeState, ModuleFile};
 use crate::store::Deployment;
 
 methods! {
@@ -30,6 +31,14 @@ methods! {
     410 pub(crate) Halt "service.halt" (String, bool) => bool;
     /// Has a primary hand over to its backup.
     408 pub(crate) HandOver "service.hand_over" String => ();
+    /// A node's target, and what it has of a module's machine code.
+    412 pub(crate) FindCode "service.find_code" ModuleId => (String, CodeState);
+    /// A piece of that code from an offset on, in the body; an empty one at its end.
+    413 pub(crate) ReadCode "service.read_code" (ModuleId, u64) => ();
+    /// Answered when a node has a module ready to run.
+    414 pub(crate) PrepareModule "service.prepare_module" ModuleFile => ();
+    /// What a node is compiling.
+    415 pub(crate) ListCompilations "service.compilations" () => Vec<Compilation>;
 }
 
 /// A client's message on its way to the primary.

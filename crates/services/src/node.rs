@@ -19,7 +19,7 @@ use crate::context::Context;
 use crate::front::Front;
 use crate::host::{Letter, MESSAGES};
 use crate::keeper::{Journals, Keeper, SystemLeader};
-use crate::library::{Engine, Library};
+use crate::library::{Cache, Engine, Library};
 use crate::methods::{
     CloseChannel, Exchange, ExchangeRequest, GetFront, HandOver, Holds, Install, Lines, Piece,
     Replace,
@@ -55,7 +55,7 @@ pub struct Parts {
     pub leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
     /// Where the durable logs of services are.
     pub journals: Journals,
-    /// The node's own folder for states of services.
+    /// The node's own folder for the states and the machine code of services.
     pub folder: PathBuf,
     /// How they are kept there.
     pub vault: Vault,
@@ -88,7 +88,9 @@ impl ServicesNode {
             folder,
             vault,
         } = parts;
-        let (store, library) = (Store::new(system), Library::new(engine, Arc::clone(&files)));
+        let cache = Cache::new(vault.clone(), folder.join("compiled"));
+        let library = Library::new(node, peers.clone(), engine, Arc::clone(&files), cache);
+        let store = Store::new(system);
         let context = Arc::new(Context::new(node, peers, store.clone(), kv, files, library));
         let (wishes, wished) = mpsc::channel(WISHES_MAX);
         let keeper = Keeper::new(
@@ -102,6 +104,8 @@ impl ServicesNode {
         tasks.spawn(Arc::clone(&keeper).run(wished, lives, stop.clone()));
         let (upkeeping, token) = (upkeep::run(Arc::clone(&keeper)), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(upkeeping).await });
+        let (prefetching, token) = (upkeep::prefetch(Arc::clone(&keeper)), stop.clone());
+        tasks.spawn(async move { token.run_until_cancelled(prefetching).await });
         let (prober, token) = (Arc::clone(&keeper), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(prober.probe()).await });
         let (catalog, token) = (keeper.catalog.clone(), stop.clone());
@@ -167,6 +171,7 @@ impl ServicesNode {
         });
         self.register_questions(router);
         self.register_admin(router);
+        self.keeper.context.library.register(router);
         crate::halt::register(&self.keeper, router);
     }
 
@@ -224,6 +229,11 @@ impl ServicesNode {
                 Ok(((), NOTHING))
             }
         });
+    }
+
+    /// How many modules this process has compiled.
+    pub fn compilations_total(&self) -> u64 {
+        self.keeper.context.library.compilations_total()
     }
 
     /// Bytes of states that [`Self::shutdown`] would write to disk now.

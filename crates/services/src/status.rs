@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use onefold_admin::{ServiceInfo, ServiceReport, ServiceState};
+use onefold_admin::{Compilation, ServiceInfo, ServiceReport, ServiceState};
 use onefold_pair::Mode;
 use onefold_pair::limits::ABANDONED_MS;
 use onefold_types::NodeId;
@@ -49,7 +49,26 @@ impl ServicesNode {
             Mode::Durable if !has_log => Some(NO_LOG),
             Mode::Durable | Mode::Pair => None,
         };
-        services.values().map(|known| info(known, &reports, obstacle(known))).collect()
+        let mut infos: Vec<_> =
+            services.values().map(|known| info(known, &reports, obstacle(known))).collect();
+        if has_store && infos.iter().any(|info| info.running.is_none()) {
+            self.name_compilations(&mut infos).await;
+        }
+        infos
+    }
+
+    /// Says of services that do not run which ones wait for a compiler.
+    async fn name_compilations(&self, infos: &mut [ServiceInfo]) {
+        for Compilation { service, node, elapsed_s, .. } in
+            self.keeper.context.library.compilations().await
+        {
+            if let Some(info) =
+                infos.iter_mut().find(|it| it.name == service && it.running.is_none())
+            {
+                info.problem =
+                    Some(format!("node {node} has been compiling its module for {elapsed_s} s"));
+            }
+        }
     }
 
     /// Whether the system keyspace answers, if any service needs it.

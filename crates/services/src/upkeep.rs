@@ -14,6 +14,7 @@ use crate::catalog::{Known, Services};
 use crate::context::wall_ms;
 use crate::host::Member;
 use crate::keeper::Keeper;
+use crate::library::ModuleFile;
 use crate::methods::GetFront;
 use crate::state::snapshots;
 use crate::state::transfer::NOTHING;
@@ -89,9 +90,28 @@ pub(crate) async fn run(keeper: Arc<Keeper>) {
         if looked_at.elapsed() >= FRONTS_INTERVAL {
             looked_at = Instant::now();
             close_orphans(&keeper, &mut fronts).await;
-            let is_used = |module| services.values().any(|it| it.deployment.module == module);
-            keeper.context.library.retain(is_used);
+            let running: BTreeSet<_> = keeper.all().iter().filter_map(|it| it.module()).collect();
+            keeper.context.library.retain(|module| running.contains(&module));
             tidy(&keeper, &services).await;
+        }
+    }
+}
+
+/// Brings the machine code of all services to this node, so that it can take any of them over without
+/// compiling. Works for as long as the future is polled.
+pub(crate) async fn prefetch(keeper: Arc<Keeper>) {
+    let mut settled = BTreeSet::new();
+    loop {
+        tokio::time::sleep(ROUND).await;
+        let services = keeper.catalog.get();
+        let before = std::mem::take(&mut settled);
+        for Known { deployment, .. } in services.values() {
+            let id = deployment.module;
+            if before.contains(&id)
+                || keeper.context.library.prefetch(&ModuleFile::of(deployment, id)).await
+            {
+                settled.insert(id);
+            }
         }
     }
 }

@@ -39,6 +39,7 @@ mod readme;
 mod released;
 mod s3_clients;
 mod services;
+mod services_compiling;
 mod services_liveness;
 mod services_page;
 mod standby;

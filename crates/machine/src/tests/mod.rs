@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod code;
 mod counter;
 mod determinism;
 mod events;
@@ -31,7 +32,7 @@ fn engine() -> Engine {
 
 /// The same, but images have to look at all of a program's memory.
 fn untracked_engine() -> Engine {
-    Engine::with(LIMITS, Memories::untracked(), None).unwrap()
+    Engine::with(LIMITS, Memories::untracked()).unwrap()
 }
 
 type Running = Box<dyn Program + Send>;

@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | `memory` | maps memory, and asks the kernel which pages changed | an image copies only those |
 //! | `loan` | lends a program what lives for one event | wasmtime keeps nothing that it does not own |
-//! | `code` | runs machine code from a file | compiling a large module takes many seconds |
+//! | `code` | runs machine code that was compiled earlier | compiling a large module takes many seconds |
 
 #![allow(unsafe_code)]
 

@@ -39,6 +39,7 @@ pub(crate) struct Reading {
     pub(crate) files: FilesMetrics,
     /// The services that this node is the primary of.
     pub(crate) services: Vec<(String, ServiceReport)>,
+    pub(crate) compilations: u64,
     pub(crate) backups: Option<BackupSchedule>,
     /// What the cluster is to another one.
     pub(crate) standby: Option<onefold_standby::api::Status>,
@@ -76,6 +77,8 @@ pub(crate) fn render(reading: &Reading) -> String {
     for (name, help, value) in reading.files.each() {
         page.add(&format!("onefold_files_{name}"), help, &[], value);
     }
+    let help = "Modules of services that this process has compiled.";
+    page.add("onefold_service_compilations_total", help, &[], reading.compilations);
     for (name, report) in &reading.services {
         service(&mut page, name, report);
     }
@@ -490,6 +493,7 @@ mod tests {
             keyspaces: [GroupId::KV, GroupId(77), GroupId(78)].map(usage).into(),
             files: FilesMetrics { chunks_short: 4, ..FilesMetrics::default() },
             services: vec![("bank".to_owned(), ServiceReport::default())],
+            compilations: 1,
             backups: Some(BackupSchedule::default()),
             standby: serde_json::from_value(serde_json::json!({
                 "cluster": 1, "now": 9, "is_halted": false, "standbys": [{ "cluster": 3, "holds": 8 }],

@@ -140,6 +140,7 @@ pub(crate) fn reading(node: &Node) -> Reading {
         keyspaces: usage(node),
         files: node.files.files().metrics(),
         services: node.services.as_ref().map(ServicesNode::running).unwrap_or_default(),
+        compilations: node.services.as_ref().map_or(0, ServicesNode::compilations_total),
         backups: node.backups.get(),
         standby: node.standby.get(),
         inbound: Some(Arc::clone(&node.inbound)),

@@ -16,7 +16,7 @@ use crate::catalog::Known;
 use crate::placement::choose;
 
 /// How long the members of a durable service are waited for: its log has all that they have.
-const DURABLE_ABANDONED: Duration = Duration::from_secs(3);
+const DURABLE_ABANDONED: Duration = Duration::from_millis(1_500);
 
 /// How long the view may take to change. Later the decision may be stale, and is made again.
 const APPOINT_TIMEOUT: Duration = Duration::from_secs(2);

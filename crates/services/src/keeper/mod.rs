@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use crate::catalog::{Catalog, Known, Services};
 use crate::context::Context;
 use crate::host::{Member, MemberEnd, Start, StartRole, Wish};
+use crate::library::ModuleFile;
 use crate::placement::{Neighbourhood, choose};
 use crate::state::journal::{Journal, LogKeyspace};
 use crate::state::kept::States;
@@ -307,6 +308,12 @@ impl Keeper {
         else {
             return;
         };
+        let module =
+            ModuleFile::of(&member.deployment, member.module().unwrap_or(known.deployment.module));
+        // Before the image is taken, since the log behind it is kept until the node has installed it.
+        if member.unless_ended(self.context.library.prepare(to, &module)).await.is_none() {
+            return;
+        }
         let Some(base) = member.image().await else { return };
         member.promise(Some(base.state.mark().position));
         match transfer::send(&self.context, to, &known.deployment, view, &base).await {

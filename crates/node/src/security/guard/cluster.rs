@@ -62,6 +62,7 @@ impl Visit<'_> {
                     .await;
             }
             MoveService::ID if self.permit.role == Role::Operator => return call.run().await,
+            GetCompilation::ID => (Access::Read, call.request::<GetCompilation>()?),
             GetServiceLog::ID => (Access::Read, call.request::<GetServiceLog>()?),
             MoveService::ID => (Access::Write, call.request::<MoveService>()?),
             UpgradeService::ID => (Access::Write, call.request::<UpgradeService>()?),

@@ -1,0 +1,346 @@
+//! The modules of services: kept in the cluster's files, and compiled once for each kind of processor.
+//!
+//! ```text
+//! a module is needed ─▶ memory ─▶ this node's disk ─▶ another node ─▶ the compiler
+//!                                 cache               peers
+//! ```
+//!
+//! Machine code runs with the rights of the node. So it is never read from the cluster's files, which
+//! clients and backups write to, and no node is sent any that it has not asked a member for.
+
+mod cache;
+mod peers;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use onefold_admin::Compilation;
+use onefold_files::{FileSystem, FilesError};
+use onefold_pair::{Fault, ModuleId, Modules, Program};
+use onefold_transport::Peers;
+use onefold_types::NodeId;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, watch};
+
+pub(crate) use cache::Cache;
+pub(crate) use peers::CodeState;
+
+use crate::bucket::{self, BUCKET};
+use crate::store::Deployment;
+
+/// Most modules that a node compiles at once. Each takes all processors; two, so that a small one need not
+/// wait for a large one.
+const COMPILING_MAX: usize = 2;
+
+/// How long a module that no replica runs stays in memory, and how long a failure is remembered.
+const UNUSED_TIME: Duration = Duration::from_secs(60);
+
+/// What runs modules.
+pub trait Engine: std::fmt::Debug + Send + Sync {
+    /// Names the kind of processor and the compiler, in letters and digits. Engines with the same target can
+    /// load each other's code.
+    fn target(&self) -> String;
+
+    /// Checks and compiles a module. Returns it ready to run, and its machine code.
+    ///
+    /// # Errors
+    /// In one sentence, why it cannot be a service and what to do.
+    fn compile(&self, module: &[u8]) -> Result<(Compiled, Vec<u8>), String>;
+
+    /// Makes a module ready to run from machine code that a node of this cluster compiled. `None` if that is
+    /// damaged or does not fit.
+    fn load(&self, module: &[u8], code: &[u8]) -> Option<Compiled>;
+}
+
+/// Makes programs of one module that have not begun, with at most so many bytes of memory.
+pub type Compiled =
+    Arc<dyn Fn(Option<u64>) -> Result<Box<dyn Program + Send>, Fault> + Send + Sync>;
+
+/// Where a service's module is in the bucket.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ModuleFile {
+    service: String,
+    key: String,
+    id: ModuleId,
+}
+
+impl ModuleFile {
+    pub(crate) fn of(deployment: &Deployment, id: ModuleId) -> Self {
+        let key = format!("{}modules/{id}.wasm", bucket::folder(deployment));
+        Self { service: deployment.name.clone(), key, id }
+    }
+}
+
+/// How far this node is with a module.
+#[derive(Clone)]
+enum Phase {
+    /// It looks for the code, or waits for another node's.
+    Looking,
+    /// It will compile unless another node does.
+    Claimed,
+    Compiling(Instant),
+    Done(Result<Compiled, String>),
+}
+
+/// A module that was asked for. All who ask wait for one task.
+struct Slot {
+    phase: watch::Receiver<Phase>,
+    /// The service that asked first.
+    service: String,
+    module_bytes: u64,
+    used_at: Instant,
+}
+
+/// The modules of a cluster.
+pub(crate) struct Library {
+    node: NodeId,
+    peers: Peers,
+    engine: Arc<dyn Engine>,
+    files: Arc<dyn FileSystem>,
+    cache: Cache,
+    slots: Mutex<BTreeMap<ModuleId, Slot>>,
+    compilers: Semaphore,
+    compilations: AtomicU64,
+    /// The code that another node asked for last, which it fetches in pieces.
+    offered: Mutex<Option<(ModuleId, Bytes)>>,
+}
+
+impl Library {
+    pub(crate) fn new(
+        node: NodeId,
+        peers: Peers,
+        engine: Arc<dyn Engine>,
+        files: Arc<dyn FileSystem>,
+        cache: Cache,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            node,
+            peers,
+            engine,
+            files,
+            cache,
+            slots: Mutex::default(),
+            compilers: Semaphore::new(COMPILING_MAX),
+            compilations: AtomicU64::new(0),
+            offered: Mutex::default(),
+        })
+    }
+
+    /// Checks and compiles the module of a deployment. That goes on if the caller gives up.
+    pub(crate) async fn check(
+        self: &Arc<Self>,
+        deployment: &Deployment,
+        module: Bytes,
+    ) -> Result<(), String> {
+        let phase = self.begin(&deployment.name, deployment.module, module);
+        self.outcome(deployment.module, phase).await.map(drop)
+    }
+
+    /// Puts a module where all nodes find it.
+    pub(crate) async fn keep(
+        &self,
+        deployment: &Deployment,
+        module: Bytes,
+    ) -> Result<(), FilesError> {
+        let file = ModuleFile::of(deployment, deployment.module);
+        bucket::write(self.files.as_ref(), &file.key, [module]).await
+    }
+
+    /// A module, ready to run.
+    pub(crate) async fn get(self: &Arc<Self>, file: &ModuleFile) -> Result<Compiled, String> {
+        let known = self.slots.lock().get(&file.id).map(|slot| slot.phase.clone());
+        let phase = match known {
+            Some(phase) => phase,
+            None => self.begin(&file.service, file.id, self.read(file).await?),
+        };
+        self.outcome(file.id, phase).await
+    }
+
+    /// Brings a module's code to this node's disk, if there is room. False if that is worth another try.
+    pub(crate) async fn prefetch(self: &Arc<Self>, file: &ModuleFile) -> bool {
+        let id = file.id;
+        let is_wanted = self.blocking(move |it| !it.cache.has(&it.name(id)) && it.cache.has_room());
+        if is_wanted.await != Some(true) {
+            return true;
+        }
+        let Ok(module) = self.read(file).await else { return false };
+        if let Err(reason) = self.outcome(id, self.begin(&file.service, id, module)).await {
+            tracing::warn!(service = file.service, "cannot run on this node: {reason}");
+        }
+        true
+    }
+
+    async fn read(&self, file: &ModuleFile) -> Result<Bytes, String> {
+        let missing = |error: FilesError| format!("its module is missing: {error}");
+        let opened = self.files.open(BUCKET, &file.key).await.map_err(missing)?;
+        let module = opened.read_bytes(0..opened.info().size).await.map_err(missing)?;
+        if Sha256::digest(&module)[..] != file.id.0 {
+            return Err(format!("its module /{BUCKET}/{} was changed; bring it back", file.key));
+        }
+        Ok(module)
+    }
+
+    /// Starts to make a module ready, unless that was started before.
+    fn begin(
+        self: &Arc<Self>,
+        service: &str,
+        id: ModuleId,
+        module: Bytes,
+    ) -> watch::Receiver<Phase> {
+        let mut slots = self.slots.lock();
+        let slot = slots.entry(id).or_insert_with(|| {
+            let (library, module_bytes) = (Arc::clone(self), module.len() as u64);
+            let (sender, phase) = watch::channel(Phase::Looking);
+            tokio::spawn(async move {
+                let outcome = library.obtain(id, module, &sender).await;
+                library.note_use(id);
+                sender.send_replace(Phase::Done(outcome));
+            });
+            Slot { phase, service: service.to_owned(), module_bytes, used_at: Instant::now() }
+        });
+        slot.phase.clone()
+    }
+
+    async fn outcome(
+        &self,
+        id: ModuleId,
+        mut phase: watch::Receiver<Phase>,
+    ) -> Result<Compiled, String> {
+        let done = phase.wait_for(|it| matches!(it, Phase::Done(_))).await.map(|it| it.clone());
+        let Ok(Phase::Done(outcome)) = done else { return Err("this node stops".to_owned()) };
+        outcome.inspect(|_| self.note_use(id))
+    }
+
+    fn note_use(&self, id: ModuleId) {
+        if let Some(slot) = self.slots.lock().get_mut(&id) {
+            slot.used_at = Instant::now();
+        }
+    }
+
+    /// Takes the code from the disk or from another node, and compiles only if there is none.
+    async fn obtain(
+        self: &Arc<Self>,
+        id: ModuleId,
+        module: Bytes,
+        phase: &watch::Sender<Phase>,
+    ) -> Result<Compiled, String> {
+        let source = module.clone();
+        if let Some(compiled) = self.blocking(move |it| it.load_own(id, &source)).await.flatten() {
+            return Ok(compiled);
+        }
+        let mut tried = BTreeSet::new();
+        while let Some(node) = self.find_holder(id, &tried, phase).await {
+            tried.insert(node);
+            let (Some(code), source) = (self.fetch(node, id).await, module.clone()) else {
+                continue;
+            };
+            let loading = self
+                .blocking(move |it| it.engine.load(&source, &code).inspect(|_| it.store(id, code)));
+            if let Some(compiled) = loading.await.flatten() {
+                return Ok(compiled);
+            }
+        }
+        phase.send_replace(Phase::Compiling(Instant::now()));
+        let _turn = self.compilers.acquire().await;
+        let compiled = self.blocking(move |it| it.compile(id, &module)).await;
+        compiled.unwrap_or_else(|| Err("the compiler gave up on the module".to_owned()))
+    }
+
+    fn load_own(&self, id: ModuleId, module: &[u8]) -> Option<Compiled> {
+        let name = self.name(id);
+        let compiled = self.cache.read(&name).and_then(|code| self.engine.load(module, &code));
+        if compiled.is_none() {
+            // Other nodes must not be told that it is here.
+            self.cache.remove(&name);
+        }
+        compiled
+    }
+
+    fn compile(&self, id: ModuleId, module: &[u8]) -> Result<Compiled, String> {
+        let began = Instant::now();
+        let (compiled, code) = self.engine.compile(module)?;
+        tracing::info!(module = %id, "compiled a module in {:.1?}", began.elapsed());
+        self.compilations.fetch_add(1, Ordering::Relaxed);
+        self.store(id, code.into());
+        Ok(compiled)
+    }
+
+    fn store(&self, id: ModuleId, code: Bytes) {
+        if let Err(error) = self.cache.write(&self.name(id), code) {
+            tracing::warn!(module = %id, "its machine code is not kept on this node: {error}");
+        }
+    }
+
+    /// What a module's code is called in the cache.
+    fn name(&self, id: ModuleId) -> String {
+        format!("{id}.{}", self.engine.target())
+    }
+
+    /// Runs what waits for the disk or the engine. `None` after a panic, which was logged.
+    async fn blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Option<T> {
+        let library = Arc::clone(self);
+        tokio::task::spawn_blocking(move || work(&library)).await.ok()
+    }
+
+    /// How many modules this process has compiled.
+    pub(crate) fn compilations_total(&self) -> u64 {
+        self.compilations.load(Ordering::Relaxed)
+    }
+
+    /// What this node is compiling.
+    fn own_compilations(&self) -> Vec<Compilation> {
+        let compilation = |slot: &Slot| {
+            let Phase::Compiling(since) = *slot.phase.borrow() else { return None };
+            Some(Compilation {
+                service: slot.service.clone(),
+                node: self.node,
+                module_bytes: slot.module_bytes,
+                elapsed_s: since.elapsed().as_secs(),
+            })
+        };
+        self.slots.lock().values().filter_map(compilation).collect()
+    }
+
+    /// Frees the memory of modules that are not needed here, and forgets old failures.
+    pub(crate) fn retain(&self, is_running: impl Fn(ModuleId) -> bool) {
+        self.slots.lock().retain(|id, slot| match &*slot.phase.borrow() {
+            Phase::Done(Ok(_)) if is_running(*id) => true,
+            Phase::Done(_) => slot.used_at.elapsed() < UNUSED_TIME,
+            Phase::Looking | Phase::Claimed | Phase::Compiling(_) => true,
+        });
+        self.offered.lock().take();
+    }
+
+    /// The library as a replica's own thread uses it.
+    pub(crate) fn shelf(self: &Arc<Self>, deployment: &Deployment) -> Shelf {
+        Shelf {
+            library: Arc::clone(self),
+            deployment: deployment.clone(),
+            runtime: Handle::current(),
+        }
+    }
+}
+
+/// Gives modules to a thread that may wait for them.
+pub(crate) struct Shelf {
+    library: Arc<Library>,
+    deployment: Deployment,
+    runtime: Handle,
+}
+
+impl Modules for Shelf {
+    fn make(&mut self, module: ModuleId) -> Result<Box<dyn Program + Send>, Fault> {
+        let file = ModuleFile::of(&self.deployment, module);
+        let compiled = self.runtime.block_on(self.library.get(&file)).map_err(Fault)?;
+        compiled(self.deployment.memory_bytes_max)
+    }
+}
