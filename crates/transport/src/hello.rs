@@ -150,6 +150,9 @@ pub(crate) fn check(
     if let (Some(ours), Some(other)) = (identity.cluster, theirs.cluster)
         && ours != other
     {
+        if let Some(node) = theirs.node.filter(|_| own.is_superseded(other)) {
+            return Err(Refusal::Removed { node });
+        }
         let (dialler, listener) = if own_dials { (ours, other) } else { (other, ours) };
         return Err(Refusal::OtherCluster { dialler, listener });
     }

@@ -49,13 +49,14 @@ pub struct IdentityCell {
 pub(crate) struct Known {
     identity: Identity,
     removed: BTreeSet<NodeId>,
+    superseded: BTreeSet<ClusterId>,
 }
 
 impl IdentityCell {
     /// A cell with a first identity. Draws the random number that tells this process from another
     /// one that claims the same node.
     pub fn new(identity: Identity) -> Self {
-        let known = Known { identity, removed: BTreeSet::new() };
+        let known = Known { identity, ..Known::default() };
         let (current, process) = (watch::Sender::new(known), rand::random());
         Self { current, process, mistaken_for: Mutex::default(), connector: None, acceptor: None }
     }
@@ -100,6 +101,20 @@ impl IdentityCell {
     /// Whether a node was removed from the cluster.
     pub fn is_removed(&self, node: NodeId) -> bool {
         self.current.borrow().removed.contains(&node)
+    }
+
+    /// Says which clusters this process's cluster has replaced. A node of one of them that dials this
+    /// process is told that it was removed, whatever its number, so that it stops serving.
+    pub fn set_superseded(&self, superseded: BTreeSet<ClusterId>) {
+        // No open connection is affected: other clusters are refused in any case.
+        self.current.send_if_modified(|known| {
+            known.superseded = superseded;
+            false
+        });
+    }
+
+    pub(crate) fn is_superseded(&self, cluster: ClusterId) -> bool {
+        self.current.borrow().superseded.contains(&cluster)
     }
 
     /// Whom somebody of a cluster looked for at this process's address while it belonged to none:

@@ -302,3 +302,19 @@ async fn a_removed_node_is_cut_off_and_told_so_whoever_dials() {
     assert_eq!(refusal_of_call(&own, NODE_1).await, Refusal::Removed { node: NODE_1 });
     assert_eq!(removed.status.calls_total.get(), 0);
 }
+
+#[tokio::test]
+async fn every_node_of_a_superseded_cluster_is_told_that_it_was_removed() {
+    let identity = cell(node(NODE_2));
+    identity.set_superseded(BTreeSet::from([OTHER_CLUSTER]));
+    let server =
+        Running::start_with(identity, echo_router(), Limits::default(), "127.0.0.1:0").await;
+    // The second one expects another node at this address.
+    for (own, expected) in [(NODE_1, NODE_2), (NodeId(9), NodeId(3))] {
+        let peers = peers_as(Identity::node(OTHER_CLUSTER, own), server.address, expected);
+        assert_eq!(refusal_of_call(&peers, expected).await, Refusal::Removed { node: own });
+    }
+    let stranger = peers_as(Identity::node(ClusterId(0xC3), NODE_1), server.address, NODE_2);
+    assert!(matches!(refusal_of_call(&stranger, NODE_2).await, Refusal::OtherCluster { .. }));
+    call_node(&peers_of_node_1(server.address), NODE_2).await.expect("a member is let in");
+}
