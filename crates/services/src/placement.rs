@@ -17,6 +17,13 @@ pub struct Neighbourhood {
     pub locations: Locations,
 }
 
+impl Neighbourhood {
+    /// Whether a node has left the cluster for good.
+    pub(crate) fn is_removed(&self, node: NodeId) -> bool {
+        self.leaving.contains(&node) && !self.nodes.contains(&node)
+    }
+}
+
 /// The best node for a member whose other one is on `other`, among those that are not `excluded`.
 pub(crate) fn choose(
     neighbourhood: &Neighbourhood,

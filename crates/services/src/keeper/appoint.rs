@@ -45,10 +45,12 @@ impl Keeper {
                 return;
             }
         }
-        if self.abandoned_for(service, view) < waiting_time(&known) {
+        let neighbourhood = self.neighbourhood.lock().clone();
+        let mut awaited = view.members().filter(|node| absent.contains(node));
+        let may_return = awaited.any(|node| !neighbourhood.is_removed(node));
+        if self.abandoned_for(service, view) < waiting_time(&known) && may_return {
             return;
         }
-        let neighbourhood = self.neighbourhood.lock().clone();
         let Some(node) = choose(&neighbourhood, &absent, &self.catalog.get(), None) else { return };
         tracing::warn!(service, %node, "nobody runs the service any more: this node shall");
         let next = match view.epoch.0 {
