@@ -66,7 +66,7 @@ pub use api::{
     validate_bucket_name, validate_key,
 };
 #[cfg(feature = "node")]
-pub use chunk::{ChunkError, StoreError};
+pub use chunk::{ChunkError, StoreError, StoredChunks};
 #[cfg(feature = "node")]
 pub use commands::IsUpgraded;
 pub use content::{Content, Extent};

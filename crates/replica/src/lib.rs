@@ -38,13 +38,14 @@ mod read;
 mod shared;
 mod snapshot;
 mod start;
+mod stored;
 mod wire;
 
 pub use error::{GroupError, HostError};
 pub use group::{AnswerSize, Consistency, Group, Leadership};
 pub use host::{Formation, GroupSpec, Host};
 pub use liveness::{Lives, NodeLife};
-pub use onefold_raft::MembershipChange;
+pub use onefold_raft::{Membership, MembershipChange};
 pub use onefold_replica_core::metrics::{GroupMetrics, HostMetrics, NodeMetrics, SnapshotMetrics};
 pub use onefold_replica_core::{
     Apply, ChangeError, GroupStatus, HostConfig, Limits, MemberProgress, ProgressMode,
@@ -54,3 +55,4 @@ pub use onefold_replica_core::{
 pub use onefold_types::SessionTag;
 pub use pause::Pause;
 pub use state::{SESSION_ANSWERS_MAX, SESSION_IDLE_MS_MIN, SESSIONS_MAX};
+pub use stored::StoredReplica;

@@ -130,14 +130,8 @@ pub(crate) fn restore(
     spec: GroupSpec,
     found: Option<Logged>,
 ) -> Result<Restored, HostError> {
-    let GroupSpec { id, formed, election_rank, state_machine } = spec;
-    let space = Space::new(table.clone(), id);
-    let formed = match formed {
-        Formation::Founders(voters) => Membership::of_voters(voters),
-        Formation::Joining => Membership::default(),
-    };
-    let generations = Generations::open(id, space, &formed)?;
-    let state = GroupState::open(Arc::new(generations), state_machine)?;
+    let (id, election_rank) = (spec.id, spec.election_rank);
+    let state = open_state(table, spec)?;
     let restored = state.restored(found)?;
     let logged: Vec<_> =
         restored.entries.iter().map(|entry| (entry.index, entry.bytes())).collect();
@@ -161,6 +155,17 @@ pub(crate) fn restore(
     let published = cell.published.clone();
     let seat = Seat { id, handle: cell, published, raft, logged, last_checkpoint };
     Ok(Restored { seat, state })
+}
+
+/// The state of a group as the table has it.
+pub(crate) fn open_state(table: &Arc<dyn Table>, spec: GroupSpec) -> Result<GroupState, HostError> {
+    let GroupSpec { id, formed, state_machine, .. } = spec;
+    let formed = match formed {
+        Formation::Founders(voters) => Membership::of_voters(voters),
+        Formation::Joining => Membership::default(),
+    };
+    let generations = Generations::open(id, Space::new(table.clone(), id), &formed)?;
+    Ok(GroupState::open(Arc::new(generations), state_machine)?)
 }
 
 /// A number that no other process of this node has had: clocks may go back between two starts.

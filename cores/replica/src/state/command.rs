@@ -60,6 +60,11 @@ pub fn seal(
     Ok(sealed.freeze())
 }
 
+/// The time that a leader stamped on a command in the log, if its envelope can be read.
+pub fn time_of(sealed: &Bytes) -> Option<Timestamp> {
+    Envelope::open(sealed).ok().map(|envelope| envelope.time)
+}
+
 impl Envelope {
     /// Takes a command out of its envelope, without copying it.
     ///

@@ -31,7 +31,7 @@ mod staging;
 #[cfg(test)]
 mod tests;
 
-pub use command::seal as seal_command;
+pub use command::{seal as seal_command, time_of as time_of_command};
 pub use export::{Export, Piece, Position, SnapshotTotal};
 pub use generations::{Generation, Generations};
 pub use group::{Applied, GroupState, Logged};

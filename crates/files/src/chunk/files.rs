@@ -24,6 +24,11 @@ fn named(path: &Path) -> Option<(ChunkId, &str)> {
     Some((ChunkId(u64::from_str_radix(stem, 16).ok()?), path.extension()?.to_str()?))
 }
 
+/// The file of a chunk with this extension.
+pub(super) fn path_of(folder: &Path, chunk: ChunkId, extension: &str) -> PathBuf {
+    folder.join(format!("{:016x}.{extension}", chunk.0))
+}
+
 /// The files of one node's replicas.
 pub(super) struct Files {
     vault: Vault,
@@ -135,7 +140,7 @@ impl Files {
     }
 
     fn path(&self, chunk: ChunkId, extension: &str) -> PathBuf {
-        self.folder.join(format!("{:016x}.{extension}", chunk.0))
+        path_of(&self.folder, chunk, extension)
     }
 
     fn file(&self, chunk: ChunkId) -> Result<Arc<ChunkFile>, ChunkError> {

@@ -10,6 +10,7 @@ mod power_loss;
 mod scrub;
 mod server;
 mod store;
+mod stored;
 #[cfg(test)]
 mod tests;
 
@@ -18,3 +19,4 @@ pub use onefold_files_core::chunk::ChunkError;
 pub(crate) use scrub::{Scrubber, wall_time};
 pub(crate) use server::ChunkServer;
 pub(crate) use store::ChunkStore;
+pub use stored::StoredChunks;
