@@ -22,4 +22,6 @@ pub mod placement;
 #[cfg(feature = "node")]
 pub mod records;
 #[cfg(feature = "node")]
+pub mod recovery;
+#[cfg(feature = "node")]
 pub mod registry;

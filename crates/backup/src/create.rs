@@ -86,7 +86,11 @@ impl Repository {
         Ok(None)
     }
 
-    pub(crate) async fn create(
+    /// Backs an image up that is at hand. When this returns, the backup is durable.
+    ///
+    /// # Errors
+    /// As [`back_up`](Self::back_up).
+    pub async fn create(
         &self,
         source: &dyn Source,
         options: CreateOptions,

@@ -24,6 +24,7 @@ mod mr;
 mod node;
 mod output;
 mod reach;
+mod recovery;
 mod s3;
 mod security;
 mod service;

@@ -13,6 +13,7 @@ use onefold_types::NodeId;
 
 use crate::Global;
 use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_rows};
+use crate::recovery;
 use crate::security::{TokenArgs, login};
 
 /// How often a node that goes is looked at.
@@ -82,6 +83,9 @@ pub enum NodeCommand {
         #[arg(long)]
         force: bool,
     },
+    /// Say what the data folders of stopped nodes hold, and which is best for `start
+    /// --force-new-cluster`. Needs no cluster, and changes nothing.
+    Inspect(recovery::InspectArgs),
 }
 
 /// Runs the verb.
@@ -131,6 +135,7 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
             let repaired = repair_as(login, &data_dir, RepairOptions { renew, force }).await?;
             tell_repair(format, &data_dir, &repaired)
         }
+        NodeCommand::Inspect(arguments) => recovery::inspect(arguments, format).await,
     }
 }
 

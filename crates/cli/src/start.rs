@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::engine::LazyEngine;
 use crate::etcd_options::EtcdArgs;
+use crate::recovery;
 use crate::security::flags::SecurityArgs;
 use crate::security::login;
 use crate::store_options::StoreArgs;
@@ -53,6 +54,12 @@ pub struct StartArgs {
     /// Without it the node forms a cluster of one.
     #[arg(long, env = "ONEFOLD_JOIN", value_name = "HOST:PORT,…", value_delimiter = ',')]
     join: Vec<String>,
+
+    /// The last resort, when a majority of the nodes is gone for good: make this node a new cluster
+    /// with the data that it has. Acknowledged writes may be lost, and the other nodes can never come
+    /// back. It acts once: further starts with the flag change nothing.
+    #[arg(long, env = "ONEFOLD_FORCE_NEW_CLUSTER")]
+    force_new_cluster: bool,
 
     /// The zone that the node stands in, such as a building: copies of files' data are kept in
     /// different zones if there are several.
@@ -164,6 +171,7 @@ pub async fn run(arguments: StartArgs, settings: Option<PathBuf>) -> anyhow::Res
                 tell_of_login(&SecurityConfig::admin_login(&arguments.data_dir));
                 writeln!(out, "node {node} of cluster {cluster} is ready")
             }
+            NodeEvent::Forced(recovery) => write!(out, "{}", recovery::describe(&recovery)),
             NodeEvent::FirstS3Key { access_key, secret_key } => writeln!(
                 out,
                 "first S3 access key: {access_key} secret: {secret_key} (shown only now)"
@@ -229,6 +237,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         lease_reads: arguments.lease_reads,
         undelete_grace: Duration::from_secs(3600 * u64::from(arguments.undelete_hours)),
         join,
+        force_new_cluster: arguments.force_new_cluster,
         security,
         etcd_listen,
         etcd_advertise: etcd_advertise?,

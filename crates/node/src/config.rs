@@ -17,6 +17,7 @@ use onefold_types::{ClusterId, Location, NodeId};
 
 use crate::folder::FolderError;
 use crate::formation::FormationError;
+use crate::recovery::{Recovery, RecoveryError};
 use crate::security::{SecurityConfig, SecurityError};
 
 /// What a node has to know.
@@ -42,6 +43,8 @@ pub struct NodeConfig {
     pub lease_reads: bool,
     /// The founders of the cluster, this node included; empty for a cluster of one.
     pub join: Vec<String>,
+    /// Whether the node shall become a new cluster by itself, since the majority of its own is lost.
+    pub force_new_cluster: bool,
     /// Where etcd clients connect.
     pub etcd_listen: String,
     /// Where they are told to connect, if that is elsewhere.
@@ -77,6 +80,8 @@ pub enum NodeEvent {
         /// Its cluster.
         cluster: ClusterId,
     },
+    /// The node was made a new cluster by force.
+    Forced(Box<Recovery>),
     /// The cluster's first access key was created; nobody will show it again.
     FirstS3Key {
         /// The access key.
@@ -100,6 +105,9 @@ pub enum NodeError {
     /// The cluster.
     #[error(transparent)]
     Formation(#[from] FormationError),
+    /// The last resort.
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
     /// Its keys.
     #[error(transparent)]
     Security(#[from] SecurityError),

@@ -20,6 +20,7 @@
 //! | `upgrade` | using new forms only once every node knows them |
 //! | `image` | giving all data at one moment, and taking that of another cluster |
 //! | `backups` | making backups by the cluster's schedule |
+//! | [`recovery`] | going on when a majority of the nodes is lost; reading the folders of stopped nodes |
 //! | `standby` | following another cluster, and being followed |
 //! | [`folder`] | whose the data folder is, and mending it |
 //! | `admin`, `etcd` | what operators and etcd clients see of all that |
@@ -38,6 +39,7 @@ mod joining;
 mod node;
 mod placement;
 mod process;
+pub mod recovery;
 mod registry;
 mod security;
 mod standby;

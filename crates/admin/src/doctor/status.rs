@@ -19,7 +19,7 @@ pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
         let problem = format!("node {node} does not answer: {reason}");
         let remedy = match status.leader(GroupId::SYSTEM) {
             Some(_) => format!("start it; if it is gone for good, run `onefold node remove {node}`"),
-            None => "start it; if a majority is gone for good, promote a standby, or restore a backup into a new cluster".to_owned(),
+            None => "start it; if a majority is gone for good, promote a standby, or start one survivor with --force-new-cluster (`onefold node inspect` says which), or restore a backup into a new cluster".to_owned(),
         };
         found.push(Finding::new(Failure, Check::Nodes, problem, &remedy).at(node));
     }
@@ -64,7 +64,7 @@ fn chunks(files: Option<&Usage>) -> Option<Finding> {
         Some(files) if files.chunks_unavailable > 0 => (
             Failure,
             format!("{} chunks have no replica on a running node", files.chunks_unavailable),
-            "start the nodes that hold them",
+            "start the nodes that hold them; if those are gone for good, restore the files from a backup",
         ),
         Some(files) if files.chunks_under_replicated > 0 => (
             Warning,

@@ -3,6 +3,7 @@
 mod flags;
 mod restore;
 mod schedule;
+mod stopped;
 
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use anyhow::{Context, ensure};
 use clap::Subcommand;
 use onefold_backup::{Backup, BackupName, CreateOptions, Depth, Meter, Repository};
 use onefold_image::Cluster;
+use onefold_node::recovery::StoppedImage;
 use onefold_types::Timestamp;
 use serde::Serialize;
 use tokio::signal::unix::{SignalKind, signal};
@@ -38,6 +40,8 @@ pub enum BackupCommand {
         /// Go on in a target whose newest backup is of another cluster, which this one replaces.
         #[arg(long)]
         take_over: bool,
+        #[command(flatten)]
+        stopped: stopped::StoppedArgs,
     },
     /// Show the backups in a target. Needs no cluster.
     List {
@@ -83,10 +87,14 @@ pub enum BackupCommand {
 pub async fn run(command: BackupCommand, global: &Global) -> anyhow::Result<()> {
     let format = global.format();
     match command {
-        BackupCommand::Create { target, rate, full, take_over } => {
+        BackupCommand::Create { target, rate, full, take_over, stopped } => {
             let options = CreateOptions { is_full: full, takes_over: take_over };
             let (place, meter) = (target.place()?, Meter::new(rate.bytes_per_second));
-            create(&cluster(global).await?, &place, options, &meter, format).await
+            let origin = match stopped.image().await? {
+                Some(image) => Origin::Folders(image),
+                None => Origin::Cluster(cluster(global).await?),
+            };
+            create(&origin, &place, options, &meter, format).await
         }
         BackupCommand::List { target } => list(&target.place()?, format).await,
         BackupCommand::Verify { target, rate, backup, quick } => {
@@ -187,8 +195,14 @@ impl From<&Backup> for Summary {
     }
 }
 
+/// What is backed up.
+enum Origin {
+    Cluster(Cluster),
+    Folders(Box<StoppedImage>),
+}
+
 async fn create(
-    cluster: &Cluster,
+    origin: &Origin,
     Place { target, key }: &Place,
     options: CreateOptions,
     meter: &Meter,
@@ -196,7 +210,12 @@ async fn create(
 ) -> anyhow::Result<()> {
     let failed = || format!("no backup was made in {target}");
     let repository = Repository::open_or_make(target, key.as_ref()).await.with_context(failed)?;
-    let work = repository.back_up(cluster, options, meter);
+    let work = async {
+        match origin {
+            Origin::Cluster(cluster) => repository.back_up(cluster, options, meter).await,
+            Origin::Folders(image) => repository.create(&**image, options, meter).await,
+        }
+    };
     let backup =
         attend(&repository, Some(("backing up", meter)), work).await.with_context(failed)?;
     let summary = Summary::from(&backup);

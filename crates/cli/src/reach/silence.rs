@@ -41,7 +41,8 @@ pub async fn explain(client: &Client, error: anyhow::Error) -> anyhow::Error {
         Silence::Doubtful => "; look whether your change was made before you repeat it",
     };
     anyhow!(
-        "the cluster has no majority: {} of its {} nodes do not answer ({}); start them{doubt}",
+        "the cluster has no majority: {} of its {} nodes do not answer ({}); start them, or if \
+         they are gone for good, see --force-new-cluster in `onefold start --help`{doubt}",
         silent.len(),
         status.nodes.len(),
         silent.join(", ")

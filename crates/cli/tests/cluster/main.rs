@@ -36,6 +36,7 @@ mod moving;
 mod packaging;
 mod planned;
 mod readme;
+mod recovery;
 mod released;
 mod s3_clients;
 mod services;

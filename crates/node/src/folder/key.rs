@@ -2,12 +2,12 @@
 //! that one rewrites two small files.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use onefold_cipher::{Key, Vault};
 use onefold_tls::write_secret;
 
-use super::{FOLDER_FORMAT, Folder};
+use super::{Folder, LEVEL_2_FORMAT};
 use crate::config::NodeError;
 use crate::security::SecurityError;
 
@@ -48,6 +48,18 @@ pub enum LockError {
     Plain(PathBuf),
 }
 
+/// The folder's key from one of its files, if `master` opens that.
+fn unwrap(folder: &Path, name: &str, master: &Key) -> Option<Key> {
+    master.unwrap_key(&fs::read_to_string(folder.join(name)).ok()?)
+}
+
+/// What opens the data of an encrypted folder. Writes nothing.
+pub(super) fn read_vault(folder: &Path, master: Option<&Key>) -> Result<Vault, LockError> {
+    let master = master.ok_or_else(|| LockError::Locked(folder.to_owned()))?;
+    let key = FILES.iter().find_map(|name| unwrap(folder, name, master));
+    key.map(Vault::new).ok_or_else(|| LockError::WrongKey(folder.to_owned()))
+}
+
 impl Folder {
     fn is_encrypted(&self) -> bool {
         self.identity.encrypted || FILES.iter().any(|name| self.part(name).exists())
@@ -61,9 +73,7 @@ impl Folder {
         let Some(MasterKeys { current, old }) = master else {
             return if self.is_encrypted() { Err(refuse(LockError::Locked)) } else { Ok(()) };
         };
-        let open = |name: &str, master: &Key| {
-            master.unwrap_key(&fs::read_to_string(self.part(name)).ok()?)
-        };
+        let open = |name: &str, master: &Key| unwrap(&self.path, name, master);
         let found = [current]
             .into_iter()
             .chain(old)
@@ -84,7 +94,9 @@ impl Folder {
             tracing::info!("{name} opens with the given key from now on");
         }
         if !self.identity.encrypted {
-            self.change(|identity| (identity.format, identity.encrypted) = (FOLDER_FORMAT, true))?;
+            self.change(|identity| {
+                (identity.format, identity.encrypted) = (LEVEL_2_FORMAT, true);
+            })?;
         }
         assert!(Vault::encrypt_scratch(), "an encrypted node is the first in its process");
         self.vault = Vault::new(key);

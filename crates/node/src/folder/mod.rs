@@ -9,8 +9,10 @@
 //! `onefold.copy.json` is the same once more: whichever of the two is lost or damaged comes back from the
 //! other. If both are, the log still says which incarnation it belongs to, and other nodes know the rest.
 
+pub(crate) mod forced;
 pub(crate) mod key;
 pub(crate) mod mending;
+pub(crate) mod read_only;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -27,9 +29,13 @@ use serde::{Deserialize, Serialize};
 
 pub use onefold_node_core::registry::{Formed, Member};
 
-/// The newest layout of data folders that this program reads. A folder has it once it is encrypted, or
-/// its cluster's level was raised.
-pub const FOLDER_FORMAT: u32 = 4;
+use self::forced::Forced;
+
+/// The newest layout of data folders that this program reads. A folder has it once its node was made a
+/// new cluster by force.
+pub const FOLDER_FORMAT: u32 = 5;
+/// The layout of a folder that is encrypted, or whose cluster has reached level 2.
+const LEVEL_2_FORMAT: u32 = 4;
 /// The layout of all others, which older programs read, too.
 const FORMER_FORMAT: u32 = 3;
 
@@ -85,11 +91,16 @@ pub enum FolderError {
          choose an empty or new --data-dir"
     )]
     Foreign(PathBuf),
+    /// The folder is not that of a node that has run.
+    #[error(
+        "{0} holds no data of a cluster's node; give the --data-dir that the node was started with"
+    )]
+    NoData(PathBuf),
     /// The node was removed from its cluster.
     #[error(
         "node {node}, whose data is in {path}, was removed from cluster {cluster}: it may not come \
          back under that number. Let the machine join as a new node on an empty --data-dir; this \
-         one can be deleted"
+         one can be deleted once the cluster is known to have all its data"
     )]
     Removed {
         /// The folder.
@@ -132,6 +143,9 @@ struct IdentityFile {
     /// Whether its data has a key.
     #[serde(default)]
     encrypted: bool,
+    /// What `--force-new-cluster` has done here.
+    #[serde(default, skip_serializing_if = "Forced::is_unused")]
+    forced: Forced,
 }
 
 impl IdentityFile {
@@ -145,6 +159,7 @@ impl IdentityFile {
             table_damaged: false,
             rejoins: BTreeSet::new(),
             encrypted: false,
+            forced: Forced::default(),
         }
     }
 }
@@ -260,10 +275,10 @@ impl Folder {
 
     /// Keeps older programs from starting on the folder.
     pub(crate) fn raise_format(&mut self) -> Result<(), FolderError> {
-        if self.identity.format == FOLDER_FORMAT {
+        if self.identity.format >= LEVEL_2_FORMAT {
             return Ok(());
         }
-        self.change(|identity| identity.format = FOLDER_FORMAT)
+        self.change(|identity| identity.format = LEVEL_2_FORMAT)
     }
 
     /// Members of the cluster that the folder is to join.

@@ -57,6 +57,7 @@ pub(crate) async fn obey(node: &Node) -> Result<(), FolderError> {
     tokio::select! {
         kept = keep(node) => kept,
         () = exchange(node) => Ok(()),
+        () = crate::recovery::fence::until_refused_at_start(node) => Ok(()),
     }
 }
 

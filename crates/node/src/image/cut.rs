@@ -13,7 +13,7 @@ use onefold_image::{BucketImage, DEFAULT_KEYSPACE, FORMAT, KeyspaceImage, Manife
 use onefold_kv::StoreHead;
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
-use onefold_types::{GroupId, NodeId, Timestamp};
+use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
@@ -119,8 +119,34 @@ async fn attempt(node: &Node, id: u64, nodes: &[NodeId]) -> Result<Taken, Remote
             .then_some(async move { node.peers.ask::<Pin>(holder, &(id, led), PIN_TIMEOUT).await })
     });
     let heads = try_join_all(pinning.collect::<Vec<_>>()).await.map_err(of_call)?;
-    let mut heads: BTreeMap<_, _> = heads.into_iter().flatten().collect();
+    let taken = Timestamp(taken.as_millis() as u64);
+    let Contents { manifest, keyspaces, condition } =
+        contents(node.cluster, taken, heads.into_iter().flatten().collect())?;
+    let holder = |group: GroupId| (leaders[&group], group);
+    Ok(Taken {
+        id,
+        manifest,
+        system: holder(GroupId::SYSTEM),
+        files: holder(GroupId::NAMESPACE),
+        keyspaces: keyspaces.into_iter().map(|(name, group)| (name, holder(group))).collect(),
+        condition,
+    })
+}
 
+/// What an image has.
+pub(super) struct Contents {
+    pub(super) manifest: Manifest,
+    /// The group of each keyspace.
+    pub(super) keyspaces: BTreeMap<String, GroupId>,
+    pub(super) condition: Condition,
+}
+
+/// Puts the heads of all groups together.
+pub(super) fn contents(
+    cluster: ClusterId,
+    taken: Timestamp,
+    mut heads: BTreeMap<GroupId, Head>,
+) -> Result<Contents, RemoteError> {
     let (
         Some(Head::System(mut condition, catalog)),
         Some(Head::Files { buckets, last_number, is_closed, between }),
@@ -139,24 +165,20 @@ async fn attempt(node: &Node, id: u64, nodes: &[NodeId]) -> Result<Taken, Remote
             named.push((group, KeyspaceImage { name, port, limits, head: StoreHead::default() }));
         }
     }
-    let (mut keyspaces, mut holders) = (Vec::new(), BTreeMap::new());
+    let (mut keyspaces, mut groups) = (Vec::new(), BTreeMap::new());
     for (group, keyspace) in named {
         let Some(Head::Keyspace(mut head)) = heads.remove(&group) else {
             return Err(unavailable("a keyspace was created meanwhile"));
         };
         // Clusters are numbered at random, and a cluster numbers no two groups alike.
-        head.line.get_or_insert(node.cluster.0.wrapping_add(group.get()));
+        head.line.get_or_insert(cluster.0.wrapping_add(group.get()));
         condition.is_closed &= head.is_closed;
-        holders.insert(keyspace.name.clone(), (leaders[&group], group));
+        groups.insert(keyspace.name.clone(), group);
         keyspaces.push(KeyspaceImage { head, ..keyspace });
     }
-    let (cluster, taken) = (node.cluster, Timestamp(taken.as_millis() as u64));
-    Ok(Taken {
-        id,
+    Ok(Contents {
         manifest: Manifest { format: FORMAT, cluster, taken, keyspaces, buckets, last_number },
-        system: (leaders[&GroupId::SYSTEM], GroupId::SYSTEM),
-        files: (leaders[&GroupId::NAMESPACE], GroupId::NAMESPACE),
-        keyspaces: holders,
+        keyspaces: groups,
         condition: Condition {
             is_closed: condition.is_closed && is_closed,
             files: between,

@@ -5,12 +5,14 @@
 //! pins    the views that this node holds
 //! read    pages of a view
 //! apply   the steps of a load, each at a node that has its group
+//! stopped the image of stopped nodes, from their data folders
 //! ```
 
 mod apply;
 mod cut;
 mod pins;
 mod read;
+pub(crate) mod stopped;
 
 use std::sync::Arc;
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_files::Query;
+use onefold_files::image::BucketEntry;
 use onefold_image::Part;
 use onefold_image::methods::{Condition, Cursor, Pages, Read, ReadRequest};
 use onefold_image::pages::Pager;
@@ -33,7 +34,7 @@ pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
             return Ok(passed.await.map_err(of_call)?.0);
         }
         let view = node.pins.view(request.id, group)?;
-        blocking(move || pages(&view, request)).await
+        blocking(move || pages(&view, request, &|_| true)).await
     });
 }
 
@@ -96,7 +97,12 @@ fn carried_key(record: &KeyValue) -> Bytes {
     record.key.slice(if is_among(&record.key, &[HELD]) { HELD.len() } else { 0 }..)
 }
 
-fn pages(view: &SpaceView, request: ReadRequest) -> Result<Pages, RemoteError> {
+/// The next pages of a part; of a bucket, with the entries that `is_wanted` picks.
+pub(super) fn pages(
+    view: &SpaceView,
+    request: ReadRequest,
+    is_wanted: &dyn Fn(&BucketEntry) -> bool,
+) -> Result<Pages, RemoteError> {
     let (mut pager, mut next) = (Pager::default(), None);
     match (request.part, request.holder.1, request.cursor) {
         (Part::Records, GroupId::SYSTEM, cursor) => {
@@ -115,7 +121,8 @@ fn pages(view: &SpaceView, request: ReadRequest) -> Result<Pages, RemoteError> {
         (Part::Bucket(bucket), GroupId::NAMESPACE, cursor) => {
             let from = if let Some(Cursor::Bucket(place)) = &cursor { Some(place) } else { None };
             let visiting = Query(view).visit(&bucket, from, &mut |entry| {
-                next = (!pager.push(&entry)).then(|| Cursor::Bucket(entry.place()));
+                let is_full = is_wanted(&entry) && !pager.push(&entry);
+                next = is_full.then(|| Cursor::Bucket(entry.place()));
                 next.is_none()
             });
             visiting.map_err(of_files)?;

@@ -268,7 +268,7 @@ fn adopt(
 }
 
 /// Who listens at an address.
-pub(super) async fn probe(
+pub(crate) async fn probe(
     peers: &Peers,
     address: &str,
     timeout: Duration,

@@ -43,17 +43,14 @@ pub(crate) async fn join(
     open_files: OpenFiles,
     life: &Life,
 ) -> Result<Joined, NodeError> {
-    let identity = IdentityCell::new(identity_of(&folder))
-        .dialling(security.ports.connector.clone())
-        .accepting(security.ports.peer.clone());
-    let identity = Arc::new(identity);
-    let peers = Peers::with_routes(Arc::clone(&identity), Limits::default(), config.routes.clone());
+    let (identity, peers) = transport(config, &folder, &security);
     let introduction = Introduction::new(&folder, &config.advertise, &config.join);
     let formed = match folder.formed().cloned() {
         Some(formed) => formed,
         None => {
             life.set(Phase::Joining(introduction.clone()));
-            find_cluster(config, open_files, &mut folder, &introduction, &identity, &peers).await?
+            let forming = form(&mut folder, &introduction, &peers, &identity);
+            answering_probes(config, open_files, &introduction, &identity, forming).await??
         }
     };
     warn_if_alone(config, &formed);
@@ -63,6 +60,20 @@ pub(crate) async fn join(
     }
     let id = folder.node().expect("a formed folder is a member");
     Ok(Joined { id, folder, formed, peers, identity, introduction, security })
+}
+
+/// Who this process is to others, and its connections to them.
+pub(crate) fn transport(
+    config: &NodeConfig,
+    folder: &Folder,
+    security: &Security,
+) -> (Arc<IdentityCell>, Peers) {
+    let identity = IdentityCell::new(identity_of(folder))
+        .dialling(security.ports.connector.clone())
+        .accepting(security.ports.peer.clone());
+    let identity = Arc::new(identity);
+    let peers = Peers::with_routes(Arc::clone(&identity), Limits::default(), config.routes.clone());
+    (identity, peers)
 }
 
 fn identity_of(folder: &Folder) -> Identity {
@@ -82,25 +93,24 @@ fn warn_if_alone(config: &NodeConfig, formed: &Formed) {
     }
 }
 
-/// Founds or joins a cluster; meanwhile the peer port only says who this node is.
-async fn find_cluster(
+/// Does `work`; meanwhile the peer port only says who this node is.
+pub(crate) async fn answering_probes<T>(
     config: &NodeConfig,
     open_files: OpenFiles,
-    folder: &mut Folder,
     introduction: &Introduction,
     identity: &Arc<IdentityCell>,
-    peers: &Peers,
-) -> Result<Formed, NodeError> {
+    work: impl Future<Output = T>,
+) -> Result<T, NodeError> {
     let server = listen_for_peers(config, open_files).await?;
     let mut router = Router::default();
     introduction.register(&mut router);
     let stop = CancellationToken::new();
     let serving = tokio::spawn(server.serve(Arc::clone(identity), router, stop.clone()));
     let _stop_when_dropped = stop.clone().drop_guard();
-    let formed = form(folder, introduction, peers, identity).await?;
+    let outcome = work.await;
     stop.cancel();
     if serving.await.is_err() {
-        tracing::debug!("the peer port ended early while the cluster was formed");
+        tracing::debug!("the peer port ended early while it only answered probes");
     }
-    Ok(formed)
+    Ok(outcome)
 }

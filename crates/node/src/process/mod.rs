@@ -2,7 +2,7 @@
 
 pub(crate) mod life;
 pub(crate) mod listening;
-mod open;
+pub(crate) mod open;
 pub(crate) mod open_files;
 mod reception;
 mod service_logs;
@@ -35,7 +35,7 @@ use crate::process::listening::{Listeners, listen, listen_for_peers};
 use crate::process::open_files::OpenFiles;
 use crate::process::tasks::Tasks;
 use crate::security::{self, Security};
-use crate::{admin, following, image, joining, placement, registry, standby, upgrade};
+use crate::{admin, following, image, joining, placement, recovery, registry, standby, upgrade};
 
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -90,7 +90,7 @@ pub async fn run(
 /// The life of a node between the opening and the closing of its HTTP port.
 async fn live(
     config: &NodeConfig,
-    (folder, security): (Folder, Security),
+    (mut folder, security): (Folder, Security),
     listeners: Listeners,
     open_files: OpenFiles,
     (life, console): (&Life, Console),
@@ -98,6 +98,7 @@ async fn live(
     notify: impl Fn(NodeEvent),
 ) -> Result<(), NodeError> {
     let opening = async {
+        recovery::force::begin(config, &mut folder, &security, open_files, life).await?;
         let joined = joining::join(config, folder, security, open_files, life).await?;
         let server = listen_for_peers(config, open_files).await?;
         tracing::info!(
@@ -109,6 +110,7 @@ async fn live(
             config.http_listen
         );
         let node = Node::open(config, joined, open_files, server.status(), life).await?;
+        recovery::finish::finish(&node, life, &notify).await?;
         Ok::<_, NodeError>((server, Arc::new(node)))
     };
     let (server, node) = tokio::select! {
@@ -238,6 +240,7 @@ fn follow_cluster(tasks: &mut Tasks) {
     tasks.endless("telling others where the node is", async |node| {
         joining::greeting::greet(&node).await
     });
+    tasks.endless("refusing former clusters", async |node| recovery::fence::follow(&node).await);
     tasks.endless("the schedule of backups", async |node| crate::backups::follow(&node).await);
     tasks.endless("following the level", async |node| upgrade::follow(&node).await);
     tasks.endless("tending images", async |node| image::tend(&node).await);

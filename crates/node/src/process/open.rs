@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use onefold_cipher::Vault;
 use onefold_etcd::Room;
 use onefold_files::{FilesConfig, FilesNode, Namespace};
 use onefold_kv::{
@@ -17,7 +18,7 @@ use onefold_node_core::registry::Registry;
 use onefold_replica::state::{StoredGroups, stored_groups};
 use onefold_replica::{Formation, Group, GroupSpec, Host, HostConfig, HostError};
 use onefold_sandbox::{Mode, Sandbox};
-use onefold_table::{SealedTable, Table, TableOptions};
+use onefold_table::{FjallTable, SealedTable, Table, TableOptions};
 use onefold_transport::{Peers, TransportStatus};
 use onefold_types::{GroupId, LogIndex};
 use parking_lot::Mutex;
@@ -126,11 +127,17 @@ async fn open_table(
     let owner = folder.incarnation();
     let options = TableOptions { owner, open_files: open_files.table, ..TableOptions::default() };
     let logged = recovered.keys().copied().collect();
-    let table = Arc::new(mending::open_table(folder, options, formed, logged, peers).await?);
-    Ok(match folder.vault().key() {
-        Some(key) => Arc::new(SealedTable::new(table, key.clone(), folder.part("table"))),
+    let table = mending::open_table(folder, options, formed, logged, peers).await?;
+    Ok(in_vault(table, folder.vault()))
+}
+
+/// The table as groups see it: decrypted, if the folder has a key.
+pub(crate) fn in_vault(table: FjallTable, vault: &Vault) -> Arc<dyn Table> {
+    let (path, table) = (table.path().to_owned(), Arc::new(table));
+    match vault.key() {
+        Some(key) => Arc::new(SealedTable::new(table, key.clone(), path)),
         None => table,
-    })
+    }
 }
 
 /// Starts the groups that are on every node, and the keyspaces that were on this one.
@@ -179,7 +186,7 @@ async fn replayed(host: &Host, logged: &[(GroupId, LogIndex)]) {
 }
 
 /// The keyspaces that a node's own data knows, whatever the cluster has decided meanwhile.
-fn stored_keyspaces(
+pub(crate) fn stored_keyspaces(
     table: &Arc<dyn Table>,
     recovered: &Recovered,
 ) -> Result<BTreeSet<GroupId>, HostError> {
@@ -216,10 +223,11 @@ async fn start_files(
     host: &Host,
     level: &Level,
 ) -> Result<FilesNode, NodeError> {
+    let cluster = joined.folder.chunk_cluster().unwrap_or(joined.formed.cluster);
     let config = FilesConfig {
         copy_bytes_per_second: config.copy_bytes_per_second,
         undelete_grace: config.undelete_grace,
-        ..FilesConfig::new(joined.id, joined.formed.cluster, joined.folder.part("chunks"))
+        ..FilesConfig::new(joined.id, cluster, joined.folder.part("chunks"))
     };
     Ok(FilesNode::start_in(
         joined.folder.vault().clone(),

@@ -1,0 +1,228 @@
+//! When a majority is gone for good: forcing a new cluster, and reading the folders of stopped nodes.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::encrypted::site::Site;
+use crate::local_cluster::PATIENCE;
+use crate::surface::try_send;
+
+const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
+const FOUNDERS: &str = "--join $PEER1,$PEER2,$PEER3";
+const FORCE: &str = "--force-new-cluster";
+
+const FILL: &str = "onefold kv put colour blue; onefold kv keyspace create team
+    onefold kv --keyspace team put size 7; seq 60000 >numbers; onefold fs mkdir /data
+    onefold fs put numbers /data/numbers; echo tiny | onefold fs put - /data/tiny";
+const IS_FILLED: &str =
+    "onefold kv get colour | grep blue; onefold kv --keyspace team get size | grep 7
+    onefold fs cat /data/numbers | cmp - numbers; onefold fs cat /data/tiny | grep tiny";
+
+/// Names, times and contents of everything in the nodes' folders.
+const FINGERPRINT: &str = "find n? -printf '%p %T@\\n' -type f -exec cksum {} \\; | sort";
+
+/// Commands for the plain cluster of this node.
+fn at(node: u16, commands: &str) -> String {
+    format!("export ONEFOLD_ENDPOINT=$PEER{node}; {commands}")
+}
+
+fn plain_three() -> Site {
+    let mut site = Site::new();
+    (1..=3).for_each(|node| site.start(node, FOUNDERS));
+    site.until("grep 'is ready' n1.log; grep 'is ready' n2.log; grep 'is ready' n3.log");
+    site.until(&at(1, "onefold status"));
+    site
+}
+
+/// Waits until every replica has applied what its leader has committed, and kills all nodes.
+fn lose_all(site: &mut Site, prefix: &str) {
+    let give_up = Instant::now() + PATIENCE;
+    loop {
+        let status = json_of(site, &format!("{prefix} onefold status --output json || true"));
+        let nodes = status["nodes"].as_array().expect("a list").iter();
+        let groups: Vec<_> =
+            nodes.filter_map(|node| node["status"]["groups"].as_array()).flatten().collect();
+        let is_behind = |replica: &&Value| {
+            let mut peers = groups.iter().filter(|it| it["group"] == replica["group"]);
+            peers.any(|it| it["commit"].as_u64() > replica["applied"].as_u64())
+        };
+        if !groups.iter().any(is_behind) {
+            break;
+        }
+        assert!(Instant::now() < give_up, "a replica stays behind: {status}");
+    }
+    (1..=4).for_each(|node| site.kill(node));
+}
+
+fn json_of(site: &Site, commands: &str) -> Value {
+    serde_json::from_str(&site.must(commands)).expect("JSON")
+}
+
+/// Starts a node, and answers what it has said when it is ready.
+fn start_ready(site: &mut Site, node: u16, flags: &str) -> String {
+    site.start(node, flags);
+    site.until(&format!("grep -E 'is ready|^error' n{node}.log"));
+    let said = site.must(&format!("cat n{node}.log"));
+    assert!(said.contains("is ready"), "{said}");
+    said
+}
+
+/// The body of the answer to a POST, once there is one.
+fn post(port: u16, path: &str, body: &str) -> String {
+    let give_up = Instant::now() + PATIENCE;
+    loop {
+        match try_send(&format!("127.0.0.1:{port}"), "POST", path, body) {
+            Ok((200, body)) => return body,
+            other => assert!(Instant::now() < give_up, "{other:?}"),
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+/// Nodes 2 and 3 are a majority of their cluster, and have to stop all the same.
+fn lost_nodes_return(site: &mut Site, flags: &str) {
+    site.start(2, flags);
+    site.start(3, flags);
+    for node in [2, 3] {
+        site.until(&format!("grep '^error.*node {node}.* was removed' n{node}.log"));
+    }
+}
+
+#[test]
+fn one_survivor_serves_everything_grows_again_and_ignores_a_flag_that_is_left_in_place() {
+    let mut site = plain_three();
+    let port = site.base_port + 60;
+    site.must(&at(1, FILL));
+    site.must(&at(
+        1,
+        &format!("onefold service deploy '{COUNTER}' --name tally --port {port} --mode durable"),
+    ));
+    let counted: u64 = post(port + 1, "/", "").trim().parse().expect("a number");
+
+    site.kill(3);
+    site.refuses(&Site::start_command(3, FORCE), "is not lost");
+    site.refuses(&Site::start_command(4, FORCE), "holds no data");
+    site.kill(2);
+    site.until(&at(1, &format!("(onefold doctor || true) | grep -e {FORCE}")));
+    site.kill(1);
+
+    let said = start_ready(&mut site, 1, &format!("{FORCE} {FOUNDERS}"));
+    for words in ["removed for good: node 2, 3", "may be missing", "team 2", "every chunk"] {
+        assert!(said.contains(words), "{words}: {said}");
+    }
+    site.must(&at(1, IS_FILLED));
+    site.must(&at(
+        1,
+        "onefold mr run wordcount --reducers 1 /data/numbers /data/counted
+        [ $(onefold fs cat /data/counted/part-r-00000 | wc -l) = 60000 ]",
+    ));
+    assert!(post(port + 1, "/", "").trim().parse::<u64>().expect("a number") > counted);
+
+    site.refuses(&Site::start_command(2, FORCE), "has gone on without this one");
+    lost_nodes_return(&mut site, FOUNDERS);
+
+    // The new node has a copy of the survivor's unit file.
+    site.start(4, &format!("{FORCE} --join $PEER1"));
+    let is_grown = at(1, "[ $(onefold node list | grep -c active) = 2 ]; onefold status");
+    site.until(&is_grown);
+    site.until("ls n4/chunks/*.chunk");
+    site.until(&at(
+        1,
+        "onefold kv keyspace show team --output json | tr -d ' \\n' | grep '\\[1,4\\]'",
+    ));
+    lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
+    for node in [1, 4] {
+        site.start(node, FORCE);
+        site.until(&format!("grep 'changes nothing' n{node}.log"));
+    }
+    site.until(&is_grown);
+
+    // A second loss: a start without the flag lets it act again.
+    lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
+    site.start(4, "");
+    site.until("grep 'listens at' n4.log");
+    let said = start_ready(&mut site, 4, FORCE);
+    assert!(said.contains("removed for good: node 1\n"), "{said}");
+    site.must(&at(4, "onefold kv get colour | grep blue; onefold kv --keyspace team put size 8"));
+}
+
+#[test]
+fn an_encrypted_survivor_is_read_and_forced_with_its_key() {
+    let (key, mut site) = ("--encryption-key-file key", Site::new());
+    site.must("(umask 077; head -c 32 /dev/urandom | base64 >key)");
+    start_ready(&mut site, 1, &format!("--tls {key}"));
+    for node in [2, 3] {
+        site.start(node, &format!("--token $(onefold node invite) {key}"));
+    }
+    site.until("[ $(onefold node list | grep -c active) = 3 ]");
+    site.must(FILL);
+    site.refuses(&format!("onefold node inspect n1 {key}"), "in use");
+    site.kill(3);
+    site.refuses(&Site::start_command(3, &format!("{FORCE} {key}")), "is not lost");
+    lose_all(&mut site, "");
+
+    site.refuses("onefold node inspect n1", "is encrypted");
+    site.refuses(&format!("onefold backup create saved {key}"), "--data-dir");
+    start_ready(&mut site, 1, &format!("{FORCE} {key}"));
+    site.must(IS_FILLED);
+    lost_nodes_return(&mut site, key);
+    site.must("[ ! -e n2/tls/authority.sealed ]");
+
+    // What a removed node has can still be had.
+    site.must(&format!(
+        "onefold backup create saved --data-dir n2 {key}; onefold backup restore saved --path /data --to again
+         onefold fs cat /again/numbers | cmp - numbers"
+    ));
+    site.refuses("onefold backup create saved", "--take-over");
+    site.refuses(&format!("onefold node inspect n2 n2 {key}"), "the same node");
+    site.start(4, &format!("--token $(onefold node invite) {key}"));
+    site.until("[ $(onefold node list | grep -c active) = 2 ]");
+    site.must("rm -f $(readlink n?/tls/admin.pem)");
+}
+
+#[test]
+fn a_learner_says_what_it_lacks_and_the_other_folders_bring_that_back() {
+    let mut site = plain_three();
+    site.must(&at(1, FILL));
+    let url = format!("http://127.0.0.1:{}", site.base_port + 40);
+    let learner = json!({ "peerURLs": [url], "isLearner": true });
+    post(site.base_port + 11, "/v3/cluster/member/add", &learner.to_string());
+    start_ready(&mut site, 4, "--join $PEER1");
+    site.until(&at(1, "[ $(onefold node list | grep -c active) = 4 ]"));
+    site.kill(3);
+    site.until(&at(1, "onefold kv put late yes"));
+    lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
+
+    let before = site.must(FINGERPRINT);
+    let found = json_of(&site, "onefold node inspect n4 n3 n2 --output json");
+    assert_eq!(found["best"], 2, "{found}");
+    let worst = &found["nodes"][2];
+    assert_eq!(worst["missing"]["keyspaces"], json!(["team"]), "{found}");
+    assert_eq!(worst["missing"]["paths"], json!(["/data/numbers"]), "{found}");
+    site.refuses("onefold backup create part --data-dir n4", "--allow-missing");
+    site.must("onefold backup create part --data-dir n4 --allow-missing");
+    site.must(
+        "onefold backup create whole --data-dir n3 --data-dir n4; onefold backup verify whole",
+    );
+    assert_eq!(site.must(FINGERPRINT), before);
+
+    // The first attempt fails after the logs were rewritten. The next start goes on without being told to.
+    site.must("mv n4/chunks chunks; touch n4/chunks");
+    site.refuses(&Site::start_command(4, FORCE), "chunk folder");
+    site.must("rm n4/chunks; mv chunks n4/chunks");
+    let said = start_ready(&mut site, 4, "");
+    for words in ["node 1, 2, 3", "no replica of the keyspace team", "  /data/numbers"] {
+        assert!(said.contains(words), "{words}: {said}");
+    }
+    site.until(&at(4, "onefold kv keyspace list >listed; ! grep team listed"));
+    site.must(&at(
+        4,
+        "onefold kv get late | grep yes; onefold backup restore part --path /data --to small
+         onefold fs cat /small/tiny | grep tiny; [ -z \"$(onefold fs ls /small | grep numbers)\" ]
+         onefold backup restore whole --keyspace default --to merged; onefold kv --keyspace merged get late | grep yes
+         onefold backup restore whole --keyspace team; onefold backup restore whole --path /data --to rescued
+         onefold fs rm /data/numbers; onefold fs mv /rescued/numbers /data/numbers",
+    ));
+    site.must(&at(4, IS_FILLED));
+}
