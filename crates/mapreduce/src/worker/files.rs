@@ -36,7 +36,15 @@ pub(super) struct ClusterFiles {
 impl TaskFiles for ClusterFiles {
     fn open(&self, range: &FileRange) -> Result<Box<dyn InputFile + '_>, TaskError> {
         let path: FilePath = range.file.parse()?;
-        let reader = self.runtime.block_on(open(&self.files, &path, &range.etag))?;
+        let reader = match self.runtime.block_on(open(&self.files, &path, &range.etag)) {
+            // Unlike other errors, it does not say which file it is about.
+            Err(error @ FilesError::Invalid { .. }) => {
+                return Err(TaskError::Input {
+                    reason: format!("{}: {error}", range.shown_name()),
+                });
+            }
+            opened => opened?,
+        };
         let source = Source { files: self.files.clone(), path, etag: range.etag.clone() };
         Ok(Box::new(ClusterFile { source, reader, runtime: self.runtime.clone() }))
     }
