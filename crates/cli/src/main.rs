@@ -247,7 +247,7 @@ fn main() -> ExitCode {
 /// has the answer: help, or what is wrong.
 fn parse(mut arguments: Vec<std::ffi::OsString>) -> anyhow::Result<Cli> {
     if arguments.windows(2).any(|verbs| verbs[0] == "mr" && verbs[1] == "run") {
-        mr::accept_single_dashes(&mut arguments);
+        mr::accept_single_dashes(&mut arguments)?;
     }
     security::check_token_places(&arguments)?;
     let command = settings::with_environment(Cli::command());

@@ -122,8 +122,12 @@ pub struct RunArgs {
     env: Vec<String>,
 
     /// A property of Hadoop, such as mapreduce.job.reduces, or a variable for the commands.
-    #[arg(short = 'D', value_name = "NAME=VALUE")]
+    #[arg(short = 'D', alias = "jobconf", value_name = "NAME=VALUE")]
     property: Vec<String>,
+
+    /// Hadoop's KeyFieldBasedPartitioner, whose options -D gives.
+    #[arg(long, env = "ONEFOLD_PARTITIONER", value_name = "CLASS")]
+    partitioner: Option<String>,
 
     /// A name for listings.
     #[arg(long, env = "ONEFOLD_JOB_NAME")]
@@ -145,7 +149,7 @@ pub struct RunArgs {
 }
 
 /// Flags that Hadoop Streaming writes with one dash.
-const SINGLE_DASHED: [&str; 9] = [
+const SINGLE_DASHED: [&str; 11] = [
     "-input",
     "-output",
     "-mapper",
@@ -155,15 +159,34 @@ const SINGLE_DASHED: [&str; 9] = [
     "-file",
     "-files",
     "-cmdenv",
+    "-jobconf",
+    "-partitioner",
+];
+
+/// Its flags that there are not here. Some would be read as `-i` with a path.
+const UNSUPPORTED: [&str; 9] = [
+    "-archives",
+    "-cacheArchive",
+    "-cacheFile",
+    "-inputformat",
+    "-inputreader",
+    "-io",
+    "-lazyOutput",
+    "-libjars",
+    "-outputformat",
 ];
 
 /// Gives the flags of Hadoop Streaming the second dash that they have here.
-pub fn accept_single_dashes(arguments: &mut [OsString]) {
+pub fn accept_single_dashes(arguments: &mut [OsString]) -> anyhow::Result<()> {
     for argument in arguments {
+        if let Some(flag) = UNSUPPORTED.iter().find(|flag| *argument == **flag) {
+            bail!("Hadoop's {flag} is not supported; `onefold mr run --help` lists what is");
+        }
         if let Some(flag) = SINGLE_DASHED.iter().find(|flag| *argument == **flag) {
             *argument = format!("-{flag}").into();
         }
     }
+    Ok(())
 }
 
 /// A value of `--input-format`.
@@ -439,6 +462,9 @@ fn spec(mut arguments: RunArgs, output: Option<&str>) -> anyhow::Result<JobSpec>
     ensure!(!input.is_empty(), "what shall be read? Give --input PATH");
     let mut spec = JobSpec::new(program, input, output);
     spec.overwrite = arguments.overwrite;
+    if let Some(class) = &arguments.partitioner {
+        properties::check_partitioner(class)?;
+    }
     // Flags say it last.
     for property in &arguments.property {
         properties::set(&mut spec, property)?.into_iter().for_each(warn);

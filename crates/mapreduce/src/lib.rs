@@ -34,8 +34,8 @@ use onefold_mapreduce_core::job;
 
 pub use api::{
     AttemptFailure, AttemptLog, AttemptOutcome, AttemptSpan, Counters, InputFormat, JobId, JobPage,
-    JobSpec, JobStatus, JobSummary, JobTimeline, LogRequest, MapReduce, MapReduceError, Phase,
-    Program, ShippedFile, TaskCounts, TaskKind, TaskName, Words, limits, wait, warnings,
+    JobSpec, JobStatus, JobSummary, JobTimeline, KeySetting, LogRequest, MapReduce, MapReduceError,
+    Phase, Program, ShippedFile, TaskCounts, TaskKind, TaskName, Words, limits, wait, warnings,
 };
 pub use input::pattern::leads_through_hidden;
 pub use local::{LocalOptions, local_etag, run_local};

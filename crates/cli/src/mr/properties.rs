@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use onefold_mapreduce::JobSpec;
 use onefold_mapreduce::limits::SPLIT_BYTES_MAX;
+use onefold_mapreduce::{JobSpec, KeySetting};
 
 /// Beginnings of the names that Hadoop reads, old ones included.
 const HADOOP: &[&str] = &[
@@ -122,8 +122,37 @@ const FIXED: &[(&[&str], &str, &str)] = &[
         "a folder is read with all below it; a pattern can name its files alone",
     ),
     (&["mapreduce.fileoutputcommitter.marksuccessfuljobs"], "true", "_SUCCESS is always written"),
+    (
+        &["stream.reduce.input.field.separator", "stream.reduce.output.field.separator"],
+        "\t",
+        "a reducer reads KEY<TAB>VALUE, and what it writes is stored as it is",
+    ),
     (&["stream.non.zero.exit.is.failure"], "true", "end the command with `|| true`"),
 ];
+
+/// Settings of keys, and the names that they had before Hadoop 2.
+const KEYS: [(KeySetting, Option<&str>); 5] = [
+    (KeySetting::Fields, None),
+    (KeySetting::FieldSeparator, None),
+    (KeySetting::KeySeparator, Some("map.output.key.field.separator")),
+    (KeySetting::PartitionBy, Some("mapred.text.key.partitioner.options")),
+    (KeySetting::SortBy, Some("mapred.text.key.comparator.options")),
+];
+
+/// Refuses a partitioner other than the one whose options are heeded.
+pub fn check_partitioner(class: &str) -> anyhow::Result<()> {
+    check_class(class, "KeyFieldBasedPartitioner")
+}
+
+fn check_class(class: &str, known: &str) -> anyhow::Result<()> {
+    let packages =
+        ["org.apache.hadoop.mapred.lib.", "org.apache.hadoop.mapreduce.lib.partition.", ""];
+    ensure!(
+        packages.iter().any(|package| class.strip_prefix(package) == Some(known)),
+        "the class {class} is not supported, since no Java runs here; there is {known}"
+    );
+    Ok(())
+}
 
 /// Applies a property. Answers a warning if it has no effect.
 pub fn set(spec: &mut JobSpec, property: &str) -> anyhow::Result<Option<String>> {
@@ -132,7 +161,20 @@ pub fn set(spec: &mut JobSpec, property: &str) -> anyhow::Result<Option<String>>
         .with_context(|| format!("-D {property} sets nothing; write -D NAME=VALUE"))?;
     let no_number = || format!("-D {name} takes a number");
     let number = || value.parse::<u64>().with_context(no_number);
+    if let Some((setting, _)) =
+        KEYS.iter().find(|(it, old)| it.property() == name || *old == Some(name))
+    {
+        spec.set_key(*setting, value);
+        return Ok(None);
+    }
     match name {
+        "num.key.fields.for.partition" => {
+            spec.set_key(KeySetting::PartitionBy, &format!("-k1,{}", number()?));
+        }
+        "mapreduce.job.partitioner.class" | "mapred.partitioner.class" => check_partitioner(value)?,
+        "mapreduce.job.output.key.comparator.class" | "mapred.output.key.comparator.class" => {
+            check_class(value, "KeyFieldBasedComparator")?;
+        }
         "mapreduce.job.reduces" | "mapred.reduce.tasks" => {
             spec.reducers = Some(value.parse().with_context(no_number)?);
         }
@@ -209,6 +251,30 @@ mod tests {
         assert_eq!(spec.split_bytes, 4096);
         assert!(spec.task_timeout > Duration::from_secs(365 * 86_400));
         assert_eq!(spec.environment["my_first_day"], "2024=1");
+    }
+
+    #[test]
+    fn old_and_new_names_set_the_same_key_fields() {
+        let with = |properties: [&str; 3]| {
+            let mut spec = spec();
+            for property in properties {
+                assert_eq!(set(&mut spec, property).expect(property), None);
+            }
+            spec
+        };
+        let old = with([
+            "num.key.fields.for.partition=2",
+            "mapred.text.key.comparator.options=-nr",
+            "mapred.output.key.comparator.class=org.apache.hadoop.mapred.lib.KeyFieldBasedComparator",
+        ]);
+        let new = with([
+            "mapreduce.partition.keypartitioner.options=-k1,2",
+            "mapreduce.partition.keycomparator.options=-nr",
+            "mapreduce.job.partitioner.class=KeyFieldBasedPartitioner",
+        ]);
+        assert_eq!(old, new);
+        assert_ne!(old, spec());
+        check_partitioner("com.example.KeyFieldBasedPartitioner").expect_err("the user's own");
     }
 
     #[test]

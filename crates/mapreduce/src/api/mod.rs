@@ -1,11 +1,13 @@
 //! What users of MapReduce see: what a job is, what is known about it, and what can be asked.
 
+mod keys;
 mod settings;
 mod spec;
 mod system;
 mod timeline;
 mod warnings;
 
+pub use keys::KeySetting;
 pub use onefold_mapreduce_core::api::*;
 pub use settings::{InputFormat, Words};
 pub use spec::{JobSpec, Program, ShippedFile};

@@ -7,6 +7,7 @@
 use onefold_files::FilePath;
 use onefold_sandbox::Demands;
 
+use super::keys::MARKER;
 use super::spec::{JobSpec, Program};
 use crate::input::FileRange;
 use crate::program::shell;
@@ -127,6 +128,10 @@ impl JobSpec {
 
     /// The names of stored files in the commands' folder, and what they are.
     pub(crate) fn side_files(&self) -> impl Iterator<Item = (&str, FileRange)> {
+        self.side_file_entries().filter(|(_, range)| range.file != MARKER.1)
+    }
+
+    pub(super) fn side_file_entries(&self) -> impl Iterator<Item = (&str, FileRange)> {
         let lines = self.environment.get(SIDE_FILES).into_iter().flat_map(|lines| lines.lines());
         lines.filter_map(|line| {
             let mut fields = line.splitn(3, '\t');

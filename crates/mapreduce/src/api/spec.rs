@@ -153,6 +153,7 @@ impl JobSpec {
         }
         self.broken_environment()
             .or_else(|| self.broken_setting())
+            .or_else(|| self.broken_keys())
             .or_else(|| self.broken_files())
             .or_else(|| self.broken_program())
     }

@@ -9,6 +9,8 @@ mod run;
 #[cfg(test)]
 mod habits;
 #[cfg(test)]
+mod key_fields;
+#[cfg(test)]
 mod tests;
 #[cfg(test)]
 mod wrong_results;

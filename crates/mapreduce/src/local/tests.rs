@@ -210,7 +210,7 @@ fn commands_know_their_file_and_report_counters() {
         echo "reporter:counter:my,files,1" >&2
         echo "reporter:status:fine" >&2
         while read line; do
-            echo "$(basename $mapreduce_map_input_file) $line $mapreduce_task_ismap $GREETING"
+            echo "$(basename $map_input_file) $line $mapreduce_task_ismap $GREETING"
         done"#;
     let mut spec = place.spec(streaming(mapper, None, None));
     spec.environment.insert("GREETING".to_owned(), "hello".to_owned());

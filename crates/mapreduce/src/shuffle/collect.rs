@@ -73,13 +73,22 @@ impl<'a> Collector<'a> {
 
     /// Takes a record.
     pub(crate) fn emit(&mut self, key: &[u8], value: &[u8]) -> Result<(), TaskError> {
+        self.emit_to(partition_of(key, self.partitions), key, value)
+    }
+
+    /// Takes a record for a partition that its key alone does not choose.
+    pub(crate) fn emit_to(
+        &mut self,
+        partition: u32,
+        key: &[u8],
+        value: &[u8],
+    ) -> Result<(), TaskError> {
         let record_bytes = self.limits.record_bytes;
         if key.len().max(value.len()) > record_bytes {
             return Err(TaskError::too_long("a key or value that was emitted", record_bytes));
         }
         self.emitted_records += 1;
         self.emitted_bytes += (key.len() + value.len()) as u64;
-        let partition = partition_of(key, self.partitions);
         if self.buffer.push(partition, key, value) {
             return Ok(());
         }

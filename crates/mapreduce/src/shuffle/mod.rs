@@ -27,7 +27,7 @@ mod varint;
 mod tests;
 
 pub(crate) use collect::{Collector, CollectorLimits};
-pub(crate) use combine::{Combiner, Sorted, SumCombiner, decode_count, encode_count};
+pub(crate) use combine::{Combiner, Sorted, SortedRecord, SumCombiner, decode_count, encode_count};
 pub(crate) use merge::{Merge, merge_passes};
 pub(crate) use partition::partition_of;
 pub(crate) use read::{Source, SourceBytes};

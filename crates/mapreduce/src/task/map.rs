@@ -9,7 +9,7 @@ use super::part::Part;
 use crate::api::{BYTES_NOT_UTF8, Program};
 use crate::input::{FileRange, LineBlocks, MapInput, Note, Reading};
 use crate::program::grep::MatchCounter;
-use crate::program::streaming::{self, CommandCombiner, MapLines};
+use crate::program::streaming::{self, CommandCombiner, MapLines, Records};
 use crate::program::wordcount::WordCounter;
 use crate::shuffle::{Collector, Combiner, SumCombiner};
 
@@ -61,7 +61,7 @@ pub(crate) fn run_map<'a>(
             map_natively(attempt, input, files, &mut mapper, &mut collector)?;
         }
         Program::Streaming { mapper, .. } => {
-            let mut sink = MapLines::new(&mut collector);
+            let mut sink = MapLines::new(Records::new(attempt)?, &mut collector);
             map_by_command(attempt, input, files, mapper, &mut sink)?;
         }
     }

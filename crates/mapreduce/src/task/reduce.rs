@@ -5,7 +5,7 @@ use super::error::TaskError;
 use super::files::TaskFiles;
 use super::part::Part;
 use crate::api::Program;
-use crate::program::streaming::{self, append_line};
+use crate::program::streaming::{self, Layout, Records};
 use crate::shuffle::{Merge, Source, decode_count, merge_passes};
 
 /// Records between two notes of progress.
@@ -27,7 +27,8 @@ pub(crate) fn run_reduce(
     let sources =
         merge_passes(sources, attempt.limits.merge_ways, &attempt.scratch, &attempt.stop)?;
     let merge = Merge::open(sources, attempt.task.index, attempt.stop.clone())?;
-    let mut input = Input { attempt, merge, read: 0, records };
+    let layout = Records::new(attempt)?.layout();
+    let mut input = Input { attempt, merge, layout, read: 0, records };
     let mut part = Part::create(attempt, files)?;
     match &attempt.spec.program {
         Program::WordCount | Program::Grep { .. } => reduce_by_sum(&mut input, &mut part)?,
@@ -45,6 +46,7 @@ pub(crate) fn run_reduce(
 struct Input<'a> {
     attempt: &'a Attempt,
     merge: Merge,
+    layout: Layout,
     read: u64,
     records: u64,
 }
@@ -100,7 +102,7 @@ fn append_decimal(out: &mut Vec<u8>, digits: &mut Vec<u8>, mut number: u64) {
 
 fn pass_on(input: &mut Input<'_>, part: &mut Part<'_>) -> Result<(), TaskError> {
     while let Some((key, value)) = input.merge.peek() {
-        append_line(part.buffer(), key, value);
+        input.layout.append_line(part.buffer(), key, value);
         part.flush_if_full()?;
         input.advance()?;
     }
@@ -124,7 +126,7 @@ fn reduce_by_command(
         |stdin| {
             let mut lines = Vec::with_capacity(FEED_BYTES + 1024);
             while let Some((key, value)) = input.merge.peek() {
-                append_line(&mut lines, key, value);
+                input.layout.append_line(&mut lines, key, value);
                 if lines.len() >= FEED_BYTES {
                     if !stdin.write(&lines)? {
                         return Ok(());

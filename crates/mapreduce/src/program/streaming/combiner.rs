@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use super::command::Command;
 use super::folder::working_folder;
-use super::output::{LineSink, append_line, each_line, split_line};
-use crate::shuffle::{Combiner, RunWriter, Sorted, partition_of};
+use super::output::{LineSink, each_line};
+use super::records::Records;
+use crate::shuffle::{Combiner, RunWriter, Sorted};
 use crate::task::{Attempt, TaskError};
 
 /// Bytes of lines handed to the command at once.
@@ -28,13 +29,15 @@ impl<'a> CommandCombiner<'a> {
 impl Combiner for CommandCombiner<'_> {
     fn combine(&mut self, input: &mut dyn Sorted, out: &mut RunWriter) -> Result<(), TaskError> {
         let Some((_, key, value)) = input.next()? else { return Ok(()) };
+        let records = Records::new(self.attempt)?;
+        let layout = records.layout();
         let mut lines = Vec::with_capacity(FEED_BYTES + 1024);
-        append_line(&mut lines, key, value);
-        let mut sink = InOrder { partitions: self.attempt.reduces, last: None, out };
+        layout.append_line(&mut lines, key, value);
+        let mut sink = InOrder { records, last: None, out };
         Command::combiner(self.attempt, self.command, &self.folder).run(
             |stdin| {
                 while let Some((_, key, value)) = input.next()? {
-                    append_line(&mut lines, key, value);
+                    layout.append_line(&mut lines, key, value);
                     if lines.len() >= FEED_BYTES {
                         if !stdin.write(&lines)? {
                             return Ok(());
@@ -56,7 +59,7 @@ impl Combiner for CommandCombiner<'_> {
 
 /// Writes the combined records to a run, which must be in order.
 struct InOrder<'a> {
-    partitions: u32,
+    records: Records,
     last: Option<(u32, Vec<u8>)>,
     out: &'a mut RunWriter,
 }
@@ -64,17 +67,15 @@ struct InOrder<'a> {
 impl LineSink for InOrder<'_> {
     fn lines(&mut self, lines: &[u8]) -> Result<(), TaskError> {
         for line in each_line(lines) {
-            let (key, value) = split_line(line);
-            let partition = partition_of(key, self.partitions);
+            let (partition, key, value) = self.records.of(line);
             match &mut self.last {
                 Some((before, last)) => {
                     if (partition, key) < (*before, last.as_slice()) {
                         return Err(TaskError::user(format!(
-                            "the combiner's output is not in the order of its input: key {:?} came \
-                             after {:?}; a combiner writes each key when it is done with it, and \
+                            "the combiner's output is not in the order of its input: the line {:?} \
+                             came too late; a combiner writes each key when it is done with it, and \
                              changes no key",
-                            String::from_utf8_lossy(key),
-                            String::from_utf8_lossy(last)
+                            String::from_utf8_lossy(line)
                         )));
                     }
                     *before = partition;

@@ -1,5 +1,6 @@
 //! What commands find in their environment.
 
+use std::ffi::OsString;
 use std::path::Path;
 
 use crate::api::TaskKind;
@@ -34,7 +35,7 @@ pub(super) fn environment(
     folder: &Path,
     range: Option<&FileRange>,
 ) -> Vec<(String, String)> {
-    let mut variables = if attempt.is_local { of_user() } else { of_node() };
+    let mut variables = if attempt.is_local { of_user(std::env::vars_os()) } else { of_node() };
     let mut set = |name: &str, value: String| {
         let old = OLD_NAMES.iter().filter(|(new, _)| *new == name);
         variables.extend(old.map(|(_, old)| ((*old).to_owned(), value.clone())));
@@ -70,10 +71,32 @@ fn of_node() -> Vec<(String, String)> {
 
 /// The environment of the shell that started a local run. `HOME` is not kept, since tasks that run at
 /// once use it as their own; so Python is told where the user's modules are.
-fn of_user() -> Vec<(String, String)> {
-    let home = std::env::var("HOME").ok();
-    let modules = home.map(|home| ("PYTHONUSERBASE".to_owned(), format!("{home}/.local")));
-    let all = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    modules.into_iter().chain(all).collect()
+fn of_user(all: impl Iterator<Item = (OsString, OsString)>) -> Vec<(String, String)> {
+    let mut variables: Vec<(String, String)> = all
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect();
+    if let Some((_, home)) = variables.iter().find(|(name, _)| name == "HOME") {
+        variables.insert(0, ("PYTHONUSERBASE".to_owned(), format!("{home}/.local")));
+    }
+    variables
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn a_local_run_finds_the_modules_of_its_user() {
+        let inherit = |all: &[(&str, &str)]| {
+            let all = all.iter().map(|(name, value)| (name.into(), value.into()));
+            BTreeMap::from_iter(of_user(all))
+        };
+        let variables = inherit(&[("HOME", "/home/ada"), ("PERL5LIB", "/opt/perl")]);
+        assert_eq!(variables["PYTHONUSERBASE"], "/home/ada/.local");
+        assert_eq!(variables["PERL5LIB"], "/opt/perl");
+        let variables = inherit(&[("PYTHONUSERBASE", "/opt/python"), ("HOME", "/home/ada")]);
+        assert_eq!(variables["PYTHONUSERBASE"], "/opt/python");
+    }
 }

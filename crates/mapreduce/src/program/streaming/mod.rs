@@ -8,10 +8,13 @@ mod combiner;
 mod command;
 mod environment;
 mod folder;
+mod key_options;
 mod output;
+mod records;
 mod reporter;
 
 pub(crate) use combiner::CommandCombiner;
 pub(crate) use command::Command;
 pub(crate) use folder::{fetch_side_files, fresh_working_folder, working_folder};
-pub(crate) use output::{LineSink, MapLines, Verbatim, append_line};
+pub(crate) use output::{LineSink, MapLines, Verbatim};
+pub(crate) use records::{KeyFields, Layout, Records};

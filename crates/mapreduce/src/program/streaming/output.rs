@@ -2,8 +2,9 @@
 
 use std::io::Read;
 
-use memchr::{memchr, memchr_iter, memrchr};
+use memchr::{memchr_iter, memrchr};
 
+use super::records::Records;
 use crate::shuffle::Collector;
 use crate::task::{Part, TaskError};
 
@@ -59,23 +60,6 @@ pub(super) fn follow(
     Ok(())
 }
 
-/// The key and the value of a line without its line feed: split at the first tab; without one, all
-/// is key.
-pub(super) fn split_line(line: &[u8]) -> (&[u8], &[u8]) {
-    match memchr(b'\t', line) {
-        Some(tab) => (&line[..tab], &line[tab + 1..]),
-        None => (line, &[]),
-    }
-}
-
-/// Writes a key and its value as a line.
-pub(crate) fn append_line(out: &mut Vec<u8>, key: &[u8], value: &[u8]) {
-    out.extend_from_slice(key);
-    out.push(b'\t');
-    out.extend_from_slice(value);
-    out.push(b'\n');
-}
-
 /// The lines of `lines` without their line feeds.
 pub(super) fn each_line(lines: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut start = 0;
@@ -88,21 +72,22 @@ pub(super) fn each_line(lines: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 /// Emits lines as keys and values.
 pub(crate) struct MapLines<'a, 'c> {
+    records: Records,
     out: &'a mut Collector<'c>,
 }
 
 impl<'a, 'c> MapLines<'a, 'c> {
     /// A sink into a collector.
-    pub(crate) fn new(out: &'a mut Collector<'c>) -> Self {
-        Self { out }
+    pub(crate) fn new(records: Records, out: &'a mut Collector<'c>) -> Self {
+        Self { records, out }
     }
 }
 
 impl LineSink for MapLines<'_, '_> {
     fn lines(&mut self, lines: &[u8]) -> Result<(), TaskError> {
         for line in each_line(lines) {
-            let (key, value) = split_line(line);
-            self.out.emit(key, value)?;
+            let (partition, key, value) = self.records.of(line);
+            self.out.emit_to(partition, key, value)?;
         }
         Ok(())
     }
@@ -177,12 +162,5 @@ mod tests {
     fn an_endless_line_is_an_error() {
         let error = follow(std::io::repeat(b'x'), 1 << 20, &mut Lines::default(), || Ok(()));
         assert!(matches!(error, Err(TaskError::RecordTooLong { .. })));
-    }
-
-    #[test]
-    fn the_first_tab_ends_the_key() {
-        assert_eq!(split_line(b"a\tb\tc"), (b"a".as_slice(), b"b\tc".as_slice()));
-        assert_eq!(split_line(b"abc"), (b"abc".as_slice(), b"".as_slice()));
-        assert_eq!(split_line(b"\tv"), (b"".as_slice(), b"v".as_slice()));
     }
 }

@@ -9,7 +9,9 @@ use onefold_types::Timestamp;
 
 use super::fixture::{Cluster, spec, streaming};
 use crate::coordinator::Store;
-use crate::{JobId, JobSpec, LogRequest, MapReduce, MapReduceError, Phase, Program, TaskName};
+use crate::{
+    JobId, JobSpec, KeySetting, LogRequest, MapReduce, MapReduceError, Phase, Program, TaskName,
+};
 
 fn text(seed: u32, words: u32) -> String {
     let mut text = String::new();
@@ -109,6 +111,20 @@ async fn commands_and_jobs_without_reducers_run_too() {
     cluster.succeed(map_only).await;
     assert_eq!(cluster.output().await, ["/books/in/a a 1", "/books/in/a b 2", "/books/in/b a 3"]);
     assert!(cluster.list("out/").await.iter().any(|key| key.starts_with("out/part-m-0000")));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn key_fields_partition_and_sort_on_every_node() {
+    let cluster = Cluster::start(2).await;
+    cluster.put("in/a", "x\t9\ny\t-1\n").await;
+    cluster.put("in/b", "y\t-20\nx\t10\n").await;
+    let mut highest = spec(streaming("cat", Some("awk '!seen[$1]++ { print $1, $2 }'")));
+    highest.set_key(KeySetting::Fields, "2");
+    highest.set_key(KeySetting::PartitionBy, "-k1,1");
+    highest.set_key(KeySetting::SortBy, "-k2,2nr");
+    cluster.succeed(highest).await;
+    assert_eq!(cluster.output().await, ["x 10", "y -1"]);
     cluster.stop().await;
 }
 
