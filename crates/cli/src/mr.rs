@@ -472,6 +472,10 @@ fn spec(mut arguments: RunArgs, output: Option<&str>) -> anyhow::Result<JobSpec>
     if arguments.reducers.is_some() {
         spec.reducers = arguments.reducers;
     }
+    let has_combiner = matches!(spec.program, Program::Streaming { combiner: Some(_), .. });
+    if has_combiner && spec.reducers == Some(0) {
+        warn("--combiner has no effect in a job without reducers".to_owned());
+    }
     if let Some(name) = arguments.name {
         spec.name = name;
     }

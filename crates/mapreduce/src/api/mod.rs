@@ -14,4 +14,4 @@ pub use spec::{JobSpec, Program, ShippedFile};
 pub use system::{JobPage, LogRequest, MapReduce, wait};
 pub use timeline::{AttemptOutcome, AttemptSpan, JobTimeline};
 pub use warnings::warnings;
-pub(crate) use warnings::{BYTES_NOT_UTF8, IGNORED_FAILURES};
+pub(crate) use warnings::{BINARY_MATCHES, BYTES_NOT_UTF8, IGNORED_FAILURES};

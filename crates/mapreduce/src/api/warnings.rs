@@ -6,6 +6,9 @@ use crate::input::Note;
 /// Runs of commands in which the shell went on behind a failure.
 pub(crate) const IGNORED_FAILURES: &str = "ignored_command_failures";
 
+/// Runs of GNU grep that left matching lines out, and said so only on standard error.
+pub(crate) const BINARY_MATCHES: &str = "grep_binary_matches";
+
 /// Bytes that the built-in count could not decode.
 pub(crate) const BYTES_NOT_UTF8: &str = "bytes_not_utf8";
 
@@ -26,6 +29,11 @@ pub fn warnings(status: &JobStatus) -> Vec<String> {
         format!(
             "a command failed and the shell went on with the next one ({runs} times); join them with \
              && if that should fail the job, or add `|| true` if it is meant"
+        )
+    }));
+    warnings.extend(count(BINARY_MATCHES).map(|runs| {
+        format!(
+            "grep took its input for binary and left matching lines out ({runs} times); use grep -a"
         )
     }));
     warnings

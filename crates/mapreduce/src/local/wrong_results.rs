@@ -40,6 +40,15 @@ fn a_crash_within_a_pipeline_fails_the_job_and_keeps_the_last_result() {
 }
 
 #[test]
+fn lines_that_grep_holds_back_are_mentioned() {
+    let place = Place::new(&[("a", b"x\n")]);
+    // Not every grep says it; these are the words of GNU's since 3.5.
+    let mapper = "echo 'grep: (standard input): binary file matches' >&2";
+    let said = warnings(&place.succeed(job(&place, mapper, None, None)));
+    assert!(said.iter().any(|warning| warning.ends_with("use grep -a")), "{said:?}");
+}
+
+#[test]
 fn a_failure_names_the_file_that_was_read() {
     let place = Place::new(&[("a", b"1\n"), ("b", b"2\n"), ("c", b"bad\n"), ("d", b"4\n")]);
     let error = place.fail(job(&place, "! grep bad", None, None));

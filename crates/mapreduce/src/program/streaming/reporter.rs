@@ -6,6 +6,7 @@ use std::io::Read;
 
 use memchr::memchr;
 
+use crate::api::BINARY_MATCHES;
 use crate::program::shell::ExitCodes;
 use crate::task::Attempt;
 
@@ -51,6 +52,9 @@ fn take_line(attempt: &Attempt, line: &[u8]) {
     let text = line.strip_suffix(b"\n").unwrap_or(line);
     if text.starts_with(b"reporter:status:") {
         return;
+    }
+    if text.ends_with(b": binary file matches") {
+        attempt.count(BINARY_MATCHES, 1);
     }
     if let Some(counter) = text.strip_prefix(b"reporter:counter:") {
         if let Some((group, name, amount)) = parse_counter(counter)
