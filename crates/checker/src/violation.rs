@@ -12,6 +12,8 @@ pub enum Promise {
     Linearizable,
     /// What was acknowledged is in the history.
     Durable,
+    /// A cluster answers while a majority of its nodes is whole, and a node stops when it is told to.
+    Live,
     /// A revision is one request's.
     RevisionUnique,
     /// A request is executed once at most.
@@ -68,6 +70,7 @@ impl Promise {
         match self {
             Self::Linearizable => "operations on a key are linearizable",
             Self::Durable => "what was acknowledged is in the history",
+            Self::Live => "a whole majority answers",
             Self::RevisionUnique => "a revision is one request's",
             Self::ExecutedOnce => "a request is executed once at most",
             Self::Replayable => "answers are what history makes of their requests",

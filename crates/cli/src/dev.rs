@@ -1,6 +1,5 @@
 //! `onefold dev`: a local cluster that a person can play with.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -94,7 +93,6 @@ async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
         base_port: arguments.base_port,
         etcd: arguments.etcd,
         zones: arguments.zones,
-        routes: BTreeMap::new(),
     };
     let folder = options.folder.clone();
     let mut cluster = tokio::select! {

@@ -1,12 +1,11 @@
 //! `onefold demo`: the whole system in a minute, with a node killed on the way, checked against a
 //! count that shares no code with it.
 
-mod count;
+pub mod count;
 mod input;
 mod probe;
 mod service;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -76,7 +75,6 @@ pub async fn run(arguments: DemoArgs) -> anyhow::Result<ExitCode> {
         base_port,
         etcd: EtcdArgs::default(),
         zones: 0,
-        routes: BTreeMap::new(),
     };
     let mut cluster = tokio::select! {
         cluster = LocalCluster::start(options) => cluster?,

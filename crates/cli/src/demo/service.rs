@@ -11,6 +11,7 @@ use onefold_checker::Violation;
 use onefold_client::Client;
 use onefold_types::NodeId;
 
+use crate::torture::http::Endpoint;
 use crate::torture::ledger::{
     Clients, History, Seen, Standing, Transfer, judge, read_back, service,
 };
@@ -38,7 +39,7 @@ pub struct Report {
 pub struct Service {
     client: Client,
     name: &'static str,
-    addresses: Arc<[String]>,
+    addresses: Arc<[Endpoint]>,
     clients: Clients,
 }
 
@@ -50,8 +51,8 @@ impl Service {
             client.deploy_service(new, module).await?;
             let info = protected(&client, name).await?;
             if info.primary == node || info.backup == Some(node) {
-                let addresses: Arc<[String]> =
-                    info.endpoints.into_iter().map(|endpoint| endpoint.address).collect();
+                let addresses: Arc<[Endpoint]> =
+                    info.endpoints.into_iter().map(|it| Endpoint::plain(it.address)).collect();
                 let clients = Clients::start(CLIENTS, 0, Instant::now(), &addresses);
                 return Ok(Self { client, name, addresses, clients });
             }

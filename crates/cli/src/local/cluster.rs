@@ -1,6 +1,5 @@
 //! All nodes of a local cluster: start, watch, stop.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -20,10 +19,10 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use super::layout::{
-    NODES_DEFAULT, NODES_MAX, NodeEntry, Ports, Route, S3_ACCESS_KEY, S3_SECRET_KEY, read_state,
+    NODES_DEFAULT, NODES_MAX, NodeEntry, Ports, S3_ACCESS_KEY, S3_SECRET_KEY, read_state,
     write_state,
 };
-use super::process::{NodeProcess, last_line};
+use super::process::NodeProcess;
 use crate::etcd_options::EtcdArgs;
 use crate::waiting::patiently;
 
@@ -47,8 +46,6 @@ pub struct ClusterOptions {
     pub etcd: EtcdArgs,
     /// Over how many zones the nodes are spread; 0 for none.
     pub zones: u64,
-    /// Where each node, by its number, dials instead of others' addresses.
-    pub routes: BTreeMap<u64, Vec<Route>>,
 }
 
 struct Slot {
@@ -66,7 +63,6 @@ pub struct LocalCluster {
     zones: u64,
     /// The peer addresses of the nodes that it was started with.
     join: String,
-    routes: BTreeMap<u64, Vec<Route>>,
     slots: Vec<Slot>,
     /// Whether the nodes have served what clients ask since they were started.
     serves: bool,
@@ -102,11 +98,10 @@ impl LocalCluster {
         check_ports(&entries, options.base_port).await?;
         let join = entries.iter().map(|entry| entry.peer.as_str()).collect::<Vec<_>>().join(",");
         let slots = entries.into_iter().map(|entry| Slot { entry, process: None, wanted: true });
-        let ClusterOptions { base_port, etcd, zones, routes, .. } = options;
+        let ClusterOptions { base_port, etcd, zones, .. } = options;
         let slots = slots.collect();
         let serves = false;
-        let mut cluster =
-            Self { folder, base_port, etcd, zones, join, routes, slots, serves, _lock: lock };
+        let mut cluster = Self { folder, base_port, etcd, zones, join, slots, serves, _lock: lock };
         match cluster.bring_up(existed).await {
             Ok(()) => Ok(cluster),
             Err(error) => {
@@ -177,15 +172,20 @@ impl LocalCluster {
 
     fn spawn(&mut self, position: usize) -> anyhow::Result<()> {
         let slot = &mut self.slots[position];
-        let routes = self.routes.get(&slot.entry.id).map_or(&[][..], Vec::as_slice);
         let zone = slot
             .entry
             .id
             .saturating_sub(1)
             .checked_rem(self.zones)
             .map(|zone| format!("z{}", zone + 1));
-        let zone = zone.as_deref();
-        let process = NodeProcess::spawn(&slot.entry, &self.join, routes, &self.etcd, zone)?;
+        let program = std::env::current_exe().context("cannot find this program's own file")?;
+        let mut command = NodeProcess::command(&program, &slot.entry);
+        command
+            .args(["--join", &self.join])
+            .args(["--keyspace-port-offset", &slot.entry.keyspace_port_offset().to_string()])
+            .args(self.etcd.arguments())
+            .args(zone.map(|zone| format!("--zone={zone}")));
+        let process = NodeProcess::spawn(command, &slot.entry)?;
         slot.entry.pid = process.pid();
         slot.process = Some(process);
         slot.wanted = true;
@@ -258,35 +258,6 @@ impl LocalCluster {
         self.save()
     }
 
-    /// Starts a node that does not run, and waits for nothing.
-    pub fn launch_node(&mut self, id: u64) -> anyhow::Result<()> {
-        let position = self.slot(id)?;
-        ensure!(self.slots[position].process.is_none(), "node {id} is running");
-        self.spawn(position)
-    }
-
-    /// Lets a node's process stand still.
-    pub fn pause_node(&self, id: u64) -> anyhow::Result<()> {
-        self.process(id)?.pause();
-        Ok(())
-    }
-
-    /// Lets a node's process go on.
-    pub fn resume_node(&self, id: u64) -> anyhow::Result<()> {
-        self.process(id)?.resume();
-        Ok(())
-    }
-
-    fn process(&self, id: u64) -> anyhow::Result<&NodeProcess> {
-        let process = self.slots[self.slot(id)?].process.as_ref();
-        process.with_context(|| format!("node {id} does not run"))
-    }
-
-    /// Whether a node has a process.
-    pub fn is_running(&self, id: u64) -> bool {
-        self.process(id).is_ok()
-    }
-
     /// Starts a node that does not run, and waits until it answers. Whether it is ready depends on
     /// the others too, so that is only waited for a little.
     pub async fn start_node(&mut self, id: u64) -> anyhow::Result<()> {
@@ -329,11 +300,7 @@ impl LocalCluster {
     pub fn reap(&mut self) -> anyhow::Result<Vec<(u64, String)>> {
         let mut ended = Vec::new();
         for slot in &mut self.slots {
-            let Some(status) = slot.process.as_mut().and_then(NodeProcess::ended) else { continue };
-            let reason = match status.code() {
-                Some(_) => last_line(&slot.entry.log_path()),
-                None => status.to_string(),
-            };
+            let Some(reason) = slot.process.as_mut().and_then(NodeProcess::ended) else { continue };
             ended.push((slot.entry.id, reason));
             slot.process = None;
             slot.entry.pid = 0;
@@ -454,7 +421,7 @@ fn is_removed(folder: &Path, id: u64) -> bool {
 }
 
 /// Fails with the name of the first port that something else keeps.
-async fn check_ports(entries: &[NodeEntry], base: Option<u16>) -> anyhow::Result<()> {
+pub async fn check_ports(entries: &[NodeEntry], base: Option<u16>) -> anyhow::Result<()> {
     let give_up = Instant::now() + PORT_PATIENCE;
     for NodeEntry { id, .. } in entries {
         for (purpose, port) in Ports::of_node(*id, base)?.named() {
@@ -482,11 +449,6 @@ async fn serves(peer: &str, nodes: usize) -> anyhow::Result<()> {
     let known = usage.servers.iter().filter(|server| server.alive).count();
     ensure!(known >= nodes, "only {known} of {nodes} nodes take files' data yet");
     Ok(())
-}
-
-/// Whether the node that serves health at this address says that it is ready.
-pub async fn is_ready(address: &str) -> bool {
-    answers(address, "/readyz").await
 }
 
 /// Whether a node's page says yes.

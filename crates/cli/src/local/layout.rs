@@ -27,16 +27,8 @@ const PEER_PORT: u16 = 7000;
 const ETCD_PORT: u16 = 2379;
 const S3_PORT: u16 = 9000;
 const HTTP_PORT: u16 = 8080;
-const STRIDE: u16 = 10;
-
-/// Where a node dials instead of another node's address.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Route {
-    /// The other node's address.
-    pub known: String,
-    /// What is dialled.
-    pub dialled: String,
-}
+/// From the ports of one node to those of the next.
+pub const PORT_STRIDE: u16 = 10;
 
 /// The four ports of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +48,7 @@ impl Ports {
     /// The ports of the node with this position, from 0. With a base port all four follow it;
     /// without one, each protocol has its customary port.
     pub fn of(position: usize, base: Option<u16>) -> anyhow::Result<Self> {
-        let shift = u16::try_from(position).ok().and_then(|p| p.checked_mul(STRIDE));
+        let shift = u16::try_from(position).ok().and_then(|p| p.checked_mul(PORT_STRIDE));
         let at = |first: u16, plus: u16| {
             shift
                 .and_then(|shift| first.checked_add(shift)?.checked_add(plus))

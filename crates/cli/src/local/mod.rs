@@ -1,12 +1,15 @@
-//! A cluster of separate node processes on this machine, for `dev`, `demo` and `torture`.
+//! A cluster of separate node processes on this machine, for `dev` and `demo`. `torture` shares the
+//! layout and the processes.
 
 mod cluster;
 mod control;
 mod layout;
 mod process;
 
-pub use cluster::{ClusterOptions, LocalCluster, is_ready};
+pub use cluster::{ClusterOptions, LocalCluster, check_ports};
 pub use control::{Action, Control, command};
 pub use layout::{
-    NODES_DEFAULT, NODES_MAX, Ports, Route, S3_ACCESS_KEY, S3_SECRET_KEY, free_base_port,
+    NODES_DEFAULT, NODES_MAX, NodeEntry, PORT_STRIDE, Ports, S3_ACCESS_KEY, S3_SECRET_KEY,
+    free_base_port,
 };
+pub use process::NodeProcess;

@@ -2,16 +2,15 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};
-use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, ChildStdin, Command};
 
-use super::layout::{NodeEntry, Route};
-use crate::etcd_options::EtcdArgs;
+use super::layout::NodeEntry;
 
 /// How long a node may take to stop by itself before it is killed.
 const STOP_PATIENCE: Duration = Duration::from_secs(15);
@@ -20,40 +19,34 @@ const STOP_PATIENCE: Duration = Duration::from_secs(15);
 /// its standard input closes with it.
 pub struct NodeProcess {
     child: Child,
+    log_path: PathBuf,
     _life_line: Option<ChildStdin>,
 }
 
 impl NodeProcess {
+    /// The command that runs a node from `program`, still without how it finds its cluster.
+    pub fn command(program: &Path, entry: &NodeEntry) -> Command {
+        let mut command = Command::new(program);
+        command
+            .arg("start")
+            .arg("--data-dir")
+            .arg(&entry.data_dir)
+            .args(["--listen", &entry.peer, "--etcd-listen", &entry.etcd])
+            .args(["--s3-listen", &entry.s3, "--http-listen", &entry.http])
+            .args(["--no-initial-s3-key", "--stop-with-stdin"])
+            .env_remove("ONEFOLD_CONFIG");
+        command
+    }
+
     /// Starts the node. It writes its messages to its log file.
-    pub fn spawn(
-        entry: &NodeEntry,
-        join: &str,
-        routes: &[Route],
-        etcd: &EtcdArgs,
-        zone: Option<&str>,
-    ) -> anyhow::Result<Self> {
-        let program = std::env::current_exe().context("cannot find this program's own file")?;
+    pub fn spawn(mut command: Command, entry: &NodeEntry) -> anyhow::Result<Self> {
         let log_path = entry.log_path();
         let log = OpenOptions::new()
             .create(true)
             .append(true)
             .open(&log_path)
             .with_context(|| format!("cannot write {}", log_path.display()))?;
-        let routes =
-            routes.iter().map(|route| format!("--route={}={}", route.known, route.dialled));
-        let mut child = Command::new(program)
-            .arg("start")
-            .arg("--data-dir")
-            .arg(&entry.data_dir)
-            .args(["--listen", &entry.peer, "--join", join])
-            .args(["--etcd-listen", &entry.etcd])
-            .args(["--s3-listen", &entry.s3, "--http-listen", &entry.http])
-            .args(["--keyspace-port-offset", &entry.keyspace_port_offset().to_string()])
-            .args(etcd.arguments())
-            .args(["--no-initial-s3-key", "--stop-with-stdin"])
-            .args(routes)
-            .args(zone.map(|zone| format!("--zone={zone}")))
-            .env_remove("ONEFOLD_CONFIG")
+        let mut child = command
             .stdin(Stdio::piped())
             .stdout(log.try_clone().context("cannot share the log file")?)
             .stderr(log)
@@ -62,7 +55,7 @@ impl NodeProcess {
             .spawn()
             .context("cannot start a node process")?;
         let life_line = child.stdin.take();
-        Ok(Self { child, _life_line: life_line })
+        Ok(Self { child, log_path, _life_line: life_line })
     }
 
     /// The process's number, 0 once it has ended.
@@ -70,9 +63,10 @@ impl NodeProcess {
         self.child.id().unwrap_or(0)
     }
 
-    /// Whether the process has ended, and how.
-    pub fn ended(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().ok().flatten()
+    /// Why the process has ended, if it has: its last words, or the signal.
+    pub fn ended(&mut self) -> Option<String> {
+        let status = self.child.try_wait().ok().flatten()?;
+        Some(status.code().map_or_else(|| status.to_string(), |_| last_line(&self.log_path)))
     }
 
     /// Kills the process on the spot, as a crash would.
@@ -83,11 +77,18 @@ impl NodeProcess {
     }
 
     /// Asks the process to stop, and kills it if it takes too long.
-    pub async fn stop(mut self) {
+    pub async fn stop(self) {
+        self.stop_within(STOP_PATIENCE).await;
+    }
+
+    /// Asks the process to stop, and kills it after `timeout`. Says whether it stopped by itself.
+    pub async fn stop_within(mut self, timeout: Duration) -> bool {
         self.ask_to_stop();
-        if tokio::time::timeout(STOP_PATIENCE, self.child.wait()).await.is_err() {
+        let has_stopped = tokio::time::timeout(timeout, self.child.wait()).await.is_ok();
+        if !has_stopped {
             self.kill().await;
         }
+        has_stopped
     }
 
     /// Sends SIGTERM.
@@ -116,7 +117,7 @@ impl NodeProcess {
 }
 
 /// The last line of a log file that says what went wrong, for an error message.
-pub fn last_line(path: &Path) -> String {
+fn last_line(path: &Path) -> String {
     const TAIL_BYTES: u64 = 4096;
     let read = || -> std::io::Result<String> {
         let mut file = File::open(path)?;

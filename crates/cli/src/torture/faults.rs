@@ -1,316 +1,291 @@
 //! Does to the cluster what the plan says.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
-use onefold_admin::{ServiceInfo, ServiceState};
-use onefold_client::Client;
+use futures::future::try_join_all;
 use onefold_types::GroupId;
 use tokio::sync::{Mutex, MutexGuard};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::ledger;
-use super::network::{Flow, Network};
-use super::plan::{Fault, Step, Victim};
-use crate::local::{LocalCluster, is_ready};
+use super::network::Flow;
+use super::plan::{Fault, Lane, Step, Victim};
+use super::roles::{self, View};
+use super::run::Run;
+use super::systems::System;
+use crate::local::{NODES_DEFAULT, NodeProcess};
+use crate::waiting::patiently;
 
-/// How long a question about the leader may take before a node is chosen without it.
-const LEADER_PATIENCE: Duration = Duration::from_secs(1);
 /// How long the next fault of a process waits for nodes that are starting.
-const READY_PATIENCE: Duration = Duration::from_secs(15);
-const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const READY_TIMEOUT: Duration = Duration::from_secs(15);
 /// One of so many faults of processes does not wait, and hits nodes that are starting.
 const IMPATIENT_FAULTS: u64 = 4;
-/// How often nodes that ended by themselves are looked for.
-const REAP_INTERVAL: Duration = Duration::from_millis(200);
-/// How long each turn of a flapping link takes, in milliseconds.
-const FLAP_MS: u64 = 250;
+/// How long each turn of a flapping link takes.
+const FLAP_TURN: Duration = Duration::from_millis(250);
 /// Longest delay of a slow link, in milliseconds.
 const DELAY_MS_MAX: u64 = 400;
+/// What a node may take to stop beyond the bound of liveness: it first drains its clients.
+const STOP_GRACE: Duration = Duration::from_secs(20);
 
-/// How long the members of a service have to stay the same before one of them is killed.
-const MEMBERS_SETTLE: Duration = Duration::from_millis(700);
+/// How long the view of a service has to stay the same before it is believed.
+const VIEW_SETTLE: Duration = Duration::from_millis(700);
+const VIEW_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a kill waits for a protected service in mode pair, unless that is all there is to judge.
+const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
-async fn find_service(client: Client) -> Option<ServiceInfo> {
-    let services = tokio::time::timeout(LEADER_PATIENCE, client.services()).await.ok()?.ok()?;
-    services.into_iter().find(|service| service.name == ledger::NAME)
+/// The machines that a fault hits.
+pub struct Hit {
+    /// The victim, which is out for as long as the fault lasts.
+    pub victim: u64,
+    /// Who goes with it, if the fault takes two.
+    partner: u64,
+    detail: u64,
 }
 
-/// The cluster and its network, to which faults are done.
-pub struct Target {
-    pub cluster: Mutex<LocalCluster>,
-    pub network: Network,
-    pub nodes: Vec<u64>,
-    /// Where the nodes serve their health.
-    pub health: Vec<String>,
-    /// Nodes that ended without being asked to, each with its last words.
-    pub ended: Mutex<Vec<(u64, String)>>,
-    /// How often each fault was done.
-    pub done: Mutex<BTreeMap<Fault, u64>>,
-    /// How often each role was hit.
-    pub hit: Mutex<BTreeMap<String, u64>>,
-    /// Whether a service runs that survives the loss of one member: never the last one is killed.
-    pub spares_last_member: bool,
+/// Does the faults of a run.
+pub struct Injector<'a> {
+    run: &'a Run,
     /// Held while the network is disturbed, or must not be.
-    pub disturbance: Mutex<()>,
+    network: Mutex<()>,
 }
 
-/// Who runs the service, as all nodes know it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Members {
-    pub epoch: u64,
-    pub primary: u64,
-    pub backup: u64,
-}
-
-impl Target {
-    /// Does the steps of a plan, those of processes and those of the network side by side, and looks
-    /// after the nodes until the plan is over.
-    pub async fn endure(self: &Arc<Self>, plan: &[Step], began: Instant, ends: Instant) {
-        let (network, processes): (Vec<&Step>, Vec<&Step>) =
-            plan.iter().partition(|step| step.fault.is_of_network());
-        let both = async {
-            tokio::join!(self.lane(&network, began, ends), self.lane(&processes, began, ends));
-            sleep_until(ends).await;
-        };
-        tokio::select! {
-            () = both => {}
-            () = self.look_after() => {}
-        }
+impl<'a> Injector<'a> {
+    pub fn new(run: &'a Run) -> Self {
+        Self { run, network: Mutex::default() }
     }
 
-    async fn lane(&self, steps: &[&Step], began: Instant, ends: Instant) {
-        for step in steps {
+    /// Does the steps of one lane between `began` and `ends`. Each step mends what it broke.
+    pub async fn lane(
+        &self,
+        lane: Lane,
+        plan: &[Step],
+        began: Instant,
+        ends: Instant,
+    ) -> anyhow::Result<()> {
+        for step in plan.iter().filter(|step| step.fault.lane() == lane) {
             sleep_until(began + step.after).await;
             // On a slow machine steps come late, and some not at all.
-            if Instant::now() + step.lasts > ends {
+            if Instant::now() + step.lasts >= ends {
                 continue;
             }
-            let quiet = match step.fault {
-                Fault::Kill if self.spares_last_member => match self.wait_for_members(ends).await {
-                    Some(quiet) => Some(quiet),
-                    None => continue,
-                },
-                fault if fault.is_of_network() => Some(self.disturbance.lock().await),
-                _ => None,
-            };
-            let victim = self.choose(step).await;
-            *self.done.lock().await.entry(step.fault).or_default() += 1;
-            *self.hit.lock().await.entry(step.victim.to_string()).or_default() += 1;
-            if step.fault.is_of_network() {
-                self.disturb_network(step, victim).await;
-            } else if let Err(error) = self.disturb_process(step, victim, quiet).await {
-                // A node that ended by itself is found and told by whoever looks after them.
-                tracing::debug!("{}: {error:#}", step.fault);
-            } else if !step.detail.is_multiple_of(IMPATIENT_FAULTS) {
-                self.wait_until_ready().await;
+            if lane == Lane::Membership {
+                self.resize(step).await;
+                continue;
             }
-        }
-    }
-
-    /// Waits until all nodes are ready, but not for ever: they may be cut off.
-    async fn wait_until_ready(&self) {
-        let give_up = Instant::now() + READY_PATIENCE;
-        for address in &self.health {
-            while !is_ready(address).await && Instant::now() < give_up {
-                sleep(READY_POLL_INTERVAL).await;
-            }
-        }
-    }
-
-    async fn choose(&self, step: &Step) -> u64 {
-        let any = self.nodes[usize::try_from(step.detail).unwrap_or(0) % self.nodes.len()];
-        match step.victim {
-            Victim::Node(node) => node,
-            Victim::Leader => self.leader(GroupId::KV).await.unwrap_or(any),
-            Victim::SystemLeader => self.leader(GroupId::SYSTEM).await.unwrap_or(any),
-            Victim::Primary => self.service().await.map_or(any, |service| service.primary.get()),
-            Victim::Backup => {
-                let backup = self.service().await.and_then(|service| service.backup);
-                backup.map_or(any, |node| node.get())
-            }
-        }
-    }
-
-    /// The node that leads a group, if a node knows one.
-    async fn leader(&self, group: GroupId) -> Option<u64> {
-        let client = self.cluster.lock().await.client().ok()?;
-        let status = tokio::time::timeout(LEADER_PATIENCE, client.status()).await.ok()?.ok()?;
-        status.leader(group).map(|node| node.get())
-    }
-
-    /// The service, as some node knows it.
-    async fn service(&self) -> Option<ServiceInfo> {
-        let client = self.cluster.lock().await.client().ok()?;
-        find_service(client).await
-    }
-
-    /// Who runs the service, if all nodes say the same, and that it is protected.
-    pub async fn members(&self) -> Option<Members> {
-        let entries = self.cluster.lock().await.entries();
-        let clients = entries.into_iter().map(|entry| Client::new(vec![entry.peer]));
-        let clients: Vec<Client> = clients.collect::<Result<_, _>>().ok()?;
-        let answers = join_all(clients.into_iter().map(find_service)).await;
-        let mut members = answers.into_iter().map(|service| {
-            let service = service.filter(|service| service.state == ServiceState::Protected)?;
-            let (epoch, primary) = (service.epoch.0, service.primary.get());
-            Some(Members { epoch, primary, backup: service.backup?.get() })
-        });
-        let first = members.next()??;
-        members.all(|other| other == Some(first)).then_some(first)
-    }
-
-    /// Waits with the network left alone until both members of the service have its state, and keeps
-    /// the network so. What is known of them may be old, so it has to stay the same for a while.
-    async fn wait_for_members(&self, ends: Instant) -> Option<MutexGuard<'_, ()>> {
-        let quiet = self.disturbance.lock().await;
-        let mut since: Option<(Members, Instant)> = None;
-        while Instant::now() < ends {
-            since = match (self.members().await, since) {
-                (Some(now), Some((before, since))) if now == before => {
-                    if since.elapsed() >= MEMBERS_SETTLE {
-                        return Some(quiet);
-                    }
-                    Some((before, since))
-                }
-                (now, _) => now.map(|now| (now, Instant::now())),
-            };
-            sleep(READY_POLL_INTERVAL).await;
-        }
-        None
-    }
-
-    async fn disturb_process(
-        &self,
-        step: &Step,
-        victim: u64,
-        quiet: Option<MutexGuard<'_, ()>>,
-    ) -> anyhow::Result<()> {
-        match step.fault {
-            Fault::Kill => {
-                self.cluster.lock().await.kill_node(victim).await?;
-                // What follows may meet a network that fails.
-                drop(quiet);
-                sleep(step.lasts).await;
-                self.cluster.lock().await.launch_node(victim)?;
-            }
-            Fault::Stop => {
-                self.cluster.lock().await.stop_node(victim).await?;
-                sleep(step.lasts).await;
-                self.cluster.lock().await.launch_node(victim)?;
-            }
-            Fault::Pause => {
-                self.cluster.lock().await.pause_node(victim)?;
-                sleep(step.lasts).await;
-                self.cluster.lock().await.resume_node(victim)?;
-            }
-            Fault::RestartAll => {
-                let mut cluster = self.cluster.lock().await;
-                for &node in &self.nodes {
-                    if cluster.is_running(node) {
-                        cluster.kill_node(node).await?;
-                    }
-                }
-                for &node in &self.nodes {
-                    cluster.launch_node(node)?;
-                }
-            }
-            Fault::Partition | Fault::OneWay | Fault::Flap | Fault::Slow | Fault::Cut => {
-                unreachable!("it is done to the network")
+            // The time counts from when the fault is in place.
+            let lasting = async |_: &Hit| sleep(step.lasts).await;
+            self.inject(step.fault, step.victim, step.detail, ends, lasting).await?;
+            if lane == Lane::Processes && !step.detail.is_multiple_of(IMPATIENT_FAULTS) {
+                let members = self.run.cluster.members();
+                let ready = || try_join_all(members.iter().map(|node| node.check("/readyz")));
+                // They may be cut off.
+                let _ = timeout_at(ends, patiently(READY_TIMEOUT, ready)).await;
             }
         }
         Ok(())
     }
 
-    async fn disturb_network(&self, step: &Step, victim: u64) {
-        let closed = Flow { is_closed: true, ..Flow::default() };
-        let others = || self.nodes.iter().copied().filter(|node| *node != victim);
-        let cut_off = |side: &[u64]| {
+    /// Does a fault of processes or of the network, and mends it when `lasting` has ended. One that has
+    /// to wait for its moment is left out at `ends`.
+    pub async fn inject(
+        &self,
+        fault: Fault,
+        victim: Victim,
+        detail: u64,
+        ends: Instant,
+        lasting: impl AsyncFnOnce(&Hit),
+    ) -> anyhow::Result<()> {
+        let (machines, network) = (&self.run.cluster.machines, &self.run.cluster.network);
+        if fault.lane() == Lane::Network {
+            let _disturbed = self.network.lock().await;
+            let hit = self.aim(fault, victim, detail).await;
+            tokio::select! {
+                biased;
+                () = self.disturb_network(fault, &hit) => {}
+                () = lasting(&hit) => {}
+            }
+            network.heal();
+            return Ok(());
+        }
+        let mut protected = None;
+        if self.run.systems.contains(&System::Pair)
+            && matches!(fault, Fault::Kill | Fault::KillBoth | Fault::PowerCut)
+        {
+            let spares = self.run.systems == [System::Pair];
+            let give_up = if spares { ends } else { Instant::now() + VIEW_TIMEOUT };
+            protected = timeout_at(give_up, self.wait_for_pair()).await.ok();
+            if spares && protected.is_none() {
+                return Ok(());
+            }
+        }
+        let hit = self.aim(fault, victim, detail).await;
+        let down = match fault {
+            Fault::RestartAll | Fault::StopAll | Fault::PowerCutAll => machines.in_use(),
+            Fault::KillBoth => vec![hit.victim, hit.partner],
+            _ => vec![hit.victim],
+        };
+        self.take_down(fault, &down, protected.as_ref().map(|(view, _)| view)).await?;
+        // What follows may meet a network that fails.
+        drop(protected);
+        match fault {
+            Fault::RestartAll | Fault::StopAll | Fault::PowerCutAll => {}
+            Fault::KillBoth => {
+                machines.start(&[hit.partner])?;
+                lasting(&hit).await;
+            }
+            _ => lasting(&hit).await,
+        }
+        machines.signal(hit.victim, NodeProcess::resume);
+        machines.start(&down)
+    }
+
+    /// Ends or pauses processes. `pair` is who certainly has the state of the service in that mode.
+    async fn take_down(
+        &self,
+        fault: Fault,
+        down: &[u64],
+        pair: Option<&View>,
+    ) -> anyhow::Result<()> {
+        let cluster = &self.run.cluster;
+        let began = cluster.now();
+        match fault {
+            Fault::Pause => {
+                down.iter().for_each(|id| cluster.machines.signal(*id, NodeProcess::pause));
+                return Ok(());
+            }
+            Fault::Stop | Fault::StopAll => {
+                let timeout = self.run.liveness_bound + STOP_GRACE;
+                for id in cluster.machines.stop(down, timeout).await {
+                    let what = format!("node {id} still ran {} s after SIGTERM", timeout.as_secs());
+                    self.run.report.lock().add_stall(what);
+                }
+                return Ok(());
+            }
+            Fault::PowerCut | Fault::PowerCutAll => cluster.machines.cut_power(down).await?,
+            _ => cluster.machines.kill(down).await,
+        }
+        if pair.is_none_or(|view| down.contains(&view.primary) && down.contains(&view.backup)) {
+            self.run.pair_losses.lock().push(began..cluster.now());
+        }
+        Ok(())
+    }
+
+    /// Waits with the network left alone until both members of the service in mode pair have its state,
+    /// and keeps the network so. What is known of them may be old, so it has to stay the same for a while.
+    async fn wait_for_pair(&self) -> (View, MutexGuard<'_, ()>) {
+        let quiet = self.network.lock().await;
+        let (mut before, mut since) = (None, Instant::now());
+        loop {
+            let now = roles::protected(&self.run.cluster, System::Pair).await;
+            match now {
+                Some(view) if now == before && since.elapsed() >= VIEW_SETTLE => {
+                    return (view, quiet);
+                }
+                _ if now == before => {}
+                _ => (before, since) = (now, Instant::now()),
+            }
+            sleep(VIEW_INTERVAL).await;
+        }
+    }
+
+    /// Finds the machine that has a role, or any if none has; and counts the fault.
+    async fn aim(&self, fault: Fault, role: Victim, detail: u64) -> Hit {
+        let cluster = &self.run.cluster;
+        let ids = cluster.machines.in_use();
+        let (mut found, mut partner) = (None, None);
+        match role {
+            Victim::Node(id) => found = Some(id).filter(|id| ids.contains(id)),
+            Victim::Leader => found = roles::leader(cluster, GroupId::KV).await,
+            Victim::SystemLeader => found = roles::leader(cluster, GroupId::SYSTEM).await,
+            Victim::FilesLeader => found = roles::leader(cluster, GroupId::NAMESPACE).await,
+            Victim::Primary | Victim::Backup => {
+                let mut services = self.run.services();
+                // Only that mode promises to go on after it.
+                if fault == Fault::KillBoth && services.contains(&System::Durable) {
+                    services = vec![System::Durable];
+                }
+                if let Some(info) = roles::service(cluster, pick(&services, detail >> 32)).await {
+                    found = cluster.machine_of(info.primary);
+                    partner = info.backup.and_then(|node| cluster.machine_of(node));
+                }
+                if role == Victim::Backup {
+                    (found, partner) = (partner, found);
+                }
+            }
+        }
+        let victim = found.unwrap_or_else(|| pick(&ids, detail));
+        let other = || ids.iter().copied().find(|id| *id != victim);
+        let mut report = self.run.report.lock();
+        *report.faults.entry(fault).or_default() += 1;
+        *report.hit.entry(role.to_string()).or_default() += 1;
+        Hit { victim, partner: partner.or_else(other).unwrap_or(victim), detail }
+    }
+
+    /// Disturbs the network for as long as it is polled.
+    async fn disturb_network(&self, fault: Fault, hit: &Hit) {
+        let (network, victim) = (&self.run.cluster.network, hit.victim);
+        let all: Vec<u64> = self.run.cluster.nodes.iter().map(|node| node.id).collect();
+        let others = || all.iter().copied().filter(|id| *id != victim);
+        let separate = |side: &[u64], flow| {
             for &inside in side {
-                for outside in self.nodes.iter().filter(|node| !side.contains(node)) {
-                    self.network.set(inside, *outside, closed);
-                    self.network.set(*outside, inside, closed);
+                for &outside in all.iter().filter(|id| !side.contains(id)) {
+                    network.set(inside, outside, flow);
+                    network.set(outside, inside, flow);
                 }
             }
         };
-        match step.fault {
+        match fault {
             Fault::Partition => {
                 // The victim, and with more than three nodes perhaps others: less than half of all.
-                let minority = (self.nodes.len().saturating_sub(1) / 2).max(1);
-                let size = 1 + usize::try_from(step.detail).unwrap_or(0) % minority;
+                let minority = (self.run.cluster.members().len().saturating_sub(1) / 2).max(1);
+                let size = 1 + usize::from(hit.detail as u8) % minority;
                 let side: Vec<u64> = [victim].into_iter().chain(others()).take(size).collect();
-                cut_off(&side);
-                sleep(step.lasts).await;
+                separate(&side, Flow::CLOSED);
             }
-            Fault::OneWay => {
-                for other in others() {
-                    match step.detail % 2 {
-                        0 => self.network.set(victim, other, closed),
-                        _ => self.network.set(other, victim, closed),
-                    }
-                }
-                sleep(step.lasts).await;
+            Fault::OneWay if (hit.detail >> 16).is_multiple_of(2) => {
+                others().for_each(|other| network.set(victim, other, Flow::CLOSED));
             }
-            Fault::Flap => {
-                let ends = Instant::now() + step.lasts;
-                while Instant::now() < ends {
-                    cut_off(&[victim]);
-                    sleep(Duration::from_millis(FLAP_MS)).await;
-                    self.network.heal();
-                    sleep(Duration::from_millis(FLAP_MS)).await;
-                }
-            }
+            Fault::OneWay => others().for_each(|other| network.set(other, victim, Flow::CLOSED)),
+            Fault::Firewall => others().for_each(|other| network.block(other, victim)),
+            Fault::Flap => loop {
+                separate(&[victim], Flow::CLOSED);
+                sleep(FLAP_TURN).await;
+                network.heal();
+                sleep(FLAP_TURN).await;
+            },
             Fault::Slow => {
-                let delay = Duration::from_millis(1 + step.detail % DELAY_MS_MAX);
-                for other in others() {
-                    let slow = Flow { delay, ..Flow::default() };
-                    self.network.set(victim, other, slow);
-                    self.network.set(other, victim, slow);
-                }
-                sleep(step.lasts).await;
+                let delay = Duration::from_millis(1 + hit.detail % DELAY_MS_MAX);
+                separate(&[victim], Flow { delay, ..Flow::default() });
             }
-            Fault::Cut => self.network.cut(),
-            Fault::Kill | Fault::Stop | Fault::Pause | Fault::RestartAll => {
-                unreachable!("it is done to processes")
-            }
+            Fault::Cut => network.cut(),
+            _ => unreachable!("{fault} is not done to the network"),
         }
-        self.network.heal();
+        std::future::pending().await
     }
 
-    /// Notes nodes that ended without being asked to, and starts them again.
-    async fn look_after(&self) {
-        loop {
-            sleep(REAP_INTERVAL).await;
-            self.reap().await;
+    /// Adds or removes a node. The size stays within one of that at the beginning, and a cluster that
+    /// survives the loss of a node goes on doing so.
+    async fn resize(&self, step: &Step) {
+        let cluster = &self.run.cluster;
+        let ids = cluster.machines.in_use();
+        let first = self.run.report.lock().nodes;
+        let fewest = if first > NODES_DEFAULT { first - 1 } else { first };
+        let done = if step.fault == Fault::Grow {
+            let Some(free) = cluster.nodes.iter().find(|it| !ids.contains(&it.id)) else { return };
+            *self.run.report.lock().faults.entry(step.fault).or_default() += 1;
+            let added = cluster.add(free.id).await;
+            added.map(|node| eprintln!("node {} has joined, as number {node}", free.id))
+        } else if ids.len() > fewest {
+            let id = self.aim(step.fault, step.victim, step.detail).await.victim;
+            cluster.remove(id).await.map(|()| eprintln!("node {id} has been removed"))
+        } else {
+            return;
+        };
+        if let Err(error) = done {
+            self.run.report.lock().add_stall(format!("{} does not end: {error:#}", step.fault));
         }
     }
+}
 
-    async fn reap(&self) {
-        let mut cluster = self.cluster.lock().await;
-        let ended = cluster.reap().and_then(|ended| cluster.restart_ended().map(|()| ended));
-        match ended {
-            Ok(ended) => self.ended.lock().await.extend(ended),
-            Err(error) => tracing::error!("cannot look after the nodes: {error:#}"),
-        }
-    }
-
-    /// Ends every fault: all links are open, all nodes run.
-    pub async fn heal(&self) {
-        self.network.heal();
-        {
-            let mut cluster = self.cluster.lock().await;
-            for &node in &self.nodes {
-                let healed = match cluster.is_running(node) {
-                    true => cluster.resume_node(node),
-                    false => cluster.launch_node(node),
-                };
-                if let Err(error) = healed {
-                    tracing::error!("node {node} does not run again: {error:#}");
-                }
-            }
-        }
-        self.reap().await;
-    }
+fn pick<T: Copy>(among: &[T], detail: u64) -> T {
+    among[detail as usize % among.len()]
 }

@@ -21,8 +21,6 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::local::Route;
-
 /// Most bytes that are passed on in one piece.
 const PIECE_BYTES_MAX: usize = 16 << 10;
 /// Most pieces of one direction of a connection that are on their way; beyond them the sender waits.
@@ -37,12 +35,33 @@ pub struct Flow {
     pub delay: Duration,
 }
 
-/// The direction from one node to another.
+impl Flow {
+    /// Nothing passes.
+    pub const CLOSED: Self = Self { is_closed: true, delay: Duration::ZERO };
+}
+
+/// The node that dials, and the node that listens.
 type Pair = (u64, u64);
+
+/// The two directions of a relay's connections.
+#[derive(Default)]
+struct Link {
+    there: watch::Sender<Flow>,
+    back: watch::Sender<Flow>,
+}
+
+/// Where a node dials instead of another node's address.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Route {
+    /// The other node's address.
+    pub known: String,
+    /// What is dialled.
+    pub dialled: String,
+}
 
 /// All relays. They end when it is dropped.
 pub struct Network {
-    flows: BTreeMap<Pair, watch::Sender<Flow>>,
+    links: BTreeMap<Pair, Link>,
     /// Raised whenever all connections break.
     cuts: watch::Sender<u64>,
     routes: BTreeMap<u64, Vec<Route>>,
@@ -54,26 +73,22 @@ impl Network {
     /// Starts the relays between nodes that listen at these addresses.
     pub async fn start(addresses: &BTreeMap<u64, String>) -> anyhow::Result<Self> {
         let nodes = || addresses.keys().copied();
-        let pairs: Vec<Pair> = nodes()
-            .flat_map(|from| nodes().map(move |to| (from, to)))
-            .filter(|(from, to)| from != to)
-            .collect();
-        let flows: BTreeMap<Pair, watch::Sender<Flow>> =
-            pairs.iter().map(|pair| (*pair, watch::Sender::default())).collect();
+        let pairs = nodes().flat_map(|from| nodes().map(move |to| (from, to)));
         let cuts = watch::Sender::new(0);
         let mut routes: BTreeMap<u64, Vec<Route>> = BTreeMap::new();
-        let mut relays = JoinSet::new();
-        for (from, to) in pairs {
+        let (mut links, mut relays) = (BTreeMap::new(), JoinSet::new());
+        for (from, to) in pairs.filter(|(from, to)| from != to) {
             let listener =
                 TcpListener::bind("127.0.0.1:0").await.context("cannot start a relay")?;
             let target: SocketAddr = addresses[&to].parse().context("a node's address")?;
             let dialled = listener.local_addr()?.to_string();
             routes.entry(from).or_default().push(Route { known: addresses[&to].clone(), dialled });
-            let there = flows[&(from, to)].subscribe();
-            let back = flows[&(to, from)].subscribe();
+            let link = Link::default();
+            let (there, back) = (link.there.subscribe(), link.back.subscribe());
             relays.spawn(relay(listener, target, there, back, cuts.subscribe()));
+            links.insert((from, to), link);
         }
-        Ok(Self { flows, cuts, routes, _relays: relays })
+        Ok(Self { links, cuts, routes, _relays: relays })
     }
 
     /// Where each node dials instead of the others' addresses.
@@ -81,17 +96,27 @@ impl Network {
         self.routes.clone()
     }
 
-    /// Changes one direction.
+    /// Changes how bytes get from one node to another, whichever of them dialled.
     pub fn set(&self, from: u64, to: u64, flow: Flow) {
-        if let Some(current) = self.flows.get(&(from, to)) {
-            current.send_replace(flow);
+        if let Some((out, home)) = self.links.get(&(from, to)).zip(self.links.get(&(to, from))) {
+            out.there.send_replace(flow);
+            home.back.send_replace(flow);
+        }
+    }
+
+    /// Holds up the connections that one node makes to another, and not those that it accepts from it.
+    pub fn block(&self, dialler: u64, listener: u64) {
+        if let Some(link) = self.links.get(&(dialler, listener)) {
+            link.there.send_replace(Flow::CLOSED);
+            link.back.send_replace(Flow::CLOSED);
         }
     }
 
     /// Lets everything through at once again.
     pub fn heal(&self) {
-        for flow in self.flows.values() {
-            flow.send_replace(Flow::default());
+        for link in self.links.values() {
+            link.there.send_replace(Flow::default());
+            link.back.send_replace(Flow::default());
         }
     }
 
@@ -227,7 +252,7 @@ mod tests {
         let mut stream = TcpStream::connect(&dialled).await.unwrap();
         assert_eq!(echo(&mut stream, "one").await.unwrap(), "one");
         for (from, to) in [(1, 2), (2, 1)] {
-            network.set(from, to, Flow { is_closed: true, ..Flow::default() });
+            network.set(from, to, Flow::CLOSED);
             stream.write_all(b"two").await.unwrap();
             let mut answer = [0; 3];
             let silence = Duration::from_millis(100);
@@ -237,6 +262,17 @@ mod tests {
             stream.read_exact(&mut answer).await.unwrap();
             assert_eq!(&answer, b"two");
         }
+    }
+
+    #[tokio::test]
+    async fn a_firewall_holds_up_only_the_connections_to_its_node() {
+        let (network, dialled) = network().await;
+        let mut stream = TcpStream::connect(&dialled).await.unwrap();
+        network.block(2, 1);
+        assert_eq!(echo(&mut stream, "one").await.unwrap(), "one");
+        network.block(1, 2);
+        let asked = tokio::time::timeout(Duration::from_millis(100), echo(&mut stream, "two"));
+        assert!(asked.await.is_err(), "something passed the firewall");
     }
 
     #[tokio::test]

@@ -1,11 +1,12 @@
 //! Which faults happen when: drawn from a seed, told before they happen.
 
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 use clap::ValueEnum;
 use rand::rngs::SmallRng;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use serde::Serialize;
 
@@ -31,28 +32,84 @@ pub enum Fault {
     Slow,
     /// All connections between nodes break.
     Cut,
+    /// Nothing gets in at a node's peer port; the connections that it makes itself work.
+    Firewall,
+    /// Two nodes are killed at once, a service's primary and backup if there is one. The backup is
+    /// started again at once, the primary later.
+    KillBoth,
+    /// All nodes are stopped in order at once and started again.
+    StopAll,
+    /// A node joins the cluster.
+    Grow,
+    /// A node is removed from the cluster.
+    Shrink,
+    /// A node loses power, and with it what it has not synced. Needs root.
+    PowerCut,
+    /// All nodes lose power at once. Needs root.
+    PowerCutAll,
+}
+
+/// What a fault is done to. Faults of one lane follow each other; those of different lanes overlap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    Processes,
+    Network,
+    Membership,
 }
 
 impl Fault {
-    /// All of them.
-    pub const ALL: &[Self] = &[
-        Self::Kill,
-        Self::Stop,
-        Self::Pause,
-        Self::RestartAll,
-        Self::Partition,
-        Self::OneWay,
-        Self::Flap,
-        Self::Slow,
-        Self::Cut,
-    ];
+    /// Those that need a file system for each node.
+    pub const POWER_CUTS: [Self; 2] = [Self::PowerCut, Self::PowerCutAll];
 
-    /// Whether it is done to the network and not to processes.
-    pub fn is_of_network(self) -> bool {
+    /// All that need no root.
+    pub fn usual() -> Vec<Self> {
+        let all = Self::value_variants().iter().copied();
+        all.filter(|fault| !Self::POWER_CUTS.contains(fault)).collect()
+    }
+
+    /// Whether one of these faults cuts power.
+    pub fn cut_power(faults: &[Self]) -> bool {
+        faults.iter().any(|fault| Self::POWER_CUTS.contains(fault))
+    }
+
+    pub fn lane(self) -> Lane {
         match self {
-            Self::Kill | Self::Stop | Self::Pause | Self::RestartAll => false,
-            Self::Partition | Self::OneWay | Self::Flap | Self::Slow | Self::Cut => true,
+            Self::Kill
+            | Self::Stop
+            | Self::Pause
+            | Self::RestartAll
+            | Self::KillBoth
+            | Self::StopAll
+            | Self::PowerCut
+            | Self::PowerCutAll => Lane::Processes,
+            Self::Partition
+            | Self::OneWay
+            | Self::Flap
+            | Self::Slow
+            | Self::Cut
+            | Self::Firewall => Lane::Network,
+            Self::Grow | Self::Shrink => Lane::Membership,
         }
+    }
+
+    /// Whether it can take both memories of a service at once.
+    pub fn kills_several(self) -> bool {
+        matches!(self, Self::RestartAll | Self::KillBoth | Self::PowerCutAll)
+    }
+
+    /// Whether it can keep one node out for any time, and leave the others whole.
+    fn can_last(self) -> bool {
+        matches!(
+            self,
+            Self::Kill
+                | Self::Stop
+                | Self::Pause
+                | Self::KillBoth
+                | Self::PowerCut
+                | Self::Partition
+                | Self::OneWay
+                | Self::Firewall
+        )
     }
 }
 
@@ -71,21 +128,16 @@ impl fmt::Display for Fault {
 pub enum Victim {
     /// Whichever node leads the key-value group at that moment.
     Leader,
-    /// Whichever node runs the service.
+    /// Whichever node runs a service.
     Primary,
-    /// Whichever node would take the service over.
+    /// Whichever node would take a service over.
     Backup,
     /// Whichever node leads the system group, which says who runs services.
     SystemLeader,
+    /// Whichever node leads the files' namespace, and is their master.
+    FilesLeader,
     /// The node with this number.
     Node(u64),
-}
-
-impl Victim {
-    /// Those of a run that tortures the store: every other time the leader.
-    pub fn of_store(nodes: &[u64]) -> Vec<Self> {
-        nodes.iter().flat_map(|node| [Self::Leader, Self::Node(*node)]).collect()
-    }
 }
 
 impl fmt::Display for Victim {
@@ -95,6 +147,7 @@ impl fmt::Display for Victim {
             Self::Primary => f.write_str("the primary"),
             Self::Backup => f.write_str("the backup"),
             Self::SystemLeader => f.write_str("the system group's leader"),
+            Self::FilesLeader => f.write_str("the leader of the files"),
             Self::Node(node) => write!(f, "node {node}"),
         }
     }
@@ -106,7 +159,7 @@ pub struct Step {
     /// When it begins, after the beginning of the round.
     #[serde(rename = "after_ms", serialize_with = "as_millis")]
     pub after: Duration,
-    /// How long it lasts.
+    /// How long it lasts; 0 for a change of membership, which takes as long as it takes.
     #[serde(rename = "lasts_ms", serialize_with = "as_millis")]
     pub lasts: Duration,
     /// What happens.
@@ -129,37 +182,80 @@ impl fmt::Display for Step {
     }
 }
 
-/// Quiet between two faults of one kind, in milliseconds.
-const PAUSE_MS: std::ops::Range<u64> = 800..4_000;
-/// How long a fault lasts, in milliseconds: below and beyond the time that an election takes.
-const LASTS_MS: std::ops::Range<u64> = 300..6_000;
+/// A fault of one node that lasts until every system answers at the other nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub struct Outage {
+    pub fault: Fault,
+    pub victim: Victim,
+    /// As that of a [`Step`].
+    pub detail: u64,
+}
 
-/// Draws the faults of one round. Those of processes and those of the network are drawn apart, so
-/// that they overlap.
+/// Quiet between two faults of one lane, in milliseconds.
+const PAUSE_MS: Range<u64> = 800..4_000;
+/// The same between two changes of membership, each of which copies data.
+const MEMBERSHIP_PAUSE_MS: Range<u64> = 3_000..16_000;
+/// How long a fault lasts, in milliseconds: below and beyond the time that an election takes.
+const LASTS_MS: Range<u64> = 300..6_000;
+/// A round has one outage for each such time that it has begun.
+const SECONDS_PER_OUTAGE: u64 = 20;
+
+/// Draws the faults of one round, lane by lane.
 pub fn draw(seed: u64, faults: &[Fault], victims: &[Victim], round: Duration) -> Vec<Step> {
     let mut steps = Vec::new();
-    for of_network in [false, true] {
-        let mut random = SmallRng::seed_from_u64(seed ^ u64::from(of_network));
-        let kinds: Vec<Fault> =
-            faults.iter().copied().filter(|fault| fault.is_of_network() == of_network).collect();
+    for lane in [Lane::Processes, Lane::Network, Lane::Membership] {
+        let mut random = SmallRng::seed_from_u64(seed ^ lane as u64);
+        let kinds: Vec<Fault> = faults.iter().copied().filter(|it| it.lane() == lane).collect();
+        // Growing and shrinking take turns, so that neither meets the bound of the size.
+        let mut turns = kinds.iter().cycle();
         let mut time = Duration::ZERO;
         loop {
-            time += Duration::from_millis(random.random_range(PAUSE_MS));
-            let lasts = Duration::from_millis(random.random_range(LASTS_MS));
-            let (Some(&fault), Some(&victim)) =
-                (kinds.choose(&mut random), victims.choose(&mut random))
-            else {
-                break;
+            let (pause, lasts, fault) = match lane {
+                Lane::Membership => (random.random_range(MEMBERSHIP_PAUSE_MS), 0, turns.next()),
+                Lane::Processes | Lane::Network => (
+                    random.random_range(PAUSE_MS),
+                    random.random_range(LASTS_MS),
+                    kinds.choose(&mut random),
+                ),
             };
+            time += Duration::from_millis(pause);
+            let lasts = Duration::from_millis(lasts);
+            let Some((&fault, victim)) = fault.zip(victims.choose(&mut random)) else { break };
             if time + lasts >= round {
                 break;
             }
+            let victim = aim(fault, *victim, victims);
             steps.push(Step { after: time, lasts, fault, victim, detail: random.random() });
             time += lasts;
         }
     }
     steps.sort_by_key(|step| step.after);
     steps
+}
+
+/// Draws the outages that follow the faults of a round: each of another kind, and aimed at a role.
+pub fn draw_outages(
+    seed: u64,
+    faults: &[Fault],
+    victims: &[Victim],
+    round: Duration,
+) -> Vec<Outage> {
+    let mut random = SmallRng::seed_from_u64(!seed);
+    let mut kinds: Vec<Fault> = faults.iter().copied().filter(|it| it.can_last()).collect();
+    kinds.shuffle(&mut random);
+    kinds.truncate(round.as_secs().div_ceil(SECONDS_PER_OUTAGE) as usize);
+    let roles: Vec<&Victim> = victims.iter().filter(|it| !matches!(it, Victim::Node(_))).collect();
+    let outage = |fault| {
+        let victim = aim(fault, **roles.choose(&mut random)?, victims);
+        // The lowest byte says how many are cut off with a victim. Two might be most of a keyspace.
+        Some(Outage { fault, victim, detail: random.random::<u64>() << u8::BITS })
+    };
+    kinds.into_iter().filter_map(outage).collect()
+}
+
+fn aim(fault: Fault, drawn: Victim, victims: &[Victim]) -> Victim {
+    let is_at_service = fault == Fault::KillBoth && victims.contains(&Victim::Primary);
+    if is_at_service { Victim::Primary } else { drawn }
 }
 
 #[cfg(test)]
@@ -171,9 +267,24 @@ mod tests {
 
     #[test]
     fn the_same_seed_gives_the_same_plan() {
-        let plan = draw(7, Fault::ALL, VICTIMS, MINUTE);
-        assert_eq!(plan, draw(7, Fault::ALL, VICTIMS, MINUTE));
-        assert_ne!(plan, draw(8, Fault::ALL, VICTIMS, MINUTE));
+        let plan = draw(7, &Fault::usual(), VICTIMS, MINUTE);
+        assert_eq!(plan, draw(7, &Fault::usual(), VICTIMS, MINUTE));
+        assert_ne!(plan, draw(8, &Fault::usual(), VICTIMS, MINUTE));
+    }
+
+    #[test]
+    fn a_cluster_grows_and_shrinks_in_turns() {
+        let plan = draw(7, &[Fault::Grow, Fault::Shrink], VICTIMS, MINUTE);
+        let faults: Vec<Fault> = plan.iter().map(|step| step.fault).take(3).collect();
+        assert_eq!(faults, [Fault::Grow, Fault::Shrink, Fault::Grow]);
+    }
+
+    #[test]
+    fn outages_leave_a_majority_whole() {
+        let faults = [Fault::RestartAll, Fault::Flap, Fault::Firewall, Fault::Grow];
+        let outages = draw_outages(7, &faults, VICTIMS, MINUTE);
+        let drawn: Vec<_> = outages.iter().map(|it| (it.fault, it.victim)).collect();
+        assert_eq!(drawn, [(Fault::Firewall, Victim::Leader)]);
     }
 
     #[test]

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::ops::Range;
 
-use onefold_checker::history::{Action, History, Nanos};
-use onefold_checker::{Looked, Violation};
+use onefold_checker::history::Nanos;
+use onefold_checker::{Looked, Promise, Violation};
 use serde::Serialize;
 
-use super::ledger::Tally;
-use super::plan::{Fault, Step};
+use super::plan::{Fault, Outage, Step};
+use super::systems::{System, Tally};
 use crate::output::{Format, print_json};
 
 /// The faults planned for one round.
@@ -16,64 +17,77 @@ use crate::output::{Format, print_json};
 pub struct PlannedRound {
     pub round: u64,
     pub steps: Vec<Step>,
+    pub outages: Vec<Outage>,
+}
+
+/// How soon the systems answered once a majority was whole.
+#[derive(Default, Serialize)]
+pub struct Liveness {
+    /// How long that may take.
+    pub bound_seconds: u64,
+    /// How often all systems were asked.
+    pub checks: u64,
+    pub waited_ms_max: BTreeMap<System, u128>,
 }
 
 /// A run, as it is printed in the end.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub struct Report {
     pub seed: u64,
+    /// Nodes at the beginning.
     pub nodes: usize,
+    pub encrypted: bool,
+    pub workloads: Vec<System>,
     /// Seconds under faults, without the rests after each round.
     pub seconds: u64,
     pub plan: Vec<PlannedRound>,
     /// How often each fault was done.
     pub faults: BTreeMap<Fault, u64>,
-    /// Requests by what they asked for.
+    /// How often each role was hit.
+    pub hit: BTreeMap<String, u64>,
+    /// Requests to the store, by what they asked for.
     pub operations: BTreeMap<&'static str, usize>,
-    /// What was judged.
+    /// What was judged of the store.
     pub looked: Looked,
     /// Longest time in which no client had any linearizable answer.
     pub unavailable_ms_max: u64,
+    /// What was judged of objects, records and jobs.
+    pub checked: BTreeMap<System, BTreeMap<&'static str, usize>>,
+    /// What was judged of services.
+    pub services: BTreeMap<System, Tally>,
+    pub liveness: Liveness,
+    /// The highest number of a segment in any node's log.
+    pub log_segments: u64,
     pub violations: Vec<Violation>,
     /// Nodes that ended without being asked to, with their last words.
     pub ended: Vec<(u64, String)>,
     /// Where the history of the round with the violation is kept.
     pub history: Option<String>,
-    /// What was done with a service, if one was tortured.
+    /// What was done with a service, if exactly one was tortured.
     pub ledger: Option<Tally>,
 }
 
 impl Report {
-    pub fn new(seed: u64, nodes: usize) -> Self {
-        Self {
-            seed,
-            nodes,
-            seconds: 0,
-            plan: Vec::new(),
-            faults: BTreeMap::new(),
-            operations: BTreeMap::new(),
-            looked: Looked::default(),
-            unavailable_ms_max: 0,
-            violations: Vec::new(),
-            ended: Vec::new(),
-            history: None,
-            ledger: None,
-        }
-    }
-
     /// Whether nothing is wrong.
     pub fn is_clean(&self) -> bool {
         self.violations.is_empty() && self.ended.is_empty()
     }
 
-    /// Counts what the clients of a round did; `began` and `ended` bound the time under faults.
-    pub fn count(&mut self, history: &History, began: Nanos, ended: Nanos) {
-        let in_round = history.operations.iter().filter(|operation| operation.called >= began);
-        for operation in in_round {
-            *self.operations.entry(kind(&operation.action)).or_default() += 1;
-        }
-        let longest = longest_silence(history, began, ended) / 1_000_000;
-        self.unavailable_ms_max = self.unavailable_ms_max.max(longest);
+    /// Notes what a judge found in a system.
+    pub fn add(&mut self, system: System, violations: Vec<Violation>) {
+        let named =
+            |found: Violation| Violation { what: format!("{system}: {}", found.what), ..found };
+        self.violations.extend(violations.into_iter().map(named));
+    }
+
+    /// Notes that something which should happen in time did not.
+    pub fn add_stall(&mut self, what: String) {
+        self.violations.push(Violation { promise: Promise::Live, what, evidence: Vec::new() });
+    }
+
+    /// Counts something that the judge of a system has looked at.
+    pub fn count(&mut self, system: System, what: &'static str, count: usize) {
+        *self.checked.entry(system).or_default().entry(what).or_default() += count;
     }
 
     /// Prints it.
@@ -81,12 +95,25 @@ impl Report {
         if format == Format::Json {
             return print_json(self);
         }
-        println!("seed {}: {} nodes, {} s under faults", self.seed, self.nodes, self.seconds);
+        let encrypted = if self.encrypted { ", encrypted" } else { "" };
+        let Self { seed, nodes, seconds, .. } = self;
+        println!("seed {seed}: {nodes} nodes, {seconds} s under faults{encrypted}");
         println!("faults: {}", list(&self.faults));
-        match &self.ledger {
-            Some(tally) => tally.print(),
-            None => self.print_store(),
+        println!("hit: {}", list(&self.hit));
+        if self.workloads.contains(&System::Kv) {
+            self.print_store();
         }
+        for (system, counts) in &self.checked {
+            println!("{system}: {}", list(counts));
+        }
+        self.services.values().for_each(Tally::print);
+        let Liveness { bound_seconds, checks, waited_ms_max } = &self.liveness;
+        let waits = waited_ms_max.iter().map(|(system, ms)| format!("{system} {ms} ms"));
+        println!(
+            "liveness: {checks} checks against {bound_seconds} s; longest waits: {}",
+            waits.collect::<Vec<_>>().join(", ")
+        );
+        println!("log: up to {} segments on a node", self.log_segments);
         for (node, reason) in &self.ended {
             println!("VIOLATION: node {node} ended by itself: {reason}");
         }
@@ -130,43 +157,15 @@ impl Report {
 }
 
 /// Counts in one line.
-pub fn list<N: Display, C: Display>(counts: &BTreeMap<N, C>) -> String {
+fn list<N: Display, C: Display>(counts: &BTreeMap<N, C>) -> String {
     let counts = counts.iter().map(|(name, count)| format!("{count} {name}"));
     counts.collect::<Vec<_>>().join(", ")
 }
 
-fn kind(action: &Action) -> &'static str {
-    match action {
-        Action::Range { at: Some(_), .. } => "ranges of the past",
-        Action::Range { serializable: true, .. } => "serializable ranges",
-        Action::Range { .. } => "linearizable ranges",
-        Action::Put { .. } => "puts",
-        Action::Delete { .. } => "deletions",
-        Action::Txn { .. } => "transactions",
-        Action::Compact { .. } => "compactions",
-        Action::Grant { .. } => "grants",
-        Action::Revoke { .. } => "revocations",
-        Action::KeepAlive { .. } => "keep-alives",
-    }
-}
-
-/// The longest time without an answer that needs a majority.
-fn longest_silence(history: &History, began: Nanos, ended: Nanos) -> Nanos {
-    let is_linearizable = |action: &Action| {
-        !matches!(
-            action,
-            Action::Range { serializable: true, .. }
-                | Action::Grant { .. }
-                | Action::KeepAlive { .. }
-        )
-    };
-    let answered = history
-        .operations
-        .iter()
-        .filter(|operation| operation.answered().is_some() && is_linearizable(&operation.action));
-    let mut times: Vec<Nanos> = answered.map(|operation| operation.returned).collect();
-    times.extend([began, ended]);
-    times.retain(|time| (began..=ended).contains(time));
+/// The longest time within `during` in which none of these answers came, in milliseconds.
+pub fn longest_silence_ms(answers: impl Iterator<Item = Nanos>, during: &Range<Nanos>) -> u64 {
+    let mut times: Vec<Nanos> = answers.filter(|time| during.contains(time)).collect();
+    times.extend([during.start, during.end]);
     times.sort_unstable();
-    times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0)
+    times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0) / 1_000_000
 }

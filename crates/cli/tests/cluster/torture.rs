@@ -1,73 +1,128 @@
 //! A cluster under faults, and the histories of its clients.
 
+use std::path::Path;
+use std::process::Output;
+
+use serde_json::{Value, json};
+
 use crate::local_cluster::{free_base_port, onefold};
 
-#[test]
-fn clients_of_a_cluster_under_kills_and_partitions_see_nothing_wrong() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let output = onefold()
-        .args(["torture", "--nodes", "3", "--seconds", "20", "--seed", "5"])
-        .args(["--faults", "kill,partition", "--output", "json"])
+/// Runs the verb in a folder. No test depends on how fast this machine is.
+fn run(folder: &Path, flags: &str) -> Output {
+    onefold()
+        .args(["torture", "--seed", "5", "--liveness-seconds", "120", "--output", "json"])
+        .args(flags.split(' '))
         .args(["--base-port", &free_base_port().to_string(), "--data-dir"])
-        .arg(folder.path().join("data"))
+        .arg(folder.join("data"))
         .output()
-        .expect("the program starts");
+        .expect("the program starts")
+}
+
+fn report(output: &Output, code: i32) -> Value {
     let (report, messages) =
         (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{report}\n{messages}");
-    let report: serde_json::Value = serde_json::from_str(&report).expect("a report");
-    assert_eq!(report["violations"], serde_json::json!([]));
-    assert_eq!(report["ended"], serde_json::json!([]));
-    // It looked: everything that it is to judge was there to be judged.
-    let at_least_one = |value: &serde_json::Value, name: &str| {
-        assert!(value[name].as_u64().is_some_and(|count| count > 0), "no {name}: {value}");
-    };
-    for fault in ["kill", "partition"] {
-        at_least_one(&report["faults"], fault);
+    assert_eq!(output.status.code(), Some(code), "{report}\n{messages}");
+    serde_json::from_str(&report).unwrap_or_else(|_| panic!("no report: {messages}"))
+}
+
+/// The report of a run that found nothing, although there was something at each of these places.
+fn clean_run(flags: &str, looked_at: &[&str]) -> Value {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let report = report(&run(folder.path(), flags), 0);
+    assert_eq!((&report["violations"], &report["ended"]), (&json!([]), &json!([])));
+    for place in looked_at {
+        let count = report.pointer(place).and_then(Value::as_u64);
+        assert!(count.is_some_and(|count| count > 0), "nothing at {place}: {report}");
     }
-    let looked = &report["looked"];
-    for part in
-        ["answered", "revisions", "registers", "register_operations", "watch_events", "lease_ends"]
-    {
-        at_least_one(looked, part);
-    }
-    assert_eq!(looked["copies"], 3);
+    report
+}
+
+const ALL_SYSTEMS: [&str; 11] = [
+    "/looked/answered",
+    "/looked/revisions",
+    "/looked/register_operations",
+    "/looked/watch_events",
+    "/looked/lease_ends",
+    "/checked/s3/puts",
+    "/checked/s3/objects read back",
+    "/checked/appends/records acknowledged",
+    "/checked/jobs/results compared",
+    "/services/pair/acknowledged",
+    "/services/durable/acknowledged",
+];
+
+#[test]
+fn clients_of_all_systems_see_nothing_wrong_under_kills_and_partitions() {
+    let report = clean_run("--seconds 20 --faults kill,partition", &ALL_SYSTEMS);
+    assert_eq!(report["looked"]["copies"], 3);
+    assert!(
+        report["faults"]["kill"].is_u64() && report["faults"]["partition"].is_u64(),
+        "{report}"
+    );
+    // After the faults, and during an outage.
+    assert_eq!(report["liveness"]["checks"], 2);
 }
 
 #[test]
 fn a_ledger_that_runs_as_a_service_loses_and_doubles_nothing() {
-    for (mode, faults) in
-        [("pair", "kill,pause,partition"), ("durable", "kill,restart-all,partition")]
-    {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        let output = onefold()
-            .args(["torture", "--service", mode, "--seconds", "20", "--seed", "5"])
-            .args(["--faults", faults, "--output", "json"])
-            .args(["--base-port", &free_base_port().to_string(), "--data-dir"])
-            .arg(folder.path().join("data"))
-            .output()
-            .expect("the program starts");
-        let (report, messages) =
-            (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-        assert!(output.status.success(), "{mode}: {report}\n{messages}");
-        let report: serde_json::Value = serde_json::from_str(&report).expect("a report");
-        assert_eq!(report["violations"], serde_json::json!([]));
-        let count = |name: &str| report["ledger"][name].as_u64().unwrap_or_default();
-        assert!(count("acknowledged") > 0 && count("listed") >= count("acknowledged"), "{report}");
-        assert!(count("repeated") > 0 && count("looks") > 0, "{report}");
+    for flags in [
+        "--service pair --faults kill,pause,partition",
+        "--service durable --faults kill,restart-all,partition --encrypted",
+    ] {
+        let looked_at = ["/ledger/acknowledged", "/ledger/repeated", "/ledger/looks"];
+        let report = clean_run(&format!("--seconds 12 {flags}"), &looked_at);
+        let ledger = &report["ledger"];
+        assert!(ledger["listed"].as_u64() >= ledger["acknowledged"].as_u64(), "{report}");
+        assert_eq!(ledger["losses_allowed"], 0);
         assert!(report["faults"].as_object().is_some_and(|faults| !faults.is_empty()), "{report}");
     }
 }
 
 #[test]
-fn faults_that_a_service_is_not_meant_to_survive_are_refused() {
-    let output = onefold()
-        .args(["torture", "--service", "pair", "--faults", "kill,restart-all"])
-        .output()
-        .expect("it starts");
-    assert_eq!(output.status.code(), Some(1));
-    let message = String::from_utf8_lossy(&output.stderr);
-    assert!(message.contains("does not survive restart-all; give --service durable"), "{message}");
+#[ignore = "takes two minutes"]
+fn an_encrypted_cluster_grows_and_shrinks_under_load() {
+    let report = clean_run("--seconds 60 --encrypted --faults grow,shrink,kill", &ALL_SYSTEMS);
+    assert!(report["faults"]["grow"].is_u64(), "{report}");
+}
+
+#[test]
+#[ignore = "needs root, to mount a file system for each node"]
+fn power_cuts_lose_nothing_while_logs_begin_new_segments() {
+    let report = clean_run("--seconds 90 --faults power-cut,power-cut-all", &ALL_SYSTEMS);
+    assert!(report["log_segments"].as_u64() > Some(1), "{report}");
+}
+
+#[test]
+fn a_node_from_another_program_that_does_not_come_back_is_a_violation() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    // A shell writes it: this process must not hold open for writing what another one executes.
+    let script = format!(
+        "#!/bin/sh\n[ ! -d \"$3\" ] || {{ echo 'error: only once' >&2; exit 1; }}\nexec '{}' \"$@\"",
+        env!("CARGO_BIN_EXE_onefold")
+    );
+    let program = folder.path().join("once");
+    let mut write = std::process::Command::new("sh");
+    write.args(["-c", r#"printf '%s\n' "$1" >"$0" && chmod +x "$0""#]).arg(&program).arg(script);
+    assert!(write.status().expect("a shell").success());
+    let flags =
+        format!("--nodes 1 --workloads kv --faults kill --node-program {}", program.display());
+    assert_eq!(report(&run(folder.path(), &flags), 1)["ended"], json!([[1, "only once"]]));
+}
+
+#[test]
+fn what_cannot_be_tortured_is_refused() {
+    for (flags, words) in [
+        ("--service pair --faults kill,restart-all", "survive restart-all; give --service durable"),
+        ("--workloads kv,durable --nodes 2", "a service needs 3 nodes"),
+        ("--faults shrink", "add grow to --faults"),
+        ("--node-program /nowhere/onefold", "--node-program /nowhere/onefold cannot be used"),
+    ] {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let output = run(folder.path(), flags);
+        assert_eq!(output.status.code(), Some(1), "{flags}");
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert!(message.contains(words), "{message}");
+    }
 }
 
 #[test]

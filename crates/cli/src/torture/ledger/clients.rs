@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::judge::{Look, Transfer};
 use super::teller::{ACCOUNTS, AMOUNT_AT_FIRST, Failure, Teller, Wish};
+use crate::torture::http::Endpoint;
 
 /// One of so many clients gives its requests no key, and does not repeat them.
 const KEYLESS_CLIENTS: u64 = 4;
@@ -44,8 +45,8 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// Starts so many. Times are counted from `epoch`.
-    pub fn start(count: u64, seed: u64, epoch: Instant, addresses: &Arc<[String]>) -> Self {
+    /// Starts so many, at one address or more. Times are counted from `epoch`.
+    pub fn start(count: u64, seed: u64, epoch: Instant, addresses: &Arc<[Endpoint]>) -> Self {
         let (stop, give_up) = (CancellationToken::new(), CancellationToken::new());
         let mut tasks = JoinSet::new();
         for number in 0..count {
@@ -54,7 +55,7 @@ impl Clients {
                 random,
                 epoch,
                 addresses: Arc::clone(addresses),
-                node: String::new(),
+                node: addresses[0].clone(),
                 teller: Teller::default(),
                 has_keys: !number.is_multiple_of(KEYLESS_CLIENTS),
                 give_up: give_up.clone(),
@@ -92,8 +93,8 @@ impl Clients {
 struct Client {
     random: SmallRng,
     epoch: Instant,
-    addresses: Arc<[String]>,
-    node: String,
+    addresses: Arc<[Endpoint]>,
+    node: Endpoint,
     teller: Teller,
     has_keys: bool,
     give_up: CancellationToken,

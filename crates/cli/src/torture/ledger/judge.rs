@@ -2,11 +2,13 @@
 //! is known, and needs no search.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use onefold_checker::history::Nanos;
 use onefold_checker::{Promise, Violation};
 
 use super::teller::{ACCOUNTS, AMOUNT_AT_FIRST, Answer, Balances, Listed, Wish};
+use crate::torture::findings::Findings;
 
 /// What the accounts hold together, always.
 const SUM: u64 = AMOUNT_AT_FIRST * ACCOUNTS as u64;
@@ -46,6 +48,16 @@ impl Default for Standing {
     }
 }
 
+impl Standing {
+    /// Where it stands after a further transfer.
+    pub fn after(mut self, listed: &Listed) -> Self {
+        let (from, to) = (usize::from(listed.from), usize::from(listed.to));
+        self.balances[from] = self.balances[from].wrapping_sub(listed.moved);
+        self.balances[to] = self.balances[to].wrapping_add(listed.moved);
+        Self { count: self.count + 1, ..self }
+    }
+}
+
 /// What happened between two moments at which nobody asked for anything.
 #[derive(Debug, Default)]
 pub struct History {
@@ -55,33 +67,6 @@ pub struct History {
     /// The ledger's own list of that time, read back.
     pub listed: Vec<Listed>,
     pub after: Standing,
-}
-
-/// What is wrong, each promise told once with the number of its breaches.
-#[derive(Default)]
-struct Findings(BTreeMap<Promise, (u64, String)>);
-
-impl Findings {
-    fn add(&mut self, promise: Promise, what: impl FnOnce() -> String) {
-        self.0.entry(promise).or_insert_with(|| (0, what())).0 += 1;
-    }
-
-    fn check(&mut self, promise: Promise, is_kept: bool, what: impl FnOnce() -> String) {
-        if !is_kept {
-            self.add(promise, what);
-        }
-    }
-
-    fn into_violations(self) -> Vec<Violation> {
-        let into_violation = |(promise, (count, what)): (Promise, (u64, String))| {
-            let what = match count {
-                1 => what,
-                _ => format!("{what} (and {} more like it)", count - 1),
-            };
-            Violation { promise, what, evidence: Vec::new() }
-        };
-        self.0.into_iter().map(into_violation).collect()
-    }
 }
 
 /// Says what is wrong with a history.
@@ -105,6 +90,36 @@ pub fn judge(history: &History) -> Vec<Violation> {
         });
     }
     judge_order(history, &numbers, &mut found);
+    found.into_violations()
+}
+
+/// Judges what was asked and answered in a time in which the service lost nothing, although it may
+/// have lost all that later. Without the list, the numbers in the answers still have to be one order.
+pub fn judge_between_losses(
+    transfers: &[Transfer],
+    looks: &[Look],
+    time: &Range<Nanos>,
+) -> Vec<Violation> {
+    let (mut found, mut history) = (Findings::default(), History::default());
+    let is_within = |called, returned| time.contains(&called) && time.contains(&returned);
+    let (mut numbers, mut ids) = (BTreeMap::new(), BTreeMap::new());
+    for transfer in transfers {
+        let answer = transfer.answer.filter(|(returned, _)| is_within(transfer.called, *returned));
+        let Some((_, Answer { number, sum, .. })) = answer else { continue };
+        let id = transfer.wish.id;
+        found.check(Promise::SumKept, sum == SUM, || {
+            format!("transfer {number} left the sum {sum}")
+        });
+        if let Some(other) = ids.insert(number, id) {
+            found.add(Promise::Durable, || {
+                format!("the requests {other} and {id} were both answered as transfer {number}")
+            });
+        }
+        numbers.insert(id, number);
+        history.transfers.push(transfer.clone());
+    }
+    history.looks.extend(looks.iter().filter(|it| is_within(it.called, it.returned)).cloned());
+    judge_order(&history, &numbers, &mut found);
     found.into_violations()
 }
 
@@ -142,21 +157,17 @@ fn replay(
     found: &mut Findings,
 ) -> Vec<Balances> {
     let mut standings = vec![history.before.balances];
-    let mut balances = history.before.balances;
+    let mut after = history.before;
     for listed in &history.listed {
-        let (from, to) = (usize::from(listed.from), usize::from(listed.to));
         if let Some(transfer) = asked.get(&listed.id) {
-            let moved = transfer.wish.amount.min(balances[from]);
+            let moved = transfer.wish.amount.min(after.balances[usize::from(listed.from)]);
             found.check(Promise::Replayable, listed.moved == moved, || {
                 format!("{listed:?} moved another amount than {moved}")
             });
         }
-        balances[from] = balances[from].wrapping_sub(listed.moved);
-        balances[to] = balances[to].wrapping_add(listed.moved);
-        standings.push(balances);
+        after = after.after(listed);
+        standings.push(after.balances);
     }
-    let count = history.before.count + history.listed.len() as u64;
-    let after = Standing { count, balances };
     found.check(Promise::WellFormed, after == history.after, || {
         format!("the list makes {after:?}, and the ledger says {:?}", history.after)
     });
@@ -292,6 +303,23 @@ mod tests {
             history.after = Standing { count: last.count, balances: last.balances };
         });
         assert!(found.contains(&Promise::Durable), "{found:?}");
+    }
+
+    #[test]
+    fn a_number_may_be_given_again_only_after_a_loss() {
+        let mut history = sound(20);
+        history.looks.clear();
+        // Transfer 11 is asked at the time 110, by when the service has gone back by two.
+        for transfer in &mut history.transfers[10..] {
+            transfer.answer.as_mut().unwrap().1.number -= 2;
+        }
+        let found = |time| -> Vec<Promise> {
+            let found = judge_between_losses(&history.transfers, &history.looks, &time);
+            found.into_iter().map(|violation| violation.promise).collect()
+        };
+        assert_eq!(found(0..108), []);
+        assert_eq!(found(108..300), []);
+        assert_eq!(found(0..300), [Promise::Durable, Promise::RealTime]);
     }
 
     #[test]

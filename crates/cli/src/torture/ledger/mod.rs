@@ -1,33 +1,25 @@
-//! `onefold torture --services`: a ledger that runs as a service, 64 clients that move amounts through any
-//! node, and faults of those who run it: primary, backup, and the leader of the store that says who they
-//! are.
+//! A ledger that runs as a service, clients that move amounts through any node, and their judge.
 //!
 //! ```text
 //! ledger.wat   the service: it numbers and lists its transfers
 //! teller       one client's requests
 //! clients      all of them, and what they saw
 //! judge        was it what one ledger that never fails would have answered?
-//! round        a minute of faults, then rest, read back, judge
 //! ```
 
 mod clients;
 mod judge;
-mod round;
 mod teller;
 
 pub use clients::{Clients, Seen};
-pub use judge::{History, Standing, Transfer, judge};
-pub use round::{Ledger, Tally};
-pub use teller::read_back;
+pub use judge::{History, Standing, Transfer, judge, judge_between_losses};
+pub use teller::{read_back, read_balances};
 
 use bytes::Bytes;
 use onefold_admin::{Mode, NewService, Protocol};
 
 /// The ledger's program.
 const MODULE: &str = include_str!("ledger.wat");
-
-/// The service's name.
-pub const NAME: &str = "ledger";
 
 /// What is deployed.
 pub fn service(name: &str, port: u16, mode: Mode) -> (NewService, Bytes) {

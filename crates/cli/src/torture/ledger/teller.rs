@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{anyhow, ensure};
 use bytes::{Buf, Bytes};
-use http_body_util::{BodyExt, Empty};
-use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 
+use crate::torture::http::{Connection, Endpoint};
 use crate::waiting::patiently;
 
 /// How many accounts there are.
@@ -19,8 +16,6 @@ pub const AMOUNT_AT_FIRST: u64 = 1_000;
 
 /// How long a client waits for an answer before it asks elsewhere.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a connection may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What all accounts hold.
 pub type Balances = [u64; ACCOUNTS];
@@ -70,7 +65,7 @@ pub struct Page {
 #[derive(Debug)]
 pub enum Failure {
     /// Nobody knows whether the request was handled.
-    Unknown,
+    Unknown(String),
     /// The ledger's program failed, which it never does.
     Program(String),
 }
@@ -78,19 +73,19 @@ pub enum Failure {
 /// A client, with the connection that it used last.
 #[derive(Default)]
 pub struct Teller {
-    connection: Option<SendRequest<Empty<Bytes>>>,
+    connection: Connection,
 }
 
 impl Teller {
     /// Lets go of the connection.
     pub fn leave(&mut self) {
-        self.connection = None;
+        self.connection = Connection::default();
     }
 
     /// Asks for a transfer. With a key it happens once, however often it is asked for.
     pub async fn transfer(
         &mut self,
-        address: &str,
+        address: &Endpoint,
         wish: &Wish,
         has_key: bool,
     ) -> Result<Answer, Failure> {
@@ -104,7 +99,7 @@ impl Teller {
     }
 
     /// Reads the list behind a transfer.
-    pub async fn read(&mut self, address: &str, behind: u64) -> Result<Page, Failure> {
+    pub async fn read(&mut self, address: &Endpoint, behind: u64) -> Result<Page, Failure> {
         let body = self.ask(address, Method::GET, &format!("/{behind}/"), None).await?;
         let length = body.len();
         parse_page(body).ok_or_else(|| Failure::Program(format!("a list has {length} bytes")))
@@ -112,69 +107,28 @@ impl Teller {
 
     async fn ask(
         &mut self,
-        address: &str,
+        address: &Endpoint,
         method: Method,
         path: &str,
         key: Option<String>,
     ) -> Result<Bytes, Failure> {
-        let asking = self.try_to_ask(address, method, path, key);
-        let (status, body) = match tokio::time::timeout(ANSWER_TIMEOUT, asking).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(error)) => {
-                tracing::debug!("no answer from {address}: {error:#}");
-                self.leave();
-                return Err(Failure::Unknown);
-            }
-            Err(_) => {
-                self.leave();
-                return Err(Failure::Unknown);
-            }
-        };
+        let mut request = Request::builder().method(method).uri(path);
+        if let Some(key) = key {
+            request = request.header("idempotency-key", key);
+        }
+        let answer = self.connection.send(address, request, Bytes::new(), ANSWER_TIMEOUT).await;
+        let answer = answer.map_err(|error| Failure::Unknown(format!("{error:#}")))?;
+        let (status, body) = (answer.status(), answer.into_body());
+        let text = || format!("{status}: {}", String::from_utf8_lossy(&body).trim());
         match status {
             StatusCode::OK => Ok(body),
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => {
                 self.leave();
-                Err(Failure::Unknown)
+                Err(Failure::Unknown(text()))
             }
-            _ => {
-                let text = String::from_utf8_lossy(&body);
-                Err(Failure::Program(format!("{status}: {}", text.trim())))
-            }
+            _ => Err(Failure::Program(text())),
         }
     }
-
-    async fn try_to_ask(
-        &mut self,
-        address: &str,
-        method: Method,
-        path: &str,
-        key: Option<String>,
-    ) -> anyhow::Result<(StatusCode, Bytes)> {
-        let mut connection = match self.connection.take().filter(|it| !it.is_closed()) {
-            Some(connection) => connection,
-            None => connect(address).await?,
-        };
-        connection.ready().await?;
-        let mut request = Request::builder().method(method).uri(path).header("host", address);
-        if let Some(key) = key {
-            request = request.header("idempotency-key", key);
-        }
-        let answer = connection.send_request(request.body(Empty::new())?).await?;
-        let status = answer.status();
-        let body = answer.into_body().collect().await?.to_bytes();
-        self.connection = Some(connection);
-        Ok((status, body))
-    }
-}
-
-async fn connect(address: &str) -> anyhow::Result<SendRequest<Empty<Bytes>>> {
-    let connecting = TcpStream::connect(address);
-    let stream = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await.context("no answer")??;
-    stream.set_nodelay(true)?;
-    let (sender, connection) = handshake(TokioIo::new(stream)).await?;
-    // It ends with its sender.
-    tokio::spawn(connection);
-    Ok(sender)
 }
 
 fn parse_answer(body: &[u8]) -> Option<Answer> {
@@ -201,11 +155,20 @@ fn parse_page(mut body: Bytes) -> Option<Page> {
 }
 
 /// Reads everything behind a transfer at a ledger that nobody changes any more, within `patience`.
-pub async fn read_back(address: &str, behind: u64, patience: Duration) -> anyhow::Result<Page> {
+pub async fn read_back(
+    address: &Endpoint,
+    behind: u64,
+    patience: Duration,
+) -> anyhow::Result<Page> {
     patiently(patience, || read_all(address, behind)).await
 }
 
-async fn read_all(address: &str, behind: u64) -> anyhow::Result<Page> {
+/// Reads the accounts once, and no transfers.
+pub async fn read_balances(address: &Endpoint) -> anyhow::Result<Balances> {
+    Ok(read_page(&mut Teller::default(), address, u64::from(u32::MAX)).await?.balances)
+}
+
+async fn read_all(address: &Endpoint, behind: u64) -> anyhow::Result<Page> {
     let mut teller = Teller::default();
     let mut all = read_page(&mut teller, address, behind).await?;
     loop {
@@ -222,7 +185,9 @@ async fn read_all(address: &str, behind: u64) -> anyhow::Result<Page> {
     }
 }
 
-async fn read_page(teller: &mut Teller, address: &str, behind: u64) -> anyhow::Result<Page> {
+async fn read_page(teller: &mut Teller, address: &Endpoint, behind: u64) -> anyhow::Result<Page> {
     let page = teller.read(address, behind).await;
-    page.map_err(|failure| anyhow!("the ledger cannot be read: {failure:?}"))
+    page.map_err(|(Failure::Unknown(why) | Failure::Program(why))| {
+        anyhow!("the ledger cannot be read: {why}")
+    })
 }

@@ -39,7 +39,7 @@ impl BulkClient {
             let txn = Action::Txn { compares: Vec::new(), success, failure: Vec::new() };
             self.session.perform(txn).await;
             tokio::select! {
-                () = self.session.rest(REST_MAX) => {}
+                () = self.session.pace(REST_MAX) => {}
                 () = stop.cancelled() => {}
             }
         }

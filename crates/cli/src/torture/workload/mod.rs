@@ -4,6 +4,7 @@ mod bulk;
 mod compactor;
 mod convert;
 mod leases;
+pub mod probe;
 pub mod readback;
 pub mod recorder;
 mod registers;
@@ -66,7 +67,7 @@ impl Keys {
 }
 
 /// The clients of one round.
-pub struct Workload {
+pub struct Clients {
     pub recorder: Arc<Recorder>,
     clients: JoinSet<()>,
     watchers: JoinSet<()>,
@@ -75,14 +76,15 @@ pub struct Workload {
     give_up: CancellationToken,
 }
 
-impl Workload {
-    /// Starts all clients.
+impl Clients {
+    /// Starts all clients; those that make the load rest `slowdown` times as long between requests.
     pub fn start(
         keys: &Keys,
         seed: u64,
         recorder: Arc<Recorder>,
         addresses: Arc<[Address]>,
         begin: Revision,
+        slowdown: u32,
     ) -> Self {
         let mut workload = Self {
             recorder: recorder.clone(),
@@ -96,7 +98,7 @@ impl Workload {
         let mut session = || {
             let client = names.next().unwrap_or_default();
             let random = SmallRng::seed_from_u64(seed ^ client);
-            Session::new(client, recorder.clone(), random, addresses.clone())
+            Session::new(client, recorder.clone(), random, addresses.clone()).slowed(slowdown)
         };
         let stop_all = workload.stop.clone();
         let stop = || stop_all.clone();

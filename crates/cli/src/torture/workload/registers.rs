@@ -37,7 +37,7 @@ impl RegisterClient {
     pub async fn run(mut self, stop: CancellationToken) {
         let mut known: BTreeMap<String, Option<String>> = BTreeMap::new();
         while !stop.is_cancelled() {
-            self.session.rest(REST_MAX).await;
+            self.session.pace(REST_MAX).await;
             let generation = self.count.fetch_add(1, Ordering::Relaxed) / OPERATIONS_PER_GENERATION;
             let folder = format!("{}{generation}/", self.prefix);
             let key = format!("{folder}{}", self.session.random.random_range(0..REGISTERS));

@@ -11,7 +11,7 @@ use onefold_types::{NodeId, Revision};
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::convert::{
@@ -19,9 +19,8 @@ use super::convert::{
     signed, txn_answer, txn_request, unsigned,
 };
 use super::recorder::Recorder;
+use crate::torture::http::Endpoint;
 
-/// How long a connection may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a client waits for an answer before it goes on without knowing.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 /// Rest after a node could not be reached.
@@ -33,14 +32,13 @@ const REQUESTS_PER_NODE: u32 = 40;
 #[derive(Clone, Debug)]
 pub struct Address {
     pub node: NodeId,
-    pub etcd: String,
+    pub etcd: Endpoint,
 }
 
 impl Address {
     /// Connects to the node.
     pub async fn connect(&self) -> Result<Channel, tonic::transport::Error> {
-        let endpoint = Endpoint::from_shared(format!("http://{}", self.etcd))?;
-        endpoint.connect_timeout(CONNECT_TIMEOUT).connect().await
+        self.etcd.channel().await
     }
 }
 
@@ -51,6 +49,7 @@ pub struct Session {
     pub random: SmallRng,
     addresses: Arc<[Address]>,
     connected: Option<(NodeId, Channel)>,
+    slowdown: u32,
 }
 
 impl Session {
@@ -60,7 +59,17 @@ impl Session {
         random: SmallRng,
         addresses: Arc<[Address]>,
     ) -> Self {
-        Self { client, recorder, random, addresses, connected: None }
+        Self { client, recorder, random, addresses, connected: None, slowdown: 1 }
+    }
+
+    /// The same client with a [`pace`](Self::pace) that is so many times slower.
+    pub fn slowed(self, slowdown: u32) -> Self {
+        Self { slowdown, ..self }
+    }
+
+    /// Rests between two requests: at full load for less than `below`.
+    pub async fn pace(&mut self, below: Duration) {
+        self.rest(below * self.slowdown).await;
     }
 
     /// A value that nobody wrote before.

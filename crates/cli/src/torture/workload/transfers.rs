@@ -29,7 +29,7 @@ impl TransferClient {
 
     pub async fn run(mut self, stop: CancellationToken) {
         while !stop.is_cancelled() {
-            self.session.rest(REST_MAX).await;
+            self.session.pace(REST_MAX).await;
             let read =
                 Action::Range { span: Span::prefix(&self.prefix), at: None, serializable: false };
             let Some((_, Answer::Range(accounts))) = self.session.ask(read).await else { continue };

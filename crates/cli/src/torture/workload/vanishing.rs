@@ -33,7 +33,7 @@ pub struct VanishingClient {
 impl VanishingClient {
     pub async fn run(mut self, stop: CancellationToken) {
         while !stop.is_cancelled() {
-            self.session.rest(REST_MAX).await;
+            self.session.pace(REST_MAX).await;
             let action = self.draw();
             let stay = Duration::from_micros(self.session.random.random_range(STAY_US));
             self.session.vanish(action, stay).await;

@@ -1,0 +1,93 @@
+//! A disk that can lose power: an ext4 file system on a loop device, one for each node.
+//!
+//! The file behind the device holds what the file system has written to its disk. What was not synced
+//! is still in the page cache above it. So a copy of that file, taken when the node is dead and mounted
+//! in place of the original, is the disk after a power cut.
+
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+
+use anyhow::{Context, ensure};
+use tokio::process::Command;
+
+/// The file is sparse.
+const DISK_BYTES: u64 = 8 << 30;
+
+/// `commit` keeps the journal from being written while the file is copied, `noauto_da_alloc` keeps ext4
+/// from making up for a missing sync before a rename, and `discard` keeps the file small.
+const MOUNT_OPTIONS: &str = "loop,commit=600,noauto_da_alloc,noinit_itable,discard";
+
+/// Set in the process that has its own mounts.
+const OWN_MOUNTS: &str = "ONEFOLD_TORTURE_HAS_OWN_MOUNTS";
+
+/// Starts this program anew in a mount namespace of its own, unless it is in one. The kernel then frees
+/// mounts and loop devices, however the program ends.
+pub fn enter_own_mounts() -> anyhow::Result<()> {
+    ensure!(
+        rustix::process::geteuid().is_root(),
+        "power cuts mount a file system for each node, which only root may; run this as root, or \
+         leave them out"
+    );
+    if std::env::var_os(OWN_MOUNTS).is_some() {
+        return Ok(());
+    }
+    let error = std::process::Command::new("unshare")
+        .args(["--mount", "--propagation", "private", "--"])
+        .arg(std::env::current_exe().context("cannot find this program's own file")?)
+        .args(std::env::args_os().skip(1))
+        .env(OWN_MOUNTS, "1")
+        .exec();
+    Err(error).context("power cuts need the program unshare; install util-linux")
+}
+
+/// Mounts an empty disk at a new folder. Its file lies beside that, and ends in `.img`.
+pub async fn create(folder: &Path) -> anyhow::Result<()> {
+    let image = folder.with_extension("img");
+    let prepare = || {
+        std::fs::create_dir(folder)?;
+        std::fs::File::create_new(&image)?.set_len(DISK_BYTES)
+    };
+    prepare().with_context(|| format!("cannot create {}", image.display()))?;
+    let options = ["-q", "-F", "-J", "size=16", "-E", "lazy_itable_init=1,lazy_journal_init=1"];
+    run(Command::new("mkfs.ext4").args(options).arg(&image)).await?;
+    mount(folder).await?;
+    // Older releases take no folder that has anything in it.
+    std::fs::remove_dir(folder.join("lost+found"))?;
+    Ok(std::fs::File::open(folder)?.sync_all()?)
+}
+
+/// Takes from the disk what was not synced. No process may be writing there.
+pub async fn cut_power(folder: &Path) -> anyhow::Result<()> {
+    let (image, copy) = (folder.with_extension("img"), folder.with_extension("cut"));
+    run(Command::new("cp").arg("--sparse=always").args([&image, &copy])).await?;
+    unmount(folder).await?;
+    std::fs::rename(&copy, &image)?;
+    mount(folder).await
+}
+
+/// Unmounts the disk; its file stays.
+pub async fn unmount(folder: &Path) -> anyhow::Result<()> {
+    // Lazily, since the command of a job may outlive its node for a moment.
+    run(Command::new("umount").arg("--lazy").arg(folder)).await
+}
+
+/// Unmounts the disk and deletes it.
+pub async fn remove(folder: &Path) -> anyhow::Result<()> {
+    unmount(folder).await?;
+    Ok(std::fs::remove_file(folder.with_extension("img"))?)
+}
+
+async fn mount(folder: &Path) -> anyhow::Result<()> {
+    let image = folder.with_extension("img");
+    run(Command::new("mount").args(["-o", MOUNT_OPTIONS]).arg(image).arg(folder)).await
+}
+
+async fn run(command: &mut Command) -> anyhow::Result<()> {
+    let program = command.as_std().get_program().display().to_string();
+    let output = command.output().await.with_context(|| {
+        format!("power cuts need the program {program}; install e2fsprogs and util-linux")
+    })?;
+    let said = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{program} failed at a node's disk: {}", said.trim());
+    Ok(())
+}
