@@ -20,6 +20,8 @@ const SECRET_FILE: &str = "tls/authority.pem";
 /// The same in an encrypted folder.
 const SEALED_FILE: &str = "tls/authority.sealed";
 const PUBLIC_FILE: &str = "tls/ca.pem";
+/// The number with which the node claims its token, until it has the authority.
+const CLAIM_FILE: &str = "tls/claim";
 /// Keeps a node from speaking plain text after its keys or flags were lost.
 const MARK_FILE: &str = "encrypted";
 
@@ -47,7 +49,7 @@ pub(super) async fn obtain(
         }
         _ if path.exists() => Authority::read(&path)?,
         _ if let Some(pem) = &sealed => Authority::from_pem(pem)?,
-        Encryption::Invited(token) => ask(token).await?,
+        Encryption::Invited(token) => ask(token, claim(folder)?).await?,
         Encryption::Keyed(key) => Authority::of_key(key)?,
         _ if folder.part(MARK_FILE).exists() => return Err(SecurityError::Lost(path)),
         Encryption::Off => return Ok(None),
@@ -74,6 +76,7 @@ pub(super) async fn obtain(
         }
         _ => {}
     }
+    delete(&folder.part(CLAIM_FILE));
     mark()?;
     ensure_file(&folder.part(PUBLIC_FILE), &authority.public_pem())?;
     Ok(Some(authority))
@@ -93,9 +96,18 @@ fn ensure_file(path: &Path, text: &str) -> Result<(), TlsError> {
     }
 }
 
+/// A token is good for one claim, which may be repeated. So that a node which dies before it has the
+/// answer can repeat it, the number is on disk first.
+fn claim(folder: &Folder) -> Result<[u8; 16], TlsError> {
+    let path = folder.part(CLAIM_FILE);
+    let kept = std::fs::read_to_string(&path).ok().and_then(|text| text.parse().ok());
+    let number: u128 = kept.unwrap_or_else(rand::random);
+    write_secret(&path, &number.to_string())?;
+    Ok(number.to_le_bytes())
+}
+
 /// Waits for as long as the cluster does not answer.
-async fn ask(token: &Token) -> Result<Authority, SecurityError> {
-    let number = rand::random();
+async fn ask(token: &Token, number: [u8; 16]) -> Result<Authority, SecurityError> {
     loop {
         match redeem(token, Claimant::Node(number)).await {
             Ok(pem) => return Ok(Authority::from_pem(&pem)?),

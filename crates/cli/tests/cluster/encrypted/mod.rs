@@ -2,6 +2,7 @@
 
 mod at_rest;
 mod bad_input;
+mod claim;
 mod console;
 mod programs;
 mod rights;
