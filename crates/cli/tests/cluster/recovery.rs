@@ -195,9 +195,9 @@ fn a_learner_says_what_it_lacks_and_the_other_folders_bring_that_back() {
     lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
 
     let before = site.must(FINGERPRINT);
-    let found = json_of(&site, "onefold node inspect n4 n3 n2 --output json");
+    let found = json_of(&site, "onefold node inspect n4 n2 --output json");
     assert_eq!(found["best"], 2, "{found}");
-    let worst = &found["nodes"][2];
+    let worst = &found["nodes"][1];
     assert_eq!(worst["missing"]["keyspaces"], json!(["team"]), "{found}");
     assert_eq!(worst["missing"]["paths"], json!(["/data/numbers"]), "{found}");
     site.refuses("onefold backup create part --data-dir n4", "--allow-missing");
