@@ -315,7 +315,7 @@ fn left(info: &NodeInfo, goal: Goal) -> anyhow::Result<Option<String>> {
     let leaves = || Some(format!("leaves {} groups", info.groups.len()));
     Ok(match info.chunks_left {
         _ if goal == (Goal::Removed { force: true }) => leaves(),
-        None => Some("the file system does not tell yet which chunks are there".to_owned()),
+        None => Some("waits for its services to move, or for the count of its chunks".to_owned()),
         Some(0) if goal == Goal::Drained => None,
         Some(0) => leaves(),
         Some(chunks) if info.up => Some(format!("{chunks} chunks are copied to other nodes")),

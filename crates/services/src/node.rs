@@ -7,7 +7,7 @@ use std::time::Duration;
 use onefold_cipher::Vault;
 use onefold_files::FileSystem;
 use onefold_kv::Kv;
-use onefold_pair::Inbound;
+use onefold_pair::{Inbound, Mode};
 use onefold_replica::Lives;
 use onefold_transport::{Class, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::NodeId;
@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::catalog::Known;
 use crate::context::Context;
 use crate::front::Front;
 use crate::host::{Letter, MESSAGES};
@@ -234,6 +235,13 @@ impl ServicesNode {
     /// How many modules this process has compiled.
     pub fn compilations_total(&self) -> u64 {
         self.keeper.context.library.compilations_total()
+    }
+
+    /// Whether a node runs, and is the primary of a service that has its state in memory only.
+    pub fn needs(&self, node: NodeId) -> bool {
+        let leads =
+            |known: &Known| known.deployment.mode == Mode::Pair && known.view.primary == node;
+        self.keeper.catalog.get().values().any(leads) && !self.keeper.absent().contains(&node)
     }
 
     /// Bytes of states that [`Self::shutdown`] would write to disk now.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, ExitStatus, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -164,6 +164,14 @@ impl Nodes {
         serde_json::from_slice(&output.stdout).unwrap_or_default()
     }
 
+    /// The nodes that hold the logs of durable services.
+    fn log_holders(&self) -> BTreeSet<u64> {
+        let keyspaces = self.json(&["kv", "keyspace", "list"]);
+        let mut keyspaces = keyspaces.as_array().into_iter().flatten();
+        let log = keyspaces.find(|it| it["name"] == "onefold-services").expect("it was created");
+        serde_json::from_value(log["members"].clone()).expect("nodes")
+    }
+
     /// Deploys a counter, and waits until it has a backup.
     pub fn deploy(&mut self, name: &str, mode: &str) -> Counter {
         let port = self.base_port + 50 + 5 * self.services;
@@ -213,10 +221,7 @@ pub struct Counter {
 fn durable_services_run_away_from_their_log_and_nodes_stop_while_it_has_no_majority() {
     let mut nodes = Nodes::start(5, &[]);
     let mut counters = ["a", "b", "c"].map(|name| nodes.deploy(name, "durable"));
-    let keyspaces = nodes.json(&["kv", "keyspace", "list"]);
-    let mut keyspaces = keyspaces.as_array().into_iter().flatten();
-    let log = keyspaces.find(|it| it["name"] == "onefold-services").expect("it was created");
-    let holders: BTreeSet<u64> = serde_json::from_value(log["members"].clone()).expect("nodes");
+    let holders = nodes.log_holders();
 
     // Three pairs use all five nodes, and each member leads once.
     let mut primaries = BTreeSet::new();
@@ -297,4 +302,60 @@ fn services_leave_a_node_that_lets_nothing_in() {
     nodes.close_firewall(closed);
     counters.iter_mut().for_each(|counter| nodes.count(counter, open));
     assert!(!nodes.logs().contains("begun anew"), "{}", nodes.logs());
+}
+
+#[test]
+#[ignore = "slow: five nodes, two of which are drained and removed"]
+fn a_pair_outlives_the_removal_of_both_its_nodes_at_once() {
+    let mut nodes = Nodes::start(5, &[]);
+    let mut counters =
+        [("a", "pair"), ("b", "durable")].map(|(name, mode)| nodes.deploy(name, mode));
+    let (primary, backup) = nodes.members(&counters[0]);
+    let stays = (1..=5).find(|node| ![primary, backup].contains(node)).expect("there are five");
+    counters.iter_mut().for_each(|counter| nodes.count(counter, stays));
+    thread::scope(|scope| {
+        for node in [primary, backup] {
+            let nodes = &nodes;
+            scope.spawn(move || {
+                nodes.until("the node is removed", || {
+                    nodes.run(&["node", "remove", &node.to_string()]).status.success().then_some(())
+                });
+            });
+        }
+    });
+    counters.iter_mut().for_each(|counter| nodes.count(counter, stays));
+    assert!(!nodes.logs().contains("begun anew"), "{}", nodes.logs());
+}
+
+#[test]
+#[ignore = "slow: waits until deploy gives up"]
+fn deploy_fails_and_leaves_nothing_when_the_service_cannot_serve() {
+    let mut nodes = Nodes::start(5, &[]);
+    nodes.deploy("first", "durable");
+    for node in nodes.log_holders().into_iter().take(2) {
+        nodes.end(node, Signal::KILL);
+    }
+    let port = (nodes.base_port + 80).to_string();
+    let flags = ["--name", "second", "--port", &port, "--mode", "durable"];
+    let output = nodes.run(&[&["service", "deploy", COUNTER], &flags[..]].concat());
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(1) && said.contains("its log has no majority"), "{said}");
+    nodes.until("it is removed", || {
+        (nodes.json(&["service", "list"]).as_array()?.len() == 1).then_some(())
+    });
+}
+
+#[test]
+#[ignore = "slow: waits for the deadline of a stop"]
+fn a_node_whose_disk_does_not_answer_ends_all_the_same() {
+    let mut nodes = Nodes::start(1, &[]);
+    assert!(nodes.end(1, Signal::TERM).success());
+    let file = nodes.data_dir(1).join("onefold.json");
+    fs::remove_file(&file).expect("it is there");
+    assert!(Command::new("mkfifo").arg(&file).status().expect("mkfifo is there").success());
+    nodes.restart(1);
+    // This returns once the node reads, which then waits for bytes that never come.
+    let _writer = fs::File::options().write(true).open(&file).expect("writable");
+    assert_eq!(nodes.end(1, Signal::TERM).code(), Some(1));
+    assert!(nodes.logs().contains("has not stopped in time"), "{}", nodes.logs());
 }

@@ -34,6 +34,10 @@ async fn chunks_left(node: &Node, registry: &Registry) -> BTreeMap<NodeId, u64> 
         return BTreeMap::new();
     }
     let Some(usage) = admin::files_usage(node).await else { return BTreeMap::new() };
-    // Who is not listed was not told to the file system yet.
-    usage.leaving.into_iter().filter(|(id, _)| going.contains(id)).collect()
+    // Who is not listed was not told to the file system yet, or has a service to hand over first.
+    let is_needed = |id| {
+        registry.state(id) == Some(NodeState::Removing)
+            && node.services.as_ref().is_some_and(|services| services.needs(id))
+    };
+    usage.leaving.into_iter().filter(|(id, _)| going.contains(id) && !is_needed(*id)).collect()
 }

@@ -223,7 +223,7 @@ impl Keeper {
         if let Some(partner) = member.partner().filter(|node| absent.contains(node)) {
             member.node_down(partner);
         }
-        let is_moving = member.leads() && self.leave_if_asked(&member);
+        let is_moving = member.leads() && self.leave_if_asked(&member, absent);
         if !is_moving && member.wants_backup() {
             let adding = Arc::clone(self).add_backup(known.clone(), member, absent.clone());
             self.begin(&known.deployment.name, Work::AddBackup, adding);
@@ -247,15 +247,18 @@ impl Keeper {
 
     /// Moves a primary or its backup away from a node that shall hold nothing any more. Says whether
     /// something is under way.
-    fn leave_if_asked(&self, member: &Arc<Member>) -> bool {
-        let leaving = self.neighbourhood.lock().leaving.clone();
+    fn leave_if_asked(&self, member: &Arc<Member>, absent: &BTreeSet<NodeId>) -> bool {
+        let (own, leaving) = (self.context.node, self.neighbourhood.lock().leaving.clone());
         let Some(backup) = member.view().and_then(|view| view.backup) else { return false };
         if leaving.contains(&backup) {
-            // It is replaced by one that stays.
-            member.node_down(backup);
+            // It is replaced by one that stays, if there is one.
+            let neighbourhood = self.neighbourhood.lock().clone();
+            if choose(&neighbourhood, absent, &self.catalog.get(), Some(own)).is_some() {
+                member.node_down(backup);
+            }
             return true;
         }
-        let is_leaving = leaving.contains(&self.context.node);
+        let is_leaving = leaving.contains(&own);
         if is_leaving {
             member.hand_over();
         }
