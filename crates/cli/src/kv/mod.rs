@@ -8,6 +8,7 @@ mod lease;
 mod limits;
 mod mirror;
 mod nodes;
+mod quoting;
 mod read;
 mod script;
 mod text;
@@ -99,6 +100,9 @@ pub enum KvCommand {
     ///
     /// A condition is value("k") = "v", or mod, create, ver, lease compared by =, !=, < or > with a
     /// number. An operation is put KEY VALUE, get KEY [--prefix] or del KEY [--prefix].
+    ///
+    /// As with etcdctl, a word without quotes around it is taken as it is, and so is one in single
+    /// quotes. In double quotes, \n, \t, \", \\, \xff and the other escapes of Go hold.
     Txn {
         /// Read it from this file.
         #[arg(long, value_name = "FILE")]

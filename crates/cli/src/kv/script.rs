@@ -10,6 +10,7 @@ use onefold_kv::{
     OperationResponse, PutRequest, RangeRequest, TxnRequest, TxnResponse,
 };
 
+use super::quoting::unquote;
 use super::text::Record;
 use crate::output::{Format, print_json};
 
@@ -31,7 +32,7 @@ pub fn read(file: Option<&Path>) -> anyhow::Result<String> {
             let mut line = String::new();
             let bytes = stdin.lock().read_line(&mut line).context("cannot read standard input")?;
             text.push_str(&line);
-            if bytes == 0 || line.trim().is_empty() {
+            if bytes == 0 || line.trim_ascii().is_empty() {
                 break;
             }
         }
@@ -41,10 +42,13 @@ pub fn read(file: Option<&Path>) -> anyhow::Result<String> {
 
 /// Reads conditions, operations if they hold, and operations if not; an empty line ends each part.
 pub fn parse(text: &str) -> anyhow::Result<TxnRequest> {
-    let mut lines = text.lines().map(str::trim);
+    let mut lines = text.lines().map(str::trim_ascii);
     let compare = part(&mut lines).map(parse_compare).collect::<anyhow::Result<_>>()?;
     let success = part(&mut lines).map(parse_operation).collect::<anyhow::Result<_>>()?;
     let failure = part(&mut lines).map(parse_operation).collect::<anyhow::Result<_>>()?;
+    if let Some(line) = lines.find(|line| !line.is_empty()) {
+        bail!("{line:?} stands after the third part; each empty line ends a part, so remove one");
+    }
     Ok(TxnRequest { compare, success, failure })
 }
 
@@ -57,8 +61,8 @@ fn part<'t>(lines: &mut impl Iterator<Item = &'t str>) -> impl Iterator<Item = &
 fn parse_compare(line: &str) -> anyhow::Result<Compare> {
     let shape = || format!("{line:?} is no condition; write for example: value(\"key\") = \"v\"");
     let (target, rest) = line.split_once('(').with_context(shape)?;
-    let (key, rest) = rest.rsplit_once(')').with_context(shape)?;
-    let rest = rest.trim();
+    let (key, rest) = Word::read(rest.trim_ascii_start(), |c| c == ')').with_context(shape)?;
+    let rest = rest.trim_ascii_start().strip_prefix(')').with_context(shape)?.trim_ascii_start();
     let end = rest.find(|c: char| !"=!<>".contains(c)).with_context(shape)?;
     let (result, operand) = rest.split_at(end);
     let result = match result {
@@ -68,70 +72,79 @@ fn parse_compare(line: &str) -> anyhow::Result<Compare> {
         ">" => CompareResult::Greater,
         _ => bail!(shape()),
     };
-    let key = one_word(key).with_context(shape)?;
-    let operand = one_word(operand).with_context(shape)?;
-    let number = || operand.parse::<i64>().with_context(|| format!("{operand:?} is no number"));
+    let operand = match &split_words(operand).with_context(shape)?[..] {
+        [word] => word.bytes.clone(),
+        _ => bail!("{:?} is not one word; put it in quotes", operand.trim_ascii()),
+    };
+    let text = String::from_utf8_lossy(&operand);
+    let number =
+        |radix| i64::from_str_radix(&text, radix).with_context(|| format!("{text:?} is no number"));
     let target = match target.trim() {
-        "value" | "val" => CompareTarget::Value(operand.clone().into()),
-        "version" | "ver" => CompareTarget::Version(number()?),
-        "create" | "c" => CompareTarget::CreateRevision(number()?),
-        "mod" | "m" => CompareTarget::ModRevision(number()?),
-        "lease" => CompareTarget::Lease(LeaseId(i64::from_str_radix(&operand, 16)?)),
+        "value" | "val" => CompareTarget::Value(operand.clone()),
+        "version" | "ver" => CompareTarget::Version(number(10)?),
+        "create" | "c" => CompareTarget::CreateRevision(number(10)?),
+        "mod" | "m" => CompareTarget::ModRevision(number(10)?),
+        "lease" => CompareTarget::Lease(LeaseId(number(16)?)),
         other => bail!("{other:?} cannot be compared; there are value, ver, create, mod, lease"),
     };
-    Ok(Compare::new(key, result, target))
+    Ok(Compare::new(key.bytes, result, target))
 }
 
 fn parse_operation(line: &str) -> anyhow::Result<Operation> {
-    let mut words = split_words(line)?;
-    let prefix = words.iter().position(|word| word == "--prefix");
-    if let Some(place) = prefix {
-        words.remove(place);
-    }
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let bytes = |word: &str| Bytes::copy_from_slice(word.as_bytes());
-    Ok(match words[..] {
-        ["put", key, value] => Operation::Put(PutRequest::new(bytes(key), bytes(value))),
-        ["get", key] if prefix.is_some() => Operation::Range(RangeRequest::prefix(bytes(key))),
-        ["get", key] => Operation::Range(RangeRequest::key(bytes(key))),
-        ["del", key] if prefix.is_some() => {
-            Operation::DeleteRange(DeleteRangeRequest::prefix(bytes(key)))
-        }
-        ["del", key] => Operation::DeleteRange(DeleteRangeRequest::key(bytes(key))),
-        _ => bail!("{line:?} is no operation; there are: put KEY VALUE, get KEY, del KEY"),
+    let words = split_words(line).with_context(|| format!("cannot read the line {line}"))?;
+    let (flags, words): (Vec<_>, Vec<_>) =
+        words.into_iter().partition(|word| !word.is_quoted && word.bytes == "--prefix");
+    let words: Vec<&[u8]> = words.iter().map(|word| &word.bytes[..]).collect();
+    let bytes = Bytes::copy_from_slice;
+    Ok(match (&words[..], !flags.is_empty()) {
+        ([b"put", key, value], false) => Operation::Put(PutRequest::new(bytes(key), bytes(value))),
+        ([b"get", key], true) => Operation::Range(RangeRequest::prefix(bytes(key))),
+        ([b"get", key], false) => Operation::Range(RangeRequest::key(bytes(key))),
+        ([b"del", key], true) => Operation::DeleteRange(DeleteRangeRequest::prefix(bytes(key))),
+        ([b"del", key], false) => Operation::DeleteRange(DeleteRangeRequest::key(bytes(key))),
+        _ => bail!(
+            "{line:?} is no operation; there are: put KEY VALUE, get KEY [--prefix], del KEY \
+             [--prefix]; put a key or value with blanks in quotes"
+        ),
     })
 }
 
-fn one_word(text: &str) -> anyhow::Result<String> {
-    let mut words = split_words(text)?;
-    ensure!(words.len() == 1, "{text:?} is not one word; put it in quotes");
-    Ok(words.remove(0))
+/// A key, a value, a verb or a flag.
+struct Word {
+    bytes: Bytes,
+    is_quoted: bool,
 }
 
-/// Words separated by blanks; in double quotes a word may have blanks, and `\` takes the next
-/// character as it is.
-fn split_words(line: &str) -> anyhow::Result<Vec<String>> {
+impl Word {
+    /// Reads the word with which `text` begins, and gives the rest. Only a quote at its beginning
+    /// quotes, and only double quotes have escapes. Without quotes it ends at a blank or at `is_end`.
+    fn read(text: &str, is_end: impl Fn(char) -> bool) -> anyhow::Result<(Self, &str)> {
+        if let Some(text) = text.strip_prefix('"') {
+            let (bytes, rest) = unquote(text)?;
+            return Ok((Self { bytes: bytes.into(), is_quoted: true }, rest));
+        }
+        let is_quoted = text.starts_with('\'');
+        let (word, rest) = if is_quoted {
+            text[1..].split_once('\'').context("a quote is not closed")?
+        } else {
+            let end = text.find(|c: char| c.is_ascii_whitespace() || is_end(c));
+            text.split_at(end.unwrap_or(text.len()))
+        };
+        Ok((Self { bytes: Bytes::copy_from_slice(word.as_bytes()), is_quoted }, rest))
+    }
+}
+
+/// The words of a line, between blanks.
+fn split_words(line: &str) -> anyhow::Result<Vec<Word>> {
     let mut words = Vec::new();
-    let mut characters = line.chars().peekable();
-    while let Some(&first) = characters.peek() {
-        if first.is_whitespace() {
-            characters.next();
-            continue;
-        }
-        let mut word = String::new();
-        let mut quoted = false;
-        while let Some(&next) = characters.peek() {
-            if next.is_whitespace() && !quoted {
-                break;
-            }
-            characters.next();
-            match next {
-                '"' => quoted = !quoted,
-                '\\' => word.push(characters.next().context("a \\ at the end of a line")?),
-                other => word.push(other),
-            }
-        }
-        ensure!(!quoted, "a quote in {line:?} is not closed");
+    let mut text = line.trim_ascii();
+    while !text.is_empty() {
+        let (word, rest) = Word::read(text, |_| false)?;
+        text = rest.trim_ascii_start();
+        ensure!(
+            rest.is_empty() || text.len() < rest.len(),
+            "{rest} follows a closing quote without a blank"
+        );
         words.push(word);
     }
     Ok(words)
@@ -204,12 +217,42 @@ mod tests {
     }
 
     #[test]
+    fn values_are_what_etcdctl_makes_of_them() {
+        for (typed, stored) in [
+            (r#"{"a":["b"]}"#, &br#"{"a":["b"]}"#[..]),
+            (r"\\host\temp\", br"\\host\temp\"),
+            ("it's", b"it's"),
+            (r#"'say "\n" '"#, br#"say "\n" "#),
+            (r#""\ta \"b\" \\ \xff""#, b"\ta \"b\" \\ \xff"),
+            (r#""--prefix""#, b"--prefix"),
+            (r#""(a) = b""#, b"(a) = b"),
+            (r#""""#, b""),
+            ("a\u{a0}", "a\u{a0}".as_bytes()),
+        ] {
+            let txn = parse(&format!("value({typed}) = {typed}\n\nput {typed} {typed}")).unwrap();
+            let compare =
+                Compare::new(stored, CompareResult::Equal, CompareTarget::Value(stored.into()));
+            assert_eq!(txn.compare, [compare], "{typed}");
+            assert_eq!(txn.success, [Operation::Put(PutRequest::new(stored, stored))], "{typed}");
+        }
+    }
+
+    #[test]
     fn what_is_no_condition_or_operation_is_refused() {
         for script in ["value(k) ~ 1", "value k = 1", "soul(k) = 1", "mod(k) = x", "value(\"k) = 1"]
         {
             assert!(parse(script).is_err(), "{script}");
         }
-        for operation in ["put k", "grow k", "put k \"v"] {
+        for operation in [
+            "put k",
+            "grow k",
+            "put k \"v",
+            "put k 'v",
+            "put \"k\"v",
+            "put k \"\\d\"",
+            "put k v --prefix",
+            "\ndel k",
+        ] {
             assert!(parse(&format!("\n\n{operation}")).is_err(), "{operation}");
         }
     }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use anyhow::{Context, bail, ensure};
 use onefold_kv::{Event, EventKind, Kv, WatchRequest};
 
-use super::text::{Record, Text};
+use super::quoting::quote;
+use super::text::Record;
 use crate::output::Format;
 
 /// What is done at each event beside printing it.
@@ -76,7 +77,6 @@ async fn execute(action: &Action, kind: &str, record: &Record) -> anyhow::Result
             None => return Ok(()),
         },
     };
-    let quoted = |text: &Text| format!("{:?}", text.to_string());
     let revision = record.mod_revision.to_string();
     let status = tokio::process::Command::new(program)
         .args(&arguments)
@@ -86,8 +86,8 @@ async fn execute(action: &Action, kind: &str, record: &Record) -> anyhow::Result
         .env("ONEFOLD_WATCH_REVISION", &revision)
         .env("ETCD_WATCH_REVISION", &revision)
         .env("ETCD_WATCH_EVENT_TYPE", format!("{kind:?}"))
-        .env("ETCD_WATCH_KEY", quoted(&record.key))
-        .env("ETCD_WATCH_VALUE", quoted(&record.value))
+        .env("ETCD_WATCH_KEY", quote(&record.key.0))
+        .env("ETCD_WATCH_VALUE", quote(&record.value.0))
         .status()
         .await
         .with_context(|| format!("cannot run {program:?}"))?;
