@@ -31,7 +31,7 @@ persistence:
 # built-in jobs run. With `off` they run, and can read the node's data and keys.
 jobSandbox: strict
 
-# Further flags of `onefold start`.
+# Further flags of `onefold start`, such as --etcd-watch-progress-notify-interval=5s.
 extraArgs: []
 extraEnv: []
 
