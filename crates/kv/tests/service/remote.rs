@@ -1,8 +1,9 @@
 //! Clients from outside, while nodes come and go.
 
 use onefold_kv::{Kv, PutRequest, RangeRequest, WatchRequest};
+use tokio::time::timeout;
 
-use crate::cluster::{Cluster, events, get, put, told};
+use crate::cluster::{Cluster, LONG, events, get, put, told};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_write_is_executed_once_while_the_leader_changes() {
@@ -60,6 +61,18 @@ async fn a_clients_watch_survives_each_node_in_turn() {
         assert_eq!(heard, wanted);
         cluster.restart(node).await;
         cluster.leader().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_quiet_remote_watcher_catches_up_without_waiting_for_events() {
+    let cluster = Cluster::start(1).await;
+    let kv = cluster.any();
+    let mut watcher = kv.watch(WatchRequest::prefix("quiet")).await.expect("it is watched");
+    let revision = put(&kv, "other", "1").await;
+    while watcher.next_revision() <= revision {
+        let batch = timeout(LONG, watcher.catch_up()).await.expect("it waits for no event");
+        assert_eq!(batch.expect("it is answered").events, []);
     }
 }
 
