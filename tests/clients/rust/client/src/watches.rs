@@ -72,7 +72,7 @@ pub async fn history_and_present(cluster: &Cluster) {
 pub async fn progress_and_cancel(cluster: &Cluster) {
     // A node tells how far it is itself.
     let mut client = cluster.connect_to(0).await;
-    let options = WatchOptions::new().with_watch_id(7).with_progress_notify();
+    let options = WatchOptions::new().with_watch_id(7);
     let mut watch = client.watch("progress/a", Some(options)).await.expect("a watch");
     let created = watch.message().await.expect("no error").expect("an answer");
     assert!(created.created() && created.watch_id() == 7, "{created:?}");
