@@ -7,13 +7,16 @@ use anyhow::{Context, bail};
 use clap::Subcommand;
 use onefold_admin::{NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat, group_name};
 use onefold_client::Client;
-use onefold_node::{Repair, RepairOptions, SecurityConfig, repair_as};
+use onefold_node::{
+    Repair, RepairOptions, SecurityConfig, connector_of_encrypted_folder, repair_as,
+};
 use onefold_tls::{Connector, Protocol};
 use onefold_types::NodeId;
 
 use crate::Global;
 use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_rows};
 use crate::recovery;
+use crate::security::keys::KeyArgs;
 use crate::security::{TokenArgs, login};
 
 /// How often a node that goes is looked at.
@@ -70,7 +73,7 @@ pub enum NodeCommand {
     /// Mend the damaged data folder of a node that does not run, with what the other nodes have.
     ///
     /// Run it on the node's own machine, and start the node again afterwards. Nothing is deleted: what
-    /// is damaged is set aside within the folder.
+    /// is damaged is set aside within the folder. A node that is encrypted at rest needs its key, or --login.
     Repair {
         /// The node's data folder.
         #[arg(long, env = "ONEFOLD_DATA_DIR", value_name = "DIR")]
@@ -82,6 +85,8 @@ pub enum NodeCommand {
         /// Give up files' data that no other running node has.
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        key: KeyArgs,
     },
     /// Say what the data folders of stopped nodes hold, and which is best for `start
     /// --force-new-cluster`. Needs no cluster, and changes nothing.
@@ -126,12 +131,18 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
             said(format, node, "drained", "it can be stopped; `--undo` makes it active again")
         }
         // The folder names the other nodes, and its own, which `--endpoint` may mean, does not run.
-        NodeCommand::Repair { data_dir, renew, force } => {
+        NodeCommand::Repair { data_dir, renew, force, key } => {
+            // A node of an earlier release that was encrypted at rest has left its login behind.
             let own = Some(SecurityConfig::admin_login(&data_dir))
-                .filter(|it| it.is_symlink() && it.exists());
+                .filter(|it| it.is_symlink() && it.canonicalize().is_ok() && it.is_file());
             let named =
                 global.login.clone().or(own).map_or(Ok(None), |it| login::find(Some(&it), None))?;
-            let login = named.map(|it| Connector::new(Protocol::Peer, &it.keys)).transpose()?;
+            let mut login = named.map(|it| Connector::new(Protocol::Peer, &it.keys)).transpose()?;
+            if login.is_none()
+                && let Some(key) = key.key()?
+            {
+                login = connector_of_encrypted_folder(&data_dir, key)?;
+            }
             let repaired = repair_as(login, &data_dir, RepairOptions { renew, force }).await?;
             tell_repair(format, &data_dir, &repaired)
         }

@@ -61,4 +61,4 @@ pub use joining::formation;
 pub use process::listening::client_address;
 pub use process::run;
 pub use process::stop::STOP_TIME_MAX;
-pub use security::{Encryption, SecurityConfig, SecurityError};
+pub use security::{Encryption, SecurityConfig, SecurityError, connector_of_encrypted_folder};

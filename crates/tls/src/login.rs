@@ -37,6 +37,11 @@ impl Login {
     /// # Errors
     /// When it cannot be written.
     pub fn write(path: &Path, addresses: &[String], keys: &str) -> Result<(), TlsError> {
-        file::write_secret(path, &format!("{ENDPOINT} {}\n{keys}", addresses.join(",")))
+        file::write_secret(path, &Self::text(addresses, keys))
+    }
+
+    /// The content of the file that [`write`](Self::write) makes.
+    pub fn text(addresses: &[String], keys: &str) -> String {
+        format!("{ENDPOINT} {}\n{keys}", addresses.join(","))
     }
 }

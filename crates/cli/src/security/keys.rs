@@ -14,7 +14,7 @@ const OUTPUT_BYTES_MAX: u64 = 4096;
 /// Where a key comes from.
 #[derive(Args)]
 pub struct KeyArgs {
-    /// Encrypt the data with the key in this file, as `openssl rand -hex 32` makes one.
+    /// The file with the key that the data is encrypted with, as `openssl rand -hex 32` makes one.
     #[arg(long, env = "ONEFOLD_ENCRYPTION_KEY_FILE", value_name = "FILE")]
     encryption_key_file: Option<PathBuf>,
     /// The same with the key that this shell command prints.

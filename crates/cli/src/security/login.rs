@@ -1,6 +1,7 @@
 //! `onefold login`, and which login a command uses.
 
 use std::io::{IsTerminal, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -101,7 +102,9 @@ pub fn offer(login: &Path) -> bool {
             drop(std::fs::remove_file(&usual));
             std::os::unix::fs::symlink(&login, &usual).ok()?;
         }
-        Some(usual.canonicalize().ok()? == login.canonicalize().ok()?)
+        // The login of a node that is encrypted at rest has no canonical path.
+        let file = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+        Some(file(&usual)? == file(&login)?)
     };
     link().unwrap_or_default()
 }

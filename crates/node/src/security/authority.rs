@@ -1,11 +1,12 @@
 //! How a node comes by its cluster's authority.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use onefold_admin::{Claimant, redeem};
+use onefold_cipher::Key;
 use onefold_tls::{
     Authority, Connector, Keys, Protocol, Role, Subject, TlsError, Token, write_public,
     write_secret,
@@ -13,7 +14,8 @@ use onefold_tls::{
 use onefold_transport::{CallError, Refusal, RemoteCode};
 
 use super::{Encryption, SecurityConfig, SecurityError};
-use crate::config::NodeConfig;
+use crate::MasterKeys;
+use crate::config::{NodeConfig, NodeError};
 use crate::folder::Folder;
 
 const SECRET_FILE: &str = "tls/authority.pem";
@@ -125,40 +127,44 @@ fn is_final(error: &CallError) -> bool {
 /// How the cluster of a node that does not run is looked at, if its folder has the authority.
 pub(crate) fn connector_of_folder(folder: &Folder) -> Result<Option<Connector>, SecurityError> {
     let path = folder.part(SECRET_FILE);
-    if !path.exists() {
-        return Ok(None);
-    }
+    let authority = match read_sealed(folder) {
+        _ if path.exists() => Authority::read(&path)?,
+        Some(pem) => Authority::from_pem(&pem)?,
+        None => return Ok(None),
+    };
     let (subject, lifetime) =
         (Subject::new("repair", Role::Operator), Duration::from_secs(2 * 24 * 3600));
-    let keys = Keys::from_pem(&Authority::read(&path)?.issue(&subject, &[], lifetime)?)?;
+    let keys = Keys::from_pem(&authority.issue(&subject, &[], lifetime)?)?;
     Ok(Some(Connector::new(Protocol::Peer, &keys)?))
+}
+
+/// A connector to the cluster of a stopped node that is encrypted at rest, if its folder has the authority.
+///
+/// # Errors
+/// When the node runs, or the key does not open its folder.
+pub fn connector_of_encrypted_folder(
+    data_dir: &Path,
+    key: Key,
+) -> Result<Option<Connector>, NodeError> {
+    if !data_dir.join(SEALED_FILE).exists() {
+        return Ok(None);
+    }
+    let mut folder = Folder::open(data_dir)?;
+    folder.unlock(Some(&MasterKeys { current: key, old: None }))?;
+    Ok(connector_of_folder(&folder)?)
 }
 
 /// Deletes what would let the machine of a removed node back in.
 pub(crate) fn forget(data_dir: &Path) {
-    let login = SecurityConfig::admin_login(data_dir);
-    let files = [data_dir.join(SECRET_FILE), data_dir.join(SEALED_FILE), login.clone()];
-    login.read_link().iter().chain(&files).for_each(|path| delete(path));
+    delete(&data_dir.join(SECRET_FILE));
+    delete(&data_dir.join(SEALED_FILE));
+    super::admin_login::remove(&SecurityConfig::admin_login(data_dir));
 }
 
-fn delete(path: &Path) {
+pub(super) fn delete(path: &Path) {
     if let Err(error) = std::fs::remove_file(path)
         && path.exists()
     {
         tracing::warn!("delete {}, which is a key to the cluster: {error}", path.display());
     }
-}
-
-/// Where the administrator's login is written. An encrypted folder has only a link to it, into memory.
-pub(super) fn place_of_login(config: &NodeConfig) -> std::io::Result<PathBuf> {
-    let link = SecurityConfig::admin_login(&config.data_dir);
-    if config.security.at_rest.is_none() {
-        return Ok(link);
-    }
-    link.read_link().iter().chain([&link]).for_each(|path| delete(path));
-    let mut file = tempfile::Builder::new();
-    file.prefix("onefold-login-");
-    let (_, path) = file.tempfile_in("/dev/shm").or_else(|_| file.tempfile())?.keep()?;
-    std::os::unix::fs::symlink(&path, link)?;
-    Ok(path)
 }

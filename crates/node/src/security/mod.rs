@@ -4,6 +4,7 @@
 //! config      what was chosen, and what can be wrong with that
 //! authority   how the node comes by its cluster's authority
 //! ports       the keys of each port, kept fresh
+//! admin_login the root login in the data folder
 //! tokens      letting one node or login in
 //! users       changing users and groups
 //! directory   what this node knows of them
@@ -14,6 +15,7 @@
 //! audit       who did what, and who was refused
 //! ```
 
+mod admin_login;
 mod audit;
 mod authority;
 mod config;
@@ -38,6 +40,7 @@ use crate::node::Node;
 use doors::Door;
 use ports::Ports;
 
+pub use authority::connector_of_encrypted_folder;
 pub(crate) use authority::{connector_of_folder, forget};
 pub use config::{Encryption, SecurityConfig, SecurityError};
 pub(crate) use console::ConsoleDoor;

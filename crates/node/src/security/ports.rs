@@ -2,18 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime};
 
 use onefold_tls::{
-    Acceptor, Authority, Connector, Doorkeeper, KeyFiles, Keys, Login, Protocol, Role, Subject,
-    TlsError,
+    Acceptor, Authority, Connector, Doorkeeper, KeyFiles, Keys, Protocol, Role, Subject, TlsError,
 };
 
 use super::Encryption;
-use super::authority::place_of_login;
+use super::admin_login::AdminLogin;
 use crate::config::NodeConfig;
 
 /// How often files and the clock are looked at.
@@ -43,7 +41,7 @@ impl Ports {
         let own = |authority, login| Supply::new(Source::Own(Own::new(config, authority, login)));
         let mut node = match (&chosen.encryption, authority) {
             (Encryption::Brought(brought), _) => Some(files(brought)?),
-            (_, Some(authority)) => Some(own(authority, Some(place_of_login(config)?))?),
+            (_, Some(authority)) => Some(own(authority, Some(AdminLogin::open(config)?))?),
             (_, None) => None,
         };
         let mut https = chosen.https.as_ref().map(files).transpose()?;
@@ -170,12 +168,12 @@ struct Own {
     lifetime: Duration,
     issued_at: SystemTime,
     /// Where an administrator's login is kept, which names `address`.
-    login: Option<PathBuf>,
+    login: Option<AdminLogin>,
     address: String,
 }
 
 impl Own {
-    fn new(config: &NodeConfig, authority: Arc<Authority>, login: Option<PathBuf>) -> Self {
+    fn new(config: &NodeConfig, authority: Arc<Authority>, login: Option<AdminLogin>) -> Self {
         let (lifetime, address) = (config.security.certificate_lifetime, config.advertise.clone());
         Self {
             authority,
@@ -193,11 +191,11 @@ impl Own {
     }
 
     fn issue(&mut self) -> Result<Keys, TlsError> {
-        let Self { authority, hosts, lifetime, address, .. } = &*self;
+        let Self { authority, hosts, lifetime, address, login, .. } = self;
         let node = authority.issue(&Subject::new("onefold node", Role::Node), hosts, *lifetime)?;
-        if let Some(path) = &self.login {
+        if let Some(login) = login {
             let root = authority.issue(&Subject::new("root", Role::Admin), &[], *lifetime)?;
-            if let Err(error) = Login::write(path, std::slice::from_ref(address), &root) {
+            if let Err(error) = login.write(std::slice::from_ref(address), &root) {
                 tracing::warn!("the administrator's login is not renewed: {error}");
             }
         }

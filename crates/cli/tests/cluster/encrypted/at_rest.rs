@@ -31,7 +31,27 @@ fn a_node_with_a_key_leaves_neither_data_nor_names_on_its_disk() {
     site.refuses(&start("--encryption-key-file one"), "does not open");
     site.start(1, "--encryption-key-file two");
     site.until("onefold fs cat /data/TOPSECRET-name | cmp - large");
-    site.must("onefold mr logs job-000001 | grep TOPSECRET; rm $(readlink n1/tls/admin.pem)");
+    site.must("onefold mr logs job-000001 | grep TOPSECRET");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_root_login_of_a_node_with_a_key_is_renewed_and_ends_with_the_process() {
+    let mut site = Site::new();
+    site.must("(umask 077; head -c 32 /dev/urandom >key)");
+    site.start(1, "--tls --encryption-key-file key --certificate-lifetime 30s");
+    site.until("grep 'is ready' n1.log");
+    site.must("onefold kv put a 1; cp n1/tls/admin.pem first");
+    site.until("! cmp first n1/tls/admin.pem");
+    site.must("onefold kv put a 2; [ -e $(readlink n1/tls/admin.pem) ]");
+    site.kill(1);
+    site.must("[ ! -e $(readlink n1/tls/admin.pem) ]");
+
+    // What an earlier release left behind goes at the next start.
+    site.must("cp first onefold-login-left; ln -sf $PWD/onefold-login-left n1/tls/admin.pem");
+    site.start(1, "--encryption-key-file key");
+    site.until("grep 'is ready' n1.log");
+    site.must("[ ! -e onefold-login-left ]; onefold kv get a | grep 2");
 }
 
 #[test]
@@ -56,5 +76,8 @@ fn a_running_cluster_gets_encrypted_objects_and_an_encrypted_node() {
     site.must("rm -r n3/set-aside");
     site.start(3, "--encryption-key-file key");
     site.until("grep 'is ready' n3.log; onefold --endpoint $PEER3 --login n3/tls/admin.pem kv get colour | grep ultramarine");
-    site.must("rm $(readlink n3/tls/admin.pem); ! grep -rE 'ultramarine|PRIVATE KEY' n3");
+    site.must("! grep -rE 'ultramarine|PRIVATE KEY' n3");
+    // No login is left of it, so its key has to open the way to the others.
+    site.kill(3);
+    site.until("onefold node repair --renew --data-dir n3 --encryption-key-file key");
 }
