@@ -10,6 +10,7 @@ mod cluster;
 mod console;
 pub mod doctor;
 mod keys;
+mod owners;
 mod services;
 mod status;
 mod upgrade;
@@ -37,6 +38,7 @@ pub use keys::{
 pub use onefold_node_core::api::*;
 pub use onefold_node_core::grants::{Access, Grant, Kind, Rights};
 pub use onefold_pair::{Epoch, Mode, ModuleId, Position};
+pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
 pub use services::{
     Compilation, DeployService, GetCompilation, GetServiceLog, ListServices, MoveService,
     NewService, Protocol, RemoveService, ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport,

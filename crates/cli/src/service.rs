@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use clap::{Subcommand, ValueEnum};
-use onefold_admin::{Compilation, Mode, NewService, Protocol, ServiceInfo, ServiceState};
+use onefold_admin::{
+    Compilation, Mode, NewService, Protocol, ServiceInfo, ServiceOwner, ServiceState,
+};
 use onefold_client::Client;
 
 use crate::output::{Format, bytes, parse_bytes, print_json, print_outcome, print_rows, time};
@@ -50,7 +52,7 @@ pub enum ServiceCommand {
         /// Its name.
         name: String,
     },
-    /// Have another module take over a service's state. If it cannot, the old one goes on.
+    /// Have another module take over a service's state. If it cannot, the old one goes on. The new module runs with your rights.
     Upgrade {
         /// Its name.
         name: String,
@@ -59,6 +61,11 @@ pub enum ServiceCommand {
     },
     /// Let a service's backup take over, without losing a request.
     Move {
+        /// Its name.
+        name: String,
+    },
+    /// Become the owner of a service: from now on it reads and writes with your rights.
+    TakeOver {
         /// Its name.
         name: String,
     },
@@ -136,7 +143,7 @@ pub async fn run(
             let services = client.services().await?;
             let found = services.into_iter().find(|service| service.name == name);
             let found = found.with_context(|| format!("there is no service {name:?}"))?;
-            show(&found, format)?;
+            show_with_owner(&found, client, format).await?;
             let serves = matches!(found.state, ServiceState::Protected | ServiceState::Alone);
             return Ok(if serves { ExitCode::SUCCESS } else { ExitCode::FAILURE });
         }
@@ -156,6 +163,15 @@ pub async fn run(
             show(&with_progress(client, &name, upgrading).await?, format)?;
         }
         ServiceCommand::Move { name } => show(&client.move_service(&name).await?, format)?,
+        ServiceCommand::TakeOver { name } => {
+            client.take_over_service(&name).await?;
+            let text = format!("the service {name} runs with your rights now");
+            print_outcome(
+                format,
+                &serde_json::json!({ "name": name, "state": "taken over" }),
+                &text,
+            )?;
+        }
         ServiceCommand::Remove { name } => {
             client.remove_service(&name).await?;
             let text = format!("the service {name} is removed");
@@ -220,6 +236,30 @@ fn row(info: &ServiceInfo) -> Vec<String> {
         info.running.as_ref().map(|it| bytes(it.memory_bytes)).unwrap_or_default(),
         addresses.join(","),
     ]
+}
+
+async fn show_with_owner(
+    info: &ServiceInfo,
+    client: &Client,
+    format: Format,
+) -> anyhow::Result<()> {
+    let owner = client.service_owners().await?.into_iter().find(|it| it.service == info.name);
+    if format == Format::Json {
+        #[derive(serde::Serialize)]
+        struct Status<'a> {
+            #[serde(flatten)]
+            info: &'a ServiceInfo,
+            owner: Option<ServiceOwner>,
+        }
+        return print_json(&Status { info, owner });
+    }
+    show(info, format)?;
+    if let Some(finding) = owner.as_ref().and_then(ServiceOwner::finding) {
+        println!("! {finding}");
+    } else if let Some(user) = owner.and_then(|it| it.user) {
+        println!("it runs with the rights of {}", user.escape_debug());
+    }
+    Ok(())
 }
 
 fn show(info: &ServiceInfo, format: Format) -> anyhow::Result<()> {

@@ -24,6 +24,7 @@
 //! executed once.
 
 mod doctor;
+mod owners;
 mod services;
 
 use std::collections::{BTreeMap, BTreeSet};

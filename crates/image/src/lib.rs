@@ -15,6 +15,7 @@
 //! This room must never let a part that is half loaded be read, nor take a step for a loader that another one has
 //! replaced.
 
+pub mod admins;
 mod cluster;
 mod copier;
 mod error;

@@ -2,11 +2,10 @@
 //!
 //! An image has what belongs to users. Nodes, placement, tokens, elections and schedules stay with their cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::pages::Entries;
 use crate::{ImageError, Part, Source};
@@ -95,24 +94,4 @@ pub async fn read(source: &dyn Source) -> Result<BTreeMap<Bytes, Bytes>, ImageEr
         records.insert(key, value);
     }
     Ok(records)
-}
-
-/// The keys of a target's administrators whom a source does not know. Without them nobody could log in there.
-///
-/// # Errors
-/// When the records cannot be read.
-pub async fn own_admins(
-    source: &dyn Source,
-    target: &dyn Source,
-) -> Result<BTreeSet<String>, ImageError> {
-    let (theirs, mut own) = (read(source).await?, BTreeSet::new());
-    let parse = |value: &Bytes| serde_json::from_slice::<Value>(value).unwrap_or_default();
-    for (key, value) in read(target).await?.iter().filter(|(key, _)| is_among(key, &[USERS])) {
-        let user = parse(value);
-        let is_known = theirs.get(key).is_some_and(|it| parse(it)["number"] == user["number"]);
-        if user["user"]["role"] == "admin" && !is_known {
-            own.insert(String::from_utf8_lossy(key).into_owned());
-        }
-    }
-    Ok(own)
 }

@@ -8,8 +8,9 @@ use onefold_kv::{Kv, LoadStep, TxnRequest};
 use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 
+use crate::admins::kept_records;
 use crate::plan::Wanted;
-use crate::records::{self, Unfinished};
+use crate::records::Unfinished;
 use crate::take::is_blank;
 use crate::{
     Cluster, Copier, DEFAULT_KEYSPACE, Image, ImageError, Loader, Manifest, Part, Plan, Source,
@@ -183,7 +184,7 @@ impl Restore<'_> {
         if closed.condition().unfinished != Some(Unfinished::Opening) {
             loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Restore))])).await?;
             let (plan, own) =
-                (self.plan(&closed), records::own_admins(self.source, &closed).await?);
+                (self.plan(&closed), kept_records(self.source, &closed, false).await?);
             plan.all(&wanted, true, true, &mut loader).await?;
             plan.records(&own, false, &mut loader).await?;
             loader.apply(Step::txn(vec![Unfinished::note(Some(Unfinished::Opening))])).await?;

@@ -8,6 +8,7 @@ use onefold_admin::{
     DeployService, GetCompilation, GetServiceLog, ListServices, MoveService, NewService,
     RemoveService, ServiceInfo, ServiceLine, UpgradeService,
 };
+use onefold_authz::Principal;
 use onefold_pair::{Epoch, ModuleId, View};
 use onefold_transport::{Class, Method, RemoteCode, RemoteError, Router};
 use onefold_types::Timestamp;
@@ -21,6 +22,7 @@ use crate::host::forget_orders;
 use crate::library::ModuleFile;
 use crate::methods::{HandOver, Lines, Replace, Report};
 use crate::node::ServicesNode;
+use crate::owner;
 use crate::placement::choose;
 use crate::state::transfer::NOTHING;
 use crate::status::REPORT_TIMEOUT;
@@ -56,7 +58,7 @@ fn refuse(code: RemoteCode, reason: impl std::fmt::Display) -> RemoteError {
     RemoteError::new(code, reason.to_string())
 }
 
-fn unanswered(error: impl std::fmt::Display) -> RemoteError {
+pub(crate) fn unanswered(error: impl std::fmt::Display) -> RemoteError {
     refuse(
         RemoteCode::Unavailable,
         format_args!("the cluster cannot decide on services now: {error}"),
@@ -67,7 +69,7 @@ impl ServicesNode {
     /// Answers what clients ask.
     pub(crate) fn register_admin(&self, router: &mut Router) {
         self.route::<DeployService, _>(router, async |node, new, module| {
-            node.deploy(new, module).await
+            node.deploy(new, module, None).await
         });
         self.route::<ListServices, _>(router, async |node, (), _| Ok(node.list().await));
         self.route::<GetCompilation, _>(router, async |node, name, _| {
@@ -76,7 +78,7 @@ impl ServicesNode {
         });
         self.route::<GetServiceLog, _>(router, async |node, name, _| node.log(&name).await);
         self.route::<UpgradeService, _>(router, async |node, name, module| {
-            node.upgrade(&name, module).await
+            node.upgrade(&name, module, None).await
         });
         self.route::<MoveService, _>(router, async |node, name, _| node.hand_over(&name).await);
         self.route::<RemoveService, _>(router, async |node, name, _| {
@@ -90,6 +92,13 @@ impl ServicesNode {
     }
 
     /// A node that has just started waits until it knows which services there are.
+    pub(crate) async fn informed(&self) -> Outcome<()> {
+        match self.keeper.catalog.is_read_within(INFORMED_TIMEOUT).await {
+            true => Ok(()),
+            false => Err(unanswered("this node does not know them yet; try again")),
+        }
+    }
+
     fn route<M: Method, F>(
         &self,
         router: &mut Router,
@@ -99,12 +108,9 @@ impl ServicesNode {
     {
         let node = self.clone();
         router.call::<M, _, _>(move |_, request, body| {
-            let (catalog, answer) =
-                (node.keeper.catalog.clone(), answer(node.clone(), request, body));
+            let (node, answer) = (node.clone(), answer(node.clone(), request, body));
             async move {
-                if !catalog.is_read_within(INFORMED_TIMEOUT).await {
-                    return Err(unanswered("this node does not know them yet; try again"));
-                }
+                node.informed().await?;
                 Ok((answer.await?, NOTHING))
             }
         });
@@ -122,7 +128,12 @@ impl ServicesNode {
         kept.map_err(|error| unanswered(format_args!("its module is not stored: {error}")))
     }
 
-    async fn deploy(&self, new: NewService, module: Bytes) -> Outcome<ServiceInfo> {
+    pub(crate) async fn deploy(
+        &self,
+        new: NewService,
+        module: Bytes,
+        owner: Option<&Principal>,
+    ) -> Outcome<ServiceInfo> {
         validate(&new)?;
         if self.is_entered(&new).await? {
             return self.until_begun(&new.name).await;
@@ -151,7 +162,7 @@ impl ServicesNode {
             .unwrap_or(context.node);
         context.library.prepare(primary, &ModuleFile::of(&deployment, deployment.module)).await;
         let view = View { epoch: Epoch(0), primary, backup: None };
-        if !context.store.create(&deployment, view).await.map_err(unanswered)? {
+        if !context.store.create(&deployment, view, owner).await.map_err(unanswered)? {
             return taken(format!("there is a service {:?} already", new.name));
         }
         let begun = self.until_begun(&new.name).await;
@@ -250,12 +261,12 @@ impl ServicesNode {
         }
     }
 
-    async fn info(&self, name: &str) -> Outcome<ServiceInfo> {
+    pub(crate) async fn info(&self, name: &str) -> Outcome<ServiceInfo> {
         let found = self.list().await.into_iter().find(|info| info.name == name);
         found.ok_or_else(|| no_such(name))
     }
 
-    fn known(&self, name: &str) -> Outcome<Known> {
+    pub(crate) fn known(&self, name: &str) -> Outcome<Known> {
         self.keeper.catalog.get().get(name).cloned().ok_or_else(|| no_such(name))
     }
 
@@ -291,9 +302,15 @@ impl ServicesNode {
         Ok(lines)
     }
 
-    async fn upgrade(&self, service: &str, module: Bytes) -> Outcome<ServiceInfo> {
+    pub(crate) async fn upgrade(
+        &self,
+        service: &str,
+        module: Bytes,
+        owner: Option<&Principal>,
+    ) -> Outcome<ServiceInfo> {
         let Known { deployment, .. } = self.known(service)?;
         let id = ModuleId(Sha256::digest(&module).into());
+        let is_new = id != deployment.module;
         let upgraded = Deployment { module: id, problem: None, ..deployment };
         self.compile(&upgraded, module.clone()).await?;
         self.keep_module(&upgraded, module).await?;
@@ -301,6 +318,13 @@ impl ServicesNode {
         let (library, file) = (&self.keeper.context.library, ModuleFile::of(&upgraded, id));
         join_all(self.known(service)?.view.members().map(|node| library.prepare(node, &file)))
             .await;
+        // Compiling may have taken minutes, and a new service of the name has another owner.
+        if self.known(service)?.deployment.token != upgraded.token {
+            let reason = format!("{service:?} was deployed anew meanwhile; upgrade it again");
+            return Err(refuse(RemoteCode::Conflict, reason));
+        }
+        // Before the module can run; but the one that runs already changes hands only if the upgrade succeeds.
+        owner::record(&self.keeper.context, &upgraded, id, owner.filter(|_| is_new)).await?;
         let request = (service.to_owned(), id);
         if let Some(reason) =
             self.ask_primary::<Replace>(service, &request, UPGRADE_TIMEOUT).await?
@@ -308,6 +332,7 @@ impl ServicesNode {
             let reason = format!("{service:?} goes on with its old module: {reason}");
             return Err(refuse(RemoteCode::Conflict, reason));
         }
+        owner::record(&self.keeper.context, &upgraded, id, owner.filter(|_| !is_new)).await?;
         self.keeper.context.store.update(&upgraded).await.map_err(unanswered)?;
         self.info(service).await
     }

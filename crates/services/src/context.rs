@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use onefold_authz::Authorizer;
 use onefold_files::FileSystem;
 use onefold_kv::Kv;
 use onefold_transport::Peers;
@@ -21,6 +22,8 @@ pub(crate) struct Context {
     /// The users' own keyspace.
     pub(crate) kv: Arc<dyn Kv>,
     pub(crate) files: Arc<dyn FileSystem>,
+    /// None on a plain cluster.
+    pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
     pub(crate) library: Arc<Library>,
     pub(crate) runtime: Handle,
     started: Instant,
@@ -33,10 +36,11 @@ impl Context {
         store: Store,
         kv: Arc<dyn Kv>,
         files: Arc<dyn FileSystem>,
+        authorizer: Option<Arc<dyn Authorizer>>,
         library: Arc<Library>,
     ) -> Self {
         let (runtime, started) = (Handle::current(), Instant::now());
-        Self { node, peers, store, kv, files, library, runtime, started }
+        Self { node, peers, store, kv, files, authorizer, library, runtime, started }
     }
 
     /// Milliseconds on a clock that never goes back: what the cores are stepped with.

@@ -7,6 +7,7 @@
 //! keeper     keeps the replicas on a node as the views say, and each service served by somebody
 //! state      a state outside the replicas: transfers, snapshots, the durable log
 //! catalog, store   which services there are and who serves them, in the system keyspace
+//! owner      whose rights a service has
 //! upkeep     what is done at leisure: snapshots, tidying up
 //! ports, admin, status   a node's ports, what people ask, and how services are
 //! library, bucket   their modules and machine code, and where modules and snapshots are
@@ -26,6 +27,7 @@ mod keeper;
 mod library;
 mod methods;
 mod node;
+mod owner;
 mod passage;
 mod placement;
 mod ports;

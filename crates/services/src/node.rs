@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use onefold_authz::Authorizer;
 use onefold_cipher::Vault;
 use onefold_files::FileSystem;
 use onefold_kv::Kv;
@@ -48,6 +49,8 @@ pub struct Parts {
     pub kv: Arc<dyn Kv>,
     /// The cluster's files.
     pub files: Arc<dyn FileSystem>,
+    /// What decides on the reads and orders of programs; none on a plain cluster.
+    pub authorizer: Option<Arc<dyn Authorizer>>,
     /// What runs modules.
     pub engine: Arc<dyn Engine>,
     /// The lives of the other nodes.
@@ -82,6 +85,7 @@ impl ServicesNode {
             system,
             kv,
             files,
+            authorizer,
             engine,
             lives,
             leader,
@@ -92,7 +96,8 @@ impl ServicesNode {
         let cache = Cache::new(vault.clone(), folder.join("compiled"));
         let library = Library::new(node, peers.clone(), engine, Arc::clone(&files), cache);
         let store = Store::new(system);
-        let context = Arc::new(Context::new(node, peers, store.clone(), kv, files, library));
+        let context =
+            Arc::new(Context::new(node, peers, store.clone(), kv, files, authorizer, library));
         let (wishes, wished) = mpsc::channel(WISHES_MAX);
         let keeper = Keeper::new(
             context,

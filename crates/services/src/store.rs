@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_admin::Protocol;
+use onefold_authz::Principal;
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, KvError, Operation,
     OperationResponse, PutRequest, RangeRequest, TxnRequest, WatchRequest, Watcher,
@@ -18,6 +19,8 @@ use onefold_kv::{
 use onefold_pair::{Mode, ModuleId, View};
 use onefold_types::{Revision, Timestamp};
 use serde::{Deserialize, Serialize};
+
+use crate::owner;
 
 /// What the keys of services begin with.
 pub(crate) const PREFIX: &str = "services/";
@@ -53,6 +56,11 @@ pub(crate) struct Store {
 impl Store {
     pub(crate) fn new(kv: Arc<dyn Kv>) -> Self {
         Self { kv }
+    }
+
+    /// The system keyspace.
+    pub(crate) fn kv(&self) -> &dyn Kv {
+        &*self.kv
     }
 
     /// Replaces a view by the next one, if it is still the one. Tries until the fate is known, and says
@@ -120,9 +128,14 @@ impl Store {
     }
 
     /// Enters a service; false if there is one of that name.
-    pub(crate) async fn create(&self, new: &Deployment, view: View) -> Result<bool, KvError> {
+    pub(crate) async fn create(
+        &self,
+        new: &Deployment,
+        view: View,
+        owner: Option<&Principal>,
+    ) -> Result<bool, KvError> {
         let (entry, key) = (entry_key(&new.name), view_key(&new.name));
-        let request = TxnRequest {
+        let mut request = TxnRequest {
             compare: vec![Compare::absent(entry.clone())],
             success: vec![
                 Operation::Put(PutRequest::new(entry, encode(new))),
@@ -130,6 +143,7 @@ impl Store {
             ],
             failure: Vec::new(),
         };
+        request.success.extend(owner.map(|owner| owner::put_deployer(new, owner)));
         Ok(self.kv.txn(request).await?.succeeded)
     }
 
@@ -161,6 +175,7 @@ impl Store {
                 delete(entry_key(service)),
                 delete(view_key(service)),
                 delete(format!("{FAIL_OVERS}{service}")),
+                owner::delete_all(service),
             ],
             failure: Vec::new(),
         };
@@ -180,7 +195,7 @@ impl Store {
     }
 }
 
-fn entry_key(service: &str) -> String {
+pub(crate) fn entry_key(service: &str) -> String {
     format!("{ENTRIES}{service}")
 }
 

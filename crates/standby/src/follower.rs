@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use onefold_admin::GetMembers;
+use onefold_image::admins::kept_records;
 use onefold_image::methods::Condition;
-use onefold_image::records::{self, ORDER, Unfinished};
+use onefold_image::records::{ORDER, Unfinished};
 use onefold_image::{Cluster, Copier, Image, ImageError, Loader, Plan, Sink, Source, Step};
 use onefold_kv::{DeleteRangeRequest, Operation};
 use onefold_types::Revision;
@@ -163,9 +164,8 @@ impl Follower {
                 "waiting for the other site to be the primary".to_owned(),
             ));
         }
-        if self.state.own.is_none() {
-            let own = Some(records::own_admins(&source, &own).await?);
-            self.save(State { own, ..self.state.clone() }, Vec::new()).await?;
+        if self.before.is_none_or(|before| before.records != condition.records) {
+            self.choose_own_records(&source, &own).await?;
         }
         let done = State { holds: Some(moment), problem: None, ..self.state.clone() };
         let is_whole = own.condition().unfinished.is_none()
@@ -191,6 +191,23 @@ impl Follower {
         self.before = Some(condition);
         let (cluster, lag_max_ms) = (own.manifest().cluster, self.order.following.lag_max_ms);
         Ok(Standby { cluster, holds: moment.there, lag_max_ms })
+    }
+
+    /// Decides which administrators stay as they are here. The first round chooses them; later ones only give up
+    /// those whom the primary has removed.
+    async fn choose_own_records(&mut self, source: &Image, own: &Image) -> Outcome {
+        let are_partners = self.state.holds.is_some() || {
+            let promotion = self.primary.ask::<GetStandby>(&()).await?.promotion;
+            promotion.is_some_and(|it| it.from == own.manifest().cluster)
+        };
+        let mut kept = kept_records(source, own, are_partners).await?;
+        if let Some(before) = &self.state.own {
+            kept.retain(|key| before.contains(key));
+        }
+        if self.state.own.as_ref() == Some(&kept) {
+            return Ok(());
+        }
+        self.save(State { own: Some(kept), ..self.state.clone() }, Vec::new()).await
     }
 
     async fn plan(

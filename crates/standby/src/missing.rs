@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use onefold_files::image::{BucketEntry, StoredVersion};
+use onefold_image::admins::REMOVED;
 use onefold_image::pages::Entries;
 use onefold_image::records::{self, VIEWS, is_among};
 use onefold_image::{Image, ImageError, KeyspaceImage, Part, Source};
@@ -88,7 +89,7 @@ pub async fn compare(
     }
     let (there, here) = (records::read(old).await?, records::read(new).await?);
     for key in there.keys().chain(here.keys()).collect::<BTreeSet<_>>() {
-        if there.get(key) != here.get(key) && !is_among(key, &[VIEWS]) {
+        if there.get(key) != here.get(key) && !is_among(key, &[VIEWS, REMOVED]) {
             tell(difference(Kind::RecordOther, "", key))?;
         }
     }

@@ -181,6 +181,11 @@ impl<M: Modules> Service<M> {
         Some((due_ms.saturating_sub(time_ms), timer))
     }
 
+    /// The module that handles the next event.
+    pub const fn module(&self) -> ModuleId {
+        self.state.module()
+    }
+
     /// The orders that wait to be carried out.
     pub const fn orders(&self) -> &Orders {
         &self.state.orders

@@ -4,10 +4,12 @@ mod bundle;
 mod gather;
 mod machine;
 
+use std::cmp::Reverse;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
+use onefold_admin::ServiceOwner;
 use onefold_admin::doctor::{Check, Facts, Finding, Severity, judge};
 use serde::Serialize;
 
@@ -71,7 +73,7 @@ impl Report {
         Self { subject, passed: checks.iter().copied().filter(is_passed).collect(), findings }
     }
 
-    fn of_cluster(facts: &Facts) -> Self {
+    fn of_cluster(facts: &Facts, owners: &[ServiceOwner]) -> Self {
         let status = &facts.status;
         let answering = status.nodes.iter().filter(|node| node.status.is_some()).count();
         let subject = format!(
@@ -83,7 +85,10 @@ impl Report {
             true => &[Check::Nodes, Check::Leaders, Check::Replicas],
             false => Check::ALL,
         };
-        let mut report = Self::new(subject, judge(facts), checks);
+        let mut findings = judge(facts);
+        findings.extend(owners.iter().filter_map(ServiceOwner::finding));
+        findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
+        let mut report = Self::new(subject, findings, checks);
         if !report.passed.contains(&Check::Leaders) {
             // What the nodes know of these may be out of date.
             report
@@ -130,7 +135,14 @@ pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitC
     let (report, cluster) = match &arguments.machine {
         Some(folder) => (machine::examine(folder)?, None),
         None => match gather::facts(global).await {
-            Ok((client, facts)) => (Report::of_cluster(&facts), Some((client, facts))),
+            Ok((client, facts)) => {
+                let owners = match facts.services.is_empty() {
+                    true => Vec::new(),
+                    // As with other facts, what is missing is not judged.
+                    false => client.service_owners().await.unwrap_or_default(),
+                };
+                (Report::of_cluster(&facts, &owners), Some((client, facts)))
+            }
             Err(error) => (Report::of_silence(&error), None),
         },
     };

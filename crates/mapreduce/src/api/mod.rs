@@ -1,6 +1,7 @@
 //! What users of MapReduce see: what a job is, what is known about it, and what can be asked.
 
 mod keys;
+mod owner;
 mod settings;
 mod spec;
 mod system;

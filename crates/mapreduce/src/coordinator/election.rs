@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_authz::Authorizer;
 use onefold_files::FileSystem;
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, KvError, LeaseGrantRequest,
@@ -35,12 +36,14 @@ pub(crate) struct Leadership {
 
 /// What a coordinator works with.
 #[derive(Clone)]
-pub(super) struct Context {
-    pub(super) node: NodeId,
-    pub(super) store: Store,
-    pub(super) files: Arc<dyn FileSystem>,
-    pub(super) peers: Peers,
-    pub(super) timing: Timing,
+pub(crate) struct Context {
+    pub(crate) node: NodeId,
+    pub(crate) store: Store,
+    pub(crate) files: Arc<dyn FileSystem>,
+    pub(crate) peers: Peers,
+    pub(crate) timing: Timing,
+    /// None on a plain cluster.
+    pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
 }
 
 /// This node's candidate, and the way to it while it is the elected one.
@@ -52,18 +55,9 @@ pub(crate) struct Coordinator {
 
 impl Coordinator {
     /// Starts to observe who is elected, and to stand for election.
-    pub(crate) fn start(
-        node: NodeId,
-        store: Store,
-        files: Arc<dyn FileSystem>,
-        peers: Peers,
-        timing: Timing,
-        tasks: &TaskTracker,
-        stop: CancellationToken,
-    ) -> Self {
+    pub(crate) fn start(context: Context, tasks: &TaskTracker, stop: CancellationToken) -> Self {
         let (leadership_sender, leadership) = watch::channel(None);
         let (calls_sender, calls) = watch::channel(None);
-        let context = Context { node, store, files, peers, timing };
         let candidate =
             Candidate { context, leadership: leadership_sender, calls: calls_sender, stop };
         tasks.spawn(candidate.run());

@@ -25,7 +25,7 @@ mod select;
 mod store;
 mod term;
 
-pub(crate) use election::Coordinator;
+pub(crate) use election::{Context, Coordinator};
 pub(crate) use output::OutputFolder;
 pub(crate) use select::find_files;
 pub(crate) use store::Store;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use onefold_authz::{Authorizer, Principal};
 use onefold_files::FileSystem;
 use onefold_kv::Kv;
 use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
@@ -17,7 +18,7 @@ use super::methods::{
     NodeLogsMethod, StatusMethod, SubmitMethod, TimelineMethod, to_remote,
 };
 use crate::api::{JobId, MapReduce, MapReduceError};
-use crate::coordinator::{Coordinator, Store};
+use crate::coordinator::{Context, Coordinator, Store};
 use crate::task::TaskLimits;
 use crate::timing::Timing;
 use crate::worker::{Protection, Worker, WorkerConfig};
@@ -36,6 +37,7 @@ pub(crate) struct Settings {
     pub(crate) limits: TaskLimits,
     pub(crate) timing: Timing,
     pub(crate) protection: Protection,
+    pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
 }
 
 impl Default for Settings {
@@ -46,6 +48,7 @@ impl Default for Settings {
             limits: TaskLimits::default(),
             timing: Timing::default(),
             protection: Protection::default(),
+            authorizer: None,
         }
     }
 }
@@ -78,15 +81,24 @@ impl MapReduceNode {
         files: Arc<dyn FileSystem>,
         peers: Peers,
     ) -> Result<Self, MapReduceError> {
-        Self::start_with(
-            node,
-            folder,
-            kv,
-            files,
-            peers,
-            Settings { protection, ..Settings::default() },
-        )
-        .await
+        Self::start_authorized(protection, None, node, folder, kv, files, peers).await
+    }
+
+    /// Starts with protection, and runs each job only while the authorizer allows what its owner asked for.
+    ///
+    /// # Errors
+    /// As [`start`](Self::start).
+    pub async fn start_authorized(
+        protection: Protection,
+        authorizer: Option<Arc<dyn Authorizer>>,
+        node: NodeId,
+        folder: PathBuf,
+        kv: Arc<dyn Kv>,
+        files: Arc<dyn FileSystem>,
+        peers: Peers,
+    ) -> Result<Self, MapReduceError> {
+        let settings = Settings { protection, authorizer, ..Settings::default() };
+        Self::start_with(node, folder, kv, files, peers, settings).await
     }
 
     /// Who submitted a job, if that was noted.
@@ -97,6 +109,14 @@ impl MapReduceNode {
         Ok(self.local.store.spec(job).await?.spec.user().map(str::to_owned))
     }
 
+    /// Whether a job is this user's, and not that of an earlier user of the same name.
+    ///
+    /// # Errors
+    /// As [`user_of`](Self::user_of).
+    pub async fn is_owner(&self, job: JobId, user: &Principal) -> Result<bool, MapReduceError> {
+        Ok(self.local.store.spec(job).await?.spec.is_owned_by(user))
+    }
+
     pub(crate) async fn start_with(
         node: NodeId,
         folder: PathBuf,
@@ -105,18 +125,18 @@ impl MapReduceNode {
         peers: Peers,
         settings: Settings,
     ) -> Result<Self, MapReduceError> {
-        let Settings { slots, limits, timing, protection } = settings;
+        let Settings { slots, limits, timing, protection, authorizer } = settings;
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         let store = Store::new(kv);
-        let coordinator = Coordinator::start(
+        let context = Context {
             node,
-            store.clone(),
-            files.clone(),
-            peers.clone(),
+            store: store.clone(),
+            files: files.clone(),
+            peers: peers.clone(),
             timing,
-            &tasks,
-            stop.clone(),
-        );
+            authorizer,
+        };
+        let coordinator = Coordinator::start(context, &tasks, stop.clone());
         let config = WorkerConfig { node, folder, slots, limits, timing, protection };
         let (worker_files, worker_peers) = (files.clone(), peers.clone());
         let (for_worker, worker_tasks, worker_stop) =

@@ -10,9 +10,12 @@ use onefold_admin::{
     BackupFailure, BackupPlan, BackupSchedule, BackupSuccess, GetBackupSchedule,
     RemoveBackupSchedule, SetBackupSchedule,
 };
+use onefold_authz::Principal;
 use onefold_backup::{Repository, next_run};
 use onefold_cipher::Key;
-use onefold_kv::{DeleteRangeRequest, Kv, KvError, PutRequest, RangeRequest};
+use onefold_kv::{
+    DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
+};
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router, methods};
 use onefold_types::{NodeId, Revision, Timestamp};
 use parking_lot::Mutex;
@@ -23,6 +26,8 @@ use crate::upgrade;
 
 const PREFIX: &str = "backup/";
 const SCHEDULE: &str = "backup/schedule";
+/// Who set the schedule. Beside its record, which earlier releases rewrite and send to each other.
+const OWNER: &str = "backup/owner";
 /// The number of the node that makes a backup, under a lease.
 const RUNNING: &str = "backup/running";
 
@@ -47,12 +52,22 @@ struct Record {
     last_failure: Option<BackupFailure>,
 }
 
+/// What is stored of the owner, as JSON.
+#[derive(Serialize, Deserialize)]
+struct Owner {
+    /// That of the schedule: an earlier release replaces the schedule and leaves this record.
+    since: Timestamp,
+    principal: Principal,
+}
+
 /// The schedule at one revision.
 struct Found {
     record: Record,
     /// Of the record's last change.
     revision: Revision,
     running_on: Option<NodeId>,
+    /// None if it was set on a plain cluster, or by an earlier release.
+    owner: Option<Principal>,
 }
 
 /// The schedule as this node saw it last.
@@ -117,7 +132,7 @@ pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
     router.answer(GetBackupSchedule, node, async |node, ()| {
         Ok(read(&node, false).await?.map(|found| found.shown()))
     });
-    router.answer(SetBackupSchedule, node, async |node, plan| set(&node, plan).await);
+    router.answer(SetBackupSchedule, node, async |node, plan| set(&node, plan, None).await);
     router.answer(RemoveBackupSchedule, node, async |node, ()| {
         let removed = node.system.delete_range(DeleteRangeRequest::key(SCHEDULE)).await;
         Ok(removed.map_err(unavailable)?.deleted > 0)
@@ -130,14 +145,23 @@ async fn read(node: &Node, serializable: bool) -> Result<Option<Found>, RemoteEr
     let found = node.system.range(request).await.map_err(unavailable)?.kvs;
     let find = |key: &str| found.iter().find(|it| it.key == key.as_bytes());
     let Some(stored) = find(SCHEDULE) else { return Ok(None) };
-    let record = serde_json::from_slice(&stored.value).map_err(|_| {
+    let corrupt = |_| {
         RemoteError::new(RemoteCode::Corrupt, "the schedule of backups cannot be read; set it anew")
-    })?;
+    };
+    let record: Record = serde_json::from_slice(&stored.value).map_err(corrupt)?;
+    let owner = find(OWNER).map(|it| serde_json::from_slice::<Owner>(&it.value)).transpose();
+    let owner =
+        owner.map_err(corrupt)?.filter(|it| it.since == record.since).map(|it| it.principal);
     let running_on = find(RUNNING).and_then(|it| serde_json::from_slice(&it.value).ok());
-    Ok(Some(Found { record, revision: stored.mod_revision, running_on }))
+    Ok(Some(Found { record, revision: stored.mod_revision, running_on, owner }))
 }
 
-async fn set(node: &Node, plan: BackupPlan) -> Result<(), RemoteError> {
+/// Sets the schedule, which makes backups for as long as its owner is an administrator.
+pub(crate) async fn set(
+    node: &Node,
+    plan: BackupPlan,
+    owner: Option<Principal>,
+) -> Result<(), RemoteError> {
     upgrade::require(node, "a schedule of backups").await?;
     if plan.interval < INTERVAL_MIN {
         return Err(RemoteError::new(RemoteCode::Invalid, "backups are at least a second apart"));
@@ -171,7 +195,16 @@ async fn set(node: &Node, plan: BackupPlan) -> Result<(), RemoteError> {
             Ok(None) | Err(_) => {}
         }
     }
-    node.system.put(record.put()).await.map(drop).map_err(unavailable)
+    let owner = owner.map(|principal| {
+        let owner = serde_json::to_vec(&Owner { since: record.since, principal });
+        PutRequest::new(OWNER, owner.expect("it has only text and numbers"))
+    });
+    let success = owner.into_iter().chain([record.put()]).map(Operation::Put).collect();
+    node.system
+        .txn(TxnRequest { success, ..TxnRequest::default() })
+        .await
+        .map(drop)
+        .map_err(unavailable)
 }
 
 /// Keeps up with the schedule, and makes its backups while this node leads. Never ends.

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use onefold_admin::{BackupFailure, BackupSchedule, BackupSuccess};
+use onefold_authz::{Action, Agent, Denial, Principal, Request, Resource};
 use onefold_backup::{CreateOptions, Error, Meter};
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, Kv, LeaseGrantRequest, LeaseId, Operation, PutRequest,
@@ -39,7 +40,7 @@ pub(super) async fn when_due(node: &Node) {
 
 async fn claim_and_run(node: &Node) -> Result<(), RemoteError> {
     let found = read(node, false).await?.filter(|found| is_due(&found.shown()));
-    let Some(Found { mut record, revision, .. }) = found else { return Ok(()) };
+    let Some(Found { mut record, revision, owner, .. }) = found else { return Ok(()) };
     let granted = Instant::now();
     let request = LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds: LEASE.as_secs() as i64 };
     let lease = node.system.lease_grant(request).await.map_err(unavailable)?.id;
@@ -53,7 +54,7 @@ async fn claim_and_run(node: &Node) -> Result<(), RemoteError> {
     let claim = PutRequest { lease, ..PutRequest::new(RUNNING, node.id.to_string()) };
     if put_if_unchanged(claim, Some(Compare::absent(RUNNING))).await? {
         let ended = tokio::select! {
-            () = run(node, &mut record) => Ok(()),
+            () = run(node, &mut record, owner.as_ref()) => Ok(()),
             why = hold(node, lease, granted, revision) => Err(why),
         };
         match ended {
@@ -89,11 +90,47 @@ async fn hold(
 }
 
 /// Enters what came of it into the record.
-async fn run(node: &Node, record: &mut Record) {
-    if let Err(reason) = back_up_and_prune(node, record, now()).await {
+async fn run(node: &Node, record: &mut Record, owner: Option<&Principal>) {
+    let outcome = match owner {
+        Some(owner) => back_up_as(node, record, owner).await,
+        None => back_up_and_prune(node, record, now()).await,
+    };
+    if let Err(reason) = outcome {
         tracing::error!("the scheduled backup to {} failed: {reason}", record.plan.target);
         record.last_failure = Some(BackupFailure { at: now(), node: node.id, reason });
     }
+}
+
+/// Begins only if the owner may read the whole cluster, and ends early if the owner loses that right.
+async fn back_up_as(node: &Node, record: &mut Record, owner: &Principal) -> Result<(), String> {
+    let Some(authorizer) = node.security.authorizer(&node.system, &node.kv, &node.files) else {
+        return back_up_and_prune(node, record, now()).await;
+    };
+    let request = Request {
+        principal: owner,
+        agent: Agent::BackupSchedule,
+        action: Action::Read,
+        resource: Resource::Cluster,
+    };
+    let explain = |denial| match denial {
+        Denial::Denied(_) => format!("{denial}; an administrator has to set the schedule again"),
+        Denial::Unavailable(_) => denial.to_string(),
+    };
+    authorizer.authorize(request).await.map_err(explain)?;
+    let denied = async {
+        loop {
+            sleep(LOOK_INTERVAL).await;
+            if let Err(denial) = authorizer.authorize(request).await {
+                return explain(denial);
+            }
+        }
+    };
+    let outcome = tokio::select! {
+        outcome = back_up_and_prune(node, record, now()) => outcome,
+        reason = denied => Err(reason),
+    };
+    node.security.audit(request, outcome.as_ref().err().map(String::as_str));
+    outcome
 }
 
 async fn back_up_and_prune(

@@ -70,7 +70,7 @@ impl Node {
         let (system, kv, stores) = start_stores(config, &joined.peers, &host, feeds);
         life.set(Phase::Opening("looking through the chunks"));
         let files = start_files(config, &joined, &host, &level).await?;
-        let mapreduce = start_mapreduce(config, &joined, &system, &files).await?;
+        let mapreduce = start_mapreduce(config, &joined, &system, &kv, &files).await?;
         let catalog = Followed::new(Arc::new(system.clone()), Catalog::default());
         let services =
             services::start(config, &host, &joined, &system, &kv, &files, catalog.subscribe());
@@ -243,14 +243,24 @@ async fn start_mapreduce(
     config: &NodeConfig,
     joined: &Joined,
     system: &LocalKv,
+    kv: &LocalKv,
     files: &FilesNode,
 ) -> Result<MapReduceNode, NodeError> {
+    let authorizer = joined.security.authorizer(system, kv, files);
     let (system, files) = (Arc::new(system.clone()), Arc::new(files.files()));
     let folder = joined.folder.part("mapreduce");
     // Where everybody is believed, commands come from people who could read all anyway.
     let usual = if joined.security.ports.peer.is_some() { Mode::Strict } else { Mode::Relaxed };
     let sandbox = config.security.jobs.clone().map(|jobs| Arc::new(Sandbox::new(jobs, usual)));
     let protection = Protection { vault: joined.folder.vault().clone(), sandbox };
-    Ok(MapReduceNode::start_in(protection, joined.id, folder, system, files, joined.peers.clone())
-        .await?)
+    Ok(MapReduceNode::start_authorized(
+        protection,
+        authorizer,
+        joined.id,
+        folder,
+        system,
+        files,
+        joined.peers.clone(),
+    )
+    .await?)
 }

@@ -22,7 +22,7 @@ use crate::process::service_logs::journals;
 pub(crate) fn start(
     config: &NodeConfig,
     host: &Host,
-    Joined { peers, folder, .. }: &Joined,
+    Joined { peers, folder, security, .. }: &Joined,
     system: &LocalKv,
     kv: &LocalKv,
     files: &FilesNode,
@@ -36,6 +36,7 @@ pub(crate) fn start(
         system: Arc::new(system.clone()),
         kv: Arc::new(kv.clone()),
         files: Arc::new(files.files()),
+        authorizer: security.authorizer(system, kv, files),
         engine: config.engine.clone()?,
         lives: host.lives(),
         leader: Box::new(move || match leadership.borrow().leader {

@@ -6,8 +6,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use onefold_admin::{Rights, User};
-use onefold_kv::{Kv, KvError, RangeRequest, WatchRequest};
-use onefold_tls::{Pass, Subject};
+use onefold_authz::Principal;
+use onefold_image::admins::REMOVED;
+use onefold_kv::{Kv, KvError, LocalKv, RangeRequest, WatchRequest};
+use onefold_tls::{Pass, Role, Subject};
 use onefold_types::Revision;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
@@ -17,8 +19,8 @@ use crate::node::Node;
 
 pub(super) const USERS: &str = "security/users/";
 pub(super) const GROUPS: &str = "security/user-groups/";
-/// What both begin with.
-const BOTH: &str = "security/user";
+/// What these and the records of removed administrators begin with.
+const ALL: &str = "security/user";
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Logins, access keys and groups name a user by its random number, so none comes back with the name.
@@ -56,6 +58,8 @@ pub(super) struct Directory {
     revision: Revision,
     pub(super) users: BTreeMap<String, Entry>,
     pub(super) groups: BTreeMap<String, GroupRecord>,
+    /// The names of administrators who were removed, and when.
+    pub(super) removed_admins: BTreeMap<String, Revision>,
 }
 
 impl Directory {
@@ -97,6 +101,18 @@ impl Directory {
         }
     }
 
+    /// For the owner of a service, job or schedule; none if that user was removed.
+    pub(super) fn permit_of_owner(&self, owner: &Principal) -> Option<Arc<Permit>> {
+        // A standby or a restored cluster keeps its own administrator in place of the one of that name who came
+        // with the data. Unless somebody of the name was removed, the two are one person.
+        let namesake = || {
+            let is_kept =
+                owner.role == Role::Admin && !self.removed_admins.contains_key(&owner.name);
+            self.permit(self.entry_of(&Subject::new(&owner.name, Role::Admin)).filter(|_| is_kept)?)
+        };
+        self.permit_of(&owner.subject()).or_else(namesake)
+    }
+
     pub(super) fn pass_of(&self, subject: &Subject) -> Option<Pass> {
         self.entry_of(subject)
             .map(|it| it.pass.clone())
@@ -132,9 +148,13 @@ impl Latest {
     }
 }
 
-async fn load(node: &Node, serializable: bool) -> Result<Arc<Directory>, KvError> {
-    let found =
-        node.system.range(RangeRequest { serializable, ..RangeRequest::prefix(BOTH) }).await?;
+/// Reads the directory, and makes it the latest unless a newer one is known.
+pub(super) async fn load(
+    system: &LocalKv,
+    latest: &Latest,
+    serializable: bool,
+) -> Result<Arc<Directory>, KvError> {
+    let found = system.range(RangeRequest { serializable, ..RangeRequest::prefix(ALL) }).await?;
     let mut directory = Directory { revision: found.header.revision, ..Directory::default() };
     for stored in &found.kvs {
         let key = String::from_utf8_lossy(&stored.key);
@@ -149,9 +169,11 @@ async fn load(node: &Node, serializable: bool) -> Result<Arc<Directory>, KvError
             && let Ok(record) = serde_json::from_slice(&stored.value)
         {
             directory.groups.insert(name.to_owned(), record);
+        } else if let Some(name) = key.strip_prefix(REMOVED) {
+            directory.removed_admins.insert(name.to_owned(), stored.mod_revision);
         }
     }
-    let mut latest = node.security.door.directory.0.write();
+    let mut latest = latest.0.write();
     if directory.revision > latest.revision {
         directory.succeed(&latest);
         *latest = Arc::new(directory);
@@ -161,12 +183,12 @@ async fn load(node: &Node, serializable: bool) -> Result<Arc<Directory>, KvError
 
 /// The directory with every change that was acknowledged.
 pub(super) async fn current(node: &Node) -> Result<Arc<Directory>, KvError> {
-    load(node, false).await
+    load(&node.system, &node.security.door.directory, false).await
 }
 
 /// Learns what this node's replica has.
 pub(crate) async fn read(node: &Node) -> Result<Revision, KvError> {
-    Ok(load(node, true).await?.revision)
+    Ok(load(&node.system, &node.security.door.directory, true).await?.revision)
 }
 
 /// Does so after each change. Never ends.
@@ -180,7 +202,7 @@ pub(crate) async fn follow(node: &Node) {
 }
 
 async fn read_until_changed(node: &Node) -> Result<(), KvError> {
-    let RangeRequest { key, range_end, .. } = RangeRequest::prefix(BOTH);
+    let RangeRequest { key, range_end, .. } = RangeRequest::prefix(ALL);
     let from_revision = read(node).await?.next();
     let request = WatchRequest { key, range_end, from_revision, ..WatchRequest::default() };
     node.system.watch(request).await?.next().await.map(drop)

@@ -11,6 +11,8 @@
 //! permit      what one user may do
 //! doors       where that is checked: handshakes, the etcd API, S3
 //! guard       the same for each call at the peer port
+//! authorizer  the same for services, jobs and backups, which act for their owners
+//! owners      what operators are told of those owners
 //! console     the same for browsers: links, and what an access key opens
 //! audit       who did what, and who was refused
 //! ```
@@ -18,11 +20,13 @@
 mod admin_login;
 mod audit;
 mod authority;
+mod authorizer;
 mod config;
 mod console;
 mod directory;
 mod doors;
 mod guard;
+mod owners;
 mod permit;
 mod ports;
 mod tokens;
@@ -86,6 +90,7 @@ impl Security {
 pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
     router.set_guard(Arc::new(guard::PeerGuard::new(node)));
     console::register(node, router);
+    owners::register(node, router);
     tokens::register(node, router);
     users::register(node, router);
 }

@@ -1,9 +1,26 @@
 //! What one user may do: by its role, its own rights and those of its groups.
 
+use std::net::IpAddr;
+
 use onefold_admin::{Access, Grant, Kind, Rights};
+use onefold_authz::{Action, Denial};
+use onefold_files::VersionedFiles;
+use onefold_kv::{Caller, Proof};
 use onefold_node_core::grants::RESERVED_NAME;
-use onefold_s3::BucketAccess;
+use onefold_s3::{BucketAccess, NotAllowed, Scope};
 use onefold_tls::Role;
+
+/// An action of S3, a bucket, and what in it.
+pub(super) type Need<'a> = (&'static str, &'a str, Scope<'a>);
+
+/// The name that policies have for an action on files.
+pub(super) const fn s3_action(action: Action) -> &'static str {
+    match action {
+        Action::Read => "GetObject",
+        Action::Write => "PutObject",
+        Action::Delete => "DeleteObject",
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct Permit {
@@ -59,6 +76,33 @@ impl Permit {
 
     pub(super) fn may(&self, access: Access, kind: Kind, name: &str) -> bool {
         self.is_admin() || self.grants.iter().any(|it| it.gives(access, kind, name))
+    }
+
+    pub(super) fn require(&self, access: Access, kind: Kind, name: &str) -> Result<(), Denial> {
+        if self.may(access, kind, name) {
+            return Ok(());
+        }
+        let grant = Grant::new(access, kind, name);
+        Err(Denial::Denied(format!("{} lacks the grant {grant}; ask an administrator", self.name)))
+    }
+
+    /// Judges by the user's grants and policies and by the bucket's, for a call from this address.
+    pub(super) async fn require_files(
+        &self,
+        files: &dyn VersionedFiles,
+        from: IpAddr,
+        (action, bucket, scope): Need<'_>,
+    ) -> Result<(), Denial> {
+        self.files.require(files, from, action, bucket, scope).await.map_err(|error| match error {
+            NotAllowed::Denied(what) => Denial::Denied(format!("{} may not do {what}", self.name)),
+            NotAllowed::Unknown(reason) => Denial::Unavailable(reason),
+        })
+    }
+
+    /// The etcd user whose roles narrow its grant on a keyspace. None for an owner, who could turn them off anyway.
+    pub(super) fn etcd_user(&self, keyspace: &str) -> Option<Caller> {
+        let user = || Caller::User(Proof { name: self.name.clone(), revision: 0 }).let_in();
+        (!self.may(Access::Own, Kind::Keyspace, keyspace)).then(user)
     }
 
     /// Whether it may do with keyspaces all that another may. Only there do calls last.

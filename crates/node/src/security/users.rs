@@ -7,6 +7,7 @@ use onefold_admin::{
     AddUser, ChangeRights, CreateUserKey, Holder, HolderInfo, ListRights, ListUsers, NewS3Key,
     RemoveGroup, RemoveUser, Rights, RightsChange, S3Key, User,
 };
+use onefold_image::admins::REMOVED;
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, Operation, PutRequest,
     TxnRequest,
@@ -22,7 +23,7 @@ use super::{json, unavailable};
 use crate::node::Node;
 use crate::upgrade;
 
-/// Of users, and of groups.
+/// Of users, of groups, and of the records of removed administrators.
 const HOLDERS_MAX: usize = 10_000;
 /// Of each of them.
 const GRANTS_MAX: usize = 1000;
@@ -43,15 +44,9 @@ pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
     router.answer(ListUsers, node, async |node, ()| {
         Ok(current(&node).await?.users.values().map(|it| it.record.user.clone()).collect())
     });
-    router.answer(RemoveUser, node, async |node, name| {
-        for (access_key, _) in node.keys.of_users().await?.iter().filter(|(_, user)| user.0 == name)
-        {
-            node.keys.remove(access_key).await?;
-        }
-        remove(&node, format!("{USERS}{name}")).await
-    });
+    router.answer(RemoveUser, node, async |node, name| remove_user(&node, &name).await);
     router.answer(RemoveGroup, node, async |node, name| {
-        remove(&node, format!("{GROUPS}{name}")).await
+        remove(&node, format!("{GROUPS}{name}"), Vec::new()).await
     });
     router.answer(ChangeRights, node, async |node, (holder, wanted)| {
         change(&node, &holder, &wanted).await
@@ -122,10 +117,37 @@ async fn update<T: Serialize + DeserializeOwned>(
     }
 }
 
-async fn remove(node: &Node, key: String) -> Result<bool, RemoteError> {
-    let deleted =
-        node.system.delete_range(DeleteRangeRequest::key(key)).await.map_err(unavailable)?.deleted;
-    current(node).await.map(|_| deleted > 0)
+/// Deletes a record and makes further changes, if it exists. Says whether it did.
+async fn remove(
+    node: &Node,
+    key: String,
+    mut success: Vec<Operation>,
+) -> Result<bool, RemoteError> {
+    let exists =
+        Compare::new(key.clone(), CompareResult::Greater, CompareTarget::CreateRevision(0));
+    success.push(Operation::DeleteRange(DeleteRangeRequest::key(key)));
+    let request = TxnRequest { compare: vec![exists], success, failure: Vec::new() };
+    let existed = node.system.txn(request).await.map_err(unavailable)?.succeeded;
+    current(node).await.map(|_| existed)
+}
+
+async fn remove_user(node: &Node, name: &str) -> Result<bool, RemoteError> {
+    for (access_key, _) in node.keys.of_users().await?.iter().filter(|(_, user)| user.0 == name) {
+        node.keys.remove(access_key).await?;
+    }
+    remove(node, format!("{USERS}{name}"), note_removal(&*current(node).await?, name)).await
+}
+
+/// The changes by which another site learns that an administrator was removed, and is not just unknown here.
+fn note_removal(directory: &Directory, name: &str) -> Vec<Operation> {
+    let record = directory.users.get(name).map(|it| &it.record);
+    let Some(admin) = record.filter(|it| it.user.role == Role::Admin) else { return Vec::new() };
+    let note = PutRequest::new(format!("{REMOVED}{name}"), json(&admin.number));
+    let others = directory.removed_admins.iter().filter(|(other, _)| *other != name);
+    let is_full = directory.removed_admins.len() >= HOLDERS_MAX;
+    let oldest = others.min_by_key(|(_, revision)| **revision).filter(|_| is_full);
+    let evict = oldest.map(|(other, _)| DeleteRangeRequest::key(format!("{REMOVED}{other}")));
+    evict.map(Operation::DeleteRange).into_iter().chain([Operation::Put(note)]).collect()
 }
 
 async fn add(node: &Node, user: User) -> Result<UserRecord, RemoteError> {

@@ -17,6 +17,7 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use super::desk::{Answer, Desk, Refusal, Replies};
 use super::orders;
 use super::outside::Lines;
+use super::provenance::Provenance;
 use super::queue::{Asked, Order, Queue};
 use super::runner::Runner;
 use super::writer;
@@ -132,6 +133,7 @@ pub(crate) struct Member {
     pub(super) counts: Counts,
     /// The orders that wait, as of the last event, and up to where they are safe.
     pub(super) orders: watch::Sender<(Orders, Position)>,
+    pub(super) provenance: Mutex<Provenance>,
     pub(crate) journal: Option<Journal>,
     pub(crate) halted: Halted,
     /// The epoch in which this replica began to lead: the durable log is fenced with it.
@@ -181,6 +183,7 @@ impl Member {
             lines: Arc::default(),
             counts: Counts::default(),
             orders: watch::Sender::new(orders),
+            provenance: Mutex::new(Provenance::new(service.module())),
             journal,
             halted: Halted::default(),
             fenced: AtomicU64::new(epoch.0),

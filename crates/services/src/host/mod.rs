@@ -14,6 +14,7 @@ mod letter;
 mod member;
 mod orders;
 mod outside;
+mod provenance;
 mod queue;
 mod runner;
 mod step;

@@ -1,4 +1,4 @@
-//! Carrying out what a program ordered: each order once, in order, after it is safe.
+//! Carrying out what a program ordered: each order once, in order, after it is safe, if its owner may.
 //!
 //! A primary may die between an order and the word that it is done. The next one carries it out again,
 //! unless the guard says that it is: a key beside what is written, changed in the same transaction.
@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_authz::{Action, Denial, Resource};
 use onefold_files::{FilePath, FilesError};
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, KvError, Operation, PutRequest,
@@ -17,6 +18,7 @@ use onefold_pair::Order as Ordered;
 use super::member::Member;
 use super::queue::Order;
 use crate::context::Context;
+use crate::owner;
 
 /// How often orders that wait are looked at when nothing changes.
 const LOOK_INTERVAL: Duration = Duration::from_secs(2);
@@ -52,19 +54,15 @@ pub(super) async fn carry_out(member: Arc<Member>) {
 
 /// Carries out one order, whatever it takes; says why it never will be.
 async fn once(member: &Member, number: u64, order: &Ordered) -> Option<String> {
-    let context = &member.context;
     while member.end().is_none() {
-        let (outcome, may_pass) = match order {
-            Ordered::Put { key, value } => {
-                let put = PutRequest::new(key.clone(), value.clone());
-                change(member, number, Operation::Put(put)).await
+        let (outcome, may_pass) = match authorize(member, number, order).await {
+            Ok(()) => attempt(member, number, order).await,
+            Err(Denial::Unavailable(_)) => (None, true),
+            Err(denial @ Denial::Denied(_)) => {
+                // A program need not look at the outcome of its orders.
+                member.lines.add(&format!("order {number} was not carried out: {denial}"));
+                (Some(denial.to_string()), false)
             }
-            Ordered::Delete { key } => {
-                let delete = DeleteRangeRequest::key(key.clone());
-                change(member, number, Operation::DeleteRange(delete)).await
-            }
-            Ordered::Write { path, bytes } => file(write(context, path, bytes).await),
-            Ordered::Remove { path } => file(remove(context, path).await),
         };
         if !may_pass {
             return outcome;
@@ -76,6 +74,41 @@ async fn once(member: &Member, number: u64, order: &Ordered) -> Option<String> {
 
 /// What went wrong, and whether that may pass.
 type Outcome = (Option<String>, bool);
+
+async fn authorize(member: &Member, number: u64, order: &Ordered) -> Result<(), Denial> {
+    let action = match order {
+        Ordered::Put { .. } | Ordered::Write { .. } => Action::Write,
+        Ordered::Delete { .. } | Ordered::Remove { .. } => Action::Delete,
+    };
+    let file: FilePath;
+    let resource = match order {
+        Ordered::Put { key, .. } | Ordered::Delete { key } => Resource::Key(key),
+        Ordered::Write { path, .. } | Ordered::Remove { path } => {
+            // What is no path names no file, and the attempt says why.
+            let Ok(parsed) = path.parse() else { return Ok(()) };
+            file = parsed;
+            Resource::File { bucket: file.bucket(), key: file.key() }
+        }
+    };
+    let modules = member.provenance.lock().modules_of(number);
+    owner::authorize(&member.context, &member.deployment, &modules, action, resource).await
+}
+
+async fn attempt(member: &Member, number: u64, order: &Ordered) -> Outcome {
+    let context = &member.context;
+    match order {
+        Ordered::Put { key, value } => {
+            let put = PutRequest::new(key.clone(), value.clone());
+            change(member, number, Operation::Put(put)).await
+        }
+        Ordered::Delete { key } => {
+            let delete = DeleteRangeRequest::key(key.clone());
+            change(member, number, Operation::DeleteRange(delete)).await
+        }
+        Ordered::Write { path, bytes } => file(write(context, path, bytes).await),
+        Ordered::Remove { path } => file(remove(context, path).await),
+    }
+}
 
 async fn change(member: &Member, number: u64, operation: Operation) -> Outcome {
     match guarded(member, number, operation).await {

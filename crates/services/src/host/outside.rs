@@ -1,17 +1,22 @@
 //! The cluster as a program sees it while it handles an event.
 
 use std::collections::VecDeque;
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use onefold_admin::ServiceLine;
+use onefold_authz::{Action, Resource};
 use onefold_files::{FilePath, FilesError};
 use onefold_kv::RangeRequest;
-use onefold_pair::{Cause, Finding, Outside, Question};
+use onefold_pair::{Cause, Finding, ModuleId, Outside, Question};
 use onefold_types::Timestamp;
 use parking_lot::Mutex;
 
 use crate::context::{Context, wall_ms};
+use crate::owner;
+use crate::store::Deployment;
 
 /// How long a program waits for what it reads.
 const FIND_TIMEOUT: Duration = Duration::from_secs(5);
@@ -50,79 +55,94 @@ impl Lines {
 /// What a primary's program reads.
 pub(super) struct Cluster {
     context: Arc<Context>,
+    deployment: Deployment,
+    /// The modules that run in the present event: two in an upgrade.
+    modules: Vec<ModuleId>,
     lines: Arc<Lines>,
     /// What the present event may still read.
     room_bytes: usize,
 }
 
 /// The cluster for a program that nobody runs yet.
-pub(crate) fn cluster(context: Arc<Context>) -> impl Outside {
-    Cluster::new(context, Arc::default())
+pub(crate) fn cluster(context: Arc<Context>, deployment: &Deployment) -> impl Outside + use<> {
+    Cluster::new(context, deployment, Arc::default())
 }
 
 impl Cluster {
-    pub(super) fn new(context: Arc<Context>, lines: Arc<Lines>) -> Self {
-        Self { context, lines, room_bytes: EVENT_BYTES_MAX }
+    pub(super) fn new(context: Arc<Context>, deployment: &Deployment, lines: Arc<Lines>) -> Self {
+        let (deployment, modules) = (deployment.clone(), vec![deployment.module]);
+        Self { context, deployment, modules, lines, room_bytes: EVENT_BYTES_MAX }
     }
 
-    /// The next event begins.
-    pub(super) fn begin(&mut self, cause: &Cause) {
+    /// The next event begins, in this module.
+    pub(super) fn begin(&mut self, cause: &Cause, module: ModuleId) {
+        self.modules.clear();
+        self.modules.push(module);
+        if let Cause::Upgrade { module: next } = cause {
+            self.modules.push(*next);
+        }
         let taken = if let Cause::Message { bytes, .. } = cause { bytes.len() } else { 0 };
         self.room_bytes = EVENT_BYTES_MAX.saturating_sub(taken);
+    }
+
+    /// What the program asks for, if its owner may read that; nothing if it does not exist.
+    async fn read(&self, question: &Question) -> Result<Option<Bytes>, Box<dyn Error>> {
+        let Self { context, deployment, modules, .. } = self;
+        match question {
+            Question::Get { key } => {
+                owner::authorize(context, deployment, modules, Action::Read, Resource::Key(key))
+                    .await?;
+                let mut found = context.kv.range(RangeRequest::key(key.clone())).await?;
+                Ok(found.kvs.pop().map(|found| found.value))
+            }
+            Question::Read { path, offset, length } => {
+                let path: FilePath = path.parse()?;
+                let (bucket, key) = (path.bucket(), path.key());
+                // The memory of other services lies there.
+                if bucket == crate::bucket::BUCKET {
+                    return Ok(None);
+                }
+                owner::authorize(
+                    context,
+                    deployment,
+                    modules,
+                    Action::Read,
+                    Resource::File { bucket, key },
+                )
+                .await?;
+                let range = *offset..offset.saturating_add(u64::from(*length));
+                let read = async { context.files.open(bucket, key).await?.read_bytes(range).await };
+                match read.await {
+                    Err(FilesError::NoSuchBucket { .. } | FilesError::NoSuchKey { .. }) => Ok(None),
+                    read => Ok(Some(read?)),
+                }
+            }
+        }
     }
 }
 
 impl Outside for Cluster {
     fn find(&mut self, question: &Question) -> Finding {
         // A timeout has to be made within the runtime that counts it.
-        let finding =
-            async { tokio::time::timeout(FIND_TIMEOUT, find(&self.context, question)).await };
+        let finding = async { tokio::time::timeout(FIND_TIMEOUT, self.read(question)).await };
         match self.context.runtime.block_on(finding) {
             Err(_) => Finding::Failed("it was not read in time".to_owned()),
-            Ok(Finding::Found(bytes)) if bytes.len() > self.room_bytes => {
+            Ok(Ok(Some(bytes))) if bytes.len() > self.room_bytes => {
                 let most = EVENT_BYTES_MAX >> 20;
                 Finding::Failed(format!(
                     "an event takes in {most} MiB at most; read the rest in the next"
                 ))
             }
-            Ok(Finding::Found(bytes)) => {
+            Ok(Ok(Some(bytes))) => {
                 self.room_bytes -= bytes.len();
                 Finding::Found(bytes)
             }
-            Ok(finding) => finding,
+            Ok(Ok(None)) => Finding::Absent,
+            Ok(Err(error)) => Finding::Failed(error.to_string()),
         }
     }
 
     fn log(&mut self, line: &str) {
         self.lines.add(line);
-    }
-}
-
-async fn find(context: &Context, question: &Question) -> Finding {
-    match question {
-        Question::Get { key } => match context.kv.range(RangeRequest::key(key.clone())).await {
-            Ok(mut found) => {
-                found.kvs.pop().map_or(Finding::Absent, |found| Finding::Found(found.value))
-            }
-            Err(error) => Finding::Failed(error.to_string()),
-        },
-        Question::Read { path, offset, length } => {
-            let read = async {
-                let path: FilePath = path.parse()?;
-                // The memory of other services lies there.
-                if path.bucket() == crate::bucket::BUCKET {
-                    return Err(FilesError::NoSuchBucket { bucket: path.bucket().to_owned() });
-                }
-                let file = context.files.open(path.bucket(), path.key()).await?;
-                file.read_bytes(*offset..offset.saturating_add(u64::from(*length))).await
-            };
-            match read.await {
-                Ok(bytes) => Finding::Found(bytes),
-                Err(FilesError::NoSuchBucket { .. } | FilesError::NoSuchKey { .. }) => {
-                    Finding::Absent
-                }
-                Err(error) => Finding::Failed(error.to_string()),
-            }
-        }
     }
 }

@@ -56,7 +56,11 @@ impl Drop for Runner {
 
 impl Runner {
     pub(super) fn new(member: Arc<Member>, service: Service<Shelf>) -> Self {
-        let outside = Cluster::new(Arc::clone(&member.context), Arc::clone(&member.lines));
+        let outside = Cluster::new(
+            Arc::clone(&member.context),
+            &member.deployment,
+            Arc::clone(&member.lines),
+        );
         Self {
             member,
             service,
@@ -276,6 +280,7 @@ impl Runner {
     fn repeat(&mut self, entries: &[Bytes]) -> Result<(), ApartError> {
         for entry in entries {
             self.service.repeat(entry)?;
+            self.member.provenance.lock().note(self.service.module(), self.service.orders());
         }
         let (position, base) = (self.service.mark().position, self.service.base().state.mark());
         self.member.step(|role, _| {
@@ -363,13 +368,14 @@ impl Runner {
     /// Makes an entry. What comes of it leaves when it is safe.
     fn make(&mut self, cause: Cause) -> Result<Position, ApartError> {
         let began = Instant::now();
-        self.outside.begin(&cause);
+        self.outside.begin(&cause, self.service.module());
         let member = &self.member;
         let since = |position| match &member.core.lock().role {
             Role::Primary(primary) => primary.log().behind(position).cloned().collect(),
             _ => Vec::new(),
         };
         let step = self.service.run(cause, wall_ms(), &mut self.outside, since)?;
+        member.provenance.lock().note(self.service.module(), self.service.orders());
         if let Some(fault) = &step.fault {
             member.counts.faults.fetch_add(1, Ordering::Relaxed);
             member.lines.add(&format!("the program could not handle an event: {fault}"));

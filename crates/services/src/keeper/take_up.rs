@@ -148,7 +148,8 @@ impl Keeper {
 /// A service before its first event that anybody saw.
 async fn first(context: &Arc<Context>, deployment: &Deployment) -> Result<Service<Shelf>, String> {
     let shelf = context.library.shelf(deployment);
-    let (cluster, module) = (crate::host::cluster(Arc::clone(context)), deployment.module);
+    let (cluster, module) =
+        (crate::host::cluster(Arc::clone(context), deployment), deployment.module);
     let beginning = tokio::task::spawn_blocking(move || {
         let mut cluster = cluster;
         let mut service = Service::new(shelf, module, rand::random())?;

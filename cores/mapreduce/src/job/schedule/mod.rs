@@ -346,6 +346,11 @@ impl Job {
         self.end(Outcome::Cancelled);
     }
 
+    /// Fails the job for a reason outside its tasks.
+    pub fn abort(&mut self, reason: String) {
+        self.end(Outcome::Failed { reason });
+    }
+
     /// What the driver is to do, in this order.
     pub(crate) fn take_actions(&mut self) -> Vec<Action> {
         core::mem::take(&mut self.actions)

@@ -4,6 +4,7 @@ mod at_rest;
 mod bad_input;
 mod claim;
 mod console;
+mod owners;
 mod programs;
 mod rights;
 mod sandbox;

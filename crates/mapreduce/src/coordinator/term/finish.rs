@@ -23,8 +23,12 @@ impl Term {
         }
         let (output, succeeded) = (job.output.clone(), *outcome == Outcome::Succeeded);
         let (files, spec) = (self.context.files.clone(), job.spec.clone());
+        let context = self.context.clone();
         self.background.spawn(async move {
             if succeeded {
+                if let Some(reason) = context.denial(id, &spec).await {
+                    return Done::Withheld(id, reason);
+                }
                 output.succeed().await;
             } else {
                 tokio::time::sleep(STOP_PATIENCE).await;

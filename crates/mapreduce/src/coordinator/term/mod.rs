@@ -3,6 +3,7 @@
 //! The loop itself never waits for kv or files. That is done by background tasks, each of which
 //! answers with a [`Done`]; they all end with the term.
 
+mod authorize;
 mod finish;
 mod prepare;
 mod writes;
@@ -118,6 +119,10 @@ enum Done {
     Committed { job: JobId, task: TaskName, attempt: AttemptId, committed: Committed },
     /// Completed or removed a job's output.
     OutputEnded(JobId),
+    /// Checked the rights of a running job's owner; with the reason if they no longer suffice.
+    Authorized(JobId, Option<String>),
+    /// Found out why a job's result may not be published.
+    Withheld(JobId, String),
     /// Nothing that anybody waits for.
     Nothing,
     /// Found out that another coordinator is elected.
@@ -259,6 +264,8 @@ impl Term {
                 self.take_committed(job, task, attempt, &committed);
             }
             Done::OutputEnded(job) => self.write_end(job),
+            Done::Authorized(job, denial) => self.take_authorized(job, denial),
+            Done::Withheld(job, reason) => self.withhold_result(job, reason),
             Done::Nothing => {}
             Done::Deposed => return std::ops::ControlFlow::Break(()),
         }
@@ -327,7 +334,7 @@ impl Term {
                 return;
             }
         };
-        let Prepared { spec, plan, inputs, records, output, status } = prepared;
+        let Prepared { spec, plan, inputs, records, output, status, denial } = prepared;
         let hosts = inputs.iter().map(|input| input.hosts.clone()).collect();
         let workers: BTreeSet<WorkerId> = records.iter().map(|record| record.worker).collect();
         let mut job = Job::new(self.epoch, self.now(), hosts, plan.reduces, records);
@@ -345,6 +352,7 @@ impl Term {
             outcome: None,
         };
         self.jobs.insert(id, active);
+        self.take_authorized(id, denial);
         self.loaded(id);
     }
 

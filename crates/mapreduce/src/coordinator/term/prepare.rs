@@ -31,6 +31,8 @@ pub(super) struct Prepared {
     pub(super) records: Vec<TaskRecord>,
     pub(super) output: OutputFolder,
     pub(super) status: JobStatus,
+    /// Why a job that has begun may not go on.
+    pub(super) denial: Option<String>,
 }
 
 /// The work of preparing one job.
@@ -114,6 +116,7 @@ impl Prepare {
         let store = &self.context.store;
         let spec = store.spec(self.job).await?.spec;
         let mut status = store.status(self.job).await?;
+        let denial = self.context.denial(self.job, &spec).await;
         let mut output = OutputFolder::new(self.context.files.clone(), &spec.output, self.job)?;
         if let Some(plan) = store.plan(self.job).await? {
             if plan.replaces {
@@ -129,10 +132,13 @@ impl Prepare {
                 ))
                 .into());
             }
-            return Ok(Prepared { spec, plan, inputs, records, output, status });
+            return Ok(Prepared { spec, plan, inputs, records, output, status, denial });
         }
         if !self.may_plan {
             return Err(Failure::Unplanned);
+        }
+        if let Some(reason) = denial {
+            return Err(MapReduceError::Invalid { reason }.into());
         }
         let files = self.context.files.as_ref();
         let mut input = Input::find(files, &spec, &output, self.slots).await?;
@@ -144,7 +150,7 @@ impl Prepare {
         output.create().await?;
         let inputs = input.splits(files, &output).await?;
         let plan = self.write_plan(&spec, &inputs, &status, replaces).await?;
-        Ok(Prepared { spec, plan, inputs, records: Vec::new(), output, status })
+        Ok(Prepared { spec, plan, inputs, records: Vec::new(), output, status, denial: None })
     }
 
     /// Whether there is an earlier result, which may be replaced.

@@ -233,6 +233,7 @@ fn own_host() -> Ipv4Addr {
 /// Small and fast.
 fn settings(worker_timeout: Duration) -> Settings {
     Settings {
+        authorizer: None,
         slots: 2,
         protection: Default::default(),
         limits: TaskLimits {

@@ -19,6 +19,11 @@ impl Visit<'_> {
             doctor::GetFacts::ID | doctor::GetHealth::ID if self.permit.oversees() => {}
             GetHistory::ID if self.permit.oversees() => {}
             GetBackupSchedule::ID if self.permit.oversees() => {}
+            SetBackupSchedule::ID if self.permit.is_admin() => {
+                let plan = call.request::<SetBackupSchedule>()?;
+                crate::backups::set(self.node, plan, Some(self.principal())).await?;
+                return HeldAnswer::new::<SetBackupSchedule>(&());
+            }
             GetStandby::ID if self.permit.oversees() => {}
             DrainNode::ID | RemoveNode::ID | ScrubFiles::ID
                 if self.permit.role == Role::Operator => {}
@@ -61,22 +66,46 @@ impl Visit<'_> {
                     })
                     .await;
             }
+            ListServiceOwners::ID => {
+                return call
+                    .amending::<ListServiceOwners>(|all, _| {
+                        all.retain(|it| self.sees(Kind::Service, &it.service))
+                    })
+                    .await;
+            }
             MoveService::ID if self.permit.role == Role::Operator => return call.run().await,
             GetCompilation::ID => (Access::Read, call.request::<GetCompilation>()?),
             GetServiceLog::ID => (Access::Read, call.request::<GetServiceLog>()?),
             MoveService::ID => (Access::Write, call.request::<MoveService>()?),
             UpgradeService::ID => (Access::Write, call.request::<UpgradeService>()?),
             DeployService::ID => (Access::Own, call.request::<DeployService>()?.name),
+            TakeOverService::ID => (Access::Own, call.request::<TakeOverService>()?),
             RemoveService::ID => (Access::Own, call.request::<RemoveService>()?),
             _ => return self.beyond_role(call.name()),
         };
         self.require(access, Kind::Service, &name)?;
         if matches!(call.method, DeployService::ID | UpgradeService::ID) {
-            // What every program can read.
+            // What a program can read on a node of an earlier release.
             self.require(Access::Read, Kind::Keyspace, DEFAULT_NAME)?;
             self.require(Access::Read, Kind::Bucket, "*")?;
         }
-        call.run().await
+        let (Some(services), owner) = (&self.node.services, self.principal()) else {
+            return call.run().await;
+        };
+        match call.method {
+            DeployService::ID => {
+                let new = call.request::<DeployService>()?;
+                HeldAnswer::new::<DeployService>(&services.deploy_as(&owner, new, call.body).await?)
+            }
+            UpgradeService::ID => HeldAnswer::new::<UpgradeService>(
+                &services.upgrade_as(&owner, &name, call.body).await?,
+            ),
+            TakeOverService::ID => {
+                services.take_over(&owner, &name).await?;
+                HeldAnswer::new::<TakeOverService>(&())
+            }
+            _ => call.run().await,
+        }
     }
 
     /// Users look after their own.

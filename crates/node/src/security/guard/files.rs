@@ -2,26 +2,25 @@
 
 use std::collections::BTreeMap;
 
+use onefold_authz::Action;
 use onefold_cipher::Key;
 use onefold_files::methods::*;
 use onefold_files::vouchers::Issuer;
 use onefold_files::{FilePath, Request, Response, WriteTarget};
 use onefold_kv::PutRequest;
-use onefold_s3::{NotAllowed, Scope};
+use onefold_s3::Scope;
 use onefold_transport::{HeldCall, Method, RemoteCode, RemoteError};
 
-use super::{Outcome, Visit, denied};
+use super::{Outcome, Visit, to_remote};
+use crate::security::permit::{Need, s3_action};
 use crate::security::tokens::put_first;
 
 const SECRET_KEY: &str = "security/voucher-secret";
 
-pub(super) const GET: &str = "GetObject";
-pub(super) const PUT: &str = "PutObject";
-pub(super) const DELETE: &str = "DeleteObject";
+const GET: &str = s3_action(Action::Read);
+const PUT: &str = s3_action(Action::Write);
+const DELETE: &str = s3_action(Action::Delete);
 const LIST: &str = "ListBucket";
-
-/// An action, a bucket, and what in it.
-pub(super) type Need<'a> = (&'static str, &'a str, Scope<'a>);
 
 fn on<'a>(action: &'static str, path: &'a FilePath) -> Need<'a> {
     if path.is_bucket() || path.is_directory() {
@@ -145,21 +144,9 @@ impl Visit<'_> {
         .await
     }
 
-    pub(super) async fn allow(&self, (action, bucket, scope): Need<'_>) -> Result<(), RemoteError> {
-        match self
-            .permit
-            .files
-            .require(&self.node.files.files(), self.from, action, bucket, scope)
-            .await
-        {
-            Ok(()) => Ok(()),
-            Err(NotAllowed::Denied(reason)) => {
-                denied(format!("{} may not do {reason}", self.permit.name))
-            }
-            Err(NotAllowed::Unknown(reason)) => {
-                Err(RemoteError::new(RemoteCode::Unavailable, reason))
-            }
-        }
+    pub(super) async fn allow(&self, need: Need<'_>) -> Result<(), RemoteError> {
+        let files = self.node.files.files();
+        self.permit.require_files(&files, self.from, need).await.map_err(to_remote)
     }
 
     /// Owners, access lists, locks and keys stand in such headers; only the S3 gateway judges them.

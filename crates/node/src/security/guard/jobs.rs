@@ -1,4 +1,4 @@
-//! Calls about jobs. A job may touch what its user may when it is submitted.
+//! Calls about jobs. A job is refused unless its user may do all that it could; its coordinator checks that again.
 
 use onefold_files::{FilePath, FilesError};
 use onefold_mapreduce::methods::*;
@@ -6,23 +6,23 @@ use onefold_mapreduce::{Demands, JobId, JobSpec, MapReduceError};
 use onefold_tls::Role;
 use onefold_transport::{HeldAnswer, HeldCall, Method, RemoteCode, RemoteError};
 
-use super::files::{DELETE, GET, PUT, below};
+use super::files::below;
 use super::{Outcome, Visit, denied};
+use crate::security::permit::s3_action;
 
 impl Visit<'_> {
     pub(super) async fn jobs(&self, mut call: HeldCall) -> Outcome {
         let job = match (call.method, self.permit.role) {
             (SubmitMethod::ID, _) => {
                 let mut request = call.request::<SubmitMethod>()?;
-                request.spec.set_user(&self.permit.name);
+                request.spec.set_owner(&self.principal());
                 if !self.permit.is_admin() {
                     self.confine(&mut request.spec).await?;
                 }
                 call.replace::<SubmitMethod>(&request);
                 return call.run().await;
             }
-            (_, Role::Admin)
-            | (
+            (
                 ListMethod::ID | StatusMethod::ID | LogsMethod::ID | TimelineMethod::ID,
                 Role::Reader,
             )
@@ -47,14 +47,10 @@ impl Visit<'_> {
         }
         spec.set_demands(&Demands { strict: true, ..Demands::default() });
         spec.validate().or_else(|error| denied(error.to_string()))?;
-        for (action, paths) in
-            [(GET, spec.reads()), (PUT, spec.changes()), (DELETE, spec.changes())]
-        {
-            for path in paths {
-                let path: FilePath =
-                    path.parse().or_else(|error: FilesError| denied(error.to_string()))?;
-                self.allow(below(action, &path)).await?;
-            }
+        for (action, path) in spec.accesses() {
+            let path: FilePath =
+                path.parse().or_else(|error: FilesError| denied(error.to_string()))?;
+            self.allow(below(s3_action(action), &path)).await?;
         }
         Ok(())
     }
@@ -70,8 +66,8 @@ impl Visit<'_> {
     }
 
     async fn owns(&self, job: JobId) -> Result<bool, RemoteError> {
-        match self.node.mapreduce.user_of(job).await {
-            Ok(user) => Ok(user.is_some_and(|it| it == self.permit.name)),
+        match self.node.mapreduce.is_owner(job, &self.principal()).await {
+            Ok(is_owner) => Ok(is_owner),
             Err(MapReduceError::NoSuchJob { .. }) => Ok(false),
             Err(error) => Err(RemoteError::new(RemoteCode::Unavailable, error.to_string())),
         }

@@ -2,7 +2,6 @@
 
 use onefold_admin::{Access, Kind};
 use onefold_kv::methods::*;
-use onefold_kv::{Caller, Proof};
 use onefold_node_core::catalog::DEFAULT_NAME;
 use onefold_transport::{HeldCall, Method, RemoteCode, RemoteError};
 use onefold_types::GroupId;
@@ -56,12 +55,8 @@ impl Visit<'_> {
             }
         };
         self.require(access, Kind::Keyspace, &keyspace)?;
-        // An owner could turn etcd's users off anyway.
-        if !self.permit.may(Access::Own, Kind::Keyspace, &keyspace) {
-            let own: Addressed = (
-                group,
-                Caller::User(Proof { name: self.permit.name.clone(), revision: 0 }).let_in(),
-            );
+        if let Some(caller) = self.permit.etcd_user(&keyspace) {
+            let own: Addressed = (group, caller);
             call.head = [&postcard::to_allocvec(&own).map_err(malformed)?, rest].concat().into();
         }
         call.run().await

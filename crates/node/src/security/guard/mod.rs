@@ -10,10 +10,17 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use onefold_admin::{Access, Grant, Kind, OpenConsole, Redeem};
+use onefold_admin::{
+    Access, DeployService, Kind, OpenConsole, Redeem, SetBackupSchedule, TakeOverService,
+    UpgradeService,
+};
+use onefold_authz::{Denial, Principal};
 use onefold_cipher::Key;
+use onefold_mapreduce::methods::SubmitMethod;
 use onefold_tls::Role;
-use onefold_transport::{Guard, HeldAnswer, HeldCall, Method, RemoteCode, RemoteError, Visitor};
+use onefold_transport::{
+    Guard, HeldAnswer, HeldCall, Method, MethodId, RemoteCode, RemoteError, Visitor,
+};
 use tokio::sync::OnceCell;
 
 use super::audit::Deed;
@@ -30,6 +37,15 @@ const OF_NODES: [&str; 6] = [
     "kv.lease_keep_alive_here",
     "kv.lease_left_here",
     "kv.lease_renew_here",
+];
+
+/// Calls that start work on the caller's behalf. It gets an owner, even if the caller is an administrator.
+const DELEGATING: [MethodId; 5] = [
+    SubmitMethod::ID,
+    DeployService::ID,
+    UpgradeService::ID,
+    TakeOverService::ID,
+    SetBackupSchedule::ID,
 ];
 
 pub(super) struct PeerGuard {
@@ -62,9 +78,8 @@ impl PeerGuard {
         {
             return HeldAnswer::new::<OpenConsole>(&super::console::link(node, subject));
         }
-        // An administrator's jobs get a name, too.
         if call.method == Redeem::ID
-            || visitor.role() == Some(Role::Admin) && system != Some("mapreduce")
+            || visitor.role() == Some(Role::Admin) && !DELEGATING.contains(&call.method)
         {
             return call.run().await;
         }
@@ -113,7 +128,19 @@ fn denied<T>(reason: String) -> Result<T, RemoteError> {
     Err(RemoteError::new(RemoteCode::Denied, reason))
 }
 
+fn to_remote(denial: Denial) -> RemoteError {
+    match denial {
+        Denial::Denied(reason) => RemoteError::new(RemoteCode::Denied, reason),
+        Denial::Unavailable(reason) => RemoteError::new(RemoteCode::Unavailable, reason),
+    }
+}
+
 impl Visit<'_> {
+    fn principal(&self) -> Principal {
+        let Permit { name, role, number, .. } = &*self.permit;
+        Principal { name: name.clone(), role: *role, number: *number, address: self.from }
+    }
+
     fn beyond_role<T>(&self, what: &str) -> Result<T, RemoteError> {
         denied(format!(
             "the role {} does not allow {what}; ask an administrator",
@@ -122,14 +149,7 @@ impl Visit<'_> {
     }
 
     fn require(&self, access: Access, kind: Kind, name: &str) -> Result<(), RemoteError> {
-        if self.permit.may(access, kind, name) {
-            return Ok(());
-        }
-        denied(format!(
-            "{} lacks the grant {}; ask an administrator",
-            self.permit.name,
-            Grant::new(access, kind, name)
-        ))
+        self.permit.require(access, kind, name).map_err(to_remote)
     }
 
     fn sees(&self, kind: Kind, name: &str) -> bool {

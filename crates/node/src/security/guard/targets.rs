@@ -59,6 +59,7 @@ pub(super) fn of(node: &Node, call: &HeldCall) -> Option<Value> {
         CancelMethod(job) => job,
         DeployService(new) => new.name,
         UpgradeService(name) => name,
+        TakeOverService(name) => name,
         MoveService(name) => name,
         RemoveService(name) => name,
         Take(is_routine) => (!is_routine).then_some(())?,
