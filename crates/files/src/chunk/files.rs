@@ -65,6 +65,8 @@ impl Files {
         for entry in fs::read_dir(folder).map_err(io)? {
             names.push(entry.map_err(io)?.path());
         }
+        // A disk that is mounted here has this from its formatting.
+        names.retain(|path| !path.ends_with("lost+found"));
         let files =
             Self { vault, folder: folder.to_owned(), cluster, node, open: Mutex::default() };
         check_marker(folder, cluster, names.is_empty(), || files.count_own(&names))?;

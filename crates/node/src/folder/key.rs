@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use onefold_cipher::{Key, Vault};
 use onefold_tls::write_secret;
 
+use super::blank::is_blank;
 use super::{Folder, LEVEL_2_FORMAT};
 use crate::config::NodeError;
 use crate::security::SecurityError;
@@ -84,7 +85,7 @@ impl Folder {
                 return Err(refuse(LockError::WrongKey));
             }
             None if self.is_encrypted() => return Err(refuse(LockError::Lost)),
-            None if self.is_log_begun() || self.part("log").exists() => {
+            None if self.is_log_begun() || !is_blank(&self.part("log")) => {
                 return Err(refuse(LockError::Plain));
             }
             None => Key::random(),

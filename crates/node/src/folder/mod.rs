@@ -9,6 +9,7 @@
 //! `onefold.copy.json` is the same once more: whichever of the two is lost or damaged comes back from the
 //! other. If both are, the log still says which incarnation it belongs to, and other nodes know the rest.
 
+mod blank;
 pub(crate) mod forced;
 pub(crate) mod key;
 pub(crate) mod mending;
@@ -312,7 +313,8 @@ impl Folder {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let aside = self.path.join(ASIDE).join(now.as_secs().to_string());
         onefold_disk::create_folders(&aside).map_err(io_error(&aside))?;
-        for part in parts {
+        // A mount point cannot be renamed, and a new disk has nothing to keep.
+        for part in parts.iter().filter(|part| !blank::is_blank(&self.part(part))) {
             let from = self.part(part);
             match onefold_disk::rename(&from, &aside.join(part)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -413,7 +415,8 @@ fn holds_files(path: &Path) -> Result<bool, FolderError> {
     for entry in fs::read_dir(path).map_err(io_error(path))? {
         let name = entry.map_err(io_error(path))?.file_name();
         let left_behind = name == LOCK_FILE
-            || name == "lost+found"
+            || name == blank::LOST_AND_FOUND
+            || PRIVATE_PARTS.iter().any(|part| name == *part && blank::is_blank(&path.join(part)))
             || [IDENTITY_FILE, IDENTITY_COPY].iter().any(|file| name == *format!("{file}.new"));
         if !left_behind {
             return Ok(true);
