@@ -12,7 +12,7 @@ use anyhow::{Context, anyhow};
 use futures::{StreamExt, TryStreamExt, stream};
 use md5::{Digest, Md5};
 use onefold_files::limits::REMOVE_KEYS_MAX;
-use onefold_files::{Condition, CopyOptions, FileInfo, Removal};
+use onefold_files::{Condition, CopyOptions, FileInfo, FilePath, Removal, has_appended};
 use serde::Serialize;
 
 use self::filter::Filters;
@@ -97,7 +97,7 @@ pub(super) async fn run(files: &Files, arguments: SyncArgs, format: Format) -> a
         tree.files.retain(|name, _| filters.means(name));
         tree.folders.retain(|name| filters.means(name));
     }
-    let (changed, times) = find_changed(&from, &to, checksum).await?;
+    let (changed, times) = find_changed(files, (&source, &target), (&from, &to), checksum).await?;
     let unchanged = (from.files.len() - changed.len()) as u64;
     let is_local = matches!(target, Side::Local(_));
     let surplus = if delete { surplus(&from, &to, is_local) } else { Vec::new() };
@@ -168,8 +168,9 @@ fn surplus(from: &Tree, to: &Tree, is_local: bool) -> Vec<String> {
 /// Names of files that the target lacks or has otherwise, and local files of the target that are the same but
 /// for their time, with the right one.
 async fn find_changed(
-    from: &Tree,
-    to: &Tree,
+    files: &Files,
+    sides: (&Side, &Side),
+    (from, to): (&Tree, &Tree),
     checksum: bool,
 ) -> anyhow::Result<(Vec<String>, Vec<(PathBuf, SystemTime)>)> {
     let compare = from.files.iter().map(|(name, item)| async move {
@@ -191,17 +192,25 @@ async fn find_changed(
         let stored = transfer::modified(info);
         let apart = local.duration_since(stored).unwrap_or_else(|error| error.duration());
         let is_md5 = info.etag.len() == 32;
-        if apart <= ROUNDING && !(checksum && is_md5) {
+        if apart <= ROUNDING && !checksum {
             return Ok((None, None));
         }
-        if !is_md5 {
-            // Of what was stored in parts only the times tell.
-            let is_older = is_up && local <= stored && !transfer::has_modified(info);
+        if !is_md5 && !checksum {
+            // Of what was stored in parts only the times tell. What was changed in place differs from
+            // the file that it was stored from.
+            let is_upload_time = !transfer::has_modified(info) && !has_appended(&info.etag);
+            let is_older = is_up && local <= stored && is_upload_time;
             return Ok(((!is_older).then_some(name), None));
         }
+        let there = match sides {
+            (Side::Remote(folder), _) | (_, Side::Remote(folder)) if !is_md5 => {
+                stored_md5(files, folder, name).await.ok()
+            }
+            _ => Some(info.etag.clone()),
+        };
         let read = path.clone();
         let digest = tokio::task::spawn_blocking(move || md5_of(&read)).await?;
-        if !digest.is_ok_and(|digest| digest == info.etag) {
+        if !digest.is_ok_and(|digest| Some(digest) == there) {
             return Ok((Some(name), None));
         }
         Ok((None, (!is_up).then(|| (path.clone(), stored))))
@@ -227,6 +236,17 @@ fn md5_of(path: &Path) -> std::io::Result<String> {
             break;
         }
         digest.update(&piece[..bytes]);
+    }
+    Ok(onefold_files::etag::plain(digest.finalize().into()))
+}
+
+/// The MD5 of a file of the cluster whose ETag is none.
+async fn stored_md5(files: &Files, folder: &FilePath, name: &str) -> anyhow::Result<String> {
+    let path = folder.join(name)?;
+    let mut pieces = files.open(path.bucket(), path.key()).await?.read(0..u64::MAX);
+    let mut digest = Md5::new();
+    while let Some(piece) = pieces.try_next().await? {
+        digest.update(&piece);
     }
     Ok(onefold_files::etag::plain(digest.finalize().into()))
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, anyhow, bail, ensure};
 use futures::TryStreamExt;
-use onefold_files::{FileInfo, FilePath, FileReader, FileSystem};
+use onefold_files::{FileInfo, FilePath, FileReader, FileSystem, has_appended};
 use tempfile::NamedTempFile;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
@@ -45,7 +45,7 @@ async fn copy(
     Ok(target.flush().await?)
 }
 
-/// When a file was changed before it was stored, else when it was stored.
+/// When the content of a file was last changed: before it was stored if that is known, else in the cluster.
 pub fn modified(info: &FileInfo) -> SystemTime {
     let stored = UNIX_EPOCH + Duration::from_millis(info.modified.get());
     changed_before(info).unwrap_or(stored)
@@ -57,6 +57,10 @@ pub fn has_modified(info: &FileInfo) -> bool {
 }
 
 fn changed_before(info: &FileInfo) -> Option<SystemTime> {
+    // A change in place leaves the metadata as it was, and with it the time of the content before.
+    if has_appended(&info.etag) {
+        return None;
+    }
     info.attributes.metadata.get(MODIFIED).and_then(|text| {
         let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
         let nanoseconds = format!("{fraction:0<9}");

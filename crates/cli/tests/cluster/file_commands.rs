@@ -215,6 +215,22 @@ fn folders_are_kept_alike(desk: &Desk) {
     sync(&["/box/s", "down", "--delete"]);
     assert_eq!(read(&desk.path("down/a")), "S/A");
     assert!(!desk.path("down/deep").exists());
+
+    // A write in place changes neither the size nor the time in the metadata.
+    desk.write("patch", "x");
+    desk.fs(&["write", "--offset", "1", "/box/s/a", "patch"]);
+    assert_eq!(counts(&sync(&["/box/s", "down"])), [1, 0, 1]);
+    assert_eq!(read(&desk.path("down/a")), "SxA");
+    assert_eq!(counts(&sync(&["/box/s", "down"])), [0, 0, 2]);
+    assert_eq!(counts(&sync(&["/box/s", "down", "--checksum"])), [0, 0, 2]);
+    let fetched = fs::metadata(desk.path("down/a")).and_then(|it| it.modified()).expect("a time");
+    desk.write("down/a", "SyA");
+    let file = fs::File::options().write(true).open(desk.path("down/a"));
+    file.and_then(|file| file.set_modified(fetched)).expect("writable");
+    assert_eq!(counts(&sync(&["/box/s", "down", "--checksum"])), [1, 0, 1]);
+    assert_eq!(counts(&sync(&up)), [1, 0, 1]);
+    assert_eq!(desk.fs(&["cat", "/box/s/a"]), "S/A");
+
     desk.refused(&["sync", "none", "/box/s", "--delete"], "none");
     desk.refused(&["sync", "/box/none", "down", "--delete"], "no folder");
 }
