@@ -349,7 +349,7 @@ pub struct Usage {
     pub garbage_bytes: u64,
     /// Chunks with fewer replicas than they should have.
     pub chunks_under_replicated: u64,
-    /// Chunks without any live replica.
+    /// Chunks without an undamaged replica on a running node.
     pub chunks_unavailable: u64,
     /// Replicas being made now because one is missing.
     pub repairs_running: u64,

@@ -11,7 +11,7 @@ use onefold_types::{ChunkId, ChunkVersion, Locations, NodeId};
 use crate::chunk::ReplicaReport;
 use crate::namespace::{ChunkRecord, ChunkState};
 
-/// How long a seal waits for a second replica.
+/// How long a seal waits for a second replica, if the first cannot be copied instead.
 const SEAL_PATIENCE_MS: u64 = 60_000;
 
 /// What a report asks the leader to do.
@@ -108,6 +108,11 @@ pub(super) fn examine(
         (false, _) if others && !is_wanting(report.chunk, record, nodes) => Action::Delete,
         (false, _) => Action::None,
     }
+}
+
+/// Whether the record counts on a replica that does not hold all that it should.
+pub(super) fn is_faulty(node: NodeId, report: &ReplicaReport, record: &ChunkRecord) -> bool {
+    record.replicas.contains(&node) && (report.damaged || report.length < record.length)
 }
 
 /// The good replicas of a chunk on nodes that stay.

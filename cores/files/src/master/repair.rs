@@ -12,7 +12,7 @@ use super::queue::Need;
 use crate::api::FilesError;
 use crate::chunk::{At, ChunkError, DeleteRequest, ReplicaReport, ReportPage, Request};
 use crate::host::Host;
-use crate::namespace::{Command, Query};
+use crate::namespace::{ChunkRecord, Command, Query};
 
 /// Chunks of each kind that are looked at in one tick.
 pub(super) const PAGE: usize = 1000;
@@ -81,29 +81,31 @@ impl<H: Host> Master<H> {
         let reported = page.map_or_else(Vec::new, |page| page.replicas);
         for report in damaged.iter().chain(&reported) {
             let record = Query(&view).chunk(report.chunk)?;
-            let nodes = self.nodes(term);
-            let action = plan::examine(node, report, record.as_ref(), &nodes);
-            let version = record.map_or(report.version, |record| record.version);
-            let at = At { chunk: report.chunk, version };
-            self.act(term, node, at, action, report.damaged).await?;
+            self.examine(term, node, report, record.as_ref()).await?;
         }
         Ok(())
     }
 
-    async fn act(
+    /// Compares a replica with the record of its chunk, and does what follows.
+    async fn examine(
         &self,
         term: u64,
         node: NodeId,
-        at: At,
-        action: Action,
-        damaged: bool,
+        report: &ReplicaReport,
+        record: Option<&ChunkRecord>,
     ) -> Result<(), FilesError> {
-        let chunk = at.chunk;
+        let chunk = report.chunk;
+        let at = At { chunk, version: record.map_or(report.version, |record| record.version) };
+        let action = plan::examine(node, report, record, &self.nodes(term));
         if action != Action::Delete {
             self.state(term).repair.unneeded.remove(&(node, chunk));
         }
-        if action != Action::Restore {
+        // Also where nothing can be done about it: the chunk then counts as unavailable.
+        if !record.is_some_and(|record| plan::is_faulty(node, report, record)) {
             self.state(term).mended(chunk, node);
+        } else if self.state(term).damaged(chunk, node) {
+            self.host
+                .warn(format_args!("a replica is damaged or incomplete chunk={chunk} node={node}"));
         }
         let is_busy = {
             let state = self.state(term);
@@ -113,11 +115,6 @@ impl<H: Host> Master<H> {
             Action::None => {}
             Action::Close => self.seal_soon(chunk),
             Action::Restore => {
-                if self.state(term).damaged(chunk, node) {
-                    self.host.warn(format_args!(
-                        "a replica is damaged or incomplete chunk={chunk} node={node}"
-                    ));
-                }
                 let record = Query(&self.host.view()).chunk(chunk)?;
                 let nodes = self.nodes(term);
                 let left = record.map_or(0, |record| plan::good(chunk, &record, &nodes));
@@ -141,7 +138,7 @@ impl<H: Host> Master<H> {
                     ));
                 }
             }
-            Action::Delete => self.delete_unneeded(term, node, chunk, damaged).await,
+            Action::Delete => self.delete_unneeded(term, node, chunk, report.damaged).await,
         }
         Ok(())
     }
@@ -195,7 +192,6 @@ impl<H: Host> Master<H> {
     ) -> Result<(), FilesError> {
         let Some(record) = Query(view).chunk(chunk)? else { return Ok(()) };
         let Ok(answer) = self.host.ask(node, Request::Stat(chunk)).await else { return Ok(()) };
-        let at = At { chunk, version: record.version };
         let nothing = ReplicaReport {
             chunk,
             version: record.version,
@@ -204,8 +200,19 @@ impl<H: Host> Master<H> {
             damaged: true,
         };
         let report = answer.found().unwrap_or(nothing);
-        let action = plan::examine(node, &report, Some(&record), &self.nodes(term));
-        self.act(term, node, at, action, report.damaged).await
+        self.examine(term, node, &report, Some(&record)).await
+    }
+
+    /// Forgets the damage of replicas that no record lists any more. No report does that for those
+    /// that are missing.
+    pub(super) fn forget_unlisted_damage(&self, term: u64) -> Result<(), FilesError> {
+        let (damaged, view) = (self.state(term).damaged.clone(), self.host.view());
+        for &(chunk, node) in damaged.iter() {
+            if !Query(&view).chunk(chunk)?.is_some_and(|record| record.replicas.contains(&node)) {
+                self.state(term).mended(chunk, node);
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn delete_replica(

@@ -2,6 +2,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
+use alloc::vec;
 use alloc::vec::Vec;
 
 use futures_util::future::join_all;
@@ -13,8 +14,10 @@ use super::servers::DEAD_AFTER_MS;
 use super::{Master, plan};
 use crate::api::FilesError;
 use crate::chunk::{At, ChunkError, FenceRequest, LEASE_MS, Request, SealRequest};
+use crate::content::{Content, Extent, pieces};
 use crate::host::Host;
 use crate::namespace::{ChunkRecord, ChunkState, Command, Query, Reply};
+use crate::read;
 
 /// Most chunks that are sealed at once.
 const SEALING_MAX: usize = 64;
@@ -156,27 +159,32 @@ impl<H: Host> Master<H> {
             self.host.ask(*node, Request::Fence(FenceRequest { order: self.order(term), at }))
         });
         let results = join_all(fences).await;
-        let (mut fenced, mut silent) = (Vec::new(), 0);
+        let (mut fenced, mut silent) = (Vec::new(), Vec::new());
         for (node, result) in record.replicas.iter().zip(results) {
             match result {
                 Ok(answer) => fenced.push((*node, answer.fenced())),
                 Err(error) => {
                     // A node that says it has none will not have one later.
-                    silent += usize::from(!matches!(error, ChunkError::NotFound { .. }));
+                    if !matches!(error, ChunkError::NotFound { .. }) {
+                        silent.push(*node);
+                    }
                     self.host.warn(format_args!(
                         "a replica is not fenced chunk={chunk} node={node} error={error}"
                     ));
                 }
             }
         }
-        let Some((length, survivors)) = plan::seal(&record, &fenced, silent) else {
+        let Some((length, survivors)) = plan::seal(&record, &fenced, silent.len()) else {
             let reason = format!("no replica with all committed bytes of chunk {chunk} answers");
             return Err(FilesError::Unavailable { reason });
         };
         let now = self.now();
         let since = *self.state(term).seals.answered.entry(chunk).or_insert(now);
         let tried_for_ms = now.saturating_sub(since);
-        if !plan::may_finish(&record, survivors.len(), silent, tried_for_ms) {
+        let may_finish = plan::may_finish(&record, survivors.len(), silent.len(), tried_for_ms)
+            || self.is_copy_sooner(term, survivors[0], &silent)
+                && self.is_readable(survivors[0], chunk, &record, length).await;
+        if !may_finish {
             let reason = format!("only one replica of chunk {chunk} answers; waiting for others");
             return Err(FilesError::Unavailable { reason });
         }
@@ -194,6 +202,34 @@ impl<H: Host> Master<H> {
             self.tell_sealed(term, chunk, &record).await;
         }
         Ok(())
+    }
+
+    /// Whether a copy of the only replica that answers gives a second one sooner than waiting does: the
+    /// others are on dead nodes, and a node has room. Only sealed chunks are copied.
+    fn is_copy_sooner(&self, term: u64, survivor: NodeId, silent: &[NodeId]) -> bool {
+        let (leaving, now) = (self.host.leaving(), self.now());
+        let state = self.state(term);
+        now.saturating_sub(state.since_ms) >= DEAD_AFTER_MS
+            && silent.iter().all(|node| !state.servers.is_alive(*node, now))
+            && state.servers.candidates(now, &leaving).iter().any(|node| *node != survivor)
+    }
+
+    /// Whether every block of a replica matches its checksum. A seal on it alone relies on that: the
+    /// replicas that it leaves out may be shorter, and then cannot repair it when they return.
+    async fn is_readable(
+        &self,
+        node: NodeId,
+        chunk: ChunkId,
+        record: &ChunkRecord,
+        length: u64,
+    ) -> bool {
+        let whole = Content::in_chunks(vec![Extent { chunk, offset: 0, length: length as u32 }]);
+        for piece in pieces(whole.into(), 0..length).1 {
+            if self.host.read(node, read::request(piece, record)).await.is_err() {
+                return false;
+            }
+        }
+        true
     }
 
     /// Tells the replicas where their chunk ends. One that does not hear it is told when it reports.

@@ -9,7 +9,7 @@ use super::Master;
 use super::balance::bytes_to_move;
 use crate::api::{FilesError, Usage};
 use crate::host::Host;
-use crate::namespace::Query;
+use crate::namespace::{ChunkState, Query};
 
 /// Most chunks of each kind that are counted for one answer.
 const COUNTED_MAX: usize = 100_000;
@@ -59,7 +59,8 @@ impl<H: Host> Master<H> {
             };
             let good = record.replicas.iter().filter(is_there).count();
             under += u64::from(good < wanted);
-            unavailable += u64::from(!record.replicas.iter().any(|it| nodes.alive.contains(it)));
+            let is_empty = record.state == ChunkState::Sealed && record.length == 0;
+            unavailable += u64::from(good == 0 && !is_empty);
             // Only what there is a node for can be copied.
             let missing = nodes.wanted().saturating_sub(good) as u64;
             missing_bytes += missing * record.length;
@@ -92,6 +93,7 @@ impl<H: Host> Master<H> {
             state.stock_ticks % STOCK_EVERY == 1
         };
         if is_due {
+            self.forget_unlisted_damage(term)?;
             let usage = self.usage_in(term, &self.look(term).await?)?;
             self.state(term).stock = Some(usage);
         }

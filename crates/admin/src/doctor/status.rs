@@ -64,7 +64,7 @@ fn chunks(files: Option<&Usage>) -> Option<Finding> {
         Some(files) if files.chunks_unavailable > 0 => (
             Failure,
             format!("{} chunks have no replica on a running node", files.chunks_unavailable),
-            "start the nodes that hold them; if those are gone for good, restore the files from a backup",
+            "start the nodes that hold them; if those run or are gone for good, restore the files from a backup",
         ),
         Some(files) if files.chunks_under_replicated > 0 => (
             Warning,
