@@ -1,6 +1,7 @@
 //! The MD5 of a stream, computed beside its transport.
 
 use bytes::Bytes;
+use md5::digest::common::hazmat::SerializableState;
 use md5::{Digest, Md5};
 use tokio::task::JoinHandle;
 
@@ -19,6 +20,19 @@ pub(crate) enum Hasher {
 impl Hasher {
     pub(crate) fn new() -> Self {
         Self::Idle(Md5::new())
+    }
+
+    /// Goes on from a [`state`](Self::state); nothing if the bytes are none.
+    pub(crate) fn from_state(state: &[u8]) -> Option<Self> {
+        Md5::deserialize(state.try_into().ok()?).ok().map(Self::Idle)
+    }
+
+    /// What another process needs to go on behind the bytes taken in so far.
+    pub(crate) async fn state(&mut self) -> Result<Bytes, FilesError> {
+        let md5 = self.settle().await?;
+        let state = Bytes::copy_from_slice(&md5.serialize());
+        *self = Self::Idle(md5);
+        Ok(state)
     }
 
     /// Takes in bytes; waits only for those before them.

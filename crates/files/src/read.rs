@@ -11,10 +11,12 @@ use crate::content::{Content, PIECES_AHEAD, inline, pieces, until_error};
 use crate::host::NodeHost;
 
 pub(crate) type ChunkReader = onefold_files_core::read::ChunkReader<NodeHost>;
+pub(crate) type OpenFiles = onefold_files_core::read::OpenFiles<parking_lot::RawMutex>;
 
 /// The content of an opened file, read on this node.
 pub(crate) struct LocalSource {
     pub(crate) reader: ChunkReader,
+    /// From [`OpenFiles::open`]. Each stream has a clone, so the file stays open as long as one lives.
     pub(crate) content: Arc<Content>,
 }
 

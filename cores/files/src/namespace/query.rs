@@ -1,7 +1,7 @@
 //! Reads of the namespace: plain functions of one consistent view, without the log.
 
 use alloc::borrow::ToOwned;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -296,6 +296,16 @@ impl Query<'_> {
             page.parts.push(PartInfo { number, size, etag, modified, headers });
         }
         Ok(page)
+    }
+
+    /// Where the bytes of an upload's parts are, by their numbers.
+    pub fn part_contents(
+        &self,
+        (bucket, key, upload): (&str, &str, &str),
+    ) -> Answer<BTreeMap<u16, Content>> {
+        let (id, _) = self.upload(bucket, key, upload)?;
+        let contents = parts(self.0, id, 0).map(|it| it.map(|(number, it)| (number, it.content)));
+        Ok(contents.collect::<Result<_, _>>()?)
     }
 
     /// A page of uploads in progress.

@@ -1,5 +1,6 @@
 //! Reading pieces of files: each from the nearest replica that has it.
 
+mod open_files;
 mod patience;
 mod race;
 mod replicas;
@@ -12,6 +13,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use onefold_types::ChunkVersion;
 
+pub use self::open_files::{OpenFiles, keep_chunks};
 pub use self::replicas::Counts;
 use self::replicas::State;
 use crate::api::FilesError;
@@ -68,8 +70,10 @@ impl<H: Host> ChunkReader<H> {
                 Ok(bytes) => return Ok(bytes),
                 Err(error) => problem = Some(error),
             }
-            self.host.sleep(pause).await;
-            pause *= 2;
+            if round + 1 < ROUNDS_MAX {
+                self.host.sleep(pause).await;
+                pause *= 2;
+            }
         }
         Err(problem.expect("the last round found a record").into())
     }

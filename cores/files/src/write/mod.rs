@@ -3,12 +3,14 @@
 //! A piece whose append fails is written again in another chunk; the failed chunk gets no more
 //! appends and is sealed. So a file may have bytes in several chunks and never a byte twice.
 
+mod confirm;
 mod held;
 mod pieces;
 mod pool;
 
 use onefold_types::ChunkId;
 
+pub use self::confirm::{Unconfirmed, confirm};
 pub use self::held::HeldChunks;
 pub use self::pieces::PieceWriter;
 pub use self::pool::{ChunkPool, OwnedChunk};

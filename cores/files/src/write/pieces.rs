@@ -1,6 +1,9 @@
 //! From pieces of a file to extents in chunks.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -8,16 +11,22 @@ use futures_util::future::{BoxFuture, FutureExt, poll_immediate, ready};
 use futures_util::stream::FuturesOrdered;
 use onefold_types::ChunkId;
 
+use super::confirm::{Unconfirmed, confirm};
 use super::held::{HeldChunks, Holder};
 use super::pool::{ChunkPool, OwnedChunk};
 use super::{Allocator, Lock};
 use crate::api::FilesError;
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::chunk::ChunkError;
+use crate::host::Host;
 use crate::namespace::{Content, Extent};
 
 /// Pieces of one file that are on their way to disk at once.
 const PIECES_AHEAD: usize = 4;
+
+/// An append that began no longer ago than this confirms its chunk: every replica acknowledged it since.
+/// A short write so commits without asking the replicas again.
+const CONFIRMED_FOR: Duration = Duration::from_secs(1);
 
 type Append = BoxFuture<'static, (Bytes, ChunkId, Result<Extent, ChunkError>)>;
 
@@ -30,13 +39,25 @@ pub struct PieceWriter<A: Allocator> {
     appends: FuturesOrdered<Append>,
     content: Content,
     holder: Holder<Lock<A>>,
+    /// When the last append began, for each chunk in which none failed.
+    appended_at: BTreeMap<ChunkId, Duration>,
 }
 
 impl<A: Allocator> PieceWriter<A> {
     /// A writer that has written nothing yet.
     pub fn new(pool: ChunkPool<A>, held: &HeldChunks<Lock<A>>) -> Self {
         let (chunk, full, appends) = (None, None, FuturesOrdered::new());
-        Self { pool, chunk, full, appends, content: Content::default(), holder: held.holder() }
+        let (content, holder, appended_at) = (Content::default(), held.holder(), BTreeMap::new());
+        Self { pool, chunk, full, appends, content, holder, appended_at }
+    }
+
+    /// Takes over what another writer of the same file has stored; pieces go behind it.
+    ///
+    /// # Errors
+    /// When one of its chunks has no replica on a running node.
+    pub async fn adopt(&mut self, extents: &[Extent]) -> Result<(), Unconfirmed> {
+        extents.iter().for_each(|extent| self.add(*extent));
+        confirm(self.pool.host(), extents).await
     }
 
     /// Goes on in this chunk, or in a new one of its own if an append to it has failed.
@@ -71,6 +92,7 @@ impl<A: Allocator> PieceWriter<A> {
         };
         // Now and not when it is settled: who writes slowly may not come back for long.
         self.holder.hold(grant.at.chunk);
+        self.appended_at.insert(grant.at.chunk, self.pool.host().now());
         let pool = self.pool.clone();
         let mut append: Append = Box::pin(async move {
             let result = pool.append_to(grant, piece.clone()).await;
@@ -86,7 +108,9 @@ impl<A: Allocator> PieceWriter<A> {
 
     /// Appends the only piece of a small file to whichever shared chunk is free.
     pub async fn submit_small(&mut self, piece: Bytes) -> Result<(), FilesError> {
+        let began = self.pool.host().now();
         let extent = self.pool.append_shared(piece).await?;
+        self.appended_at.insert(extent.chunk, began);
         self.add(extent);
         Ok(())
     }
@@ -99,6 +123,7 @@ impl<A: Allocator> PieceWriter<A> {
         let extent = match result {
             Ok(extent) => extent,
             Err(error) => {
+                self.appended_at.remove(&chunk);
                 match self.chunk.take_if(|own| own.id() == chunk) {
                     Some(own) => own.retire(),
                     None => self.pool.retire(chunk),
@@ -128,11 +153,34 @@ impl<A: Allocator> PieceWriter<A> {
         Ok(())
     }
 
-    /// Has everything on disk, and says where.
+    /// Waits until at least the first `bytes` are on disk, and says where all that is on disk lies.
+    pub async fn settle_first(&mut self, bytes: u64) -> Result<&Content, FilesError> {
+        while !self.appends.is_empty() && self.content.size() < bytes {
+            self.settle_one().await?;
+        }
+        Ok(&self.content)
+    }
+
+    /// Has everything on disk, makes sure that it is still there, and says where. The caller commits
+    /// it at once.
     pub async fn settle(&mut self) -> Result<Content, FilesError> {
         while !self.appends.is_empty() {
             self.settle_one().await?;
         }
-        Ok(core::mem::take(&mut self.content))
+        let content = core::mem::take(&mut self.content);
+        self.confirm(&content.extents).await?;
+        Ok(content)
+    }
+
+    /// Makes sure that a running node has each of these settled extents.
+    pub fn confirm<'a>(
+        &self,
+        extents: impl IntoIterator<Item = &'a Extent>,
+    ) -> impl Future<Output = Result<(), Unconfirmed>> + Send + 'static {
+        let host = self.pool.host().clone();
+        let since = host.now().saturating_sub(CONFIRMED_FOR);
+        let is_older = |it: &Extent| self.appended_at.get(&it.chunk).is_none_or(|at| *at < since);
+        let older: Vec<_> = extents.into_iter().copied().filter(is_older).collect();
+        async move { confirm(&host, &older).await }
     }
 }

@@ -88,6 +88,10 @@ impl<A: Allocator> ChunkPool<A> {
         Self(Arc::new(Inner { master, state: Mutex::default() }))
     }
 
+    pub(super) fn host(&self) -> &A::Host {
+        self.0.master.host()
+    }
+
     fn state(&self) -> MutexGuard<'_, Lock<A>, State> {
         self.0.state.lock()
     }

@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::{BUFFER_BYTES, Found, Meter, Pair, all, check_distinct};
 
-/// How long a file is tried again while the cluster replaces a node.
+/// How long a file is tried again after it last got further than before.
 const PATIENCE: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -40,13 +40,13 @@ pub async fn upload_found(files: &Arc<dyn FileSystem>, found: Found) -> anyhow::
     outcome
 }
 
-/// Stores a local file, once more from its start when the node that took it is lost on the way.
+/// Stores a local file, once more from its start when what was stored of it is lost on the way.
 async fn upload_file(
     files: &Arc<dyn FileSystem>,
     pair: &Pair,
     meter: &Meter,
 ) -> anyhow::Result<()> {
-    let give_up = Instant::now() + PATIENCE;
+    let (mut give_up, mut sent_max) = (Instant::now() + PATIENCE, 0);
     let shown = pair.local.display();
     loop {
         let cannot_read = || format!("cannot read {shown}");
@@ -56,6 +56,9 @@ async fn upload_file(
         let mut sent = 0;
         let counted = |bytes| {
             sent += bytes;
+            if sent > sent_max {
+                (give_up, sent_max) = (Instant::now() + PATIENCE, sent);
+            }
             meter.add(bytes);
         };
         match write(files, source, &pair.remote, modified, counted).await {

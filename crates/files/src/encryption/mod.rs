@@ -61,6 +61,17 @@ impl FileKey {
         Some(Self { key, is_wrapped: customer.is_some() })
     }
 
+    /// A key that no client's key wraps, as [`reveal`](Self::reveal) wrote it.
+    pub(crate) fn parse(text: &str) -> Result<Self, FilesError> {
+        let invalid = || FilesError::Invalid { reason: "the file's key is malformed".to_owned() };
+        Ok(Self { key: Key::parse(text.as_bytes()).ok_or_else(invalid)?, is_wrapped: false })
+    }
+
+    /// The key as text.
+    pub(crate) fn reveal(&self) -> String {
+        self.key.reveal()
+    }
+
     /// A writer of a part, or of the [`WHOLE`], that takes plain bytes.
     pub fn encrypting(&self, writer: Box<dyn FileWriter>, part: u16) -> Box<dyn FileWriter> {
         Box::new(writer::Encrypting::new(writer, self, part))

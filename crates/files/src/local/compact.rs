@@ -2,7 +2,7 @@
 //!
 //! When enough is to be gained, the leader's node looks through all files once, writes the bytes that
 //! lie in mostly empty chunks into others, and has the files refer to them there. The empty chunks are
-//! then collected like any others. Readers notice nothing: both copies are there for a while.
+//! then collected like any others. Readers notice nothing: they keep the chunks that they opened.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -138,6 +138,7 @@ impl LocalFiles {
                 }
                 moves.push((*extent, elsewhere));
             }
+            writer.confirm(moves.iter().flat_map(|(_, to)| to)).await?;
             self.commands.run(&Command::Relocate { row: row.clone(), moves }).await?;
         }
         Ok(bytes)

@@ -18,9 +18,10 @@ use crate::api::{
 use crate::commands::{Commands, DEADLINE};
 use crate::content::class;
 use crate::encryption::{FileKey, WHOLE, no_appends};
+use crate::host::NodeHost;
 use crate::master::Leader;
 use crate::namespace::{Command, Content, FileRecord, Query, Reply, Work};
-use crate::read::{ChunkReader, Counts, LocalSource};
+use crate::read::{ChunkReader, Counts, LocalSource, OpenFiles};
 use crate::remote::methods::{Append, AppendCall};
 use crate::sessions::Once;
 use crate::versioned::{Hosted, RECENT};
@@ -38,6 +39,7 @@ pub struct LocalFiles {
     pub(super) commands: Commands,
     pub(super) pool: ChunkPool,
     pub(super) held: HeldChunks,
+    pub(super) open: OpenFiles,
     pub(super) reader: ChunkReader,
     pub(super) leader: Leader,
     pub(super) appender: Appender,
@@ -128,6 +130,44 @@ impl LocalFiles {
         self.view(self.caller_reads_settings.then_some(RECENT)).await
     }
 
+    /// A writer that stores bytes as they come, and the key with which the caller has to encrypt them.
+    /// A file that is resumed keeps the `key` that it was begun with.
+    pub(crate) async fn open_writer(
+        &self,
+        mut target: WriteTarget,
+        key: Option<FileKey>,
+    ) -> Result<(LocalWriter, Option<FileKey>), FilesError> {
+        target.validate()?;
+        let view = match target {
+            // Where a file ends changes too often for a state that lags.
+            WriteTarget::Record { .. } => self.commands.view().await?,
+            _ => self.settings_view().await?,
+        };
+        // The command checks it again; this is so that nobody sends bytes in vain.
+        target.check(&Query(&view))?;
+        let key = match (&mut target, key) {
+            (WriteTarget::File { options, .. }, Some(key)) => {
+                key.keep(&mut options.attributes, None);
+                Some(key)
+            }
+            (WriteTarget::File { bucket, options, .. }, None)
+                if !options.attributes.is_encrypted() && encrypts(&view, bucket) =>
+            {
+                Some(FileKey::create(&mut options.attributes, None))
+            }
+            (WriteTarget::Record { bucket, .. }, _) if encrypts(&view, bucket) => {
+                return Err(no_appends());
+            }
+            _ => None,
+        };
+        Ok((LocalWriter::new(self.commands.clone(), self.pool.clone(), &self.held, target), key))
+    }
+
+    /// This node, to the core.
+    pub(crate) fn host(&self) -> &NodeHost {
+        &self.leader.host
+    }
+
     /// Reads chunks on behalf of this node.
     pub(crate) fn reader(&self) -> &ChunkReader {
         &self.reader
@@ -180,6 +220,9 @@ fn encrypts(view: &SpaceView, bucket: &str) -> bool {
 #[async_trait]
 impl FileSystem for LocalFiles {
     async fn call(&self, request: Request) -> Result<Response, FilesError> {
+        if let Request::CompleteUpload { bucket, key, upload, parts, .. } = &request {
+            self.confirm_parts((bucket, key, upload), parts).await?;
+        }
         match request.into() {
             Work::Change(command) => self.commands.run(&command).await?.into_response(),
             Work::Question(ask) => ask(Query(&self.commands.view().await?)),
@@ -190,36 +233,16 @@ impl FileSystem for LocalFiles {
         }
     }
 
-    async fn writer(&self, mut target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
-        target.validate()?;
-        let view = match target {
-            // Where a file ends changes too often for a state that lags.
-            WriteTarget::Record { .. } => self.commands.view().await?,
-            _ => self.settings_view().await?,
-        };
-        // The command checks it again; this is so that nobody sends bytes in vain.
-        target.check(&Query(&view))?;
-        let (commands, pool) = (self.commands.clone(), self.pool.clone());
-        let key = match &mut target {
-            WriteTarget::File { bucket, options, .. }
-                if !options.attributes.is_encrypted() && encrypts(&view, bucket) =>
-            {
-                Some(FileKey::create(&mut options.attributes, None))
-            }
-            WriteTarget::Record { bucket, .. } if encrypts(&view, bucket) => {
-                return Err(no_appends());
-            }
-            _ => None,
-        };
-        let writer = Box::new(LocalWriter::new(commands, pool, &self.held, target));
+    async fn writer(&self, target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
+        let (writer, key) = self.open_writer(target, None).await?;
         Ok(match key {
-            Some(key) => key.encrypting(writer, WHOLE),
-            None => writer,
+            Some(key) => key.encrypting(Box::new(writer), WHOLE),
+            None => Box::new(writer),
         })
     }
 
     fn source(&self, content: Content) -> Result<Arc<dyn RangeSource>, FilesError> {
-        Ok(Arc::new(LocalSource { reader: self.reader.clone(), content: content.into() }))
+        Ok(Arc::new(LocalSource { reader: self.reader.clone(), content: self.open.open(content) }))
     }
 
     async fn append(&self, request: AppendRequest, bytes: Bytes) -> Result<Appended, FilesError> {

@@ -5,6 +5,7 @@ mod files;
 mod image;
 mod in_place;
 mod node;
+mod uploads;
 
 pub use files::LocalFiles;
 pub use node::{FilesConfig, FilesNode};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use onefold_cipher::Vault;
 use onefold_files_core::host::Host;
 use onefold_files_core::master::{Master, MasterConfig};
+use onefold_files_core::read::keep_chunks;
 use onefold_replica::Group;
 use onefold_transport::{Peers, Router};
 use onefold_types::{ClusterId, Locations, NodeId};
@@ -18,12 +19,12 @@ use crate::chunk::{ChunkServer, ChunkStore, Scrubber, StoreError};
 use crate::commands::{Commands, IsUpgraded};
 use crate::host::NodeHost;
 use crate::master::Leader;
-use crate::read::ChunkReader;
+use crate::read::{ChunkReader, OpenFiles};
 use crate::remote::RemoteService;
 use crate::write::{Appender, ChunkPool, HeldChunks};
 
-/// How often the namespace hears which unfinished files' chunks are still needed.
-const TOUCH: Duration = Duration::from_secs(60);
+/// How often within the grace period the namespace hears which chunks writers and readers still need.
+const TOUCHES_PER_GRACE: u32 = 10;
 
 /// Settings of a node's files.
 #[derive(Clone, Debug)]
@@ -34,7 +35,7 @@ pub struct FilesConfig {
     pub cluster: ClusterId,
     /// The folder for chunks; created if it does not exist.
     pub folder: PathBuf,
-    /// How long bytes stay that no file refers to any more, for readers that have theirs open.
+    /// How long bytes stay that no file refers to and no reader or writer holds any more.
     pub garbage_grace: Duration,
     /// How long files can be brought back after they were removed, while there is room for them.
     pub undelete_grace: Duration,
@@ -132,6 +133,7 @@ impl FilesNode {
             commands,
             pool,
             held,
+            open: OpenFiles::default(),
             reader,
             leader,
             appender,
@@ -141,7 +143,7 @@ impl FilesNode {
         let remote = RemoteService::new(files.clone());
         let started = Self { files, host, scrubber, remote, tasks, shutdown };
         started.tasks.spawn(started.scrubber.clone().run(started.shutdown.clone()));
-        started.tasks.spawn(touch(started.files.clone(), started.shutdown.clone()));
+        started.tasks.spawn(touch(started.files.clone(), garbage_grace, started.shutdown.clone()));
         let compacting = started.files.clone();
         let compacting = compacting.compact_until(compact_bytes_min, started.shutdown.clone());
         started.tasks.spawn(compacting);
@@ -183,12 +185,18 @@ impl FilesNode {
     }
 }
 
-/// Tells the namespace which chunks of unfinished files are still needed.
-async fn touch(files: LocalFiles, shutdown: CancellationToken) {
-    while shutdown.run_until_cancelled(tokio::time::sleep(TOUCH)).await.is_some() {
+/// Tells the namespace which chunks of unfinished and of open files are still needed.
+async fn touch(files: LocalFiles, grace: Duration, shutdown: CancellationToken) {
+    let pause = grace.min(FilesConfig::GARBAGE_GRACE) / TOUCHES_PER_GRACE;
+    let round = || async {
+        tokio::time::sleep(pause).await;
         files.appender.forget_idle();
         files.held.touch(&files.leader.host).await;
-    }
+        if let Err(error) = keep_chunks(&files.leader.host, files.open.chunks()).await {
+            tracing::warn!(%error, "chunks of open files were not touched");
+        }
+    };
+    while shutdown.run_until_cancelled(round()).await.is_some() {}
 }
 
 impl Drop for FilesNode {

@@ -1,40 +1,37 @@
 //! The primitives of [`FileSystem`] for a process that is no node.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::StreamExt;
 use onefold_transport::{
     AnyNode, Attempts, CallError, Class, Method, Peers, Persistence, RemoteCode, Reply, Sessions,
-    Turn,
 };
 
-use super::methods::{
-    Answer, Append, AppendCall, Call, OpenWriter, ReadExtents, Settle, WriteAt, WriteAtCall,
-};
+use super::carrier::Carrier;
+use super::methods::{Answer, Append, AppendCall, Call, WriteAt, WriteAtCall};
+use super::reader::{OpenFile, RemoteSource};
 use super::vouchers::Wallet;
-use super::writer::{Connection, RemoteWriter};
-use crate::api::limits::PIECE_BYTES_MAX;
+use super::writer::RemoteWriter;
 use crate::api::{
-    AppendRequest, Appended, ByteStream, FileInfo, FilePath, FileReader, FileSystem, FileWriter,
-    FilesError, NativeFiles, RangeSource, Request, Response, WriteTarget,
+    AppendRequest, Appended, FileInfo, FilePath, FileReader, FileSystem, FileWriter, FilesError,
+    NativeFiles, RangeSource, Request, Response, WriteTarget,
 };
-use crate::content::{Content, Extent, PIECES_AHEAD, Pieces, class, inline, pieces, until_error};
+use crate::content::Content;
 use crate::sessions::{Once, sessions};
 
 /// How a small request is tried. It may take longer than a node itself tries.
-const SMALL: Attempts = Attempts {
+pub(super) const SMALL: Attempts = Attempts {
     class: Class::Call,
     timeout: Duration::from_secs(30),
     persistence: Persistence::AtLeast { rounds: 3, time: Duration::from_millis(400) },
     is_final: |_| false,
 };
 
-/// How long a piece may take.
-pub(super) const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often readers and writers that wait tell a node that they are still there: several times before
+/// a node gives a writer up.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// How often a change is sent while nodes do not know what became of it, and the pause after each time.
 const DOUBTS_MAX: usize = 3;
@@ -44,10 +41,11 @@ const DOUBT_PAUSE: Duration = Duration::from_millis(200);
 #[derive(Clone)]
 pub struct RemoteFiles {
     /// For files' bytes, which every node moves.
-    carrier: AnyNode,
+    pub(super) carrier: Carrier,
     /// For what the namespace answers: the way is shorter when its leader is asked.
     leader: AnyNode,
-    sessions: Sessions,
+    pub(super) sessions: Sessions,
+    pub(super) keep_alive: Duration,
 }
 
 /// What a call's error means to the user of files.
@@ -67,17 +65,9 @@ pub(super) fn files_error(error: &CallError) -> FilesError {
     }
 }
 
-async fn ask<M: Method>(
-    nodes: &AnyNode,
-    mut request: M::Request,
-    body: Bytes,
-    attempts: Attempts,
-) -> Result<Reply<M::Response>, FilesError> {
-    ask_any_release::<M>(nodes, &mut request, body, attempts, |_| false).await
-}
-
-/// As [`ask`]. A node of the former release that cannot read the request gets it again as `make_former` leaves it.
-async fn ask_any_release<M: Method>(
+/// Asks any node. One of the former release that cannot read the request gets it again as `make_former`
+/// leaves it.
+pub(super) async fn ask_any_release<M: Method>(
     nodes: &AnyNode,
     request: &mut M::Request,
     body: Bytes,
@@ -99,39 +89,29 @@ async fn ask_any_release<M: Method>(
 impl RemoteFiles {
     /// The file system of the cluster whose nodes listen at these addresses, `host:port` each.
     pub fn new(peers: Peers, addresses: Vec<String>) -> Self {
-        let carrier = AnyNode::new(peers.clone(), addresses.clone());
-        Self { carrier, leader: AnyNode::new(peers, addresses), sessions: sessions() }
+        let carrier = Carrier::new(AnyNode::new(peers.clone(), addresses.clone()));
+        let leader = AnyNode::new(peers, addresses);
+        Self { carrier, leader, sessions: sessions(), keep_alive: KEEP_ALIVE }
     }
 
-    /// Finds out whether a file became visible, and sees to it that it does not later if it did not.
-    pub(super) async fn settle(&self, turn: &Turn) -> Result<FileInfo, FilesError> {
-        let settled = ask::<Settle>(&self.carrier, turn.into(), Bytes::new(), SMALL).await?;
-        let reason = "the node that stored the file was lost before it was done; write it again";
-        settled.response?.ok_or_else(|| FilesError::Unavailable { reason: reason.to_owned() })
+    /// The same with another pause between the signs of life of waiting readers and writers, for nodes
+    /// that keep garbage for less than the usual ten minutes.
+    #[must_use]
+    pub fn with_keep_alive(self, keep_alive: Duration) -> Self {
+        Self { keep_alive, ..self }
     }
 
-    async fn send<M: Method>(
+    /// A file as it is now, and the vouchers for its bytes.
+    pub(super) async fn find(
         &self,
-        mut request: M::Request,
-        bytes: Bytes,
-        make_former: fn(&mut M::Request) -> bool,
-    ) -> Result<M::Response, FilesError> {
-        let attempts = Attempts { class: class(bytes.len()), timeout: PIECE_TIMEOUT, ..SMALL };
-        let asked = ask_any_release::<M>(&self.carrier, &mut request, bytes, attempts, make_former);
-        Ok(asked.await?.response)
-    }
-
-    async fn read(&self, extents: Vec<Extent>, vouchers: Bytes) -> Result<Bytes, FilesError> {
-        let wanted: u64 = extents.iter().map(|extent| u64::from(extent.length)).sum();
-        let attempts = Attempts { class: Class::Bulk, timeout: PIECE_TIMEOUT, ..SMALL };
-        let Reply { response, body, .. } =
-            ask::<ReadExtents>(&self.carrier, extents, vouchers, attempts).await?;
-        response?;
-        if body.len() as u64 == wanted {
-            return Ok(body);
-        }
-        let reason = format!("{} bytes came instead of {wanted}", body.len());
-        Err(FilesError::Internal { reason })
+        bucket: &str,
+        key: &str,
+    ) -> Result<(FileInfo, OpenFile), FilesError> {
+        let (opened, vouchers) =
+            self.exchange(Request::Open { bucket: bucket.to_owned(), key: key.to_owned() }).await?;
+        let (info, content) = opened.try_into()?;
+        let wallet = Wallet::new(&content, &vouchers);
+        Ok((info, OpenFile::new(self.clone(), content, wallet)))
     }
 
     /// The response, and the body that came with it.
@@ -168,45 +148,25 @@ impl FileSystem for RemoteFiles {
     }
 
     async fn open(&self, bucket: &str, key: &str) -> Result<FileReader, FilesError> {
-        let (opened, vouchers) =
-            self.exchange(Request::Open { bucket: bucket.to_owned(), key: key.to_owned() }).await?;
-        let (info, content) = opened.try_into()?;
-        let wallet = Wallet::new(&content, &vouchers).into();
-        Ok(FileReader::new(
-            info,
-            Arc::new(RemoteSource { files: self.clone(), content: Arc::new(content), wallet }),
-        ))
+        let (info, file) = self.find(bucket, key).await?;
+        let source = RemoteSource::named(file, bucket, key, info.clone());
+        Ok(FileReader::new(info, Arc::new(source)))
     }
 
     async fn writer(&self, target: WriteTarget) -> Result<Box<dyn FileWriter>, FilesError> {
-        let turn = self.sessions.turn();
-        let mut request = (target, Once::from(&turn));
-        // A writer that was opened and not answered expires by itself: asking again is harmless.
-        let opened =
-            ask_any_release::<OpenWriter>(&self.carrier, &mut request, Bytes::new(), SMALL, |it| {
-                it.0.make_former()
-            })
-            .await?;
-        let connection = Connection {
-            peers: self.carrier.peers().clone(),
-            address: self.carrier.addresses()[opened.place].clone(),
-            writer: opened.response?,
-        };
-        Ok(Box::new(RemoteWriter::new(self.clone(), turn, connection)))
+        RemoteWriter::start(self.clone(), target).await
     }
 
     fn source(&self, content: Content) -> Result<Arc<dyn RangeSource>, FilesError> {
-        Ok(Arc::new(RemoteSource {
-            files: self.clone(),
-            content: content.into(),
-            wallet: Arc::default(),
-        }))
+        let file = OpenFile::new(self.clone(), content, Wallet::default());
+        Ok(Arc::new(RemoteSource::unnamed(file)))
     }
 
     async fn append(&self, request: AppendRequest, bytes: Bytes) -> Result<Appended, FilesError> {
         let turn = self.sessions.turn();
         let call = AppendCall { request, once: Once::from(&turn), is_forwarded: false };
-        self.send::<Append>(call, bytes, |it| it.request.options.condition.make_former()).await?
+        let make_former = |it: &mut AppendCall| it.request.options.condition.make_former();
+        self.carrier.change::<Append, _>(call, bytes, make_former).await
     }
 }
 
@@ -220,44 +180,8 @@ impl NativeFiles for RemoteFiles {
     ) -> Result<FileInfo, FilesError> {
         let turn = self.sessions.turn();
         let call = WriteAtCall { file: file.clone(), offset, once: Once::from(&turn) };
-        self.send::<WriteAt>(call, bytes, |_| false).await?
+        self.carrier.change::<WriteAt, _>(call, bytes, |_| false).await
     }
-}
-
-/// The content of a file that was opened through a node: any node reads it.
-struct RemoteSource {
-    files: RemoteFiles,
-    content: Arc<Content>,
-    wallet: Arc<Wallet>,
-}
-
-impl RangeSource for RemoteSource {
-    fn read(&self, range: Range<u64>) -> ByteStream {
-        let (first, pieces) = pieces(self.content.clone(), range);
-        let (files, wallet) = (self.files.clone(), self.wallet.clone());
-        let reads = batches(pieces).map(move |batch| {
-            let (files, vouchers) = (files.clone(), wallet.show(&batch));
-            async move { files.read(batch, vouchers).await }
-        });
-        let rest = futures::stream::iter(reads).buffered(PIECES_AHEAD);
-        until_error(inline(first).chain(rest).boxed())
-    }
-}
-
-/// Pieces that are fetched with one call: as many as fill one.
-fn batches(pieces: Pieces) -> impl Iterator<Item = Vec<Extent>> {
-    let mut pieces = pieces.peekable();
-    std::iter::from_fn(move || {
-        let mut batch = vec![pieces.next()?];
-        let mut bytes = batch[0].length as usize;
-        while let Some(piece) =
-            pieces.next_if(|piece| bytes + piece.length as usize <= PIECE_BYTES_MAX)
-        {
-            bytes += piece.length as usize;
-            batch.push(piece);
-        }
-        Some(batch)
-    })
 }
 
 #[cfg(test)]

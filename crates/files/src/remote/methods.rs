@@ -1,5 +1,6 @@
 //! The calls of a client of the file system. Numbers 160 to 175.
 
+use bytes::Bytes;
 use onefold_transport::methods;
 use serde::{Deserialize, Serialize};
 
@@ -7,11 +8,14 @@ use crate::api::{
     AppendRequest, Appended, FileInfo, FilePath, FilesError, FinishOptions, Request, Response,
     WriteTarget,
 };
-use crate::content::Extent;
+use crate::content::{Content, Extent};
 use crate::sessions::Once;
 
 /// Most bytes of a piece that travels between client and node.
 pub(super) const TRANSFER_BYTES_MAX: usize = 4 << 20;
+
+/// Most extents in one call that reads or keeps them.
+pub(super) const CALL_EXTENTS_MAX: usize = 8192;
 
 /// One piece of a file being written; its bytes are the body.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -20,6 +24,51 @@ pub struct Piece {
     pub(super) writer: u64,
     /// 0, 1, 2, …: a repeated piece is recognised by it.
     pub(super) sequence: u64,
+}
+
+/// The beginning of a file that is on disk: all that another node needs to go on behind it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Checkpoint {
+    /// Where its bytes are.
+    pub content: Content,
+    /// The state of their MD5.
+    pub(super) digest: Bytes,
+}
+
+/// How the checkpoint of a file has advanced; the body vouches for its extents.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Advance {
+    /// Extents of the checkpoint before that stay as they are.
+    pub(super) kept: usize,
+    /// The extents behind those, and the new state of the MD5.
+    pub rest: Checkpoint,
+}
+
+/// A file to be started, or resumed from its checkpoint; the body vouches for the checkpoint's extents.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ResumeCall {
+    /// What it becomes.
+    pub target: WriteTarget,
+    /// What is stored already; no extents at the start.
+    pub checkpoint: Checkpoint,
+    /// The key that the first node gave the file.
+    pub(super) key: Option<String>,
+    /// The name of the command that makes it visible.
+    pub(super) once: Once,
+}
+
+/// What became of a [`ResumeCall`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Resumed {
+    /// The node takes pieces.
+    Writer {
+        /// The writer's number.
+        writer: u64,
+        /// In a bucket that encrypts: the key with which the client encrypts what it sends.
+        key: Option<String>,
+    },
+    /// Bytes of the checkpoint are lost, so no node can go on from it.
+    Lost(FilesError),
 }
 
 /// What a node answers to a call.
@@ -69,4 +118,10 @@ methods! {
     168 pub Settle "files.settle" Once => Result<Option<FileInfo>, FilesError>;
     /// Writes the body into a file.
     167 pub WriteAt "files.write_at" WriteAtCall => Result<FileInfo, FilesError>;
+    /// As `OpenWriter`, for a file that can go on at another node.
+    169 pub ResumeWriter "files.resume_writer" ResumeCall => Result<Resumed, FilesError>;
+    /// As `WritePiece`, for such a file. An answer is the checkpoint of all pieces before this one.
+    170 pub StorePiece "files.store" Piece => Result<Option<Advance>, FilesError>;
+    /// A reader still needs the chunks of these extents; the body vouches for them.
+    171 pub KeepExtents "files.keep" Vec<Extent> => Result<(), FilesError>;
 }

@@ -1,10 +1,13 @@
 //! The file system for processes that are no nodes, such as the command line: any node does the
 //! work, over the transport.
 
+mod carrier;
 mod client;
 pub mod methods;
+mod reader;
 #[cfg(feature = "node")]
 mod service;
+mod upload;
 pub mod vouchers;
 mod writer;
 

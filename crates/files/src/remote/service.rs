@@ -6,30 +6,35 @@ use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt, TryStreamExt};
+use onefold_files_core::read::keep_chunks;
+use onefold_files_core::write::Unconfirmed;
 use onefold_transport::Router;
+use onefold_types::limits::CHUNK_BYTES_MAX;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::methods::{
-    AbortWriter, Answer, Append, Call, FinishWriter, OpenWriter, Piece, ReadExtents, Settle,
-    TRANSFER_BYTES_MAX, WriteAt, WriteAtCall, WritePiece,
+    AbortWriter, Advance, Answer, Append, CALL_EXTENTS_MAX, Call, Checkpoint, FinishWriter,
+    KeepExtents, OpenWriter, Piece, ReadExtents, ResumeCall, ResumeWriter, Resumed, Settle,
+    StorePiece, TRANSFER_BYTES_MAX, WriteAt, WriteAtCall, WritePiece,
 };
 use crate::api::{
     FileInfo, FileSystem, FileWriter, FilesError, FinishOptions, NativeFiles, WriteTarget,
 };
 use crate::content::PIECES_AHEAD;
+use crate::encryption::FileKey;
+use crate::hasher::Hasher;
 use crate::local::LocalFiles;
-use crate::namespace::Extent;
+use crate::namespace::{Content, Extent};
 use crate::sessions::Once;
+use crate::write::LocalWriter;
 
 /// Most files that clients write through one node at once.
 const WRITERS_MAX: usize = 1024;
 
-/// A writer that its client has not used for so long is given up.
+/// A writer that its client has not used for so long is given up. Clients that wait for their input
+/// send empty pieces meanwhile.
 const WRITER_IDLE: Duration = Duration::from_secs(60);
-
-/// Most extents in one read.
-const READ_EXTENTS_MAX: usize = 8192;
 
 /// Does what clients ask, with the node's own file system. Cheap to clone.
 #[derive(Clone)]
@@ -47,8 +52,39 @@ struct Entry {
 
 struct Writer {
     /// `None` when it was finished, or an error ended it.
-    writer: Option<Box<dyn FileWriter>>,
+    sink: Option<Sink>,
     next: u64,
+}
+
+/// Where the pieces of a file go.
+enum Sink {
+    /// For a client that cannot resume.
+    Plain(Box<dyn FileWriter>),
+    /// `kept` extents were reported to the client and do not change any more.
+    Resumable { writer: Box<LocalWriter>, kept: usize },
+}
+
+impl Sink {
+    async fn write(&mut self, bytes: Bytes) -> Result<Option<Advance>, FilesError> {
+        let (writer, kept) = match self {
+            Self::Plain(writer) => return writer.write(bytes).await.map(|()| None),
+            Self::Resumable { writer, kept } => (writer, kept),
+        };
+        let Some((digest, stored)) = writer.write_after_checkpoint(bytes).await? else {
+            return Ok(None);
+        };
+        let content = Content::in_chunks(stored.extents[*kept..].to_vec());
+        // The last extent may still grow.
+        let kept = std::mem::replace(kept, stored.extents.len().saturating_sub(1));
+        Ok(Some(Advance { kept, rest: Checkpoint { content, digest } }))
+    }
+
+    fn into_writer(self) -> Box<dyn FileWriter> {
+        match self {
+            Self::Plain(writer) => writer,
+            Self::Resumable { writer, .. } => writer,
+        }
+    }
 }
 
 fn no_such_writer() -> FilesError {
@@ -74,19 +110,38 @@ impl RemoteService {
     }
 
     async fn open_writer(&self, target: WriteTarget, once: Once) -> Result<u64, FilesError> {
-        let full = || FilesError::Overloaded {
-            reason: format!("{WRITERS_MAX} files are being written through this node"),
-        };
-        if self.0.writers.lock().len() >= WRITERS_MAX {
-            return Err(full());
+        self.enter(Sink::Plain(self.0.files.named(once).writer(target).await?))
+    }
+
+    async fn resume_writer(&self, call: ResumeCall) -> Result<Resumed, FilesError> {
+        let ResumeCall { target, checkpoint: Checkpoint { content, digest }, key, once } = call;
+        let key = key.as_deref().map(FileKey::parse).transpose()?;
+        let (mut writer, key) = self.0.files.named(once).open_writer(target, key).await?;
+        if !content.extents.is_empty() {
+            let is_stored =
+                |it: &Extent| !it.is_zeros() && it.length > 0 && it.end() <= CHUNK_BYTES_MAX;
+            let hasher =
+                Hasher::from_state(&digest).filter(|_| content.extents.iter().all(is_stored));
+            let reason = "the checkpoint is none that a node has made; write the file again";
+            let hasher = hasher.ok_or_else(|| FilesError::Invalid { reason: reason.to_owned() })?;
+            match writer.resume(&content.extents, hasher).await {
+                Err(lost @ Unconfirmed::Lost(_)) => return Ok(Resumed::Lost(lost.into())),
+                resumed => resumed?,
+            }
         }
-        let writer = self.0.files.named(once).writer(target).await?;
+        let writer = self.enter(Sink::Resumable { writer: Box::new(writer), kept: 0 })?;
+        Ok(Resumed::Writer { writer, key: key.as_ref().map(FileKey::reveal) })
+    }
+
+    /// Gives a writer the number by which its client names it.
+    fn enter(&self, sink: Sink) -> Result<u64, FilesError> {
         let mut writers = self.0.writers.lock();
         if writers.len() >= WRITERS_MAX {
-            return Err(full());
+            let reason = format!("{WRITERS_MAX} files are being written through this node");
+            return Err(FilesError::Overloaded { reason });
         }
         let id = rand::random();
-        let writer = Arc::new(tokio::sync::Mutex::new(Writer { writer: Some(writer), next: 0 }));
+        let writer = Arc::new(tokio::sync::Mutex::new(Writer { sink: Some(sink), next: 0 }));
         writers.insert(id, Entry { used: Instant::now(), writer });
         Ok(id)
     }
@@ -98,43 +153,43 @@ impl RemoteService {
         Ok(entry.writer.clone())
     }
 
-    async fn write(&self, piece: Piece, bytes: Bytes) -> Result<(), FilesError> {
+    async fn write(&self, piece: Piece, bytes: Bytes) -> Result<Option<Advance>, FilesError> {
         let writer = self.writer(piece.writer)?;
         let mut writer = writer.lock().await;
         if piece.sequence + 1 == writer.next {
-            return Ok(());
+            return Ok(None);
         }
         if piece.sequence != writer.next || bytes.len() > TRANSFER_BYTES_MAX {
             let reason = format!("piece {} came instead of {}", piece.sequence, writer.next);
             return Err(FilesError::Invalid { reason });
         }
         // Taken out meanwhile: if this call is given up half-way, the writer is too.
-        let mut inner = writer.writer.take().ok_or_else(no_such_writer)?;
-        inner.write(bytes).await?;
-        writer.writer = Some(inner);
+        let mut sink = writer.sink.take().ok_or_else(no_such_writer)?;
+        let advance = sink.write(bytes).await?;
+        writer.sink = Some(sink);
         writer.next += 1;
-        Ok(())
+        Ok(advance)
     }
 
     async fn finish(&self, id: u64, options: FinishOptions) -> Result<FileInfo, FilesError> {
         let writer = self.writer(id)?;
-        let inner = writer.lock().await.writer.take().ok_or_else(no_such_writer)?;
+        let sink = writer.lock().await.sink.take().ok_or_else(no_such_writer)?;
         self.0.writers.lock().remove(&id);
-        inner.finish(options).await
+        sink.into_writer().finish(options).await
     }
 
     async fn abort(&self, id: u64) {
         let removed = self.0.writers.lock().remove(&id);
         if let Some(entry) = removed
-            && let Some(inner) = entry.writer.lock().await.writer.take()
+            && let Some(sink) = entry.writer.lock().await.sink.take()
         {
-            inner.abort().await;
+            sink.into_writer().abort().await;
         }
     }
 
     async fn read(&self, extents: Vec<Extent>) -> Result<Bytes, FilesError> {
         let bytes: u64 = extents.iter().map(|extent| u64::from(extent.length)).sum();
-        if bytes > TRANSFER_BYTES_MAX as u64 || extents.len() > READ_EXTENTS_MAX {
+        if bytes > TRANSFER_BYTES_MAX as u64 || extents.len() > CALL_EXTENTS_MAX {
             let reason = format!("{bytes} bytes in {} extents are too many", extents.len());
             return Err(FilesError::Invalid { reason });
         }
@@ -155,6 +210,15 @@ impl RemoteService {
         Ok(all.freeze())
     }
 
+    async fn keep(&self, extents: Vec<Extent>) -> Result<(), FilesError> {
+        if extents.len() > CALL_EXTENTS_MAX {
+            return Err(FilesError::Invalid {
+                reason: format!("{} extents are too many", extents.len()),
+            });
+        }
+        keep_chunks(self.0.files.host(), extents.iter().map(|extent| extent.chunk).collect()).await
+    }
+
     /// Enters the methods into the node's router.
     pub(crate) fn register(&self, router: &mut Router) {
         router.answer(Call, self, |service, (request, once)| async move {
@@ -167,6 +231,12 @@ impl RemoteService {
         router.answer(OpenWriter, self, |service, (target, once)| async move {
             Ok(service.open_writer(target, once).await)
         });
+        router.answer(ResumeWriter, self, |service, call| async move {
+            Ok(service.resume_writer(call).await)
+        });
+        router.answer(KeepExtents, self, |service, extents| async move {
+            Ok(service.keep(extents).await)
+        });
         router.answer(FinishWriter, self, |service, (id, options)| async move {
             Ok(service.finish(id, options).await)
         });
@@ -176,6 +246,11 @@ impl RemoteService {
         });
         let service = self.clone();
         router.call::<WritePiece, _, _>(move |_, piece, body| {
+            let service = service.clone();
+            async move { Ok((service.write(piece, body).await.map(drop), Bytes::new())) }
+        });
+        let service = self.clone();
+        router.call::<StorePiece, _, _>(move |_, piece, body| {
             let service = service.clone();
             async move { Ok((service.write(piece, body).await, Bytes::new())) }
         });

@@ -2,6 +2,7 @@
 //!
 //! A read names chunks, and no rights are written in those. So whoever opens a file without being allowed
 //! everything gets a voucher for each extent, as the body of the answer, and sends it with each piece.
+//! A writer gets them likewise for what it has stored, and shows them to the node where it resumes.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use onefold_cipher::Key;
 
 use crate::content::{Content, Extent};
 
-const VOUCHER_BYTES: usize = 16;
+pub(super) const VOUCHER_BYTES: usize = 16;
 type Voucher = [u8; VOUCHER_BYTES];
 
 /// Makes and checks the vouchers of one user.

@@ -186,6 +186,7 @@ impl Appender {
             pieces.submit(self.0.reader.read(extent).await?).await?;
             moves.push((extent, pieces.settle().await?.extents));
         }
+        pieces.confirm(moves.iter().flat_map(|(_, to)| to)).await?;
         self.0.commands.run(&Command::Relocate { row, moves }).await?;
         Ok(())
     }

@@ -3,12 +3,14 @@
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 
+use onefold_files_core::write::Unconfirmed;
+
 use super::{ChunkPool, HeldChunks, PieceWriter};
 use crate::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PART_BYTES_MAX, PIECE_BYTES_MAX};
 use crate::api::{FileInfo, FileWriter, FilesError, FinishOptions, WriteTarget};
 use crate::commands::Commands;
 use crate::hasher::Hasher;
-use crate::namespace::Content;
+use crate::namespace::{Content, Extent};
 
 /// Writes one file.
 pub(crate) struct LocalWriter {
@@ -31,6 +33,31 @@ impl LocalWriter {
         let (hasher, buffer) = (Hasher::new(), BytesMut::new());
         let pieces = PieceWriter::new(pool, held);
         Self { commands, target, hasher, size: 0, buffer, pieces }
+    }
+
+    /// Goes on behind the extents that another writer stored and `hasher` has taken in.
+    pub(crate) async fn resume(
+        &mut self,
+        extents: &[Extent],
+        hasher: Hasher,
+    ) -> Result<(), Unconfirmed> {
+        assert_eq!(self.size, 0, "a writer resumes before it writes");
+        self.size = extents.iter().map(|extent| u64::from(extent.length)).sum();
+        self.hasher = hasher;
+        self.pieces.adopt(extents).await
+    }
+
+    /// Writes, and answers the MD5 state and the content of all that came *before* these bytes, once
+    /// that is on disk. The new bytes are still on their way then, so the disks are not left idle.
+    /// There is no answer if the earlier bytes do not end where a piece does.
+    pub(crate) async fn write_after_checkpoint(
+        &mut self,
+        bytes: Bytes,
+    ) -> Result<Option<(Bytes, &Content)>, FilesError> {
+        let (size, digest) = (self.size, self.hasher.state().await?);
+        self.write(bytes).await?;
+        let stored = self.pieces.settle_first(size).await?;
+        Ok((stored.size() == size).then_some((digest, stored)))
     }
 
     fn check_size(&self, more: usize) -> Result<(), FilesError> {

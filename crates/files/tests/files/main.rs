@@ -5,5 +5,7 @@
 mod chaos;
 mod cluster;
 mod keeping_whole;
+mod lost_chunks;
 mod records;
+mod transfers;
 mod whole_path;

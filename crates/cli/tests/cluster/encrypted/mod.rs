@@ -9,6 +9,7 @@ mod programs;
 mod rights;
 mod sandbox;
 pub mod site;
+mod transfers;
 
 use crate::local_cluster::client_program;
 use site::Site;

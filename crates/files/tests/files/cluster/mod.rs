@@ -146,6 +146,15 @@ impl Cluster {
         RemoteFiles::new(Peers::new(identity, Limits::default()), self.addresses.clone())
     }
 
+    /// A client that asks this node first, and sends signs of life as often as the grace period needs.
+    pub(crate) fn client_at(&self, node: u64) -> RemoteFiles {
+        let mut addresses = self.addresses.clone();
+        addresses.rotate_left(node as usize - 1);
+        let identity = Arc::new(IdentityCell::new(Identity::CLIENT));
+        RemoteFiles::new(Peers::new(identity, Limits::default()), addresses)
+            .with_keep_alive(self.garbage_grace / 20)
+    }
+
     /// Stops a node without any farewell.
     pub(crate) async fn stop(&mut self, node: u64) {
         let stopped = self.nodes[node as usize - 1].take().expect("the node runs");

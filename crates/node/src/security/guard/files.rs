@@ -84,16 +84,23 @@ impl Visit<'_> {
     pub(super) async fn files(&self, call: HeldCall) -> Outcome {
         match call.method {
             Call::ID => return self.namespace(call).await,
-            OpenWriter::ID => match call.request::<OpenWriter>()?.0 {
-                WriteTarget::File { bucket, key, options }
-                | WriteTarget::Record { bucket, key, options, .. } => {
-                    self.check_headers(&options.attributes.headers)?;
-                    self.allow((PUT, &bucket, Scope::Key(&key))).await?;
+            OpenWriter::ID => self.allow_writer(&call.request::<OpenWriter>()?.0).await?,
+            ResumeWriter::ID => {
+                let ResumeCall { target, checkpoint, .. } = call.request::<ResumeWriter>()?;
+                self.allow_writer(&target).await?;
+                if !self.issuer().await?.accepts(&checkpoint.content.extents, &call.body) {
+                    return self.beyond_role("a file that is made of the bytes of others");
                 }
-                WriteTarget::Part { bucket, key, .. } => {
-                    self.allow((PUT, &bucket, Scope::Key(&key))).await?
-                }
-            },
+            }
+            StorePiece::ID => {
+                let issuer = self.issuer().await?;
+                let vouched = call.amending::<StorePiece>(|answer, body| {
+                    if let Ok(Some(advance)) = answer {
+                        *body = issuer.issue(&advance.rest.content);
+                    }
+                });
+                return vouched.await;
+            }
             // Writers and sessions have random numbers that only their clients know.
             WritePiece::ID | AbortWriter::ID | Settle::ID => {}
             FinishWriter::ID => self.check_headers(&call.request::<FinishWriter>()?.1.headers)?,
@@ -105,9 +112,23 @@ impl Visit<'_> {
             WriteAt::ID => self.allow(on(PUT, &call.request::<WriteAt>()?.file)).await?,
             ReadExtents::ID
                 if self.issuer().await?.accepts(&call.request::<ReadExtents>()?, &call.body) => {}
+            KeepExtents::ID
+                if self.issuer().await?.accepts(&call.request::<KeepExtents>()?, &call.body) => {}
             _ => return self.beyond_role(call.name()),
         }
         call.run().await
+    }
+
+    async fn allow_writer(&self, target: &WriteTarget) -> Result<(), RemoteError> {
+        let (bucket, key) = match target {
+            WriteTarget::File { bucket, key, options }
+            | WriteTarget::Record { bucket, key, options, .. } => {
+                self.check_headers(&options.attributes.headers)?;
+                (bucket, key)
+            }
+            WriteTarget::Part { bucket, key, .. } => (bucket, key),
+        };
+        self.allow((PUT, bucket, Scope::Key(key))).await
     }
 
     async fn namespace(&self, call: HeldCall) -> Outcome {

@@ -1,0 +1,39 @@
+//! The check before a multipart upload is completed: days may have passed since its parts were stored.
+
+use onefold_files_core::write::{Unconfirmed, confirm};
+
+use super::LocalFiles;
+use crate::api::FilesError;
+use crate::namespace::{Extent, Query};
+
+impl LocalFiles {
+    /// Makes sure that running nodes have the bytes of the chosen parts. The upload stays open after a
+    /// refusal, so the client can send the part again.
+    pub(super) async fn confirm_parts(
+        &self,
+        upload: (&str, &str, &str),
+        chosen: &[(u16, String)],
+    ) -> Result<(), FilesError> {
+        let mut stored = match Query(&self.commands.view().await?).part_contents(upload) {
+            Ok(stored) => stored,
+            // The command says so itself, unless it is the retry of one that completed the upload.
+            Err(FilesError::NoSuchUpload { .. } | FilesError::NoSuchBucket { .. }) => return Ok(()),
+            Err(error) => return Err(error),
+        };
+        let (mut numbers, mut extents) = (Vec::new(), Vec::<Extent>::new());
+        for (number, _) in chosen {
+            extents.extend(stored.remove(number).unwrap_or_default().extents);
+            numbers.resize(extents.len(), *number);
+        }
+        match confirm(self.host(), &extents).await {
+            Err(Unconfirmed::Lost(chunk)) => {
+                let place = extents.iter().position(|extent| extent.chunk == chunk);
+                Err(FilesError::InvalidPart {
+                    number: numbers[place.expect("only chunks of these extents are asked about")],
+                    reason: format!("every replica of its chunk {chunk} was lost; upload it again"),
+                })
+            }
+            confirmed => Ok(confirmed?),
+        }
+    }
+}
