@@ -80,7 +80,7 @@ impl Checker {
 
 impl World {
     /// Whether the medium of a node has these bytes of a chunk.
-    fn has(&self, node: NodeId, chunk: ChunkId, offset: u64, bytes: &[u8]) -> bool {
+    pub(super) fn has(&self, node: NodeId, chunk: ChunkId, offset: u64, bytes: &[u8]) -> bool {
         let file = self.node(node).disk.files.get(&chunk);
         file.and_then(|file| file.durable(DATA_AT + offset, bytes.len())) == Some(bytes)
     }
@@ -260,6 +260,13 @@ impl World {
             let (chunk, length) = (extent.chunk, extent.length as usize);
             let part = bytes.slice(at..at + length);
             at += length;
+            let has_it = |node| self.has(node, chunk, extent.offset.into(), &part);
+            let is_stored = self.ids().into_iter().any(has_it);
+            self.ensure(
+                is_stored,
+                "a file becomes visible only while a node has its bytes",
+                || format!("no node has {extent:?}"),
+            );
             let record = self.record(chunk).expect("a file refers to it");
             for node in self.sound(chunk, &record) {
                 let holds = self.has(node, chunk, extent.offset.into(), &part);

@@ -34,7 +34,7 @@ impl World {
         FilePath::new(BUCKET, &format!("file-{number}")).expect("a good name")
     }
 
-    fn draw_piece(&mut self) -> Bytes {
+    pub(super) fn draw_piece(&mut self) -> Bytes {
         let length = self.random.within(1..=self.plan.piece_bytes_max);
         content(self.random.any(), length)
     }
@@ -70,7 +70,7 @@ pub(super) async fn work(process: Process) {
 }
 
 impl Process {
-    fn writer(&self) -> PieceWriter<Self> {
+    pub(super) fn writer(&self) -> PieceWriter<Self> {
         self.with(|running| PieceWriter::new(running.pool.clone(), &running.held))
     }
 
@@ -111,7 +111,7 @@ impl Process {
         self.put(path, writer, all.into()).await
     }
 
-    async fn put(
+    pub(super) async fn put(
         &self,
         path: FilePath,
         mut writer: PieceWriter<Self>,

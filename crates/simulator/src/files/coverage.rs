@@ -62,6 +62,10 @@ counted! {
     ReadAfterRemoval,
     /// A file had bytes in several chunks.
     SeveralChunks,
+    /// The last replica of an open chunk was copied while the others' nodes were dead.
+    LastReplicaCopied,
+    /// A write was refused because all replicas of its chunk were lost.
+    LostWriteRefused,
 }
 
 counted! {

@@ -166,6 +166,11 @@ impl World {
         }
         self.faults.hit(FaultKind::DiskWiped);
         self.crash(id, true);
+        self.erase(id);
+    }
+
+    /// The disk of a node that does not run loses all its replicas.
+    pub(super) fn erase(&mut self, id: NodeId) {
         self.tell(|| format!("the disk of n{id} is wiped"));
         let chunks: Vec<ChunkId> = self.node(id).disk.files.keys().copied().collect();
         chunks.into_iter().for_each(|chunk| self.checker.harm(id, chunk, true));

@@ -20,13 +20,15 @@
 //! | clients | write small files into shared chunks and big ones into their own, append records, replace, remove, copy, rename, read slowly |
 //!
 //! After every step [`checker`] looks at what was promised. At the end [`recovery`] demands that
-//! everything is whole, and that nothing is left when all files are gone.
+//! everything is whole, and that nothing is left when all files are gone. Then [`drills`] cause
+//! the losses that random faults must avoid or cannot time.
 
 mod checker;
 mod chunkserver;
 mod client;
 mod coverage;
 mod disk;
+mod drills;
 mod faults;
 mod host;
 mod namespace;

@@ -90,8 +90,17 @@ impl World {
         }
     }
 
-    /// The process ends, and perhaps the power goes with it.
+    /// The process ends, perhaps the power goes with it, and it starts again after a while.
     pub(super) fn crash(&mut self, id: NodeId, is_power_lost: bool) {
+        if self.node(id).running.is_some() {
+            self.stop(id, is_power_lost);
+            let delay = self.random.within(SECOND / 10..=self.plan.down_max);
+            self.schedule(delay, None, "starts", move |shared| start(shared, id));
+        }
+    }
+
+    /// The process ends, and perhaps the power goes with it.
+    pub(super) fn stop(&mut self, id: NodeId, is_power_lost: bool) {
         let Self { nodes, random, .. } = self;
         let node = &mut nodes[id.0 as usize - 1];
         if node.running.take().is_none() {
@@ -108,8 +117,6 @@ impl World {
             self.coverage.hit(Branch::RemovalUndone);
         }
         self.end((id, life));
-        let delay = self.random.within(SECOND / 10..=self.plan.down_max);
-        self.schedule(delay, None, "starts", move |shared| start(shared, id));
     }
 }
 

@@ -136,7 +136,7 @@ impl Run {
         self.shared.lock().now
     }
 
-    fn pass(&mut self, time: Micros) -> Checked {
+    pub(super) fn pass(&mut self, time: Micros) -> Checked {
         let until = self.now() + time;
         self.until(until)
     }

@@ -52,6 +52,7 @@ fn run_unguarded(
     recovery::begin(&run.shared);
     run.until(duration)?;
     run.recover()?;
+    run.drill()?;
     let world = run.shared.lock();
     Ok(Report {
         seed,

@@ -33,6 +33,8 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
         Branch::TwoLeaders,
         Branch::RetryAnswered,
         Branch::ReadElsewhere,
+        Branch::LastReplicaCopied,
+        Branch::LostWriteRefused,
     ];
     let missed = expected.into_iter().filter(|&branch| totals.coverage.count(branch) == 0);
     let missed: Vec<_> = missed.map(Branch::name).collect();
