@@ -67,7 +67,9 @@ async fn write(
 ) -> (Vec<Told>, Vec<(u64, u64)>) {
     let (mut told, mut refused) = (Vec::new(), Vec::new());
     for number in 0.. {
-        if stop.load(Ordering::Relaxed) {
+        // However slow the machine is, each writer gets some appends through.
+        let acknowledged = told.iter().filter(|told: &&Told| told.appended.is_some());
+        if stop.load(Ordering::Relaxed) && acknowledged.count() >= 4 {
             break;
         }
         match append(&files, &batch(writer, number)).await {
