@@ -100,8 +100,15 @@ fn a_folder_is_created_below_one_that_cannot_be_listed() {
     let created = onefold_disk::create_folders(&root.path().join("data"));
     set_mode(0o700).unwrap();
     created.unwrap();
+}
+
+#[test]
+fn a_file_in_the_way_of_a_folder_is_named_as_such() {
+    let root = scratch_folder();
     fs::write(root.path().join("file"), "").unwrap();
-    onefold_disk::create_folders(&root.path().join("file")).unwrap_err();
+    let refusal = |path| onefold_disk::create_folders(&root.path().join(path)).unwrap_err().kind();
+    assert_eq!(refusal("file"), ErrorKind::AlreadyExists);
+    assert_eq!(refusal("file/a/b"), ErrorKind::NotADirectory);
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub fn sync_folder_tree(folder: &Path) -> io::Result<()> {
 /// The system's.
 pub fn create_folders(folder: &Path) -> io::Result<()> {
     let folder = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
-    if !folder.exists()
+    if fs::metadata(folder).is_err_and(|error| error.kind() == ErrorKind::NotFound)
         && let Some(parent) = folder.parent()
     {
         create_folders(parent)?;
