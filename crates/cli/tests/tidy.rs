@@ -149,3 +149,17 @@ fn every_row_of_compatibility_names_a_test() {
     assert!(broken.is_empty(), "{}", broken.join("\n"));
     assert!(untested <= UNTESTED_ROWS_MAX, "{untested} rows have no test");
 }
+
+/// A sync elsewhere would be one that no power-loss test sees.
+#[test]
+fn every_sync_goes_through_one_crate() {
+    let calls = ["all", "data"].map(|what| format!(".sync_{what}()"));
+    let mut broken = Vec::new();
+    for (path, text) in sources() {
+        let is_exempt = path.starts_with(root().join("crates/disk"));
+        if !is_exempt && calls.iter().any(|call| text.contains(call.as_str())) {
+            broken.push(path);
+        }
+    }
+    assert!(broken.is_empty(), "{broken:?} must sync with onefold-disk");
+}

@@ -53,7 +53,7 @@ pub async fn create(folder: &Path) -> anyhow::Result<()> {
     mount(folder).await?;
     // Older releases take no folder that has anything in it.
     std::fs::remove_dir(folder.join("lost+found"))?;
-    Ok(std::fs::File::open(folder)?.sync_all()?)
+    Ok(onefold_disk::sync_folder(folder)?)
 }
 
 /// Takes from the disk what was not synced. No process may be writing there.
