@@ -1,7 +1,12 @@
 //! Losses in a cluster that is otherwise calm. Random faults always leave a chunk one good replica, and
 //! leave no time in which a repair could be demanded.
 
-use onefold_files_core::{api::FilePath, host::Host, namespace::Query};
+use bytes::Bytes;
+use onefold_files_core::{
+    api::FilePath,
+    host::Host,
+    namespace::{Extent, Query},
+};
 use onefold_types::NodeId;
 
 use super::{
@@ -10,7 +15,7 @@ use super::{
     node,
     world::{MILLISECOND, Micros, Run, SECOND},
 };
-use crate::violation::{Checked, ensure};
+use crate::violation::{Checked, Violation, ensure};
 
 /// The node of the drills' writers.
 const WRITER: NodeId = NodeId(1);
@@ -30,6 +35,9 @@ impl Run {
     /// Runs the drills that the cluster has enough nodes for.
     pub(super) fn drill(&mut self) -> Checked {
         let nodes = self.shared.lock().nodes.len();
+        if nodes >= 2 {
+            self.roll_back_a_replica_of_an_open_chunk()?;
+        }
         if nodes >= 5 {
             self.kill_two_holders_of_an_open_chunk()?;
         }
@@ -45,28 +53,47 @@ impl Run {
         self.pass(SETTLE)
     }
 
-    fn kill_two_holders_of_an_open_chunk(&mut self) -> Checked {
+    /// Stores a small file in an open chunk.
+    fn store(&mut self, key: &'static str) -> Result<(Extent, Bytes), Violation> {
         let process = self.shared.process(WRITER).expect("all nodes run");
         let bytes = self.shared.lock().draw_piece();
         let written = bytes.clone();
         process.clone().spawn(async move {
             let mut writer = process.writer();
             if writer.submit_small(written.clone()).await.is_ok() {
-                let _ = process.put(path("open"), writer, written).await;
+                let _ = process.put(path(key), writer, written).await;
             }
         });
         self.pass(SETTLE)?;
-        let extent = {
+        let file = Query(&self.shared.lock().log.view()).find_file(BUCKET, key);
+        let file = file.expect("memory does not fail");
+        ensure(file.is_some(), "a healed cluster takes a file", || key.to_owned())?;
+        Ok((file.expect("it is there").content.extents[0], bytes))
+    }
+
+    /// A replica comes back shorter than what files refer to, as from an old image of its disk.
+    fn roll_back_a_replica_of_an_open_chunk(&mut self) -> Checked {
+        self.store("older")?;
+        let mut image = self.shared.lock().node(WRITER).disk.files.clone();
+        let chunk = self.store("newer")?.0.chunk;
+        if let Some(older) = image.remove(&chunk) {
             let mut world = self.shared.lock();
-            let file = Query(&world.log.view()).find_file(BUCKET, "open");
-            let file = file.expect("memory does not fail");
-            ensure(file.is_some(), "a healed cluster takes a file", String::new)?;
-            let extent = file.expect("it is there").content.extents[0];
+            world.stop(WRITER, true);
+            world.checker.harm(WRITER, chunk, true);
+            world.node_mut(WRITER).disk.files.insert(chunk, older);
+        }
+        self.start_all()?;
+        self.become_whole("after a replica was rolled back")
+    }
+
+    fn kill_two_holders_of_an_open_chunk(&mut self) -> Checked {
+        let (extent, bytes) = self.store("open")?;
+        {
+            let mut world = self.shared.lock();
             let holders = world.record(extent.chunk).expect("a file refers to it").replicas;
             let survivor = world.random.pick(&holders);
             holders.into_iter().filter(|id| *id != survivor).for_each(|id| world.stop(id, true));
-            extent
-        };
+        }
         self.pass(COPY_MAX)?;
         {
             let mut world = self.shared.lock();

@@ -142,7 +142,7 @@ impl Run {
     }
 
     /// Waits until everything is whole.
-    fn become_whole(&mut self, when: &str) -> Checked {
+    pub(super) fn become_whole(&mut self, when: &str) -> Checked {
         let end = self.now() + RECOVERY_MAX;
         loop {
             let Some(problem) = self.shared.lock().problem() else { return Ok(()) };
