@@ -186,10 +186,10 @@ impl Machines {
         ended
     }
 
-    /// The highest number of a segment in any node's log.
-    pub fn log_segments(&self) -> u64 {
-        let logs = self.entries.iter().flat_map(|it| std::fs::read_dir(it.data_dir.join("log")));
-        let names = logs.flatten().flatten().map(|file| file.file_name());
+    /// The number of the newest segment of a node's log; 0 without a log.
+    pub fn log_segment(&self, id: u64) -> u64 {
+        let files = std::fs::read_dir(self.entry(id).data_dir.join("log")).into_iter().flatten();
+        let names = files.flatten().map(|file| file.file_name());
         let numbers = names.filter_map(|name| name.to_str()?.strip_suffix(".log")?.parse().ok());
         numbers.max().unwrap_or(0)
     }

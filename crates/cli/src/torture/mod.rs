@@ -53,6 +53,10 @@ use systems::System;
 /// How long the nodes may take to stop after the last round.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 
+#[derive(Debug, thiserror::Error)]
+#[error("interrupted")]
+struct Interrupted;
+
 /// Kill, cut off, slow down, restart, grow and shrink a real cluster of separate processes while clients
 /// use all of it, and check every answer.
 ///
@@ -142,12 +146,10 @@ pub async fn run(arguments: TortureArgs, format: Format) -> anyhow::Result<ExitC
             (empty_folder(temporary.path())?, Some(temporary))
         }
     };
-    // Dropping the cluster closes the nodes' standard input, at which they stop.
-    let report = tokio::select! {
-        report = torture(arguments, systems, faults, folder) => report,
-        () = signals.received() => bail!("interrupted"),
-    };
+    let report = torture(arguments, systems, faults, folder, &mut signals).await;
+    let is_interrupted = report.as_ref().is_err_and(|error| error.is::<Interrupted>());
     if let Some(temporary) = temporary
+        && !is_interrupted
         && !report.as_ref().is_ok_and(Report::is_clean)
     {
         eprintln!("the nodes' data and logs are kept in {}", temporary.keep().display());
@@ -162,6 +164,7 @@ async fn torture(
     systems: Vec<System>,
     faults: Vec<Fault>,
     folder: PathBuf,
+    signals: &mut StopSignals,
 ) -> anyhow::Result<Report> {
     let TortureArgs { nodes, encrypted, liveness_seconds, .. } = arguments;
     let seed = arguments.seed.unwrap_or_else(rand::random);
@@ -187,8 +190,13 @@ async fn torture(
     };
     let liveness = Liveness { bound_seconds: liveness_seconds, ..Liveness::default() };
     let workloads = systems.clone();
+    // Dropping the cluster closes the nodes' standard input, at which they stop.
+    let cluster = tokio::select! {
+        cluster = Cluster::form(options) => cluster?,
+        () = signals.received() => bail!(Interrupted),
+    };
     let run = Run {
-        cluster: Cluster::form(options).await?,
+        cluster,
         systems,
         faults,
         seed,
@@ -199,7 +207,11 @@ async fn torture(
         report: Report { seed, nodes, encrypted, workloads, liveness, ..Report::default() }.into(),
         pair_losses: Mutex::default(),
     };
-    let outcome = run.torture().await;
+    let outcome = tokio::select! {
+        outcome = run.torture() => outcome,
+        () = signals.received() => Err(Interrupted.into()),
+    };
+    // A node that is paused or stuck would not stop by itself.
     if let Err(error) = run.cluster.machines.shut_down(SHUTDOWN_TIMEOUT).await {
         eprintln!("not all was cleaned up: {error:#}");
     }

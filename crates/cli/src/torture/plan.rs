@@ -224,6 +224,9 @@ pub fn draw(seed: u64, faults: &[Fault], victims: &[Victim], round: Duration) ->
             if time + lasts >= round {
                 break;
             }
+            // The logs have just begun new segments, and the kernel has not written by itself yet.
+            let cut = kinds.iter().rfind(|it| steps.is_empty() && Fault::POWER_CUTS.contains(it));
+            let fault = cut.copied().unwrap_or(fault);
             let victim = aim(fault, *victim, victims);
             steps.push(Step { after: time, lasts, fault, victim, detail: random.random() });
             time += lasts;
@@ -277,6 +280,16 @@ mod tests {
         let plan = draw(7, &[Fault::Grow, Fault::Shrink], VICTIMS, MINUTE);
         let faults: Vec<Fault> = plan.iter().map(|step| step.fault).take(3).collect();
         assert_eq!(faults, [Fault::Grow, Fault::Shrink, Fault::Grow]);
+    }
+
+    #[test]
+    fn a_round_with_power_cuts_begins_with_one() {
+        let faults = [Fault::usual(), Fault::POWER_CUTS.to_vec()].concat();
+        for seed in 0..20 {
+            let plan = draw(seed, &faults, VICTIMS, MINUTE);
+            let first = plan.iter().find(|step| step.fault.lane() == Lane::Processes);
+            assert_eq!(first.unwrap().fault, Fault::PowerCutAll);
+        }
     }
 
     #[test]

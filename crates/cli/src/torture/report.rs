@@ -80,8 +80,10 @@ impl Report {
         self.violations.extend(violations.into_iter().map(named));
     }
 
-    /// Notes that something which should happen in time did not.
+    /// Notes that something which should happen in time did not. It is told at once, since judging a
+    /// system that is stuck takes minutes.
     pub fn add_stall(&mut self, what: String) {
+        eprintln!("not live: {what}");
         self.violations.push(Violation { promise: Promise::Live, what, evidence: Vec::new() });
     }
 

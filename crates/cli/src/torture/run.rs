@@ -21,7 +21,7 @@ use super::cluster::{Cluster, PATIENCE, next_ended};
 use super::faults::{Hit, Injector};
 use super::plan::{self, Fault, Lane, Outage, Step, Victim};
 use super::report::{PlannedRound, Report};
-use super::systems::{System, Workload, fill_logs};
+use super::systems::{System, Workload, begin_segments};
 use super::{liveness, roles};
 use crate::local::NODES_DEFAULT;
 use crate::waiting::patiently;
@@ -58,15 +58,17 @@ impl Run {
     /// # Errors
     /// When a fault cannot be done, or something cannot be judged and nothing else was found.
     pub async fn torture(&self) -> anyhow::Result<()> {
+        let machines = &self.cluster.machines;
         let outcome = tokio::select! {
             outcome = self.rounds() => outcome,
-            ended = next_ended(&self.cluster.machines) => {
+            ended = next_ended(machines) => {
                 self.report.lock().ended = ended;
                 Ok(())
             }
         };
         let mut report = self.report.lock();
-        report.log_segments = self.cluster.machines.log_segments();
+        let segments = machines.in_use().into_iter().map(|id| machines.log_segment(id));
+        report.log_segments = segments.max().unwrap_or(0);
         match outcome {
             Err(error) if !report.is_clean() => eprintln!("not all was judged: {error:#}"),
             outcome => outcome?,
@@ -117,6 +119,9 @@ impl Run {
         workloads: &mut [Box<dyn Workload>],
     ) -> anyhow::Result<()> {
         let (steps, outages) = self.plan(round, time);
+        if Fault::cut_power(&self.faults) {
+            begin_segments(&self.cluster).await?;
+        }
         self.pair_losses.lock().clear();
         workloads.iter_mut().for_each(|workload| workload.start(self, round));
         let began = self.cluster.now();
@@ -176,15 +181,8 @@ impl Run {
         let began = Instant::now();
         let lane = |lane| injector.lane(lane, steps, began, began + time);
         let faults = async {
-            let lanes = async {
-                tokio::try_join!(lane(Lane::Processes), lane(Lane::Network))?;
-                sleep_until(began + time).await;
-                anyhow::Ok(())
-            };
-            tokio::select! {
-                done = lanes => done?,
-                () = fill_logs(&self.cluster), if Fault::cut_power(&self.faults) => {}
-            }
+            tokio::try_join!(lane(Lane::Processes), lane(Lane::Network))?;
+            sleep_until(began + time).await;
             liveness::check(self, workloads, &self.cluster.members(), "after all faults ended")
                 .await;
             Ok(())

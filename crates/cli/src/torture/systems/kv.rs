@@ -130,17 +130,20 @@ impl Workload for Store {
     }
 }
 
-/// Makes every node's log begin a new segment about twice a minute, for as long as it is polled.
-pub async fn fill_logs(cluster: &Cluster) {
+/// Writes until the log of every member has begun a new segment, with transactions that change nothing.
+pub async fn begin_segments(cluster: &Cluster) -> anyhow::Result<()> {
     const WRITE_BYTES: usize = 1 << 20;
-    const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-    let mut turns = tokio::time::interval(Duration::from_millis(300));
-    turns.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    for node in cluster.nodes.iter().cycle() {
-        turns.tick().await;
-        // Whether it arrives matters to nobody.
-        let _ = timeout(WRITE_TIMEOUT, write_nothing(&node.etcd, WRITE_BYTES)).await;
-    }
+    let members = cluster.members();
+    let newest = |node: &Node| cluster.machines.log_segment(node.id);
+    let before: Vec<u64> = members.iter().map(newest).collect();
+    let writing = async {
+        while members.iter().zip(&before).any(|(node, before)| newest(node) == *before) {
+            if write_nothing(&members[0].etcd, WRITE_BYTES).await.is_err() {
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+    };
+    timeout(2 * PATIENCE, writing).await.context("the logs begin no new segment")
 }
 
 fn addresses(nodes: &[Node]) -> Vec<Address> {

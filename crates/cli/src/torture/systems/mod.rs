@@ -24,7 +24,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-pub use kv::fill_logs;
+pub use kv::begin_segments;
 pub use service::Tally;
 
 use super::cluster::{Cluster, Node, PATIENCE};
