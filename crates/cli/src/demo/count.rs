@@ -20,7 +20,8 @@ pub async fn from_cluster(files: &Files, folder: &FilePath) -> anyhow::Result<Co
     let mut counts = Counts::new();
     let mut keys = keys_below(files, &folder);
     while let Some((key, info)) = keys.try_next().await? {
-        if !key.rsplit('/').next().is_some_and(|name| name.starts_with("part-")) {
+        // An attempt that lost the race for its task may leave a file below `_temporary`.
+        if !key.strip_prefix(folder.key()).is_some_and(|name| name.starts_with("part-")) {
             continue;
         }
         let content = files.open(folder.bucket(), &key).await?.read_bytes(0..info.size).await?;
