@@ -248,6 +248,18 @@ fn output_that_cannot_be_fetched_is_made_again_and_the_reduce_waits_for_it() {
 }
 
 #[test]
+fn output_that_cannot_be_fetched_is_made_on_another_node() {
+    let mut scheduler = scheduler(vec![(1, job(&[&[]], 1))]);
+    let map = beat(&mut scheduler, worker(1), 1, &[]).start[0].name;
+    beat(&mut scheduler, worker(1), 0, &[(map, success())]);
+    let reduce = beat(&mut scheduler, worker(2), 1, &[]).start[0].name;
+    let report = Report::FetchFailed { map: 0, attempt: map.attempt, reason: "silent".to_owned() };
+    beat(&mut scheduler, worker(2), 0, &[(reduce, report)]);
+    assert_eq!(started(&beat(&mut scheduler, worker(1), 1, &[])), []);
+    assert_eq!(started(&beat(&mut scheduler, worker(2), 1, &[])), [TaskName::map(0)]);
+}
+
+#[test]
 fn a_straggler_gets_a_backup_and_the_first_to_finish_wins() {
     let mut scheduler = scheduler(vec![(1, job(&[&[], &[]], 1))]);
     let names: Vec<AttemptName> =

@@ -28,9 +28,9 @@ impl Job {
     /// The output of a map task could not be fetched.
     pub(super) fn fetch_failed(&mut self, map: u32, attempt: AttemptId, reason: &str) {
         let Some(state) = self.maps.get_mut(map as usize) else { return };
-        if state.done.as_ref().is_none_or(|done| done.attempt != attempt) {
-            return;
-        }
+        let Some(done) = state.done.as_ref().filter(|done| done.attempt == attempt) else { return };
+        // A node that others cannot dial still asks for work, and would get this task again.
+        state.failed_on.insert(done.worker.node);
         state.fetch_failures += 1;
         let fetch_failures = state.fetch_failures;
         self.undo(TaskName::map(map));
