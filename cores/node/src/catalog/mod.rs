@@ -34,6 +34,14 @@ pub const KEYSPACES_MAX: usize = 1_000;
 /// Replicas of a keyspace where there are as many nodes.
 pub const REPLICAS: usize = 3;
 
+/// The same for the logs of durable services, which have to outlast what the common groups do.
+const SERVICE_LOG_REPLICAS: usize = 5;
+
+/// How many replicas the keyspace of this name gets.
+pub fn replicas(name: &str) -> usize {
+    if name == crate::grants::RESERVED_NAME { SERVICE_LOG_REPLICAS } else { REPLICAS }
+}
+
 /// What the cluster's own first keyspace is called.
 pub const DEFAULT_NAME: &str = "default";
 

@@ -18,7 +18,6 @@ use onefold_raft::MembershipChange;
 use onefold_types::{GroupId, NodeId, Term};
 
 use crate::api::{GroupMembers, NodeState, group_name};
-use crate::catalog::REPLICAS;
 use crate::placement::{GroupView, World};
 use crate::registry::NodeRecord;
 
@@ -352,7 +351,7 @@ fn departures(world: &World, view: &GroupView) -> BTreeSet<NodeId> {
 }
 
 /// The voters that a group must still have when `leaver` has gone: its full number, or as many as
-/// there are nodes for. It does not depend on the catalog, which follows the registry only later.
+/// there are nodes for. It does not depend on where the catalog places a keyspace, which follows later.
 fn voters_needed(world: &World, view: &GroupView, leaver: NodeId) -> usize {
     // A replica that works is not given up for a node that is down; one that is lost anyway is.
     let is_forced = world.registry.all.get(&leaver).is_some_and(|record| record.force);
@@ -361,7 +360,7 @@ fn voters_needed(world: &World, view: &GroupView, leaver: NodeId) -> usize {
         view.members.voters.contains(&record.id)
             || record.may_get_vote() && (awaits_all || world.up.contains(&record.id))
     };
-    let full = if view.group.is_keyspace() { REPLICAS } else { VOTERS_MAX };
+    let full = world.replicas.get(&view.group).copied().unwrap_or(VOTERS_MAX);
     world.registry.having(NodeState::is_staying).filter(can_vote).count().min(full)
 }
 

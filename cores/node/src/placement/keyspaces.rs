@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use onefold_types::{GroupId, NodeId};
 
 use crate::api::{KeyspaceState, NodeState};
-use crate::catalog::{Catalog, KeyspaceRecord, REPLICAS};
+use crate::catalog::{Catalog, KeyspaceRecord, replicas};
 use crate::placement::World;
 use crate::registry::Registry;
 
@@ -107,7 +107,7 @@ fn placed(
     };
     let staying = members.iter().filter(|node| is_staying(**node)).count();
     let present: BTreeSet<_> = members.union(&record.members).copied().collect();
-    let more = REPLICAS.saturating_sub(staying);
+    let more = replicas(&record.name).saturating_sub(staying);
     let candidates = emptiest(registry, &world.up, loads, record.group, &present);
     let beside: Vec<_> = members.iter().copied().filter(|node| is_staying(*node)).collect();
     members.extend(registry.locations().choose(&beside, &candidates, more));
@@ -118,10 +118,15 @@ fn placed(
 }
 
 /// The nodes with which a new keyspace begins.
-pub fn founders(catalog: &Catalog, registry: &Registry, up: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+pub fn founders(
+    name: &str,
+    catalog: &Catalog,
+    registry: &Registry,
+    up: &BTreeSet<NodeId>,
+) -> BTreeSet<NodeId> {
     let loads = loads(catalog);
     let nodes = emptiest(registry, up, &loads, catalog.next_group(), &BTreeSet::new());
-    registry.locations().choose(&[], &nodes, REPLICAS).into_iter().collect()
+    registry.locations().choose(&[], &nodes, replicas(name)).into_iter().collect()
 }
 
 /// Active nodes that answer and may vote, those with the fewest replicas first. Among equals the order of each
@@ -152,7 +157,8 @@ mod tests {
 
     use super::*;
     use crate::api::{KeyspaceLimits, NewKeyspace};
-    use crate::catalog::change;
+    use crate::catalog::{REPLICAS, change};
+    use crate::grants::RESERVED_NAME;
     use crate::placement::testing::{self, set, view, voters};
 
     /// A cluster of active nodes, all of which answer.
@@ -165,7 +171,7 @@ mod tests {
     }
 
     fn create(catalog: &mut Catalog, world: &World, name: &str) -> GroupId {
-        let founders = founders(catalog, &world.registry, &world.up);
+        let founders = founders(name, catalog, &world.registry, &world.up);
         let new =
             NewKeyspace { name: name.to_owned(), port: None, limits: KeyspaceLimits::default() };
         let change = change::create(catalog, &new, &founders, 0);
@@ -200,6 +206,19 @@ mod tests {
         }
         assert!(loads(&catalog).values().all(|load| *load == 30), "{:?}", loads(&catalog));
         assert!(preferred.values().all(|load| (5..=15).contains(load)), "{preferred:?}");
+    }
+
+    #[test]
+    fn the_logs_of_services_get_five_replicas_also_where_they_had_three() {
+        let mut world = world(7);
+        let mut catalog = Catalog::default();
+        let group = create(&mut catalog, &world, RESERVED_NAME);
+        let record = catalog.all.get_mut(RESERVED_NAME).unwrap();
+        assert_eq!(record.founders.len(), 5);
+        (record.state, record.members) = (KeyspaceState::Active, set(&[1, 2, 3]));
+        world.groups.push(view(group.get(), 1, voters(&[1, 2, 3])));
+        let steps = KeyspacePlanner::default().plan(&catalog, &world);
+        assert!(matches!(&steps[..], [KeyspaceStep::Place(_, _, nodes)] if nodes.len() == 5));
     }
 
     #[test]

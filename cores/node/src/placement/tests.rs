@@ -33,6 +33,7 @@ impl Cluster {
         let joined: Vec<u64> = joined.map(|(node, _)| node).take(5).collect();
         world.groups = vec![view(1, 1, voters(&joined)), view(group.get(), 1, voters(&[1, 2, 3]))];
         world.placed.insert(group, set(&[1, 2, 3]));
+        world.replicas.insert(group, 3);
         world.hosted = 2;
         Self { world, catalog, planner: Planner::default(), keyspaces: KeyspacePlanner::default() }
     }

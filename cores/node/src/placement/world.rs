@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use onefold_types::{GroupId, NodeId, Term};
 
 use crate::api::{GroupMembers, GroupReport, KeyspaceState, NodeStatus, Role};
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, replicas};
 use crate::registry::Registry;
 
 /// The groups that are on every node.
@@ -23,6 +23,8 @@ pub struct World {
     pub hosted: usize,
     /// The keyspaces' groups, and the nodes that shall hold them. Every node holds the others.
     pub placed: BTreeMap<GroupId, BTreeSet<NodeId>>,
+    /// How many voters each of them shall have where there are as many nodes.
+    pub replicas: BTreeMap<GroupId, usize>,
     /// The groups that each node that answers has, whatever it is in them.
     pub hosting: BTreeMap<NodeId, BTreeSet<GroupId>>,
     /// Nodes that answer.
@@ -69,6 +71,7 @@ impl World {
             groups,
             hosted: COMMON_GROUPS.len() + placed.len(),
             placed,
+            replicas: catalog.all.values().map(|it| (it.group, replicas(&it.name))).collect(),
             hosting: statuses.iter().map(|(node, status)| (*node, hosted(status))).collect(),
             up: statuses.keys().copied().collect(),
             stalled: statuses

@@ -174,7 +174,7 @@ impl Nodes {
 
     /// Deploys a counter, and waits until it has a backup.
     pub fn deploy(&mut self, name: &str, mode: &str) -> Counter {
-        let port = self.base_port + 50 + 5 * self.services;
+        let port = self.base_port + 70 + 10 * self.services;
         self.services += 1;
         let flags = ["--name", name, "--port", &port.to_string(), "--mode", mode];
         let output = self.run(&[&["service", "deploy", COUNTER], &flags[..]].concat());
@@ -219,11 +219,11 @@ pub struct Counter {
 
 #[test]
 fn durable_services_run_away_from_their_log_and_nodes_stop_while_it_has_no_majority() {
-    let mut nodes = Nodes::start(5, &[]);
+    let mut nodes = Nodes::start(7, &[]);
     let mut counters = ["a", "b", "c"].map(|name| nodes.deploy(name, "durable"));
     let holders = nodes.log_holders();
 
-    // Three pairs use all five nodes, and each member leads once.
+    // Three pairs use six nodes, and each member leads once.
     let mut primaries = BTreeSet::new();
     for counter in &mut counters {
         primaries.insert(nodes.members(counter).0);
@@ -243,8 +243,10 @@ fn durable_services_run_away_from_their_log_and_nodes_stop_while_it_has_no_major
             holders.contains(&primary).then_some((counter, primary, backup))
         })
     });
-    let other = holders.iter().find(|node| ![primary, backup].contains(node)).expect("three");
-    nodes.end(*other, Signal::KILL);
+    assert_eq!(holders.len(), 5);
+    for other in holders.iter().filter(|node| ![primary, backup].contains(node)).take(2) {
+        nodes.end(*other, Signal::KILL);
+    }
     nodes.end(primary, Signal::KILL);
     nodes.until("the backup takes over, and says why it cannot", || {
         let status = nodes.json(&["service", "status", &counter.name]);
@@ -330,9 +332,9 @@ fn a_pair_outlives_the_removal_of_both_its_nodes_at_once() {
 #[test]
 #[ignore = "slow: waits until deploy gives up"]
 fn deploy_fails_and_leaves_nothing_when_the_service_cannot_serve() {
-    let mut nodes = Nodes::start(5, &[]);
+    let mut nodes = Nodes::start(7, &[]);
     nodes.deploy("first", "durable");
-    for node in nodes.log_holders().into_iter().take(2) {
+    for node in nodes.log_holders().into_iter().take(3) {
         nodes.end(node, Signal::KILL);
     }
     let port = (nodes.base_port + 80).to_string();

@@ -52,7 +52,7 @@ pub(crate) async fn create(node: &Node, new: NewKeyspace) -> Result<KeyspaceInfo
     }
     let offset_max = node.addresses.port_offset_max(&node.registry.get());
     let created = node.catalog.change(|catalog| {
-        let founders = placement::founders(catalog, &world.registry, &world.up);
+        let founders = placement::founders(&new.name, catalog, &world.registry, &world.up);
         change::create(catalog, &new, &founders, offset_max)
     });
     let group = created.await?;
