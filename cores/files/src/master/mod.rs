@@ -129,6 +129,7 @@ impl<H: Host> Master<H> {
         };
         plan::Nodes {
             alive,
+            members: self.host.hosts(),
             leaving: self.host.leaving(),
             locations: self.host.locations(),
             damaged,

@@ -37,6 +37,8 @@ pub(super) enum Action {
 pub(super) struct Nodes {
     /// Those that answered lately.
     pub(super) alive: BTreeSet<NodeId>,
+    /// Those that belong to the cluster, whether they answer or not.
+    pub(super) members: BTreeSet<NodeId>,
     /// Those that leave the cluster, or have left it: what they hold counts for nothing and is made
     /// anew elsewhere, from them as long as they are alive.
     pub(super) leaving: BTreeSet<NodeId>,
@@ -148,7 +150,10 @@ pub(super) fn surplus(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> Op
     }
     let replicas = || record.replicas.iter().copied();
     if let Some(node) = replicas().find(|node| nodes.leaving.contains(node)) {
-        return Some(node);
+        // A replica that can be read is not given up while the node that would make up for it is down.
+        let possible = CHUNK_REPLICAS.min(nodes.members.difference(&nodes.leaving).count());
+        let is_needed = nodes.alive.contains(&node) && good(chunk, record, nodes) < possible;
+        return (!is_needed).then_some(node);
     }
     if good(chunk, record, nodes) < CHUNK_REPLICAS || record.replicas.len() <= CHUNK_REPLICAS {
         return None;
@@ -310,7 +315,7 @@ mod tests {
     }
 
     fn leaving(alive: &[u64], leaving: &[u64]) -> Nodes {
-        Nodes { leaving: set(leaving), ..live(alive) }
+        Nodes { leaving: set(leaving), members: set(alive), ..live(alive) }
     }
 
     fn sealed(replicas: &[u64]) -> ChunkRecord {
@@ -458,6 +463,9 @@ mod tests {
         let record = sealed(&[1, 2, 3]);
         assert_eq!(surplus(CHUNK, &record, &leaving(&[1, 2, 3], &[3])), Some(NodeId(3)));
         assert_eq!(surplus(CHUNK, &record, &leaving(&[1, 3], &[3])), Some(NodeId(3)));
+        let with = |alive| Nodes { members: set(&[1, 2, 3, 4]), ..leaving(alive, &[3]) };
+        assert_eq!(surplus(CHUNK, &record, &with(&[1, 2, 3])), None, "node 4 may come back");
+        assert_eq!(surplus(CHUNK, &record, &with(&[1, 2])), Some(NodeId(3)), "it is lost anyway");
         assert_eq!(surplus(CHUNK, &record, &leaving(&[1, 2, 3], &[1, 2, 3])), None, "nobody stays");
         assert_eq!(surplus(CHUNK, &record, &live(&[1, 2, 3])), None);
     }
