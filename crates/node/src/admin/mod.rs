@@ -25,6 +25,7 @@ use onefold_types::{GroupId, NodeId};
 use crate::admin::keys::KeyError;
 use crate::admin::metrics::Reading;
 use crate::node::Node;
+use crate::security::propagated;
 
 /// How long another node may take to say how it is.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,18 +45,22 @@ pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
         let began = node.files.files().scrub().await;
         began.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
     });
-    router.answer(CreateS3Key, node, async |node, new| Ok(node.keys.create(new).await?));
+    router.answer(CreateS3Key, node, async |node, new| {
+        propagated(&node, node.keys.create(new)).await
+    });
     router.answer(CreateAccountKey, node, async |node, new| {
         // A node that knows no accounts would take the key for one of the first.
         crate::upgrade::require(&node, "a second account").await?;
-        Ok(node.keys.create_for(&new.account, new.key).await?)
+        propagated(&node, node.keys.create_for(&new.account, new.key)).await
     });
     router.answer(ListS3Accounts, node, async |node, ()| Ok(node.keys.accounts().await?));
     router.answer(SetObjectOwnership, node, async |node, name| {
         Ok(node.keys.set_object_ownership(name.as_deref()).await?)
     });
     router.answer(ListS3Keys, node, async |node, ()| Ok(node.keys.list().await?));
-    router.answer(RemoveS3Key, node, async |node, key| Ok(node.keys.remove(&key).await?));
+    router.answer(RemoveS3Key, node, async |node, key| {
+        propagated(&node, node.keys.remove(&key)).await
+    });
 }
 
 /// How this node is.

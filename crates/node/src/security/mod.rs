@@ -29,6 +29,7 @@ mod guard;
 mod owners;
 mod permit;
 mod ports;
+mod propagation;
 mod tokens;
 mod users;
 
@@ -51,6 +52,7 @@ pub(crate) use console::ConsoleDoor;
 pub(crate) use directory::{follow as follow_users, read as read_users};
 pub(crate) use doors::{S3Door, etcd_warden};
 pub(crate) use ports::hosts;
+pub(crate) use propagation::propagated;
 
 /// What a node's jobs need of all this.
 pub(crate) struct Security {
@@ -91,6 +93,7 @@ pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
     router.set_guard(Arc::new(guard::PeerGuard::new(node)));
     console::register(node, router);
     owners::register(node, router);
+    propagation::register(node, router);
     tokens::register(node, router);
     users::register(node, router);
 }

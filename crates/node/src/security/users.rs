@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 
 use super::directory::{self, Directory, GROUPS, GroupRecord, USERS, UserRecord};
 use super::tokens::{self, Invited};
-use super::{json, unavailable};
+use super::{json, propagated, unavailable};
 use crate::node::Node;
 use crate::upgrade;
 
@@ -44,12 +44,14 @@ pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
     router.answer(ListUsers, node, async |node, ()| {
         Ok(current(&node).await?.users.values().map(|it| it.record.user.clone()).collect())
     });
-    router.answer(RemoveUser, node, async |node, name| remove_user(&node, &name).await);
+    router.answer(RemoveUser, node, async |node, name| {
+        propagated(&node, remove_user(&node, &name)).await
+    });
     router.answer(RemoveGroup, node, async |node, name| {
-        remove(&node, format!("{GROUPS}{name}"), Vec::new()).await
+        propagated(&node, remove(&node, format!("{GROUPS}{name}"), Vec::new())).await
     });
     router.answer(ChangeRights, node, async |node, (holder, wanted)| {
-        change(&node, &holder, &wanted).await
+        propagated(&node, change(&node, &holder, &wanted)).await
     });
     router.answer(ListRights, node, async |node, after| list(&node, after, None).await);
     router
