@@ -63,9 +63,10 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    /// False until the node has read its replica.
+    /// False until the node has read its replica, and while that is as empty as a joining node's: a
+    /// store without any write is at revision 1.
     pub(super) fn is_known(&self) -> bool {
-        self.revision > Revision::ZERO
+        self.revision > Revision(1)
     }
 
     pub(super) fn groups_of(&self, user: u64) -> impl Iterator<Item = (&String, &GroupRecord)> {
