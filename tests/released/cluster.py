@@ -228,5 +228,4 @@ def running(nodes: list[Node]) -> Iterator[None]:
         raise
     finally:
         for node in nodes:
-            # A node with TLS removes its login from shared memory as it stops.
-            node.stop(in_order=node.has_tls)
+            node.stop(in_order=False)

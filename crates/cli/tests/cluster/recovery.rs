@@ -178,7 +178,6 @@ fn an_encrypted_survivor_is_read_and_forced_with_its_key() {
     site.refuses(&format!("onefold node inspect n2 n2 {key}"), "the same node");
     site.start(4, &format!("--token $(onefold node invite) {key}"));
     site.until("[ $(onefold node list | grep -c active) = 2 ]");
-    site.must("rm -f $(readlink n?/tls/admin.pem)");
 }
 
 #[test]

@@ -77,6 +77,8 @@ fn a_running_cluster_gets_encrypted_objects_and_an_encrypted_node() {
     site.start(3, "--encryption-key-file key");
     site.until("grep 'is ready' n3.log; onefold --endpoint $PEER3 --login n3/tls/admin.pem kv get colour | grep ultramarine");
     site.must("! grep -rE 'ultramarine|PRIVATE KEY' n3");
+    // While the node's former self is a voter too, the other two are no majority without it.
+    site.until("onefold node list --all | grep removed");
     // No login is left of it, so its key has to open the way to the others.
     site.kill(3);
     site.until("onefold node repair --renew --data-dir n3 --encryption-key-file key");
