@@ -1,6 +1,7 @@
 //! Chunks that lose replicas before any file refers to them, or while they are open.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use onefold_files::{Condition, CreateOptions, FileSystem, FileWriter, FilesError, FinishOptions};
 
@@ -60,6 +61,8 @@ async fn nothing_is_committed_whose_bytes_are_lost() {
     })
     .await;
 
+    // For a second, the acknowledgement of an append stands for the check before the commit.
+    tokio::time::sleep(Duration::from_secs(1)).await;
     for refused in futures::future::join_all(writers.into_iter().map(finish)).await {
         assert!(refused.as_ref().is_err_and(FilesError::is_retryable), "{refused:?}");
     }
