@@ -68,6 +68,9 @@ const READ_BYTES: [&str; 39] = [
 /// Words that run the program behind them, and end as that does.
 const LAUNCHERS: [&str; 3] = ["command", "env", "exec"];
 
+/// The same with options and numbers of their own before that program.
+const LAUNCHERS_WITH_OPTIONS: [&str; 4] = ["ionice", "nice", "stdbuf", "timeout"];
+
 /// Arguments that mean standard input.
 const STANDARD_INPUT: [&str; 4] = ["-", "/dev/stdin", "pipe:", "pipe:0"];
 
@@ -109,7 +112,14 @@ fn first_command<'l, 'a>(list: &'l List<'a>) -> Option<(&'l Command<'a>, bool)> 
 /// The program of a simple command, and its arguments.
 fn invocation<'c, 'a>(command: &'c Command<'a>) -> Option<(&'a str, &'c [&'a str])> {
     let Kind::Simple(words) = &command.kind else { return None };
-    let at = words.iter().position(|word| !is_assignment(word) && !LAUNCHERS.contains(word))?;
+    let mut takes_options = false;
+    let at = words.iter().position(|word| {
+        if takes_options && word.starts_with(|c: char| c == '-' || c.is_ascii_digit()) {
+            return false;
+        }
+        takes_options = LAUNCHERS_WITH_OPTIONS.contains(word);
+        !takes_options && !is_assignment(word) && !LAUNCHERS.contains(word)
+    })?;
     Some((words[at], &words[at + 1..]))
 }
 
@@ -145,4 +155,17 @@ fn file_name(path: &str) -> &str {
 fn is_assignment(word: &str) -> bool {
     let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     word.split_once('=').is_some_and(|(name, _)| is_name(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::first_program;
+
+    #[test]
+    fn a_program_is_found_behind_its_launchers() {
+        for line in ["timeout 10s grep x", "stdbuf -oL grep x", "nice -n 5 env A=1 grep -v x"] {
+            assert_eq!(first_program(line), Some("grep"), "{line}");
+        }
+        assert_eq!(first_program("timeout 10 ./parse.py grep"), Some("parse.py"));
+    }
 }
