@@ -323,7 +323,15 @@ fn left(info: &NodeInfo, goal: Goal) -> anyhow::Result<Option<String>> {
     if info.leads() > 0 {
         return Ok(Some(format!("hands {} groups over", info.leads())));
     }
-    let leaves = || Some(format!("leaves {} groups", info.groups.len()));
+    let leaves = || {
+        Some(match info.groups.len() {
+            // Only groups with a leader are listed.
+            0 => "is in no group that has a leader; if this lasts, `onefold status` names the keyspace \
+                  that lost its majority: start its nodes, or delete it"
+                .to_owned(),
+            groups => format!("leaves {groups} groups"),
+        })
+    };
     Ok(match info.chunks_left {
         _ if goal == (Goal::Removed { force: true }) => leaves(),
         None => Some("waits for its services to move, or for the count of its chunks".to_owned()),

@@ -392,7 +392,11 @@ fn has_joined(world: &World, node: NodeId) -> bool {
 
 fn has_left(world: &World, record: &NodeRecord) -> bool {
     let is_out = |view: &GroupView| !view.members.contains(record.id);
-    world.groups.len() == world.hosted
+    // A keyspace without a leader holds up only the nodes that have a replica of it.
+    let common = world.groups.iter().filter(|view| !view.group.is_keyspace()).count();
+    let mut held = world.placed.iter().filter(|(_, nodes)| nodes.contains(&record.id));
+    common + world.placed.len() == world.hosted
+        && held.all(|(group, _)| world.group(*group).is_some())
         && is_released(world, record)
         && world.groups.iter().all(is_out)
 }

@@ -18,6 +18,9 @@ pub const NODES_MAX: usize = 500;
 /// Nodes that have to be active beside one that is drained.
 const ACTIVE_NODES_MIN: usize = 2;
 
+/// Nodes that have to stay active for all data to keep its copies: a drained node takes none.
+const COPIES: usize = 3;
+
 /// Why the registry is not changed as asked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeRefused {
@@ -244,9 +247,9 @@ pub fn retire(registry: &Registry, node: NodeId, force: bool) -> Decision<()> {
         return Err(ChangeRefused::Last(node));
     }
     let count = |state| others_in(registry, node, state);
-    let is_short = count(NodeState::Active) < ACTIVE_NODES_MIN && count(NodeState::Draining) > 0;
+    let is_short = count(NodeState::Active) < COPIES && count(NodeState::Draining) > 0;
     if state == NodeState::Removing && is_short && !force && !record.force {
-        let hint = "files would have one copy only, since another node is drained; make that one \
+        let hint = "data would lose a copy, since another node is drained; make that one \
                     active again first (onefold node drain --undo)";
         return Err(ChangeRefused::WrongState { node, state: record.state, hint });
     }
@@ -329,13 +332,18 @@ mod tests {
     }
 
     #[test]
-    fn a_node_stays_while_another_one_is_drained_and_files_would_have_one_copy() {
+    fn a_node_stays_while_another_one_is_drained_and_data_would_lose_a_copy() {
         let mut registry = registry();
         registry.apply(drain(&registry, NodeId(1), false).unwrap());
         let refused = retire(&registry, NodeId(2), false).err();
         assert!(matches!(refused, Some(ChangeRefused::WrongState { .. })), "{refused:?}");
         assert!(retire(&registry, NodeId(2), true).is_ok(), "who says so knows");
         assert!(retire(&registry, NodeId(1), false).is_ok(), "two others are active");
+        for (number, is_allowed) in [(4, false), (5, true)] {
+            let node = registry.apply(admit(&registry, number, &format!("h:{number}")).unwrap());
+            registry.apply(settle(&registry, node).unwrap());
+            assert_eq!(retire(&registry, NodeId(2), false).is_ok(), is_allowed);
+        }
     }
 
     #[test]

@@ -314,6 +314,7 @@ fn a_node_has_joined_without_any_keyspace_and_has_left_when_it_is_out_of_all() {
     let silent = world.groups.pop();
     assert!(!has_left(&world, &record), "who is in it is not known");
     assert_eq!(silent.unwrap().group, GroupId(16));
+    assert!(has_left(&placing(world, 16, &[1, 2, 4]), &record), "it has no part in that one");
 }
 
 #[test]
