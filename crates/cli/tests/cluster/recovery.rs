@@ -85,7 +85,8 @@ fn lost_nodes_return(site: &mut Site, flags: &str) {
     site.start(2, flags);
     site.start(3, flags);
     for node in [2, 3] {
-        site.until(&format!("grep '^error.*node {node}.* was removed' n{node}.log"));
+        // Nodes that joined at once got their numbers in either order.
+        site.until(&format!("grep '^error.*node [23].* was removed' n{node}.log"));
     }
 }
 
