@@ -10,6 +10,10 @@ const FILE_LINES_MAX: usize = 800;
 /// Rows about compatibility that no test looks at: bounds that would take too much to reach.
 const UNTESTED_ROWS_MAX: usize = 5;
 
+/// The folders that hold the workspace's crates.
+const LAYERS: [&str; 9] =
+    ["cores", "storage", "net", "systems", "gateways", "recovery", "cluster", "testing", "crates"];
+
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
@@ -27,7 +31,7 @@ fn files_below(folder: &Path, extension: &str, found: &mut Vec<PathBuf>) {
 
 fn sources() -> Vec<(PathBuf, String)> {
     let mut paths = Vec::new();
-    for folder in ["cores", "crates"] {
+    for folder in LAYERS {
         files_below(&root().join(folder), "rs", &mut paths);
     }
     assert!(paths.len() > 50, "the sources are not where they are looked for");
@@ -68,7 +72,7 @@ fn nothing_is_left_for_later() {
 fn every_dependency_is_explained() {
     let explained = fs::read_to_string(root().join("docs/dependencies.md")).expect("it exists");
     let mut manifests = Vec::new();
-    for folder in ["cores", "crates"] {
+    for folder in LAYERS {
         files_below(&root().join(folder), "toml", &mut manifests);
     }
     let mut unexplained = BTreeSet::new();
@@ -122,7 +126,9 @@ fn the_client_is_built_without_what_only_nodes_need() {
 #[test]
 fn every_row_of_compatibility_names_a_test() {
     let mut tests = String::new();
-    for (folder, extension) in [("cores", "rs"), ("crates", "rs"), ("tests/clients", "go")] {
+    for (folder, extension) in
+        LAYERS.map(|it| (it, "rs")).into_iter().chain([("tests/clients", "go")])
+    {
         let mut paths = Vec::new();
         files_below(&root().join(folder), extension, &mut paths);
         for path in paths {
@@ -156,7 +162,7 @@ fn every_sync_goes_through_one_crate() {
     let calls = ["all", "data"].map(|what| format!(".sync_{what}()"));
     let mut broken = Vec::new();
     for (path, text) in sources() {
-        let is_exempt = path.starts_with(root().join("crates/disk"));
+        let is_exempt = path.starts_with(root().join("storage/disk"));
         if !is_exempt && calls.iter().any(|call| text.contains(call.as_str())) {
             broken.push(path);
         }

@@ -8,7 +8,8 @@ use crate::etcd_programs::{Etcd, Etcdctl};
 use crate::local_cluster::{LocalCluster, free_base_port, onefold};
 
 fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../bbolt/tests/data/etcd-3.4-snapshot.db")
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../../gateways/bbolt/tests/data/etcd-3.4-snapshot.db")
 }
 
 fn json(cluster: &LocalCluster, arguments: &[&str]) -> serde_json::Value {

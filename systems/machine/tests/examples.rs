@@ -22,7 +22,7 @@ const TARGET: &str = "wasm32-unknown-unknown";
 const START_MS: u64 = 1_000_000;
 
 fn sources() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../service/examples")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates/service/examples")
 }
 
 /// Runs a tool. None, and a word about it, if it is missing.
