@@ -15,7 +15,7 @@ mkdir -p "$results"
 header() {
   echo "program: $1"
   echo "date: $(date -u +%Y-%m-%dT%H:%MZ)"
-  echo "commit: $(git -C "$root" rev-parse --short=12 HEAD)$(git -C "$root" diff --quiet HEAD -- cores storage net systems gateways recovery cluster testing crates bench ':!bench/results' ':!bench/README.md' || echo ' with changes')"
+  echo "commit: $(git -C "$root" rev-parse --short=12 HEAD)$(git -C "$root" diff --quiet HEAD -- cores storage net systems gateways recovery cluster testing crates bench ':!bench/results' ':!bench/*.md' || echo ' with changes')"
   echo "kernel: $(uname -srm); cores: $(nproc); $(awk -F: '/model name/ {print $2; exit}' /proc/cpuinfo | xargs)"
   echo "memory: $(awk '/MemTotal/ {printf "%.0f GiB", $2 / 1048576}' /proc/meminfo); data on: $(stat -f -c %T "$data")"
   echo "rustc: $(rustc --version); release profile"
