@@ -6,10 +6,10 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use crate::etcd_options::EtcdArgs;
-use crate::local::{Action, ClusterOptions, Control, LocalCluster, S3_ACCESS_KEY, S3_SECRET_KEY};
 use crate::output::{Format, print_rows};
 use crate::reach;
-use crate::waiting::StopSignals;
+use onefold_local::StopSignals;
+use onefold_local::{Action, ClusterOptions, Control, LocalCluster, S3_ACCESS_KEY, S3_SECRET_KEY};
 
 /// How often ended nodes are noticed, and the pause before one is started again.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
@@ -72,7 +72,7 @@ enum DevCommand {
 pub async fn run(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
     match arguments.command {
         Some(DevCommand::Node { action, data_dir }) => {
-            let id = crate::local::command(&data_dir, action).await?;
+            let id = onefold_local::command(&data_dir, action).await?;
             match action {
                 Action::Add => println!("node {id} has been added"),
                 Action::Remove { .. } => println!("node {id} has been removed"),
@@ -91,7 +91,7 @@ async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
         nodes: arguments.nodes,
         folder: arguments.data_dir,
         base_port: arguments.base_port,
-        etcd: arguments.etcd,
+        node_flags: arguments.etcd.arguments(),
         zones: arguments.zones,
     };
     let folder = options.folder.clone();

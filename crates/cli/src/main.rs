@@ -18,7 +18,6 @@ mod engine;
 mod etcd_options;
 mod fs;
 mod kv;
-mod local;
 mod log_output;
 mod mr;
 mod node;
@@ -36,7 +35,6 @@ mod store_options;
 mod torture;
 mod transfer;
 mod upgrade;
-mod waiting;
 mod watchdog;
 
 use std::io::{IsTerminal, Write};

@@ -21,7 +21,7 @@ use onefold_mapreduce::{
 use crate::Global;
 use crate::output::{Format, Progress, Unit, bytes, plain, print_json, print_rows, time};
 use crate::security::jobs::DemandArgs;
-use crate::waiting::interrupted;
+use onefold_local::interrupted;
 
 /// What can be done with jobs.
 #[derive(Subcommand)]

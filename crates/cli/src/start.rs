@@ -20,8 +20,8 @@ use crate::recovery;
 use crate::security::flags::SecurityArgs;
 use crate::security::login;
 use crate::store_options::StoreArgs;
-use crate::waiting::StopSignals;
 use crate::watchdog::Watchdog;
+use onefold_local::StopSignals;
 
 /// The least pace of copies that can be chosen, in bytes a second: a chunk takes a minute.
 const COPY_RATE_MIN: u64 = 1 << 20;

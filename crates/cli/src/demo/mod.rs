@@ -20,13 +20,14 @@ use onefold_mapreduce::{InputFormat, JobId, JobSpec, JobStatus, Phase, Program, 
 use onefold_types::{GroupId, NodeId};
 
 use crate::etcd_options::EtcdArgs;
-use crate::local::{ClusterOptions, LocalCluster, Ports, free_base_port};
 use crate::output::{Progress, Unit, bytes};
 use crate::transfer::{self, Pair};
-use count::Counts;
 use input::Input;
+use onefold_local::{ClusterOptions, LocalCluster, Ports, free_base_port};
+use onefold_torture::word_count;
 use probe::Probe;
 use service::Service;
+use word_count::Counts;
 
 const NODES: usize = 3;
 const TOP: usize = 10;
@@ -42,7 +43,7 @@ const SMALL_INPUT_BYTES: u64 = 64 << 20;
 /// How long to look at a job's status before looking again.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a cluster that lost a node may take to answer.
-const ANSWER_PATIENCE: Duration = Duration::from_secs(30);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Show in a minute that it works: a three-node cluster in a temporary folder stores real files and
 /// counts their words, while a service has clients; the node that leads the files and runs the service is
@@ -73,7 +74,7 @@ pub async fn run(arguments: DemoArgs) -> anyhow::Result<ExitCode> {
         nodes: Some(NODES),
         folder: data.path().to_owned(),
         base_port,
-        etcd: EtcdArgs::default(),
+        node_flags: EtcdArgs::default().arguments(),
         zones: 0,
     };
     let mut cluster = tokio::select! {
@@ -142,7 +143,7 @@ async fn demonstrate(
         ),
     );
 
-    let counted = count::from_cluster(&files, &output.parse()?).await?;
+    let counted = word_count::from_cluster(&files, &output.parse()?).await?;
     let local = count::from_files(pairs).await?;
     step(started, "checked: counted the local files again in plain code");
     report(&counted, &local, total, took, &killed, &probed);
@@ -204,7 +205,7 @@ async fn run_job(
                     killed = Some(victim);
                 }
             }
-            Err(error) if answered.elapsed() > ANSWER_PATIENCE => return Err(error.into()),
+            Err(error) if answered.elapsed() > ANSWER_TIMEOUT => return Err(error.into()),
             Err(error) => tracing::debug!("asking for the job: {error}"),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -279,7 +280,7 @@ fn report(
         println!("result     equal to a plain count over the local files");
     } else {
         println!("result     NOT EQUAL to a plain count over the local files");
-        for (word, here, there) in count::differences(counted, local, TOP) {
+        for (word, here, there) in word_count::differences(counted, local, TOP) {
             println!("           {word}: {here} in the cluster, {there} in the local files");
         }
     }

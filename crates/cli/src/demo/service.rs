@@ -11,15 +11,15 @@ use onefold_checker::Violation;
 use onefold_client::Client;
 use onefold_types::NodeId;
 
-use crate::torture::http::Endpoint;
-use crate::torture::ledger::{
+use onefold_torture::http::Endpoint;
+use onefold_torture::ledger::{
     Clients, History, Seen, Standing, Transfer, judge, read_back, service,
 };
 
 /// Few enough that they cost the job nothing.
 const CLIENTS: u64 = 8;
 /// How long the service may take to have a backup, or to answer in the end.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// As many as it takes for one of them to run on a given node of three: the second one begins on the node
 /// that the first one left free.
@@ -72,12 +72,12 @@ impl Service {
 
     /// Stops the clients, and compares what they saw with what the service holds.
     pub async fn stop(self) -> anyhow::Result<Report> {
-        let Seen { transfers, looks, failures } = self.clients.stop(PATIENCE).await;
+        let Seen { transfers, looks, failures } = self.clients.stop(TIMEOUT).await;
         ensure!(failures.is_empty(), "the service failed: {}", failures.join("; "));
         let is_unanswered = |transfer: &Transfer| transfer.has_key && transfer.answer.is_none();
         ensure!(!transfers.iter().any(is_unanswered), "the service does not answer any more");
         // One of the nodes is gone.
-        let reading = self.addresses.iter().map(|address| read_back(address, 0, PATIENCE).boxed());
+        let reading = self.addresses.iter().map(|address| read_back(address, 0, TIMEOUT).boxed());
         let (page, _) = select_ok(reading).await?;
         let answers = transfers.iter().filter_map(|transfer| {
             let (returned, _) = transfer.answer.as_ref()?;
@@ -93,7 +93,7 @@ impl Service {
 
 /// How the service is once another node would take it over.
 async fn protected(client: &Client, name: &str) -> anyhow::Result<ServiceInfo> {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let services = client.services().await?;
         let found = services.into_iter().find(|service| service.name == name);

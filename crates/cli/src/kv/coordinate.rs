@@ -15,7 +15,7 @@ use onefold_types::Revision;
 
 use super::lease::{grant, keep_alive};
 use super::text::Text;
-use crate::waiting::interrupted;
+use onefold_local::interrupted;
 
 /// A contender's place in the queue.
 struct Contender {

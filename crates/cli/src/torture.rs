@@ -1,0 +1,113 @@
+//! `onefold torture`: the flags of [`onefold_torture`].
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::Args;
+use onefold_local::NODES_DEFAULT;
+use onefold_torture::{Fault, Settings, System};
+
+use crate::output::{Format, print_json};
+use crate::service::ModeName;
+
+/// Kill, cut off, slow down, restart, grow and shrink a real cluster of separate processes while clients
+/// use all of it, and check every answer.
+///
+/// Clients use keys and watches, S3, record appends, jobs and services at once, through any node. What
+/// they saw is checked: nothing acknowledged is lost, nothing is done twice, and results are right. And
+/// every system has to answer soon after a majority of the nodes is whole. Exit code 0 means that all was
+/// checked and nothing found.
+#[derive(Args)]
+pub struct TortureArgs {
+    /// How many nodes at the beginning.
+    #[arg(long, env = "ONEFOLD_NODES", default_value_t = NODES_DEFAULT)]
+    nodes: usize,
+
+    /// How many seconds under faults. After each minute the cluster is checked.
+    #[arg(long, env = "ONEFOLD_SECONDS", default_value_t = 60, value_name = "N",
+          value_parser = clap::value_parser!(u64).range(5..))]
+    seconds: u64,
+
+    /// Decides which faults happen when [default: a new one each time, which is printed].
+    #[arg(long, env = "ONEFOLD_SEED", value_name = "S")]
+    seed: Option<u64>,
+
+    /// Which faults [default: all that need no root].
+    #[arg(long, env = "ONEFOLD_FAULTS", value_delimiter = ',', value_name = "FAULT,…")]
+    faults: Vec<Fault>,
+
+    /// Add power cuts to the faults. Each node then runs on an ext4 file system in a file, which needs root.
+    #[arg(long)]
+    power_cuts: bool,
+
+    /// Which systems are under load; one alone gets more of it [default: all, but services only on three
+    /// nodes or more].
+    #[arg(long, value_delimiter = ',', value_name = "SYSTEM,…")]
+    workloads: Vec<System>,
+
+    /// Torture only a service: a ledger that 64 clients use through any node. The same as --workloads MODE.
+    #[arg(
+        long,
+        env = "ONEFOLD_SERVICE",
+        value_enum,
+        value_name = "MODE",
+        conflicts_with = "workloads"
+    )]
+    service: Option<ModeName>,
+
+    /// Run the cluster with TLS on every port, and with encryption at rest.
+    #[arg(long)]
+    encrypted: bool,
+
+    /// Within so many seconds after a majority is whole, every system has to answer. Raise it on a machine
+    /// that has other work.
+    #[arg(long, default_value_t = 10, value_name = "N",
+          value_parser = clap::value_parser!(u64).range(1..=3600))]
+    liveness_seconds: u64,
+
+    /// Run the nodes from this program, such as another release [default: this one].
+    #[arg(long, value_name = "FILE")]
+    node_program: Option<PathBuf>,
+
+    /// A further flag of `onefold start` for every node, such as --node-flag=--lease-reads.
+    #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
+    node_flag: Vec<String>,
+
+    /// An empty folder for the nodes' data, which stays [default: a temporary one, which stays if
+    /// something is found].
+    #[arg(long, env = "ONEFOLD_DATA_DIR", value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+
+    /// Node k (from 0) uses ports P+10k to P+10k+5, and a node that joins the next ones [default: free ones].
+    #[arg(long, env = "ONEFOLD_BASE_PORT", value_name = "P")]
+    base_port: Option<u16>,
+}
+
+/// Runs the verb.
+pub async fn run(arguments: TortureArgs, format: Format) -> anyhow::Result<ExitCode> {
+    let workloads = match arguments.service {
+        Some(ModeName::Pair) => vec![System::Pair],
+        Some(ModeName::Durable) => vec![System::Durable],
+        None => arguments.workloads,
+    };
+    let settings = Settings {
+        nodes: arguments.nodes,
+        seconds: arguments.seconds,
+        seed: arguments.seed,
+        faults: arguments.faults,
+        power_cuts: arguments.power_cuts,
+        workloads,
+        encrypted: arguments.encrypted,
+        liveness_seconds: arguments.liveness_seconds,
+        node_program: arguments.node_program,
+        node_flags: arguments.node_flag,
+        data_dir: arguments.data_dir,
+        base_port: arguments.base_port,
+    };
+    let report = onefold_torture::run(settings).await?;
+    match format {
+        Format::Json => print_json(&report)?,
+        Format::Table => report.print(),
+    }
+    Ok(if report.is_clean() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}

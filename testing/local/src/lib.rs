@@ -1,0 +1,19 @@
+//! A cluster of separate node processes on this machine, for `onefold dev` and `onefold demo`.
+//! `onefold torture` shares the layout and the processes.
+
+mod cluster;
+mod control;
+mod layout;
+mod process;
+mod retry;
+mod signals;
+
+pub use cluster::{ClusterOptions, LocalCluster, check_ports};
+pub use control::{Action, Control, command};
+pub use layout::{
+    NODES_DEFAULT, NODES_MAX, NodeEntry, PORT_STRIDE, Ports, S3_ACCESS_KEY, S3_SECRET_KEY,
+    free_base_port,
+};
+pub use process::NodeProcess;
+pub use retry::retry_for;
+pub use signals::{StopSignals, interrupted};

@@ -1,0 +1,259 @@
+//! The cluster under torture: how it is formed, grows and shrinks, and how clients reach its nodes.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use bytes::Bytes;
+use futures::future::try_join_all;
+use hyper::Request;
+use onefold_admin::{Claimant, NodeInfo, NodeRemoval, NodeState, User, redeem};
+use onefold_checker::history::Nanos;
+use onefold_client::Client;
+use onefold_node::SecurityConfig;
+use onefold_tls::{Connector, Keys, Login, NewKey, Protocol, Role, write_secret};
+use onefold_types::NodeId;
+use parking_lot::Mutex;
+
+use crate::etcd::session::Address;
+use crate::http::{Connection, Endpoint};
+use crate::machines::{Admission, Launch, Machines};
+use crate::network::Network;
+use onefold_local::retry_for;
+use onefold_local::{NodeEntry, check_ports};
+
+/// How long a cluster without faults may take to be whole again, and its clients to be told everything.
+pub const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// How long a change of membership may take: it goes on through the faults of a round.
+const CHANGE_TIMEOUT: Duration = TIMEOUT.saturating_mul(2);
+/// Pause between two looks at the registry, each of which is a call to every node.
+const REGISTRY_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a node that was removed is given to end by itself.
+const REMOVED_TIMEOUT: Duration = Duration::from_secs(15);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
+const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
+
+/// What the cluster shall be.
+pub struct Options {
+    pub folder: PathBuf,
+    pub base_port: u16,
+    /// Nodes at the beginning.
+    pub nodes: u64,
+    /// The most that there will be.
+    pub machines: u64,
+    pub program: PathBuf,
+    pub node_flags: Vec<String>,
+    pub is_encrypted: bool,
+    pub has_disks: bool,
+}
+
+/// How clients reach one machine.
+#[derive(Clone)]
+pub struct Node {
+    /// The machine's number.
+    pub id: u64,
+    /// Asks this node and no other.
+    pub client: Client,
+    pub etcd: Address,
+    pub s3: Endpoint,
+    http: Endpoint,
+}
+
+impl Node {
+    /// Fails unless a page of the node's health, such as `/readyz`, says yes.
+    pub async fn check(&self, page: &str) -> anyhow::Result<()> {
+        let (request, mut connection) = (Request::get(page), Connection::default());
+        let answer = connection.send(&self.http, request, Bytes::new(), HEALTH_TIMEOUT).await;
+        let answer = answer.with_context(|| format!("node {} does not answer", self.id))?;
+        let said = String::from_utf8_lossy(answer.body());
+        ensure!(answer.status().is_success(), "node {} says at {page}: {}", self.id, said.trim());
+        Ok(())
+    }
+
+    /// Where it serves the service that was deployed at this port.
+    pub fn service(&self, port: u16) -> Endpoint {
+        let port = u64::from(port) + Machines::port_offset(self.id);
+        Endpoint { address: format!("127.0.0.1:{port}"), tls: self.http.tls.clone() }
+    }
+}
+
+/// The cluster and its network.
+pub struct Cluster {
+    pub machines: Machines,
+    pub network: Network,
+    /// One for each machine, with or without a node.
+    pub nodes: Vec<Node>,
+    /// Asks any node, as an administrator.
+    pub client: Client,
+    /// All times of a run are counted from here.
+    pub epoch: Instant,
+    /// The machines whose nodes have joined and are not leaving, with the numbers of these in the cluster.
+    members: Mutex<BTreeMap<u64, NodeId>>,
+}
+
+impl Cluster {
+    /// Starts the nodes, and waits until all of them are active.
+    pub async fn form(options: Options) -> anyhow::Result<Self> {
+        let Options { folder, base_port, nodes, program, is_encrypted, has_disks, .. } = options;
+        let entry = |id| NodeEntry::new(&folder, id, Some(base_port));
+        let entries = (1..=options.machines).map(entry).collect::<anyhow::Result<Vec<_>>>()?;
+        check_ports(&entries, Some(base_port)).await?;
+        let peers: Vec<String> = entries.iter().map(|entry| entry.peer.clone()).collect();
+        let network = Network::start(&(1..).zip(peers.clone()).collect()).await?;
+        // Removed files make room at once, and jobs need no more of the kernel than on a plain node.
+        let mut flags = vec!["--undelete-hours=0".to_owned(), "--job-sandbox=relaxed".to_owned()];
+        if is_encrypted {
+            let path = folder.join("encryption.key");
+            let key = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
+            write_secret(&path, &key)?;
+            flags.push(format!("--encryption-key-file={}", path.display()));
+        }
+        flags.extend(options.node_flags);
+        let launch = Launch { program, flags, routes: network.routes(), has_disks };
+        let machines = Machines::new(launch, entries);
+        let founders = if is_encrypted { 1 } else { nodes };
+        let mut client = Client::new(peers.clone())?;
+        if is_encrypted {
+            machines.install(1, Admission::Found).await?;
+            let login = while_running(&machines, retry_for(TIMEOUT, || log_in(&machines))).await?;
+            client = client.with_login(&login)?;
+        } else {
+            for id in 1..=founders {
+                machines.install(id, Admission::Join(peers[..nodes as usize].to_vec())).await?;
+            }
+        }
+        let reach = |id| reach(machines.entry(id), &client);
+        let all = (1..=options.machines).map(reach).collect::<anyhow::Result<_>>()?;
+        let (epoch, members) = (Instant::now(), Mutex::default());
+        let cluster = Self { machines, network, nodes: all, client, epoch, members };
+        let forming = async {
+            try_join_all((1..=founders).map(|id| cluster.wait_until_active(id))).await?;
+            try_join_all((founders + 1..=nodes).map(|id| cluster.add(id))).await
+        };
+        while_running(&cluster.machines, forming).await?;
+        Ok(cluster)
+    }
+
+    /// The time of the run.
+    pub fn now(&self) -> Nanos {
+        u64::try_from(self.epoch.elapsed().as_nanos()).unwrap_or(Nanos::MAX)
+    }
+
+    /// The nodes that have joined and are not leaving.
+    pub fn members(&self) -> Vec<Node> {
+        let members = self.members.lock();
+        self.nodes.iter().filter(|node| members.contains_key(&node.id)).cloned().collect()
+    }
+
+    /// The machine of the member that has this number in the cluster.
+    pub fn machine_of(&self, node: NodeId) -> Option<u64> {
+        self.members.lock().iter().find(|(_, it)| **it == node).map(|(id, _)| *id)
+    }
+
+    /// Has a new node join from an empty machine, and says which number it got.
+    pub async fn add(&self, id: u64) -> anyhow::Result<NodeId> {
+        let admission = if self.client.keys().is_some() {
+            let invite = || async { Ok(self.client.invite_node(TOKEN_LIFETIME).await?) };
+            Admission::Token(retry_for(CHANGE_TIMEOUT, invite).await?)
+        } else {
+            let peer = |node: &Node| self.machines.entry(node.id).peer.clone();
+            Admission::Join(self.members().iter().map(peer).collect())
+        };
+        self.machines.install(id, admission).await?;
+        self.wait_until_active(id).await
+    }
+
+    async fn wait_until_active(&self, id: u64) -> anyhow::Result<NodeId> {
+        let active = || async {
+            let info = self.look_up(id).await?;
+            let info = info.with_context(|| format!("node {id} is not let in"))?;
+            ensure!(info.state == NodeState::Active, "node {id} is still {}", info.state.name());
+            Ok(info.node)
+        };
+        let node = retry_for(CHANGE_TIMEOUT, active).await?;
+        self.members.lock().insert(id, node);
+        Ok(node)
+    }
+
+    /// Removes a member from the cluster, and wipes its machine.
+    pub async fn remove(&self, id: u64) -> anyhow::Result<()> {
+        let Some(node) = self.members.lock().remove(&id) else { return Ok(()) };
+        let removed = || async {
+            let Some(info) = self.look_up(id).await? else { return Ok(()) };
+            if info.state != NodeState::Removing {
+                // That is refused while too few of the others answer.
+                self.client.remove_node(NodeRemoval { node, force: false }).await?;
+            }
+            let (groups, chunks) = (info.groups.len(), info.chunks_left.unwrap_or(0));
+            anyhow::bail!("node {id} still has {groups} groups and {chunks} chunks")
+        };
+        retry_for(CHANGE_TIMEOUT, removed).await?;
+        let give_up = Instant::now() + REMOVED_TIMEOUT;
+        while self.machines.is_running(id) && Instant::now() < give_up {
+            tokio::time::sleep(REGISTRY_INTERVAL).await;
+        }
+        self.machines.wipe(id).await
+    }
+
+    /// What the registry says of the member on a machine, after a pause.
+    async fn look_up(&self, id: u64) -> anyhow::Result<Option<NodeInfo>> {
+        tokio::time::sleep(REGISTRY_INTERVAL).await;
+        let peer = &self.machines.entry(id).peer;
+        let nodes = self.client.nodes().await?;
+        Ok(nodes.into_iter().find(|info| info.address == *peer && info.state.is_member()))
+    }
+}
+
+/// Waits until a node ends that was not told to, and says which did and why.
+pub async fn next_ended(machines: &Machines) -> Vec<(u64, String)> {
+    const INTERVAL: Duration = Duration::from_millis(200);
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let ended = machines.reap();
+        if !ended.is_empty() {
+            return ended;
+        }
+    }
+}
+
+/// Does something that needs the nodes, and fails as soon as one of them ends.
+async fn while_running<T>(
+    machines: &Machines,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    tokio::select! {
+        done = work => done.context("the cluster does not form"),
+        ended = next_ended(machines) => {
+            let (id, reason) = &ended[0];
+            anyhow::bail!("node {id} did not start: {reason}")
+        }
+    }
+}
+
+/// Adds an administrator, whose login outlasts the founder and its folder.
+async fn log_in(machines: &Machines) -> anyhow::Result<Login> {
+    let founder = machines.entry(1);
+    let root = Login::read(SecurityConfig::admin_login(&founder.data_dir))?;
+    let client = Client::new(vec![founder.peer.clone()])?.with_login(&root)?;
+    let user = User { name: "torture".to_owned(), role: Role::Admin };
+    let token = client.add_user(user, TOKEN_LIFETIME).await?.parse()?;
+    let key = NewKey::generate()?;
+    let certificates = redeem(&token, Claimant::User(key.public().to_vec())).await?;
+    Ok(Login { addresses: Vec::new(), keys: Keys::from_pem(&(certificates + &key.secret_pem()))? })
+}
+
+fn reach(entry: &NodeEntry, any: &Client) -> anyhow::Result<Node> {
+    let endpoint = |address: &String, protocol| {
+        let tls = any.keys().map(|keys| Connector::new(protocol, keys)).transpose()?;
+        anyhow::Ok(Endpoint { address: address.clone(), tls })
+    };
+    Ok(Node {
+        id: entry.id,
+        client: any.at(None, vec![entry.peer.clone()])?,
+        etcd: Address { node: NodeId(entry.id), etcd: endpoint(&entry.etcd, Protocol::Grpc)? },
+        s3: endpoint(&entry.s3, Protocol::Web)?,
+        http: endpoint(&entry.http, Protocol::Web)?,
+    })
+}

@@ -1,0 +1,291 @@
+//! Does to the cluster what the plan says.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use onefold_types::GroupId;
+use tokio::sync::{Mutex, MutexGuard};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use crate::network::Flow;
+use crate::plan::{Fault, Lane, Step, Victim};
+use crate::roles::{self, View};
+use crate::run::Run;
+use crate::workloads::System;
+use onefold_local::retry_for;
+use onefold_local::{NODES_DEFAULT, NodeProcess};
+
+/// How long the next fault of a process waits for nodes that are starting.
+const READY_TIMEOUT: Duration = Duration::from_secs(15);
+/// One of so many faults of processes does not wait, and hits nodes that are starting.
+const IMPATIENT_FAULTS: u64 = 4;
+/// How long each turn of a flapping link takes.
+const FLAP_TURN: Duration = Duration::from_millis(250);
+/// Longest delay of a slow link, in milliseconds.
+const DELAY_MS_MAX: u64 = 400;
+/// What a node may take to stop beyond the bound of liveness: it first drains its clients.
+const STOP_GRACE: Duration = Duration::from_secs(20);
+
+/// How long the view of a service has to stay the same before it is believed.
+const VIEW_SETTLE: Duration = Duration::from_millis(700);
+const VIEW_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a kill waits for a protected service in mode pair, unless that is all there is to judge.
+const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The machines that a fault hits.
+pub struct Hit {
+    /// The victim, which is out for as long as the fault lasts.
+    pub victim: u64,
+    /// Who goes with it, if the fault takes two.
+    partner: u64,
+    detail: u64,
+}
+
+/// Does the faults of a run.
+pub struct Injector<'a> {
+    run: &'a Run,
+    /// Held while the network is disturbed, or must not be.
+    network: Mutex<()>,
+}
+
+impl<'a> Injector<'a> {
+    pub fn new(run: &'a Run) -> Self {
+        Self { run, network: Mutex::default() }
+    }
+
+    /// Does the steps of one lane between `began` and `ends`. Each step mends what it broke.
+    pub async fn lane(
+        &self,
+        lane: Lane,
+        plan: &[Step],
+        began: Instant,
+        ends: Instant,
+    ) -> anyhow::Result<()> {
+        for step in plan.iter().filter(|step| step.fault.lane() == lane) {
+            sleep_until(began + step.after).await;
+            // On a slow machine steps come late, and some not at all.
+            if Instant::now() + step.lasts >= ends {
+                continue;
+            }
+            if lane == Lane::Membership {
+                self.resize(step).await;
+                continue;
+            }
+            // The time counts from when the fault is in place.
+            let lasting = async |_: &Hit| sleep(step.lasts).await;
+            self.inject(step.fault, step.victim, step.detail, ends, lasting).await?;
+            if lane == Lane::Processes && !step.detail.is_multiple_of(IMPATIENT_FAULTS) {
+                let members = self.run.cluster.members();
+                let ready = || try_join_all(members.iter().map(|node| node.check("/readyz")));
+                // They may be cut off.
+                let _ = timeout_at(ends, retry_for(READY_TIMEOUT, ready)).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Does a fault of processes or of the network, and mends it when `lasting` has ended. One that has
+    /// to wait for its moment is left out at `ends`.
+    pub async fn inject(
+        &self,
+        fault: Fault,
+        victim: Victim,
+        detail: u64,
+        ends: Instant,
+        lasting: impl AsyncFnOnce(&Hit),
+    ) -> anyhow::Result<()> {
+        let (machines, network) = (&self.run.cluster.machines, &self.run.cluster.network);
+        if fault.lane() == Lane::Network {
+            let _disturbed = self.network.lock().await;
+            let hit = self.aim(fault, victim, detail).await;
+            tokio::select! {
+                biased;
+                () = self.disturb_network(fault, &hit) => {}
+                () = lasting(&hit) => {}
+            }
+            network.heal();
+            return Ok(());
+        }
+        let mut protected = None;
+        if self.run.systems.contains(&System::Pair)
+            && matches!(fault, Fault::Kill | Fault::KillBoth | Fault::PowerCut)
+        {
+            let spares = self.run.systems == [System::Pair];
+            let give_up = if spares { ends } else { Instant::now() + VIEW_TIMEOUT };
+            protected = timeout_at(give_up, self.wait_for_pair()).await.ok();
+            if spares && protected.is_none() {
+                return Ok(());
+            }
+        }
+        let hit = self.aim(fault, victim, detail).await;
+        let down = match fault {
+            Fault::RestartAll | Fault::StopAll | Fault::PowerCutAll => machines.in_use(),
+            Fault::KillBoth => vec![hit.victim, hit.partner],
+            _ => vec![hit.victim],
+        };
+        self.take_down(fault, &down, protected.as_ref().map(|(view, _)| view)).await?;
+        // What follows may meet a network that fails.
+        drop(protected);
+        match fault {
+            Fault::RestartAll | Fault::StopAll | Fault::PowerCutAll => {}
+            Fault::KillBoth => {
+                machines.start(&[hit.partner])?;
+                lasting(&hit).await;
+            }
+            _ => lasting(&hit).await,
+        }
+        machines.signal(hit.victim, NodeProcess::resume);
+        machines.start(&down)
+    }
+
+    /// Ends or pauses processes. `pair` is who certainly has the state of the service in that mode.
+    async fn take_down(
+        &self,
+        fault: Fault,
+        down: &[u64],
+        pair: Option<&View>,
+    ) -> anyhow::Result<()> {
+        let cluster = &self.run.cluster;
+        let began = cluster.now();
+        match fault {
+            Fault::Pause => {
+                down.iter().for_each(|id| cluster.machines.signal(*id, NodeProcess::pause));
+                return Ok(());
+            }
+            Fault::Stop | Fault::StopAll => {
+                let timeout = self.run.liveness_bound + STOP_GRACE;
+                for id in cluster.machines.stop(down, timeout).await {
+                    let what = format!("node {id} still ran {} s after SIGTERM", timeout.as_secs());
+                    self.run.report.lock().add_stall(what);
+                }
+                return Ok(());
+            }
+            Fault::PowerCut | Fault::PowerCutAll => cluster.machines.cut_power(down).await?,
+            _ => cluster.machines.kill(down).await,
+        }
+        if pair.is_none_or(|view| down.contains(&view.primary) && down.contains(&view.backup)) {
+            self.run.pair_losses.lock().push(began..cluster.now());
+        }
+        Ok(())
+    }
+
+    /// Waits with the network left alone until both members of the service in mode pair have its state,
+    /// and keeps the network so. What is known of them may be old, so it has to stay the same for a while.
+    async fn wait_for_pair(&self) -> (View, MutexGuard<'_, ()>) {
+        let quiet = self.network.lock().await;
+        let (mut before, mut since) = (None, Instant::now());
+        loop {
+            let now = roles::protected(&self.run.cluster, System::Pair).await;
+            match now {
+                Some(view) if now == before && since.elapsed() >= VIEW_SETTLE => {
+                    return (view, quiet);
+                }
+                _ if now == before => {}
+                _ => (before, since) = (now, Instant::now()),
+            }
+            sleep(VIEW_INTERVAL).await;
+        }
+    }
+
+    /// Finds the machine that has a role, or any if none has; and counts the fault.
+    async fn aim(&self, fault: Fault, role: Victim, detail: u64) -> Hit {
+        let cluster = &self.run.cluster;
+        let ids = cluster.machines.in_use();
+        let (mut found, mut partner) = (None, None);
+        match role {
+            Victim::Node(id) => found = Some(id).filter(|id| ids.contains(id)),
+            Victim::Leader => found = roles::leader(cluster, GroupId::KV).await,
+            Victim::SystemLeader => found = roles::leader(cluster, GroupId::SYSTEM).await,
+            Victim::FilesLeader => found = roles::leader(cluster, GroupId::NAMESPACE).await,
+            Victim::Primary | Victim::Backup => {
+                let mut services = self.run.services();
+                // Only that mode promises to go on after it.
+                if fault == Fault::KillBoth && services.contains(&System::Durable) {
+                    services = vec![System::Durable];
+                }
+                if let Some(info) = roles::service(cluster, pick(&services, detail >> 32)).await {
+                    found = cluster.machine_of(info.primary);
+                    partner = info.backup.and_then(|node| cluster.machine_of(node));
+                }
+                if role == Victim::Backup {
+                    (found, partner) = (partner, found);
+                }
+            }
+        }
+        let victim = found.unwrap_or_else(|| pick(&ids, detail));
+        let other = || ids.iter().copied().find(|id| *id != victim);
+        let mut report = self.run.report.lock();
+        *report.faults.entry(fault).or_default() += 1;
+        *report.hit.entry(role.to_string()).or_default() += 1;
+        Hit { victim, partner: partner.or_else(other).unwrap_or(victim), detail }
+    }
+
+    /// Disturbs the network for as long as it is polled.
+    async fn disturb_network(&self, fault: Fault, hit: &Hit) {
+        let (network, victim) = (&self.run.cluster.network, hit.victim);
+        let all: Vec<u64> = self.run.cluster.nodes.iter().map(|node| node.id).collect();
+        let others = || all.iter().copied().filter(|id| *id != victim);
+        let separate = |side: &[u64], flow| {
+            for &inside in side {
+                for &outside in all.iter().filter(|id| !side.contains(id)) {
+                    network.set(inside, outside, flow);
+                    network.set(outside, inside, flow);
+                }
+            }
+        };
+        match fault {
+            Fault::Partition => {
+                // The victim, and with more than three nodes perhaps others: less than half of all.
+                let minority = (self.run.cluster.members().len().saturating_sub(1) / 2).max(1);
+                let size = 1 + usize::from(hit.detail as u8) % minority;
+                let side: Vec<u64> = [victim].into_iter().chain(others()).take(size).collect();
+                separate(&side, Flow::CLOSED);
+            }
+            Fault::OneWay if (hit.detail >> 16).is_multiple_of(2) => {
+                others().for_each(|other| network.set(victim, other, Flow::CLOSED));
+            }
+            Fault::OneWay => others().for_each(|other| network.set(other, victim, Flow::CLOSED)),
+            Fault::Firewall => others().for_each(|other| network.block(other, victim)),
+            Fault::Flap => loop {
+                separate(&[victim], Flow::CLOSED);
+                sleep(FLAP_TURN).await;
+                network.heal();
+                sleep(FLAP_TURN).await;
+            },
+            Fault::Slow => {
+                let delay = Duration::from_millis(1 + hit.detail % DELAY_MS_MAX);
+                separate(&[victim], Flow { delay, ..Flow::default() });
+            }
+            Fault::Cut => network.cut(),
+            _ => unreachable!("{fault} is not done to the network"),
+        }
+        std::future::pending().await
+    }
+
+    /// Adds or removes a node. The size stays within one of that at the beginning, and a cluster that
+    /// survives the loss of a node goes on doing so.
+    async fn resize(&self, step: &Step) {
+        let cluster = &self.run.cluster;
+        let ids = cluster.machines.in_use();
+        let first = self.run.report.lock().nodes;
+        let fewest = if first > NODES_DEFAULT { first - 1 } else { first };
+        let done = if step.fault == Fault::Grow {
+            let Some(free) = cluster.nodes.iter().find(|it| !ids.contains(&it.id)) else { return };
+            *self.run.report.lock().faults.entry(step.fault).or_default() += 1;
+            let added = cluster.add(free.id).await;
+            added.map(|node| eprintln!("node {} has joined, as number {node}", free.id))
+        } else if ids.len() > fewest {
+            let id = self.aim(step.fault, step.victim, step.detail).await.victim;
+            cluster.remove(id).await.map(|()| eprintln!("node {id} has been removed"))
+        } else {
+            return;
+        };
+        if let Err(error) = done {
+            self.run.report.lock().add_stall(format!("{} does not end: {error:#}", step.fault));
+        }
+    }
+}
+
+fn pick<T: Copy>(among: &[T], detail: u64) -> T {
+    among[detail as usize % among.len()]
+}

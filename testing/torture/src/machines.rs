@@ -1,0 +1,217 @@
+//! The machines of a cluster under torture: each has ports, a disk, and at most one node's process.
+//!
+//! Machines are numbered from 1. One whose node was removed is wiped, and may later hold a new node.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context;
+use futures::future::{join_all, try_join_all};
+use onefold_node::SecurityConfig;
+use onefold_node::folder::Folder;
+use parking_lot::Mutex;
+
+use crate::disks;
+use crate::network::Route;
+use onefold_local::{NodeEntry, NodeProcess, PORT_STRIDE};
+
+/// What all nodes are started with.
+pub struct Launch {
+    pub program: PathBuf,
+    pub flags: Vec<String>,
+    pub routes: BTreeMap<u64, Vec<Route>>,
+    /// Whether each machine has a disk that can lose power.
+    pub has_disks: bool,
+}
+
+/// How a new node finds its cluster.
+pub enum Admission {
+    /// It forms a plain one with the nodes at these addresses, or joins theirs.
+    Join(Vec<String>),
+    /// It founds an encrypted one.
+    Found,
+    /// It joins an encrypted one.
+    Token(String),
+}
+
+struct Installed {
+    admission: Admission,
+    process: Option<NodeProcess>,
+}
+
+/// All machines.
+pub struct Machines {
+    launch: Launch,
+    entries: Vec<NodeEntry>,
+    installed: Mutex<BTreeMap<u64, Installed>>,
+    /// Held while processes end or disks change, so that faults and changes of membership take turns.
+    busy: tokio::sync::Mutex<()>,
+}
+
+impl Machines {
+    /// Machines without nodes; `entries` are numbered from 1.
+    pub fn new(launch: Launch, entries: Vec<NodeEntry>) -> Self {
+        Self { launch, entries, installed: Mutex::default(), busy: tokio::sync::Mutex::default() }
+    }
+
+    pub fn entry(&self, id: u64) -> &NodeEntry {
+        &self.entries[id as usize - 1]
+    }
+
+    /// What a machine adds to the ports of services, which thereby lie among its other ports.
+    pub fn port_offset(id: u64) -> u64 {
+        (id - 1) * u64::from(PORT_STRIDE)
+    }
+
+    /// Those that have a node, running or not.
+    pub fn in_use(&self) -> Vec<u64> {
+        self.installed.lock().keys().copied().collect()
+    }
+
+    /// Starts a new node on an empty machine.
+    pub async fn install(&self, id: u64, admission: Admission) -> anyhow::Result<()> {
+        let _busy = self.busy.lock().await;
+        if self.launch.has_disks {
+            disks::create(&self.entry(id).data_dir).await?;
+        }
+        self.installed.lock().insert(id, Installed { admission, process: None });
+        self.start(&[id])
+    }
+
+    /// Stops the node of a machine, and deletes its data.
+    pub async fn wipe(&self, id: u64) -> anyhow::Result<()> {
+        let _busy = self.busy.lock().await;
+        let process = self.installed.lock().remove(&id).and_then(|it| it.process);
+        if let Some(process) = process {
+            process.resume();
+            process.stop().await;
+        }
+        self.clear_memory(id);
+        let folder = &self.entry(id).data_dir;
+        if self.launch.has_disks {
+            disks::remove(folder).await?;
+        }
+        std::fs::remove_dir_all(folder).with_context(|| format!("cannot wipe {}", folder.display()))
+    }
+
+    /// Starts those of these nodes that do not run, and waits for nothing.
+    pub fn start(&self, ids: &[u64]) -> anyhow::Result<()> {
+        for (id, installed) in self.installed.lock().iter_mut() {
+            if ids.contains(id) && installed.process.is_none() {
+                installed.process = Some(self.spawn(*id, &installed.admission)?);
+            }
+        }
+        Ok(())
+    }
+
+    fn spawn(&self, id: u64, admission: &Admission) -> anyhow::Result<NodeProcess> {
+        let entry = self.entry(id);
+        let routes = self.launch.routes.get(&id).into_iter().flatten();
+        let mut command = NodeProcess::command(&self.launch.program, entry);
+        command
+            .arg(format!("--keyspace-port-offset={}", Self::port_offset(id)))
+            .args(routes.map(|route| format!("--route={}={}", route.known, route.dialled)))
+            .args(&self.launch.flags)
+            // An encrypted node would make its login the usual one of the user.
+            .env("XDG_CONFIG_HOME", entry.data_dir.with_file_name("config"));
+        match admission {
+            Admission::Join(addresses) => command.args(["--join", &addresses.join(",")]),
+            Admission::Found => command.arg("--tls"),
+            Admission::Token(token) => command.env("ONEFOLD_TOKEN", token),
+        };
+        NodeProcess::spawn(command, entry)
+    }
+
+    fn take(&self, ids: &[u64]) -> Vec<(u64, NodeProcess)> {
+        let mut installed = self.installed.lock();
+        ids.iter().filter_map(|id| Some((*id, installed.get_mut(id)?.process.take()?))).collect()
+    }
+
+    /// Kills these nodes at once.
+    pub async fn kill(&self, ids: &[u64]) {
+        let _busy = self.busy.lock().await;
+        self.kill_processes(ids).await;
+    }
+
+    async fn kill_processes(&self, ids: &[u64]) {
+        join_all(self.take(ids).into_iter().map(|(_, process)| process.kill())).await;
+    }
+
+    /// Kills these nodes at once, and takes from their disks what they have not synced.
+    pub async fn cut_power(&self, ids: &[u64]) -> anyhow::Result<()> {
+        let _busy = self.busy.lock().await;
+        self.kill_processes(ids).await;
+        let ids = self.in_use().into_iter().filter(|id| ids.contains(id));
+        let cuts = ids.map(|id| {
+            self.clear_memory(id);
+            disks::cut_power(&self.entry(id).data_dir)
+        });
+        try_join_all(cuts).await.map(drop)
+    }
+
+    /// Stops these nodes in order, and says which had to be killed after `timeout`.
+    pub async fn stop(&self, ids: &[u64], timeout: Duration) -> Vec<u64> {
+        let _busy = self.busy.lock().await;
+        let stops = self.take(ids).into_iter().map(|(id, process)| async move {
+            process.resume();
+            (!process.stop_within(timeout).await).then_some(id)
+        });
+        join_all(stops).await.into_iter().flatten().collect()
+    }
+
+    /// Sends a signal to a node, if it runs.
+    pub fn signal(&self, id: u64, send: fn(&NodeProcess)) {
+        if let Some(process) = self.installed.lock().get(&id).and_then(|it| it.process.as_ref()) {
+            send(process);
+        }
+    }
+
+    /// Whether a node runs on the machine, as far as [`reap`](Self::reap) has seen.
+    pub fn is_running(&self, id: u64) -> bool {
+        self.installed.lock().get(&id).is_some_and(|it| it.process.is_some())
+    }
+
+    /// The nodes that have ended without being told to and without being removed, and why.
+    pub fn reap(&self) -> Vec<(u64, String)> {
+        let mut ended = Vec::new();
+        for (id, installed) in self.installed.lock().iter_mut() {
+            if let Some(reason) = installed.process.as_mut().and_then(NodeProcess::ended) {
+                installed.process = None;
+                if !Folder::is_removed(&self.entry(*id).data_dir) {
+                    ended.push((*id, reason));
+                }
+            }
+        }
+        ended
+    }
+
+    /// The number of the newest segment of a node's log; 0 without a log.
+    pub fn log_segment(&self, id: u64) -> u64 {
+        let files = std::fs::read_dir(self.entry(id).data_dir.join("log")).into_iter().flatten();
+        let names = files.flatten().map(|file| file.file_name());
+        let numbers = names.filter_map(|name| name.to_str()?.strip_suffix(".log")?.parse().ok());
+        numbers.max().unwrap_or(0)
+    }
+
+    /// Stops all nodes and unmounts their disks.
+    pub async fn shut_down(&self, timeout: Duration) -> anyhow::Result<()> {
+        let ids = self.in_use();
+        self.stop(&ids, timeout).await;
+        for id in ids {
+            self.clear_memory(id);
+            if self.launch.has_disks {
+                disks::unmount(&self.entry(id).data_dir).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the login that a node with an encrypted folder keeps in shared memory.
+    fn clear_memory(&self, id: u64) {
+        if let Ok(login) = SecurityConfig::admin_login(&self.entry(id).data_dir).read_link() {
+            // A node that stopped in order may have done so itself.
+            let _ = std::fs::remove_file(login);
+        }
+    }
+}

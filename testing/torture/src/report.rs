@@ -1,0 +1,168 @@
+//! What a run did, saw and found.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::ops::Range;
+
+use onefold_checker::history::Nanos;
+use onefold_checker::{Looked, Promise, Violation};
+use serde::Serialize;
+
+use crate::plan::{Fault, Outage, Step};
+use crate::workloads::{System, Tally};
+
+/// The faults planned for one round.
+#[derive(Serialize)]
+pub struct PlannedRound {
+    pub round: u64,
+    pub steps: Vec<Step>,
+    pub outages: Vec<Outage>,
+}
+
+/// How soon the systems answered once a majority was whole.
+#[derive(Default, Serialize)]
+pub struct Liveness {
+    /// How long that may take.
+    pub bound_seconds: u64,
+    /// How often all systems were asked.
+    pub checks: u64,
+    pub waited_ms_max: BTreeMap<System, u128>,
+}
+
+/// A run, as it is printed in the end.
+#[derive(Default, Serialize)]
+pub struct Report {
+    pub(crate) seed: u64,
+    /// Nodes at the beginning.
+    pub(crate) nodes: usize,
+    pub(crate) encrypted: bool,
+    pub(crate) workloads: Vec<System>,
+    /// Seconds under faults, without the rests after each round.
+    pub(crate) seconds: u64,
+    pub(crate) plan: Vec<PlannedRound>,
+    /// How often each fault was done.
+    pub(crate) faults: BTreeMap<Fault, u64>,
+    /// How often each role was hit.
+    pub(crate) hit: BTreeMap<String, u64>,
+    /// Requests to the store, by what they asked for.
+    pub(crate) operations: BTreeMap<&'static str, usize>,
+    /// What was judged of the store.
+    pub(crate) looked: Looked,
+    /// Longest time in which no client had any linearizable answer.
+    pub(crate) unavailable_ms_max: u64,
+    /// What was judged of objects, records and jobs.
+    pub(crate) checked: BTreeMap<System, BTreeMap<&'static str, usize>>,
+    /// What was judged of services.
+    pub(crate) services: BTreeMap<System, Tally>,
+    pub(crate) liveness: Liveness,
+    /// The highest number of a segment in any node's log.
+    pub(crate) log_segments: u64,
+    pub(crate) violations: Vec<Violation>,
+    /// Nodes that ended without being asked to, with their last words.
+    pub(crate) ended: Vec<(u64, String)>,
+    /// Where the history of the round with the violation is kept.
+    pub(crate) history: Option<String>,
+    /// What was done with a service, if exactly one was tortured.
+    pub(crate) ledger: Option<Tally>,
+}
+
+impl Report {
+    /// Whether nothing is wrong.
+    pub fn is_clean(&self) -> bool {
+        self.violations.is_empty() && self.ended.is_empty()
+    }
+
+    /// Notes what a judge found in a system.
+    pub(crate) fn add(&mut self, system: System, violations: Vec<Violation>) {
+        let named =
+            |found: Violation| Violation { what: format!("{system}: {}", found.what), ..found };
+        self.violations.extend(violations.into_iter().map(named));
+    }
+
+    /// Notes that something which should happen in time did not. It is told at once, since judging a
+    /// system that is stuck takes minutes.
+    pub(crate) fn add_stall(&mut self, what: String) {
+        eprintln!("not live: {what}");
+        self.violations.push(Violation { promise: Promise::Live, what, evidence: Vec::new() });
+    }
+
+    /// Counts something that the judge of a system has looked at.
+    pub(crate) fn count(&mut self, system: System, what: &'static str, count: usize) {
+        *self.checked.entry(system).or_default().entry(what).or_default() += count;
+    }
+
+    /// Prints it as text.
+    pub fn print(&self) {
+        let encrypted = if self.encrypted { ", encrypted" } else { "" };
+        let Self { seed, nodes, seconds, .. } = self;
+        println!("seed {seed}: {nodes} nodes, {seconds} s under faults{encrypted}");
+        println!("faults: {}", list(&self.faults));
+        println!("hit: {}", list(&self.hit));
+        if self.workloads.contains(&System::Kv) {
+            self.print_store();
+        }
+        for (system, counts) in &self.checked {
+            println!("{system}: {}", list(counts));
+        }
+        self.services.values().for_each(Tally::print);
+        let Liveness { bound_seconds, checks, waited_ms_max } = &self.liveness;
+        let waits = waited_ms_max.iter().map(|(system, ms)| format!("{system} {ms} ms"));
+        println!(
+            "liveness: {checks} checks against {bound_seconds} s; longest waits: {}",
+            waits.collect::<Vec<_>>().join(", ")
+        );
+        println!("log: up to {} segments on a node", self.log_segments);
+        for (node, reason) in &self.ended {
+            println!("VIOLATION: node {node} ended by itself: {reason}");
+        }
+        for violation in &self.violations {
+            println!("VIOLATION: {violation}");
+        }
+        if let Some(history) = &self.history {
+            println!("the history is kept in {history}");
+        }
+        println!("violations: {}", self.violations.len() + self.ended.len());
+    }
+
+    fn print_store(&self) {
+        let looked = &self.looked;
+        println!("operations: {}", list(&self.operations));
+        println!(
+            "outcomes: {} answered, {} refused, {} unknown, {} of which happened",
+            looked.answered, looked.refused, looked.unknown, looked.unknown_executed
+        );
+        println!(
+            "replayed: {} revisions; {} ends of leases; {} copies and {} hashes of nodes compared",
+            looked.revisions, looked.lease_ends, looked.copies, looked.hashes
+        );
+        println!(
+            "searched: {} operations on {} registers for linearizability",
+            looked.register_operations, looked.registers
+        );
+        println!(
+            "watched: {} events, {} bookmarks and {} fragments on {} streams of {} watches, {} of \
+             them compacted",
+            looked.watch_events,
+            looked.watch_bookmarks,
+            looked.watch_fragments,
+            looked.watch_streams,
+            looked.watches,
+            looked.watch_compacted
+        );
+        println!("longest without a linearizable answer: {} ms", self.unavailable_ms_max);
+    }
+}
+
+/// Counts in one line.
+fn list<N: Display, C: Display>(counts: &BTreeMap<N, C>) -> String {
+    let counts = counts.iter().map(|(name, count)| format!("{count} {name}"));
+    counts.collect::<Vec<_>>().join(", ")
+}
+
+/// The longest time within `during` in which none of these answers came, in milliseconds.
+pub fn longest_silence_ms(answers: impl Iterator<Item = Nanos>, during: &Range<Nanos>) -> u64 {
+    let mut times: Vec<Nanos> = answers.filter(|time| during.contains(time)).collect();
+    times.extend([during.start, during.end]);
+    times.sort_unstable();
+    times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0) / 1_000_000
+}

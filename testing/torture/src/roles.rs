@@ -1,0 +1,62 @@
+//! Which machine has which role at the moment, so that faults can be aimed at it.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{join_all, select_ok};
+use onefold_admin::{ServiceInfo, ServiceState};
+use onefold_types::GroupId;
+use tokio::time::timeout;
+
+use crate::cluster::{Cluster, Node};
+use crate::workloads::System;
+
+/// How long a question about roles may take before a fault goes on without the answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How many nodes are asked about services. Each of them asks all others in turn.
+const WITNESSES: usize = 3;
+
+/// The machines that run a service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct View {
+    pub epoch: u64,
+    pub primary: u64,
+    pub backup: u64,
+}
+
+/// The machine that leads a group, if a node knows one.
+pub async fn leader(cluster: &Cluster, group: GroupId) -> Option<u64> {
+    let members = cluster.members();
+    let asking = members.iter().map(|node| timeout(ANSWER_TIMEOUT, node.client.node_status()));
+    let statuses = join_all(asking).await.into_iter().flatten().flatten();
+    let reports = statuses.flat_map(|status| status.groups).filter(|it| it.group == group);
+    let (_, leader) = reports.filter_map(|it| Some((it.term, it.leader?))).max()?;
+    cluster.machine_of(leader)
+}
+
+/// A service, as the first node knows it that answers.
+pub async fn service(cluster: &Cluster, system: System) -> Option<ServiceInfo> {
+    let members = cluster.members();
+    let asking = members.iter().take(WITNESSES);
+    let asking = asking.map(|node| ask(node, system).map(|found| found.ok_or(())).boxed());
+    Some(select_ok(asking).await.ok()?.0)
+}
+
+/// Who runs a service, if several nodes say the same, and that its backup has its state.
+pub async fn protected(cluster: &Cluster, system: System) -> Option<View> {
+    let members = cluster.members();
+    let answers = join_all(members.iter().take(WITNESSES).map(|node| ask(node, system))).await;
+    let mut views = answers.into_iter().map(|service| {
+        let service = service.filter(|service| service.state == ServiceState::Protected)?;
+        let primary = cluster.machine_of(service.primary)?;
+        Some(View { epoch: service.epoch.0, primary, backup: cluster.machine_of(service.backup?)? })
+    });
+    let first = views.next()??;
+    views.all(|other| other == Some(first)).then_some(first)
+}
+
+/// A service has the name of its system.
+async fn ask(node: &Node, system: System) -> Option<ServiceInfo> {
+    let services = timeout(ANSWER_TIMEOUT, node.client.services()).await.ok()?.ok()?;
+    services.into_iter().find(|service| service.name == system.to_string())
+}

@@ -1,0 +1,204 @@
+//! The key-value store and its watches. The clients are in `workload/`; `onefold-checker` is the judge.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use async_trait::async_trait;
+use futures::future::try_join_all;
+use onefold_checker::history::{Action, History, Nanos, Operation, Record};
+use onefold_checker::judge;
+use onefold_types::Revision;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{System, Workload};
+use crate::cluster::{Cluster, Node, TIMEOUT};
+use crate::etcd::probe::{watch_nothing, write_nothing};
+use crate::etcd::readback::{count, present, read_copy, read_history};
+use crate::etcd::recorder::Recorder;
+use crate::etcd::session::Address;
+use crate::etcd::{Clients, Keys};
+use crate::liveness::at_each;
+use crate::report::{Report, longest_silence_ms};
+use crate::run::{Round, Run};
+use onefold_local::retry_for;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The store, with what one round hands to the next.
+pub struct Store {
+    begin: Revision,
+    base: Vec<Record>,
+    /// Requests without an answer, which may still happen.
+    open: Vec<Operation>,
+    clients: Option<Clients>,
+}
+
+impl Store {
+    pub async fn prepare(run: &Run) -> anyhow::Result<Self> {
+        let members = addresses(&run.cluster.members());
+        let begin = latest(&members).await?;
+        let base = read_copy(&members[0], begin, TIMEOUT).await?.records;
+        Ok(Self { begin, base, open: Vec::new(), clients: None })
+    }
+
+    /// Lets the store come to rest, and reads back what it holds.
+    async fn settle(&mut self, keys: &Keys, members: &[Address]) -> anyhow::Result<History> {
+        let mut clients = self.clients.take().context("no round was started")?;
+        clients.stop().await;
+        wait_for_leases(keys, members).await?;
+        let end = latest(members).await?;
+        let recorder = clients.recorder.clone();
+        clients.finish(end, TIMEOUT).await;
+        let from = recorder.compacted().next();
+        let readings = members.iter().map(|address| read_history(address, &recorder, from, end));
+        let readings = try_join_all(readings).await.context("history cannot be read back")?;
+        let copies = members.iter().map(|address| read_copy(address, end, TIMEOUT));
+        let copies = try_join_all(copies).await?;
+        let (operations, watches, mut all) = recorder.take();
+        all.extend(readings);
+        Ok(History {
+            begin: self.begin,
+            base: std::mem::take(&mut self.base),
+            compacted: self.begin,
+            end,
+            operations,
+            watches,
+            readings: all,
+            copies,
+            accounts: Some(keys.accounts()),
+            registers: Some(keys.registers()),
+            clock_drift_ppm: 0,
+        })
+    }
+}
+
+#[async_trait]
+impl Workload for Store {
+    fn system(&self) -> System {
+        System::Kv
+    }
+
+    fn start(&mut self, run: &Run, round: Round) {
+        let keys = Keys::of_round(round.number);
+        let recorder = Arc::new(Recorder::new(run.cluster.epoch, self.begin));
+        // Alone the clients keep all processors busy. Each write costs every node something.
+        let slowdown = if run.systems.len() == 1 { 1 } else { 2 * run.cluster.nodes.len() as u32 };
+        let all = addresses(&run.cluster.nodes).into();
+        self.clients = Some(Clients::start(&keys, round.seed, recorder, all, self.begin, slowdown));
+    }
+
+    async fn probe(&self, nodes: &[Node], deadline: Instant) -> anyhow::Result<()> {
+        at_each(nodes, deadline, |node| async {
+            write_nothing(&node.etcd, 1).await.context("a write")?;
+            present(&node.etcd).await.context("a read")?;
+            watch_nothing(&node.etcd).await.context("a watch")
+        })
+        .await
+    }
+
+    async fn judge(
+        &mut self,
+        run: &Run,
+        round: Round,
+        under_faults: &Range<Nanos>,
+    ) -> anyhow::Result<()> {
+        let members = addresses(&run.cluster.members());
+        let mut history = self.settle(&Keys::of_round(round.number), &members).await?;
+        count_operations(&history.operations, under_faults, &mut run.report.lock());
+        let carried_over = self.open.len();
+        history.operations.append(&mut self.open);
+        let judging = tokio::task::spawn_blocking(move || (judge(&history), history));
+        let (verdict, history) = judging.await.context("the checker failed")?;
+        let name = format!("history-{}.json", round.number);
+        let keep = || run.keep(&name, &serde_json::to_vec(&history)?);
+        let verdict = match verdict {
+            Ok(verdict) => verdict,
+            Err(error) => return Err(anyhow::Error::new(error).context(keep()?)),
+        };
+        if !verdict.violations.is_empty() {
+            keep()?;
+        }
+        let mut report = run.report.lock();
+        report.looked.add(&verdict.looked);
+        // Those of the round before were counted then.
+        report.looked.unknown -= carried_over;
+        report.violations.extend(verdict.violations);
+        (self.begin, self.base, self.open) = (history.end, verdict.state, verdict.open);
+        Ok(())
+    }
+}
+
+/// Writes until the log of every member has begun a new segment, with transactions that change nothing.
+pub async fn begin_segments(cluster: &Cluster) -> anyhow::Result<()> {
+    const WRITE_BYTES: usize = 1 << 20;
+    let members = cluster.members();
+    let newest = |node: &Node| cluster.machines.log_segment(node.id);
+    let before: Vec<u64> = members.iter().map(newest).collect();
+    let writing = async {
+        while members.iter().zip(&before).any(|(node, before)| newest(node) == *before) {
+            if write_nothing(&members[0].etcd, WRITE_BYTES).await.is_err() {
+                sleep(POLL_INTERVAL).await;
+            }
+        }
+    };
+    timeout(2 * TIMEOUT, writing).await.context("the logs begin no new segment")
+}
+
+fn addresses(nodes: &[Node]) -> Vec<Address> {
+    nodes.iter().map(|node| node.etcd.clone()).collect()
+}
+
+/// The present revision, once a majority answers every node.
+async fn latest(members: &[Address]) -> anyhow::Result<Revision> {
+    let asked = retry_for(TIMEOUT, || try_join_all(members.iter().map(present))).await;
+    let revisions = asked.context("the store does not answer at every node")?;
+    Ok(revisions.into_iter().max().unwrap_or_default())
+}
+
+/// Waits until all leases have ended, which nobody keeps alive any more. If they do not, the judge says so.
+async fn wait_for_leases(keys: &Keys, members: &[Address]) -> anyhow::Result<()> {
+    let give_up = Instant::now() + TIMEOUT;
+    latest(members).await?;
+    while Instant::now() < give_up {
+        if count(&members[0], &keys.leased()).await.is_ok_and(|count| count == 0) {
+            break;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
+}
+
+fn count_operations(operations: &[Operation], under_faults: &Range<Nanos>, report: &mut Report) {
+    for operation in operations {
+        *report.operations.entry(kind(&operation.action)).or_default() += 1;
+    }
+    let needs_majority = |action: &Action| {
+        !matches!(
+            action,
+            Action::Range { serializable: true, .. }
+                | Action::Grant { .. }
+                | Action::KeepAlive { .. }
+        )
+    };
+    let answered =
+        operations.iter().filter(|it| it.answered().is_some() && needs_majority(&it.action));
+    let longest = longest_silence_ms(answered.map(|it| it.returned), under_faults);
+    report.unavailable_ms_max = report.unavailable_ms_max.max(longest);
+}
+
+fn kind(action: &Action) -> &'static str {
+    match action {
+        Action::Range { at: Some(_), .. } => "ranges of the past",
+        Action::Range { serializable: true, .. } => "serializable ranges",
+        Action::Range { .. } => "linearizable ranges",
+        Action::Put { .. } => "puts",
+        Action::Delete { .. } => "deletions",
+        Action::Txn { .. } => "transactions",
+        Action::Compact { .. } => "compactions",
+        Action::Grant { .. } => "grants",
+        Action::Revoke { .. } => "revocations",
+        Action::KeepAlive { .. } => "keep-alives",
+    }
+}

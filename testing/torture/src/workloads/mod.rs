@@ -1,0 +1,178 @@
+//! The workloads: for each system of the cluster its load, its probe of liveness and its judge of safety.
+
+mod jobs;
+mod kv;
+mod objects;
+mod payload;
+mod records;
+mod s3_client;
+mod service;
+
+use std::fmt;
+use std::ops::Range;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use clap::ValueEnum;
+use onefold_admin::Mode;
+use onefold_checker::history::Nanos;
+use onefold_files::FilesError;
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+use serde::Serialize;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+pub use kv::begin_segments;
+pub use service::Tally;
+
+use super::cluster::{Cluster, Node, TIMEOUT};
+use super::plan::Victim;
+use super::run::{Round, Run};
+use onefold_local::retry_for;
+
+/// The clients of one system, through all rounds of a run.
+#[async_trait]
+pub trait Workload: Send + Sync {
+    /// Which system it uses.
+    fn system(&self) -> System;
+
+    /// Starts the clients of a round.
+    fn start(&mut self, run: &Run, round: Round);
+
+    /// Returns as soon as the system has served at these nodes, and fails at the deadline. Leaves
+    /// nothing behind that the judge could take for a fault.
+    async fn probe(&self, nodes: &[Node], deadline: Instant) -> anyhow::Result<()>;
+
+    /// Stops the clients, reads back what the cluster holds, and adds to the run's report what was
+    /// looked at and found. Fails if it could not look.
+    async fn judge(
+        &mut self,
+        run: &Run,
+        round: Round,
+        under_faults: &Range<Nanos>,
+    ) -> anyhow::Result<()>;
+}
+
+/// What can be put under load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum System {
+    /// The etcd API: keys, transactions, leases, compaction and watches.
+    Kv,
+    /// The S3 API: objects, also in parts, and listings.
+    S3,
+    /// Records that several writers append to one file.
+    Appends,
+    /// MapReduce jobs.
+    Jobs,
+    /// A ledger that runs as a service in mode pair.
+    Pair,
+    /// The same in mode durable.
+    Durable,
+}
+
+impl System {
+    /// The mode, if it is a service.
+    pub fn mode(self) -> Option<Mode> {
+        match self {
+            Self::Pair => Some(Mode::Pair),
+            Self::Durable => Some(Mode::Durable),
+            Self::Kv | Self::S3 | Self::Appends | Self::Jobs => None,
+        }
+    }
+
+    /// The roles whose loss it has to survive.
+    pub fn roles(self) -> &'static [Victim] {
+        match self {
+            Self::Kv => &[Victim::Leader],
+            Self::S3 | Self::Appends => &[Victim::FilesLeader],
+            Self::Jobs => &[Victim::SystemLeader],
+            Self::Pair | Self::Durable => {
+                &[Victim::Primary, Victim::Primary, Victim::Backup, Victim::SystemLeader]
+            }
+        }
+    }
+
+    /// Creates in the cluster what its clients need.
+    pub async fn prepare(self, run: &Run) -> anyhow::Result<Box<dyn Workload>> {
+        Ok(match self {
+            Self::Kv => Box::new(kv::Store::prepare(run).await?),
+            Self::S3 => Box::new(objects::Objects::prepare(run).await?),
+            Self::Appends => Box::new(records::Records::prepare(run).await?),
+            Self::Jobs => Box::new(jobs::Jobs::prepare(run).await?),
+            Self::Pair => Box::new(service::Ledger::prepare(run, self, Mode::Pair).await?),
+            Self::Durable => Box::new(service::Ledger::prepare(run, self, Mode::Durable).await?),
+        })
+    }
+}
+
+impl fmt::Display for System {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
+    }
+}
+
+async fn create_bucket(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {
+    let create = || async {
+        match cluster.client.files().create_bucket(bucket).await {
+            Ok(()) | Err(FilesError::BucketExists { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    };
+    retry_for(TIMEOUT, create).await
+}
+
+/// What one client of files or jobs has: any node, a clock, chance, and an end.
+struct Caller {
+    nodes: Vec<Node>,
+    epoch: std::time::Instant,
+    random: SmallRng,
+    stop: CancellationToken,
+}
+
+impl Caller {
+    fn now(&self) -> Nanos {
+        u64::try_from(self.epoch.elapsed().as_nanos()).unwrap_or(Nanos::MAX)
+    }
+
+    /// The position of any machine in `nodes`.
+    fn any_node(&mut self) -> usize {
+        self.random.random_range(0..self.nodes.len())
+    }
+
+    /// Rests for less than `below`, and says whether the round goes on.
+    async fn rest(&mut self, below: Duration) -> bool {
+        let rest = tokio::time::sleep(below.mul_f64(self.random.random()));
+        self.stop.run_until_cancelled(rest).await.is_some()
+    }
+}
+
+/// The running clients of a round, each of which returns what it saw.
+struct Callers<T> {
+    tasks: JoinSet<Vec<T>>,
+    stop: CancellationToken,
+}
+
+impl<T: Send + 'static> Callers<T> {
+    fn new() -> Self {
+        Self { tasks: JoinSet::new(), stop: CancellationToken::new() }
+    }
+
+    fn spawn<F>(&mut self, run: &Run, round: Round, client: impl FnOnce(Caller) -> F)
+    where
+        F: Future<Output = Vec<T>> + Send + 'static,
+    {
+        let random = SmallRng::seed_from_u64(round.seed ^ self.tasks.len() as u64);
+        let (nodes, epoch) = (run.cluster.nodes.clone(), run.cluster.epoch);
+        self.tasks.spawn(client(Caller { nodes, epoch, random, stop: self.stop.clone() }));
+    }
+
+    /// Stops them after their last request, and gives all that they saw.
+    async fn finish(&mut self) -> Vec<T> {
+        let Self { tasks, stop } = std::mem::replace(self, Self::new());
+        stop.cancel();
+        tasks.join_all().await.into_iter().flatten().collect()
+    }
+}
