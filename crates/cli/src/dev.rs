@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use onefold_local::StopSignals;
+use onefold_local::{Action, ClusterOptions, Control, LocalCluster, S3_ACCESS_KEY, S3_SECRET_KEY};
 
 use crate::etcd_options::EtcdArgs;
 use crate::output::{Format, print_rows};
 use crate::reach;
-use onefold_local::StopSignals;
-use onefold_local::{Action, ClusterOptions, Control, LocalCluster, S3_ACCESS_KEY, S3_SECRET_KEY};
 
 /// How often ended nodes are noticed, and the pause before one is started again.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use clap::{Args, Subcommand, ValueEnum};
+use onefold_local::interrupted;
 use onefold_mapreduce::{
     Counters, InputFormat, JobId, JobSpec, JobStatus, JobSummary, LocalOptions, LogRequest,
     MapReduce, MapReduceError, Phase, Program, TaskName, Words,
@@ -21,7 +22,6 @@ use onefold_mapreduce::{
 use crate::Global;
 use crate::output::{Format, Progress, Unit, bytes, plain, print_json, print_rows, time};
 use crate::security::jobs::DemandArgs;
-use onefold_local::interrupted;
 
 /// What can be done with jobs.
 #[derive(Subcommand)]

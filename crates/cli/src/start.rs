@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use clap::Args;
 use onefold_files::FilesConfig;
+use onefold_local::StopSignals;
 use onefold_node::{Encryption, EtcdOptions, NodeConfig, NodeEvent, STOP_TIME_MAX, SecurityConfig};
 use onefold_types::{LOCATION_NAME_CHARACTERS_MAX, Location};
 use tokio::io::AsyncReadExt;
@@ -21,7 +22,6 @@ use crate::security::flags::SecurityArgs;
 use crate::security::login;
 use crate::store_options::StoreArgs;
 use crate::watchdog::Watchdog;
-use onefold_local::StopSignals;
 
 /// The least pace of copies that can be chosen, in bytes a second: a chunk takes a minute.
 const COPY_RATE_MIN: u64 = 1 << 20;

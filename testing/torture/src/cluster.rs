@@ -11,6 +11,8 @@ use hyper::Request;
 use onefold_admin::{Claimant, NodeInfo, NodeRemoval, NodeState, User, redeem};
 use onefold_checker::history::Nanos;
 use onefold_client::Client;
+use onefold_local::retry_for;
+use onefold_local::{NodeEntry, check_ports};
 use onefold_node::SecurityConfig;
 use onefold_tls::{Connector, Keys, Login, NewKey, Protocol, Role, write_secret};
 use onefold_types::NodeId;
@@ -20,8 +22,6 @@ use crate::etcd::session::Address;
 use crate::http::{Connection, Endpoint};
 use crate::machines::{Admission, Launch, Machines};
 use crate::network::Network;
-use onefold_local::retry_for;
-use onefold_local::{NodeEntry, check_ports};
 
 /// How long a cluster without faults may take to be whole again, and its clients to be told everything.
 pub const TIMEOUT: Duration = Duration::from_secs(120);

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use onefold_local::retry_for;
+use onefold_local::{NODES_DEFAULT, NodeProcess};
 use onefold_types::GroupId;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -11,9 +13,7 @@ use crate::network::Flow;
 use crate::plan::{Fault, Lane, Step, Victim};
 use crate::roles::{self, View};
 use crate::run::Run;
-use crate::workloads::System;
-use onefold_local::retry_for;
-use onefold_local::{NODES_DEFAULT, NodeProcess};
+use crate::system::System;
 
 /// How long the next fault of a process waits for nodes that are starting.
 const READY_TIMEOUT: Duration = Duration::from_secs(15);

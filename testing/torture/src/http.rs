@@ -21,7 +21,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// One port of one node.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
+    /// As `HOST:PORT`.
     pub address: String,
+    /// None for a plain port.
     pub tls: Option<Connector>,
 }
 

@@ -2,7 +2,7 @@
 //! they saw is what a cluster without faults would have shown, and that it answers whenever it should.
 //!
 //! ```text
-//! run        the rounds: load and faults, checks of liveness, then the judges
+//! rounds     load and faults, checks of liveness, then the judges
 //! plan       which faults, when, drawn from a seed
 //! faults     does them, aimed at the `roles` of the moment
 //! liveness   does every system answer in time?
@@ -31,7 +31,9 @@ mod network;
 mod plan;
 mod report;
 mod roles;
+mod rounds;
 mod run;
+mod system;
 pub mod word_count;
 mod workloads;
 
@@ -41,17 +43,17 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use clap::ValueEnum;
 use futures::future::BoxFuture;
+use onefold_local::StopSignals;
+use onefold_local::{NODES_DEFAULT, NODES_MAX, Ports, free_base_port};
 use parking_lot::Mutex;
 
 use cluster::{Cluster, Options};
-use onefold_local::StopSignals;
-use onefold_local::{NODES_DEFAULT, NODES_MAX, Ports, free_base_port};
 use report::Liveness;
 use run::Run;
 
 pub use plan::Fault;
 pub use report::Report;
-pub use workloads::System;
+pub use system::System;
 
 /// How long the nodes may take to stop after the last round.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);

@@ -2,23 +2,16 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, anyhow};
-use futures::StreamExt;
 use futures::future::{join_all, try_join_all};
-use futures::stream::FuturesUnordered;
-use tokio::time::{Instant, sleep_until};
+use onefold_local::retry_for;
+use tokio::time::Instant;
 
 use crate::cluster::{Node, TIMEOUT};
 use crate::run::Run;
 use crate::workloads::Workload;
-use onefold_local::retry_for;
 
 /// How long beyond the bound an answer is waited for, to tell a slow system from one that is stuck.
 const OVERTIME: Duration = Duration::from_secs(30);
-/// After so long a further attempt begins beside one that has no answer yet.
-const HEDGE_INTERVAL: Duration = Duration::from_secs(1);
-/// Pause after an attempt that failed.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Asks all these systems at all these nodes, which nothing disturbs any more, and notes which are late.
 /// The time counts from when the nodes' processes are up. `when` describes the moment.
@@ -49,66 +42,5 @@ pub async fn check(run: &Run, workloads: &[&dyn Workload], nodes: &[Node], when:
                     .add_stall(format!("{system}: no answer for {seconds:.0} s {when}: {error:#}"));
             }
         }
-    }
-}
-
-/// Tries something at each node until it has worked there, or until the deadline.
-pub async fn at_each<'a, F>(
-    nodes: &'a [Node],
-    deadline: Instant,
-    attempt: impl Fn(&'a Node) -> F,
-) -> anyhow::Result<()>
-where
-    F: Future<Output = anyhow::Result<()>>,
-{
-    let attempt = &attempt;
-    let probes = nodes.iter().map(|node| async move {
-        hedged(deadline, || attempt(node)).await.with_context(|| format!("at node {}", node.id))
-    });
-    try_join_all(probes).await.map(drop)
-}
-
-/// Tries until an attempt works. One that hangs does not hold up the next, and may still succeed: so the
-/// time that this takes is the system's, and not that of a client's timeout.
-async fn hedged<F>(deadline: Instant, attempt: impl Fn() -> F) -> anyhow::Result<()>
-where
-    F: Future<Output = anyhow::Result<()>>,
-{
-    let mut attempts = FuturesUnordered::new();
-    let (mut next, mut last) = (Instant::now(), anyhow!("every request hangs"));
-    loop {
-        tokio::select! {
-            Some(outcome) = attempts.next() => match outcome {
-                Ok(()) => return Ok(()),
-                Err(error) => (next, last) = (next.min(Instant::now() + RETRY_PAUSE), error),
-            },
-            () = sleep_until(next) => {
-                attempts.push(attempt());
-                next = Instant::now() + HEDGE_INTERVAL;
-            }
-            () = sleep_until(deadline) => return Err(last),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::cell::Cell;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn an_attempt_that_hangs_does_not_hold_up_the_next() {
-        let count = Cell::new(0);
-        let attempt = || async {
-            if count.replace(count.get() + 1) == 0 { std::future::pending().await } else { Ok(()) }
-        };
-        hedged(Instant::now() + TIMEOUT, attempt).await.unwrap();
-    }
-
-    #[tokio::test]
-    async fn a_system_that_never_answers_fails_at_the_deadline() {
-        let deadline = Instant::now() + Duration::from_millis(10);
-        assert!(hedged(deadline, std::future::pending).await.is_err());
     }
 }

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures::future::{join_all, try_join_all};
+use onefold_local::{NodeEntry, NodeProcess, PORT_STRIDE};
 use onefold_node::SecurityConfig;
 use onefold_node::folder::Folder;
 use parking_lot::Mutex;
 
 use crate::disks;
 use crate::network::Route;
-use onefold_local::{NodeEntry, NodeProcess, PORT_STRIDE};
 
 /// What all nodes are started with.
 pub struct Launch {

@@ -72,7 +72,7 @@ impl Fault {
         faults.iter().any(|fault| Self::POWER_CUTS.contains(fault))
     }
 
-    pub fn lane(self) -> Lane {
+    pub(crate) fn lane(self) -> Lane {
         match self {
             Self::Kill
             | Self::Stop

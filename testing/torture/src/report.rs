@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Range;
 
+use onefold_admin::Mode;
 use onefold_checker::history::Nanos;
 use onefold_checker::{Looked, Promise, Violation};
 use serde::Serialize;
 
+use crate::ledger::Seen;
 use crate::plan::{Fault, Outage, Step};
-use crate::workloads::{System, Tally};
+use crate::system::System;
 
 /// The faults planned for one round.
 #[derive(Serialize)]
@@ -150,6 +152,65 @@ impl Report {
             looked.watch_compacted
         );
         println!("longest without a linearizable answer: {} ms", self.unavailable_ms_max);
+    }
+}
+
+/// What the clients of a ledger did and saw.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Tally {
+    pub mode: Mode,
+    pub clients: u64,
+    /// Transfers that were answered.
+    pub acknowledged: u64,
+    /// Transfers that the ledger lists.
+    pub listed: u64,
+    /// Requests that were repeated after their answer, and answered again.
+    pub repeated: u64,
+    /// Requests without a key whose connection broke, and how many of them happened.
+    pub unknown: u64,
+    pub unknown_happened: u64,
+    /// Looks at all accounts.
+    pub looks: u64,
+    /// How often who serves the ledger has changed.
+    pub epochs: u64,
+    /// How often each role was hit.
+    pub hit: BTreeMap<String, u64>,
+    /// Longest time in which no client had an answer.
+    pub unanswered_ms_max: u64,
+    /// Faults that may have taken both memories in mode pair.
+    pub losses_allowed: u64,
+}
+
+impl Tally {
+    /// Prints it.
+    pub fn print(&self) {
+        let Self { clients, acknowledged, listed, repeated, looks, epochs, .. } = self;
+        match self.mode {
+            Mode::Pair => println!(
+                "service: pair mode, {epochs} changes of who serves it, {} faults that may have taken \
+                 both memories",
+                self.losses_allowed
+            ),
+            Mode::Durable => println!("service: durable mode, {epochs} changes of who serves it"),
+        }
+        println!(
+            "clients: {clients}; {acknowledged} transfers acknowledged, {} unknown, {} of which happened; \
+             {listed} in the ledger",
+            self.unknown, self.unknown_happened
+        );
+        println!("checked: {repeated} repeated requests, {looks} looks at all accounts");
+        println!("longest without an answer: {} ms", self.unanswered_ms_max);
+    }
+
+    /// Adds what the clients of a round saw.
+    pub fn count(&mut self, seen: &Seen, under_faults: &Range<Nanos>) {
+        let answers = || seen.transfers.iter().filter_map(|it| Some(it.answer?.0));
+        self.acknowledged += answers().count() as u64;
+        self.unknown += (seen.transfers.len() - answers().count()) as u64;
+        self.repeated += seen.transfers.iter().filter(|it| it.again.is_some()).count() as u64;
+        self.looks += seen.looks.len() as u64;
+        self.unanswered_ms_max =
+            self.unanswered_ms_max.max(longest_silence_ms(answers(), under_faults));
     }
 }
 

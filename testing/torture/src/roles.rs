@@ -9,7 +9,7 @@ use onefold_types::GroupId;
 use tokio::time::timeout;
 
 use crate::cluster::{Cluster, Node};
-use crate::workloads::System;
+use crate::system::System;
 
 /// How long a question about roles may take before a fault goes on without the answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);

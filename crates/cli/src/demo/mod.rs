@@ -15,16 +15,16 @@ use anyhow::{Context, bail, ensure};
 use clap::Args;
 use onefold_client::Client;
 use onefold_files::{FilePath, FileSystem};
+use onefold_local::{ClusterOptions, LocalCluster, Ports, free_base_port};
 use onefold_mapreduce::limits::SPLIT_BYTES_MAX;
 use onefold_mapreduce::{InputFormat, JobId, JobSpec, JobStatus, Phase, Program, Words};
+use onefold_torture::word_count;
 use onefold_types::{GroupId, NodeId};
 
 use crate::etcd_options::EtcdArgs;
 use crate::output::{Progress, Unit, bytes};
 use crate::transfer::{self, Pair};
 use input::Input;
-use onefold_local::{ClusterOptions, LocalCluster, Ports, free_base_port};
-use onefold_torture::word_count;
 use probe::Probe;
 use service::Service;
 use word_count::Counts;
@@ -289,6 +289,3 @@ fn report(
 fn step(started: Instant, text: &str) {
     println!("[{:6.1} s] {text}", started.elapsed().as_secs_f64());
 }
-
-/// The files of the cluster, as every part of the demo sees them.
-type Files = Arc<dyn onefold_files::FileSystem>;

@@ -9,12 +9,11 @@ use futures::future::select_ok;
 use onefold_admin::{Mode, ServiceInfo, ServiceState};
 use onefold_checker::Violation;
 use onefold_client::Client;
-use onefold_types::NodeId;
-
 use onefold_torture::http::Endpoint;
 use onefold_torture::ledger::{
     Clients, History, Seen, Standing, Transfer, judge, read_back, service,
 };
+use onefold_types::NodeId;
 
 /// Few enough that they cost the job nothing.
 const CLIENTS: u64 = 8;

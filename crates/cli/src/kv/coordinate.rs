@@ -11,11 +11,11 @@ use onefold_kv::{
     Compare, EventKind, KeyValue, Kv, KvError, LeaseId, Operation, OperationResponse, PutRequest,
     RangeRequest, SortOrder, SortTarget, TxnRequest, WatchRequest,
 };
+use onefold_local::interrupted;
 use onefold_types::Revision;
 
 use super::lease::{grant, keep_alive};
 use super::text::Text;
-use onefold_local::interrupted;
 
 /// A contender's place in the queue.
 struct Contender {

@@ -7,6 +7,7 @@ use onefold_checker::history::{Copy, News, Reading, Span};
 use onefold_etcd::proto::etcdserverpb::HashKvRequest;
 use onefold_etcd::proto::etcdserverpb::kv_client::KvClient;
 use onefold_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use onefold_local::retry_for;
 use onefold_types::Revision;
 use tokio::time::timeout;
 use tonic::Code;
@@ -15,7 +16,6 @@ use super::convert::{range_request, record, revision, signed, unsigned};
 use super::recorder::Recorder;
 use super::session::Address;
 use super::watcher::{WatchSpec, WatchStream};
-use onefold_local::retry_for;
 
 /// How long a node may be silent before reading from it is given up.
 const SILENCE_MAX: Duration = Duration::from_secs(20);

@@ -5,9 +5,9 @@ use std::time::Duration;
 use anyhow::{anyhow, ensure};
 use bytes::{Buf, Bytes};
 use hyper::{Method, Request, StatusCode};
+use onefold_local::retry_for;
 
 use crate::http::{Connection, Endpoint};
-use onefold_local::retry_for;
 
 /// How many accounts there are.
 pub const ACCOUNTS: usize = 16;

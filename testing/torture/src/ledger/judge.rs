@@ -16,7 +16,9 @@ const SUM: u64 = AMOUNT_AT_FIRST * ACCOUNTS as u64;
 /// A transfer as its client saw it.
 #[derive(Clone, Debug)]
 pub struct Transfer {
+    /// What was asked for.
     pub operation: Operation,
+    /// When it was first sent.
     pub called: Nanos,
     /// Whether it was asked for under a key, until there was an answer.
     pub has_key: bool,
@@ -38,7 +40,9 @@ pub struct Look {
 /// Where a ledger stands between two transfers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
+    /// How many transfers it has listed.
     pub count: u64,
+    /// The amount in each account.
     pub balances: Balances,
 }
 
@@ -61,11 +65,15 @@ impl Standing {
 /// What happened between two moments at which nobody asked for anything.
 #[derive(Debug, Default)]
 pub struct History {
+    /// The ledger at the first moment.
     pub before: Standing,
+    /// The transfers that clients asked for.
     pub transfers: Vec<Transfer>,
+    /// Their reads of the accounts.
     pub looks: Vec<Look>,
     /// The ledger's own list of that time, read back.
     pub listed: Vec<Listed>,
+    /// The ledger at the second moment.
     pub after: Standing,
 }
 

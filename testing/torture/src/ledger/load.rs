@@ -31,7 +31,9 @@ const REQUESTS_PER_LOOK: u32 = 8;
 /// What clients saw.
 #[derive(Default)]
 pub struct Seen {
+    /// The transfers that they asked for.
     pub transfers: Vec<Transfer>,
+    /// Their reads of the accounts.
     pub looks: Vec<Look>,
     /// What a ledger never answers.
     pub failures: Vec<String>,

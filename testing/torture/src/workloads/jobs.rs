@@ -12,6 +12,7 @@ use onefold_checker::Promise;
 use onefold_checker::history::Nanos;
 use onefold_client::Client;
 use onefold_files::{CreateOptions, FileSystem, FinishOptions, Removal};
+use onefold_local::retry_for;
 use onefold_mapreduce::{JobId, JobSpec, JobStatus, MapReduceError, Phase, Program};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -22,7 +23,6 @@ use crate::cluster::{Node, TIMEOUT};
 use crate::findings::Findings;
 use crate::run::{Round, Run};
 use crate::word_count::{self, Counts};
-use onefold_local::retry_for;
 
 const BUCKET: &str = "jobs";
 /// Each is a map task.

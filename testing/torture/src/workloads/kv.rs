@@ -9,9 +9,11 @@ use async_trait::async_trait;
 use futures::future::try_join_all;
 use onefold_checker::history::{Action, History, Nanos, Operation, Record};
 use onefold_checker::judge;
+use onefold_local::retry_for;
 use onefold_types::Revision;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::probe::at_each;
 use super::{System, Workload};
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::etcd::probe::{watch_nothing, write_nothing};
@@ -19,10 +21,8 @@ use crate::etcd::readback::{count, present, read_copy, read_history};
 use crate::etcd::recorder::Recorder;
 use crate::etcd::session::Address;
 use crate::etcd::{Clients, Keys};
-use crate::liveness::at_each;
 use crate::report::{Report, longest_silence_ms};
 use crate::run::{Round, Run};
-use onefold_local::retry_for;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

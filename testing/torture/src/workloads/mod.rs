@@ -4,33 +4,30 @@ mod jobs;
 mod kv;
 mod objects;
 mod payload;
+mod probe;
 mod records;
 mod s3_client;
 mod service;
 
-use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use clap::ValueEnum;
 use onefold_admin::Mode;
 use onefold_checker::history::Nanos;
 use onefold_files::FilesError;
+use onefold_local::retry_for;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
-use serde::Serialize;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub use kv::begin_segments;
-pub use service::Tally;
 
-use super::cluster::{Cluster, Node, TIMEOUT};
-use super::plan::Victim;
-use super::run::{Round, Run};
-use onefold_local::retry_for;
+use crate::cluster::{Cluster, Node, TIMEOUT};
+use crate::run::{Round, Run};
+use crate::system::System;
 
 /// The clients of one system, through all rounds of a run.
 #[async_trait]
@@ -55,63 +52,16 @@ pub trait Workload: Send + Sync {
     ) -> anyhow::Result<()>;
 }
 
-/// What can be put under load.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum System {
-    /// The etcd API: keys, transactions, leases, compaction and watches.
-    Kv,
-    /// The S3 API: objects, also in parts, and listings.
-    S3,
-    /// Records that several writers append to one file.
-    Appends,
-    /// MapReduce jobs.
-    Jobs,
-    /// A ledger that runs as a service in mode pair.
-    Pair,
-    /// The same in mode durable.
-    Durable,
-}
-
-impl System {
-    /// The mode, if it is a service.
-    pub fn mode(self) -> Option<Mode> {
-        match self {
-            Self::Pair => Some(Mode::Pair),
-            Self::Durable => Some(Mode::Durable),
-            Self::Kv | Self::S3 | Self::Appends | Self::Jobs => None,
-        }
-    }
-
-    /// The roles whose loss it has to survive.
-    pub fn roles(self) -> &'static [Victim] {
-        match self {
-            Self::Kv => &[Victim::Leader],
-            Self::S3 | Self::Appends => &[Victim::FilesLeader],
-            Self::Jobs => &[Victim::SystemLeader],
-            Self::Pair | Self::Durable => {
-                &[Victim::Primary, Victim::Primary, Victim::Backup, Victim::SystemLeader]
-            }
-        }
-    }
-
-    /// Creates in the cluster what its clients need.
-    pub async fn prepare(self, run: &Run) -> anyhow::Result<Box<dyn Workload>> {
-        Ok(match self {
-            Self::Kv => Box::new(kv::Store::prepare(run).await?),
-            Self::S3 => Box::new(objects::Objects::prepare(run).await?),
-            Self::Appends => Box::new(records::Records::prepare(run).await?),
-            Self::Jobs => Box::new(jobs::Jobs::prepare(run).await?),
-            Self::Pair => Box::new(service::Ledger::prepare(run, self, Mode::Pair).await?),
-            Self::Durable => Box::new(service::Ledger::prepare(run, self, Mode::Durable).await?),
-        })
-    }
-}
-
-impl fmt::Display for System {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.to_possible_value().ok_or(fmt::Error)?.get_name())
-    }
+/// Creates in the cluster what the clients of a system need.
+pub async fn prepare(system: System, run: &Run) -> anyhow::Result<Box<dyn Workload>> {
+    Ok(match system {
+        System::Kv => Box::new(kv::Store::prepare(run).await?),
+        System::S3 => Box::new(objects::Objects::prepare(run).await?),
+        System::Appends => Box::new(records::Records::prepare(run).await?),
+        System::Jobs => Box::new(jobs::Jobs::prepare(run).await?),
+        System::Pair => Box::new(service::Ledger::prepare(run, system, Mode::Pair).await?),
+        System::Durable => Box::new(service::Ledger::prepare(run, system, Mode::Durable).await?),
+    })
 }
 
 async fn create_bucket(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {

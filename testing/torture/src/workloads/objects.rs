@@ -19,17 +19,17 @@ use onefold_checker::linearizability::{
 use onefold_checker::{Promise, Violation};
 use onefold_files::Removal;
 use onefold_files::limits::PART_BYTES_MIN;
+use onefold_local::retry_for;
+use onefold_local::{S3_ACCESS_KEY, S3_SECRET_KEY};
 use rand::RngExt;
 use tokio::time::Instant;
 
+use super::probe::at_each;
 use super::s3_client::{BUCKET, Refused, S3Client};
 use super::{Caller, Callers, System, Workload, create_bucket, payload};
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::findings::Findings;
-use crate::liveness::at_each;
 use crate::run::{Round, Run};
-use onefold_local::retry_for;
-use onefold_local::{S3_ACCESS_KEY, S3_SECRET_KEY};
 
 const CLIENTS: usize = 3;
 const SHARED_KEYS: u32 = 4;

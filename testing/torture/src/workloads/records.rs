@@ -11,15 +11,15 @@ use bytes::Bytes;
 use onefold_checker::history::Nanos;
 use onefold_checker::{Promise, Violation};
 use onefold_files::{AppendRequest, Appended, CreateOptions, FileSystem, FilesError, Removal};
+use onefold_local::retry_for;
 use rand::RngExt;
 use tokio::time::{Instant, timeout};
 
+use super::probe::at_each;
 use super::{Caller, Callers, System, Workload, create_bucket, payload};
 use crate::cluster::{Node, TIMEOUT};
 use crate::findings::Findings;
-use crate::liveness::at_each;
 use crate::run::{Round, Run};
-use onefold_local::retry_for;
 
 const BUCKET: &str = "records";
 const CLIENTS: usize = 3;

@@ -7,10 +7,10 @@ use anyhow::{Context, anyhow};
 use bytes::Bytes;
 use hyper::{Request, Response, StatusCode};
 use onefold_files::limits::PART_BYTES_MIN;
+use onefold_local::{S3_ACCESS_KEY, S3_SECRET_KEY};
 use rusty_s3::{Bucket, Method, UrlStyle};
 
 use crate::http::{Connection, Endpoint};
-use onefold_local::{S3_ACCESS_KEY, S3_SECRET_KEY};
 
 pub const BUCKET: &str = "objects";
 const REGION: &str = "us-east-1";

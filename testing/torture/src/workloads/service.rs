@@ -14,9 +14,10 @@ use async_trait::async_trait;
 use onefold_admin::{Mode, ServiceInfo};
 use onefold_checker::Promise;
 use onefold_checker::history::Nanos;
-use serde::Serialize;
+use onefold_local::retry_for;
 use tokio::time::Instant;
 
+use super::probe::at_each;
 use super::{System, Workload};
 use crate::cluster::{Node, TIMEOUT};
 use crate::findings::Findings;
@@ -24,11 +25,9 @@ use crate::http::Endpoint;
 use crate::ledger::{
     self, Clients, History, Seen, Standing, Transfer, judge, judge_between_losses,
 };
-use crate::liveness::at_each;
-use crate::report::longest_silence_ms;
+use crate::report::Tally;
 use crate::roles;
 use crate::run::{Round, Run};
-use onefold_local::retry_for;
 
 /// Clients of a service that is all there is to torture, and of one among other systems.
 const CLIENTS_ALONE: u64 = 64;
@@ -40,64 +39,6 @@ const DURABLE_PORT: u16 = 5;
 
 /// How much older than the time of a snapshot, which is when it was written, its state may be.
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(30);
-
-/// What the clients of a ledger did and saw.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct Tally {
-    pub mode: Mode,
-    pub clients: u64,
-    /// Transfers that were answered.
-    pub acknowledged: u64,
-    /// Transfers that the ledger lists.
-    pub listed: u64,
-    /// Requests that were repeated after their answer, and answered again.
-    pub repeated: u64,
-    /// Requests without a key whose connection broke, and how many of them happened.
-    pub unknown: u64,
-    pub unknown_happened: u64,
-    /// Looks at all accounts.
-    pub looks: u64,
-    /// How often who serves the ledger has changed.
-    pub epochs: u64,
-    /// How often each role was hit.
-    pub hit: BTreeMap<String, u64>,
-    /// Longest time in which no client had an answer.
-    pub unanswered_ms_max: u64,
-    /// Faults that may have taken both memories in mode pair.
-    pub losses_allowed: u64,
-}
-
-impl Tally {
-    /// Prints it.
-    pub fn print(&self) {
-        let Self { clients, acknowledged, listed, repeated, looks, epochs, .. } = self;
-        match self.mode {
-            Mode::Pair => println!(
-                "service: pair mode, {epochs} changes of who serves it, {} faults that may have taken \
-                 both memories",
-                self.losses_allowed
-            ),
-            Mode::Durable => println!("service: durable mode, {epochs} changes of who serves it"),
-        }
-        println!(
-            "clients: {clients}; {acknowledged} transfers acknowledged, {} unknown, {} of which happened; \
-             {listed} in the ledger",
-            self.unknown, self.unknown_happened
-        );
-        println!("checked: {repeated} repeated requests, {looks} looks at all accounts");
-        println!("longest without an answer: {} ms", self.unanswered_ms_max);
-    }
-
-    fn count(&mut self, seen: &Seen, under_faults: &Range<Nanos>) {
-        let answers = || seen.transfers.iter().filter_map(|it| Some(it.answer?.0));
-        self.acknowledged += answers().count() as u64;
-        self.unknown += (seen.transfers.len() - answers().count()) as u64;
-        self.repeated += seen.transfers.iter().filter(|it| it.again.is_some()).count() as u64;
-        self.looks += seen.looks.len() as u64;
-        self.unanswered_ms_max =
-            self.unanswered_ms_max.max(longest_silence_ms(answers(), under_faults));
-    }
-}
 
 /// A ledger, with what one round hands to the next.
 pub struct Ledger {

@@ -1,0 +1,201 @@
+//! The rounds of a run. They bound what has to be remembered, and tell of a violation soon after it.
+//!
+//! ```text
+//!   load      ├────────────────────────────────────────────────────────┤
+//!   faults    ├── up to a minute ──┤        ├ outage ┤   ├ outage ┤
+//!   liveness                       ├ check ┤ ├ check ┤    ├ check ┤
+//!   safety                                                             ├ read back, judge ┤
+//! ```
+
+use std::time::Duration;
+
+use anyhow::Context;
+use futures::future::{join_all, try_join_all};
+use onefold_checker::history::Nanos;
+use tokio::time::{Instant, sleep_until};
+
+use crate::cluster::{TIMEOUT, next_ended};
+use crate::faults::{Hit, Injector};
+use crate::plan::{self, Fault, Lane, Outage, Step, Victim};
+use crate::report::PlannedRound;
+use crate::run::{Round, Run};
+use crate::system::System;
+use crate::workloads::{self, Workload, begin_segments};
+use crate::{liveness, roles};
+use onefold_local::NODES_DEFAULT;
+use onefold_local::retry_for;
+
+/// Longest time of faults in a round.
+const ROUND_MAX: Duration = Duration::from_secs(60);
+
+impl Run {
+    /// Runs until the time is over or something is found.
+    ///
+    /// # Errors
+    /// When a fault cannot be done, or something cannot be judged and nothing else was found.
+    pub async fn torture(&self) -> anyhow::Result<()> {
+        let machines = &self.cluster.machines;
+        let outcome = tokio::select! {
+            outcome = self.rounds() => outcome,
+            ended = next_ended(machines) => {
+                self.report.lock().ended = ended;
+                Ok(())
+            }
+        };
+        let mut report = self.report.lock();
+        let segments = machines.in_use().into_iter().map(|id| machines.log_segment(id));
+        report.log_segments = segments.max().unwrap_or(0);
+        match outcome {
+            Err(error) if !report.is_clean() => eprintln!("not all was judged: {error:#}"),
+            outcome => outcome?,
+        }
+        Ok(())
+    }
+
+    async fn rounds(&self) -> anyhow::Result<()> {
+        let mut workloads = Vec::new();
+        for system in &self.systems {
+            let prepared = workloads::prepare(*system, self).await;
+            workloads.push(prepared.with_context(|| format!("{system} cannot be set up"))?);
+        }
+        self.wait_until_whole("before any fault").await;
+        let mut left = self.total;
+        for number in 0_u64.. {
+            if left.is_zero() || !self.report.lock().is_clean() {
+                break;
+            }
+            let seed = self.seed.wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+            let time = left.min(ROUND_MAX);
+            left -= time;
+            self.round(Round { number, seed }, time, &mut workloads).await?;
+            let report = self.report.lock();
+            eprintln!("after {} s: {} violations", report.seconds, report.violations.len());
+        }
+        Ok(())
+    }
+
+    async fn round(
+        &self,
+        round: Round,
+        time: Duration,
+        workloads: &mut [Box<dyn Workload>],
+    ) -> anyhow::Result<()> {
+        let (steps, outages) = self.plan(round, time);
+        if Fault::cut_power(&self.faults) {
+            begin_segments(&self.cluster).await?;
+        }
+        self.pair_losses.lock().clear();
+        workloads.iter_mut().for_each(|workload| workload.start(self, round));
+        let began = self.cluster.now();
+        let under_faults = began..began + time.as_nanos() as Nanos;
+        let running: Vec<&dyn Workload> = workloads.iter().map(AsRef::as_ref).collect();
+        let injector = Injector::new(self);
+        self.endure(&injector, &steps, time, &running).await?;
+        let mut when = "after all faults ended".to_owned();
+        for outage in outages {
+            if !self.wait_until_whole(&when).await {
+                break;
+            }
+            self.outage(&injector, outage, &running).await?;
+            when = format!("after {} of {} ended", outage.fault, outage.victim);
+        }
+        self.wait_until_whole(&when).await;
+        let judging = workloads.iter_mut().map(async |workload| {
+            let system = workload.system();
+            let judged = workload.judge(self, round, &under_faults).await;
+            judged.with_context(|| format!("{system} cannot be judged"))
+        });
+        join_all(judging).await.into_iter().collect()
+    }
+
+    /// Draws the faults of a round, and tells them.
+    fn plan(&self, round: Round, time: Duration) -> (Vec<Step>, Vec<Outage>) {
+        let ids = self.cluster.machines.in_use();
+        let roles = self.systems.iter().flat_map(|system| system.roles().iter().copied());
+        let mut victims: Vec<Victim> = roles.collect();
+        // Every other fault is aimed at a role.
+        let count = victims.len().max(ids.len());
+        victims = victims.into_iter().cycle().take(count).collect();
+        victims.extend(ids.iter().cycle().take(count).map(|id| Victim::Node(*id)));
+        let steps = plan::draw(round.seed, &self.faults, &victims, time);
+        let mut report = self.report.lock();
+        let outages = match report.nodes >= NODES_DEFAULT {
+            true => plan::draw_outages(round.seed, &self.faults, &victims, time),
+            false => Vec::new(),
+        };
+        eprintln!("round {}:", round.number);
+        steps.iter().for_each(|step| eprintln!("  {step}"));
+        outages.iter().for_each(|it| eprintln!("      then  {} lasts, {}", it.fault, it.victim));
+        let (round, planned) = (round.number, (steps.clone(), outages.clone()));
+        report.plan.push(PlannedRound { round, steps, outages });
+        report.seconds += time.as_secs();
+        planned
+    }
+
+    /// Does the steps, and checks liveness when they have ended. A node may still be joining or leaving.
+    async fn endure(
+        &self,
+        injector: &Injector<'_>,
+        steps: &[Step],
+        time: Duration,
+        workloads: &[&dyn Workload],
+    ) -> anyhow::Result<()> {
+        let began = Instant::now();
+        let lane = |lane| injector.lane(lane, steps, began, began + time);
+        let faults = async {
+            tokio::try_join!(lane(Lane::Processes), lane(Lane::Network))?;
+            sleep_until(began + time).await;
+            liveness::check(self, workloads, &self.cluster.members(), "after all faults ended")
+                .await;
+            Ok(())
+        };
+        tokio::try_join!(faults, lane(Lane::Membership)).map(drop)
+    }
+
+    /// Keeps one node out until every system answers at the others.
+    async fn outage(
+        &self,
+        injector: &Injector<'_>,
+        outage: Outage,
+        workloads: &[&dyn Workload],
+    ) -> anyhow::Result<()> {
+        let Outage { fault, victim, detail } = outage;
+        // A service in mode pair that may have lost both memories waits a minute for their nodes.
+        let is_exempt = |system| fault == Fault::KillBoth && system == System::Pair;
+        let asked: Vec<_> =
+            workloads.iter().copied().filter(|it| !is_exempt(it.system())).collect();
+        let lasting = async |hit: &Hit| {
+            let mut others = self.cluster.members();
+            others.retain(|node| node.id != hit.victim);
+            let when = format!("during {fault} of {victim} (node {})", hit.victim);
+            liveness::check(self, &asked, &others, &when).await;
+        };
+        injector.inject(fault, victim, detail, Instant::now() + TIMEOUT, lasting).await
+    }
+
+    /// Waits until all nodes are ready and all services have a backup, and says whether they came to
+    /// that. Does not wait once something was found.
+    async fn wait_until_whole(&self, when: &str) -> bool {
+        if !self.report.lock().is_clean() {
+            return false;
+        }
+        let whole = || async {
+            let members = self.cluster.members();
+            try_join_all(members.iter().map(|node| node.check("/readyz"))).await?;
+            for system in self.services() {
+                if roles::protected(&self.cluster, system).await.is_none() {
+                    let info = roles::service(&self.cluster, system).await;
+                    let info = info.with_context(|| format!("{system}: no node tells of it"))?;
+                    let (state, problem) = (info.state.name(), info.problem.unwrap_or_default());
+                    tokio::time::sleep(Duration::from_millis(200)).await;
+                    anyhow::bail!("{system}: it is {state}, on node {} {problem}", info.primary);
+                }
+            }
+            Ok(())
+        };
+        let Err(error) = retry_for(TIMEOUT, whole).await else { return true };
+        let waited = TIMEOUT.as_secs();
+        self.report.lock().add_stall(format!("not whole for {waited} s {when}: {error:#}"));
+        false
+    }
+}
