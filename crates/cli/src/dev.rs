@@ -128,7 +128,7 @@ async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
                 }
             }
             _ = watch.tick() => {
-                if let Err(error) = look_after(&mut cluster, arguments.restart) {
+                if let Err(error) = supervise(&mut cluster, arguments.restart) {
                     eprintln!("{error:#}");
                 }
             }
@@ -139,7 +139,7 @@ async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
 }
 
 /// Says which nodes ended by themselves, and starts them again if that is wanted.
-fn look_after(cluster: &mut LocalCluster, restart: bool) -> anyhow::Result<()> {
+fn supervise(cluster: &mut LocalCluster, restart: bool) -> anyhow::Result<()> {
     if restart {
         cluster.restart_ended()?;
     }

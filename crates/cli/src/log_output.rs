@@ -18,7 +18,7 @@ const LINES_WAITING_MAX: usize = 4096;
 const LINE_BYTES_MAX: usize = 8 << 10;
 
 /// How long the end of the process waits for its last lines.
-const LAST_LINES_PATIENCE: Duration = Duration::from_secs(1);
+const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Where lines are handed in. Cheap to clone; never waits.
 #[derive(Clone)]
@@ -52,7 +52,7 @@ impl LogOutput {
     pub fn flush(&self) {
         let (written, is_written) = sync_channel(1);
         if self.lines.try_send(Item::Flush(written)).is_ok() {
-            let _ = is_written.recv_timeout(LAST_LINES_PATIENCE);
+            let _ = is_written.recv_timeout(LAST_LINES_TIMEOUT);
         }
     }
 }

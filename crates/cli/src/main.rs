@@ -47,7 +47,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use log_output::LogOutput;
 use onefold_client::Client;
 use output::{Format, Output};
-use reach::Asked;
+use reach::Endpoints;
 use settings::FileSettings;
 use tracing_subscriber::fmt::writer::MakeWriterExt;
 use tracing_subscriber::prelude::*;
@@ -119,7 +119,7 @@ impl Global {
         let login = security::login::find(self.login.as_deref(), given)?;
         let of_login = login.as_ref().map(|it| &it.addresses[..]).filter(|it| !it.is_empty());
         let addresses = given.or(of_login).unwrap_or(&self.endpoint);
-        let asked = Asked { addresses, is_typed: self.is_endpoint_typed, login: login.as_ref() };
+        let asked = Endpoints { addresses, is_typed: self.is_endpoint_typed, login: login.as_ref() };
         let client = asked.client().await?;
         Ok(self.reached.get_or_init(|| client).clone())
     }
@@ -224,7 +224,7 @@ fn main() -> ExitCode {
         Err(error) => return fail(&anyhow::Error::new(error), 1),
     };
     if !matches!(cli.command, Command::Start(_)) {
-        end_with_the_reader();
+        exit_on_broken_pipe();
     }
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -373,7 +373,7 @@ fn fail(error: &anyhow::Error, code: u8) -> ExitCode {
 }
 
 /// Ends the process in silence when nobody reads what it prints any more: `println!` panics then.
-fn end_with_the_reader() {
+fn exit_on_broken_pipe() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         let is_unread = |text: &str| {

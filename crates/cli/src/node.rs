@@ -116,19 +116,19 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
                 return Ok(());
             }
             wait(&client, node, Goal::Removed { force }).await?;
-            said(format, node, "removed", "its data folder can be deleted")
+            print_state(format, node, "removed", "its data folder can be deleted")
         }
         NodeCommand::Drain { node, undo, no_wait } => {
             let (client, node) = (global.client().await?, NodeId(node));
             client.drain_node(NodeDrain { node, undo }).await?;
             if undo {
-                return said(format, node, "active", "it takes chunks and leaderships again");
+                return print_state(format, node, "active", "it takes chunks and leaderships again");
             }
             if no_wait {
                 return Ok(());
             }
             wait(&client, node, Goal::Drained).await?;
-            said(format, node, "drained", "it can be stopped; `--undo` makes it active again")
+            print_state(format, node, "drained", "it can be stopped; `--undo` makes it active again")
         }
         // The folder names the other nodes, and its own, which `--endpoint` may mean, does not run.
         NodeCommand::Repair { data_dir, renew, force, key } => {
@@ -144,13 +144,13 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
                 login = connector_of_encrypted_folder(&data_dir, key)?;
             }
             let repaired = repair_as(login, &data_dir, RepairOptions { renew, force }).await?;
-            tell_repair(format, &data_dir, &repaired)
+            print_repair(format, &data_dir, &repaired)
         }
         NodeCommand::Inspect(arguments) => recovery::inspect(arguments, format).await,
     }
 }
 
-fn tell_repair(format: Format, data_dir: &Path, repaired: &Repair) -> anyhow::Result<()> {
+fn print_repair(format: Format, data_dir: &Path, repaired: &Repair) -> anyhow::Result<()> {
     let (state, damage, text) = match repaired {
         Repair::Whole => ("whole", None, "log and table are whole; nothing was changed".to_owned()),
         Repair::Table { damage } => (
@@ -187,7 +187,7 @@ fn tell_repair(format: Format, data_dir: &Path, repaired: &Repair) -> anyhow::Re
     }
 }
 
-fn said(format: Format, node: NodeId, state: &str, hint: &str) -> anyhow::Result<()> {
+fn print_state(format: Format, node: NodeId, state: &str, hint: &str) -> anyhow::Result<()> {
     let text = format!("node {node} is {state}; {hint}");
     print_outcome(format, &serde_json::json!({ "node": node, "state": state }), &text)
 }
@@ -296,7 +296,7 @@ async fn wait(client: &Client, node: NodeId, goal: Goal) -> anyhow::Result<()> {
                 others = others.or_else(|| all_but(client, node, &nodes));
                 let info = nodes.into_iter().find(|info| info.node == node);
                 let info = info.with_context(|| format!("node {node} is not listed any more"))?;
-                let Some(left) = left(&info, goal)? else { break };
+                let Some(left) = remaining_work(&info, goal)? else { break };
                 let chunks = info.chunks_left.unwrap_or(0);
                 chunks_most = chunks_most.max(chunks);
                 progress.rename(&format!("node {node}: {left}"));
@@ -313,7 +313,7 @@ async fn wait(client: &Client, node: NodeId, goal: Goal) -> anyhow::Result<()> {
 }
 
 /// What is left to do in words; nothing when the node is where it should come to.
-fn left(info: &NodeInfo, goal: Goal) -> anyhow::Result<Option<String>> {
+fn remaining_work(info: &NodeInfo, goal: Goal) -> anyhow::Result<Option<String>> {
     let node = info.node;
     match (info.state, goal) {
         (NodeState::Removed, _) => return Ok(None),

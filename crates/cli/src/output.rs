@@ -163,13 +163,13 @@ impl Progress {
     pub fn set(&mut self, done: u64, total: u64) {
         self.bar.set_length(total);
         self.bar.set_position(done);
-        self.say_plainly();
+        self.print_line();
     }
 
     /// Adds to what is done.
     pub fn add(&mut self, more: u64) {
         self.bar.inc(more);
-        self.say_plainly();
+        self.print_line();
     }
 
     /// Changes what is being done.
@@ -185,7 +185,7 @@ impl Progress {
         self.bar.finish_and_clear();
     }
 
-    fn say_plainly(&mut self) {
+    fn print_line(&mut self) {
         let Some(last) = &mut self.plain else { return };
         if last.elapsed() < PLAIN_INTERVAL {
             return;

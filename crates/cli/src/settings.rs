@@ -129,7 +129,7 @@ impl FileSettings {
                     bail!(
                         "{place}: `{}` has no verb {:?}; tables are named like verbs, as in [start] \
                          or [kv.get]",
-                        spoken(path),
+                        command_name(path),
                         key.get_ref()
                     );
                 };
@@ -150,7 +150,7 @@ impl FileSettings {
             let Some((depth, flag)) = flag else {
                 bail!(
                     "{place}: `{0}` has no flag --{long}; `{0} --help` lists those that it has",
-                    spoken(path)
+                    command_name(path)
                 );
             };
             let values = values(value).with_context(|| format!("{place}: {long}"))?;
@@ -219,7 +219,7 @@ fn values(value: &Spanned<DeValue<'_>>) -> anyhow::Result<Vec<String>> {
 }
 
 /// The command as it is typed.
-fn spoken(path: &[String]) -> String {
+fn command_name(path: &[String]) -> String {
     ["onefold"].into_iter().chain(path.iter().map(String::as_str)).collect::<Vec<_>>().join(" ")
 }
 

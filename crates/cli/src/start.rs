@@ -168,7 +168,7 @@ pub async fn run(arguments: StartArgs, settings: Option<PathBuf>) -> anyhow::Res
         let said = match event {
             NodeEvent::Stopping { within } => return watchdog.arm(within),
             NodeEvent::Ready { node, cluster } => {
-                tell_of_login(&SecurityConfig::admin_login(&arguments.data_dir));
+                print_login_hint(&SecurityConfig::admin_login(&arguments.data_dir));
                 writeln!(out, "node {node} of cluster {cluster} is ready")
             }
             NodeEvent::Forced(recovery) => write!(out, "{}", recovery::describe(&recovery)),
@@ -186,7 +186,7 @@ pub async fn run(arguments: StartArgs, settings: Option<PathBuf>) -> anyhow::Res
     Ok(())
 }
 
-fn tell_of_login(login: &Path) {
+fn print_login_hint(login: &Path) {
     if login::offer(login) {
         tracing::info!(
             "the node is encrypted; commands of this user log in with {}",

@@ -44,24 +44,24 @@ pub struct TargetArgs {
 }
 
 /// A target with its key.
-pub struct Place {
+pub struct Location {
     pub target: BackupTarget,
     pub key: Option<Key>,
 }
 
 impl TargetArgs {
     /// Reads the files and variables that they name.
-    pub fn place(self) -> anyhow::Result<Place> {
+    pub fn place(self) -> anyhow::Result<Location> {
         let Self { s3_endpoint: endpoint, region, profile, ca_bundle, .. } = self;
         let flags = S3Flags { endpoint, region, profile, ca_bundle };
-        Ok(Place {
+        Ok(Location {
             target: parse_target(&self.target, flags, &|name| std::env::var(name).ok())?,
             key: keys::fetch(self.key_file.as_deref(), self.key_command.as_deref())?,
         })
     }
 }
 
-impl Place {
+impl Location {
     /// The backups that are there.
     pub async fn open(&self) -> anyhow::Result<Repository> {
         let repository = Repository::open(&self.target, self.key.as_ref()).await;

@@ -18,7 +18,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::Global;
 use crate::output::{Format, Progress, Unit, bytes, print_outcome, print_rows, time};
-use flags::{KeepArgs, Place, RateArgs, TargetArgs};
+use flags::{KeepArgs, Location, RateArgs, TargetArgs};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the removal of a lock may hold up the end. One that stays goes stale.
@@ -120,7 +120,7 @@ async fn cluster(global: &Global) -> anyhow::Result<Cluster> {
 }
 
 /// Does work on a repository with its progress shown, and leaves no lock there, even at Ctrl-C.
-async fn attend<T, E: Into<anyhow::Error>>(
+async fn run_with_progress<T, E: Into<anyhow::Error>>(
     repository: &Repository,
     shown: Option<(&str, &Meter)>,
     work: impl Future<Output = Result<T, E>>,
@@ -203,7 +203,7 @@ enum Origin {
 
 async fn create(
     origin: &Origin,
-    Place { target, key }: &Place,
+    Location { target, key }: &Location,
     options: CreateOptions,
     meter: &Meter,
     format: Format,
@@ -217,7 +217,7 @@ async fn create(
         }
     };
     let backup =
-        attend(&repository, Some(("backing up", meter)), work).await.with_context(failed)?;
+        run_with_progress(&repository, Some(("backing up", meter)), work).await.with_context(failed)?;
     let summary = Summary::from(&backup);
     let mut text = format!(
         "backup {} is in {target}: {} keys and {} files, {}; {} read, {} added",
@@ -234,7 +234,7 @@ async fn create(
     print_outcome(format, &Row { name: backup.name, summary: Some(summary), problem: None }, &text)
 }
 
-async fn list(place: &Place, format: Format) -> anyhow::Result<()> {
+async fn list(place: &Location, format: Format) -> anyhow::Result<()> {
     let found = place.open().await?.backups().await.with_context(|| place.target.to_string())?;
     let rows: Vec<_> = found
         .iter()
@@ -256,7 +256,7 @@ async fn list(place: &Place, format: Format) -> anyhow::Result<()> {
 }
 
 async fn verify(
-    place: &Place,
+    place: &Location,
     only: Option<BackupName>,
     depth: Depth,
     meter: &Meter,
@@ -264,7 +264,7 @@ async fn verify(
 ) -> anyhow::Result<()> {
     let repository = place.open().await?;
     let work = repository.verify(only, depth, meter);
-    let verdicts = attend(&repository, Some(("verifying", meter)), work).await;
+    let verdicts = run_with_progress(&repository, Some(("verifying", meter)), work).await;
     let rows: Vec<_> = verdicts
         .with_context(|| place.target.to_string())?
         .into_iter()
@@ -288,7 +288,7 @@ async fn verify(
 }
 
 async fn prune(
-    place: &Place,
+    place: &Location,
     keep: &KeepArgs,
     named: &[BackupName],
     is_dry_run: bool,
@@ -300,7 +300,7 @@ async fn prune(
     let mut text: String = removed.iter().map(|name| format!("{verb} {name}\n")).collect();
     let pruned = match is_dry_run {
         true => onefold_backup::Pruned { removed, freed_bytes: None },
-        false => attend(&repository, None, repository.prune(removed)).await.with_context(target)?,
+        false => run_with_progress(&repository, None, repository.prune(removed)).await.with_context(target)?,
     };
     text += &match pruned.freed_bytes {
         Some(freed) => format!("{} are free again", bytes(freed)),

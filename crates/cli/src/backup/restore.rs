@@ -104,7 +104,7 @@ pub async fn run(arguments: RestoreArgs, global: &Global) -> anyhow::Result<()> 
         let loaded = onefold_image::load(&cluster, &stored, &options).await?;
         anyhow::Ok(Report { backup, taken, loaded })
     };
-    let report = attend(&repository, Some(("restoring", &meter)), work).await;
+    let report = run_with_progress(&repository, Some(("restoring", &meter)), work).await;
     let report = report.with_context(|| format!("cannot restore from {}", place.target))?;
     print_outcome(global.format(), &report, &describe(&report))
 }

@@ -7,7 +7,7 @@ use onefold_admin::{BackupPlan, BackupSchedule, Retention, Secret};
 use onefold_client::{Client, ClientError, RemoteCode};
 use onefold_types::Timestamp;
 
-use super::flags::{KeepArgs, Place, RateArgs, TargetArgs, moment};
+use super::flags::{KeepArgs, Location, RateArgs, TargetArgs, moment};
 use crate::output::{Format, bytes, print_outcome, time};
 use crate::{Global, store_options};
 
@@ -41,7 +41,7 @@ pub async fn run(command: ScheduleCommand, global: &Global) -> anyhow::Result<()
     let (client, format) = (global.client().await?, global.format());
     match command {
         ScheduleCommand::Set { target, every, first, keep, rate } => {
-            let Place { target, key } = target.place()?;
+            let Location { target, key } = target.place()?;
             let plan = BackupPlan {
                 target,
                 key: key.map(|key| Secret(key.reveal())),
@@ -109,7 +109,7 @@ fn describe(schedule: &BackupSchedule) -> String {
     lines.iter().map(|(name, value)| format!("{name:14}{value}")).collect::<Vec<_>>().join("\n")
 }
 
-fn kept(Retention { last, daily, weekly, monthly }: Retention) -> String {
+fn describe_retention(Retention { last, daily, weekly, monthly }: Retention) -> String {
     let rules = [(last, "last"), (daily, "daily"), (weekly, "weekly"), (monthly, "monthly")];
     let rules = rules.iter().filter(|(count, _)| *count > 0);
     rules.map(|(count, name)| format!("{count} {name}")).collect::<Vec<_>>().join(", ")

@@ -14,7 +14,7 @@ use onefold_files::{
 };
 
 use super::LoadArgs;
-use super::load::{Done, Measured, measure, random};
+use super::load::{Sample, Measured, measure, random};
 
 /// Bytes that a client hands over at once.
 const PIECE_BYTES: usize = 1 << 20;
@@ -120,7 +120,7 @@ async fn one(
                     let key = format!("{client}/{number}");
                     write(&files, &bucket, &key, size, &data.slice(number as usize % 4096..))
                         .await?;
-                    Ok(Done { operations: 1, bytes: size })
+                    Ok(Sample { operations: 1, bytes: size })
                 }
             };
             measure(&what, load, work).await
@@ -140,7 +140,7 @@ async fn one(
                     if workload == Workload::Stat {
                         let found = files.stat(&bucket, &place.to_string()).await?;
                         ensure!(found.size == size, "a file has another size than was written");
-                        return Ok(Done { operations: 1, bytes: 0 });
+                        return Ok(Sample { operations: 1, bytes: 0 });
                     }
                     if workload == Workload::Get {
                         let reader = files.open(&bucket, &place.to_string()).await?;
@@ -164,7 +164,7 @@ async fn one(
                     } else {
                         ensure!(files.remove(&bucket, &key).await?, "a folder was gone");
                     }
-                    Ok(Done { operations: 1, bytes: 0 })
+                    Ok(Sample { operations: 1, bytes: 0 })
                 }
             };
             measure(&what, load, work).await
@@ -181,7 +181,7 @@ async fn one(
                     } else {
                         files.rename(&path(number - 1)?, &to, Condition::Always).await?;
                     }
-                    Ok(Done { operations: 1, bytes: 0 })
+                    Ok(Sample { operations: 1, bytes: 0 })
                 }
             };
             measure(&what, load, work).await
@@ -205,7 +205,7 @@ async fn one(
                 async move {
                     let bytes = data.len() as u64;
                     files.append(request, data).await?;
-                    Ok(Done { operations: records as u64, bytes })
+                    Ok(Sample { operations: records as u64, bytes })
                 }
             };
             measure(&what, load, work).await
@@ -239,11 +239,11 @@ async fn write(
     Ok(())
 }
 
-async fn read(reader: &FileReader, from: u64, to: u64) -> anyhow::Result<Done> {
+async fn read(reader: &FileReader, from: u64, to: u64) -> anyhow::Result<Sample> {
     let mut bytes = 0;
     let mut pieces = reader.read(from..to);
     while let Some(piece) = pieces.try_next().await? {
         bytes += piece.len() as u64;
     }
-    Ok(Done { operations: 1, bytes })
+    Ok(Sample { operations: 1, bytes })
 }

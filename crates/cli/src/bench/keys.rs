@@ -9,7 +9,7 @@ use onefold_kv::limits::REQUEST_BYTES_MAX;
 use onefold_kv::{DeleteRangeRequest, Kv, PutRequest, RangeRequest};
 
 use super::LoadArgs;
-use super::load::{Done, Measured, measure, random};
+use super::load::{Sample, Measured, measure, random};
 
 /// In front of all keys.
 const PREFIX: &str = "onefold-bench/";
@@ -53,7 +53,7 @@ pub(super) async fn run(
                         drop(store.range(request).await?);
                     }
                 }
-                Ok(Done { operations: 1, bytes })
+                Ok(Sample { operations: 1, bytes })
             }
         };
         let rows = measure(&what.unwrap_or_default(), load, work).await;

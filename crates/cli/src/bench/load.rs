@@ -31,7 +31,7 @@ pub struct Measured {
 }
 
 /// What one call did.
-pub struct Done {
+pub struct Sample {
     pub operations: u64,
     pub bytes: u64,
 }
@@ -55,7 +55,7 @@ pub async fn measure<F>(
     work: impl Fn(usize, u64) -> F + Clone + Send + 'static,
 ) -> anyhow::Result<Vec<Measured>>
 where
-    F: Future<Output = anyhow::Result<Done>> + Send + 'static,
+    F: Future<Output = anyhow::Result<Sample>> + Send + 'static,
 {
     let mut measured = Vec::new();
     for &clients in &load.clients {
@@ -96,7 +96,7 @@ where
 
 async fn call<F>(client: usize, until: Instant, work: impl Fn(usize, u64) -> F) -> Sum
 where
-    F: Future<Output = anyhow::Result<Done>>,
+    F: Future<Output = anyhow::Result<Sample>>,
 {
     let mut sum = Sum::default();
     for number in 0.. {

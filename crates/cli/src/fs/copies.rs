@@ -28,7 +28,7 @@ fn name(path: &FilePath) -> &str {
 }
 
 /// The outcome, where a file was asked for and may not be there: because it is a folder?
-pub(super) async fn told_of_folder<T>(
+pub(super) async fn explain_if_folder<T>(
     files: &Files,
     path: &FilePath,
     outcome: anyhow::Result<T>,
@@ -128,7 +128,7 @@ pub(super) async fn get(files: &Files, paths: &[OsString], recursive: bool) -> a
                 Err(error) => Err(error.into()),
             },
         };
-        let outcome = match told_of_folder(files, path, size, "fetch it with -r").await {
+        let outcome = match explain_if_folder(files, path, size, "fetch it with -r").await {
             Ok(Some(bytes)) => {
                 let place = if is_folder { local.join(path.file_name()) } else { local.to_owned() };
                 pairs.push(Pair { local: place, remote: path.clone(), bytes });
@@ -158,7 +158,7 @@ pub(super) async fn print(files: &Files, paths: &[FilePath]) -> anyhow::Result<(
             true => Err(anyhow!("{path} is a folder; name a file in it")),
             false => transfer::download(files, path, &mut out).await,
         };
-        if let Err(error) = told_of_folder(files, path, done, "name a file in it").await {
+        if let Err(error) = explain_if_folder(files, path, done, "name a file in it").await {
             // Whoever reads along may have gone, and the others would not reach him either.
             if error.chain().any(|cause| cause.is::<std::io::Error>()) {
                 return Err(error);
@@ -213,7 +213,7 @@ async fn copy_one(
             Err(FilesError::NoSuchKey { .. }) if recursive => {}
             done => {
                 let done = done.map(drop).map_err(Into::into);
-                return told_of_folder(files, source, done, "copy it with -r").await;
+                return explain_if_folder(files, source, done, "copy it with -r").await;
             }
         }
     }

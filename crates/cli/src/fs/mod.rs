@@ -3,7 +3,7 @@
 mod copies;
 mod disks;
 mod folders;
-mod look;
+mod list;
 mod paths;
 mod records;
 mod remove;
@@ -241,11 +241,11 @@ pub async fn run(command: FsCommand, client: &Client, format: Format) -> anyhow:
         }
         FsCommand::Ls { paths, recursive, directory, .. } => {
             let depth = match (directory, recursive) {
-                (true, _) => look::Depth::Itself,
-                (false, false) => look::Depth::Inside,
-                (false, true) => look::Depth::Below,
+                (true, _) => list::Depth::Itself,
+                (false, false) => list::Depth::Inside,
+                (false, true) => list::Depth::Below,
             };
-            look::list(&files, &paths, depth, format).await
+            list::list(&files, &paths, depth, format).await
         }
         FsCommand::Append { path, source, lines } => {
             records::append(&files, &path, &source, lines, format).await
@@ -289,7 +289,7 @@ pub async fn run(command: FsCommand, client: &Client, format: Format) -> anyhow:
         FsCommand::Mv { paths } => copies::rename(&files, &paths).await,
         FsCommand::Rm { paths, recursive, force, for_good } => {
             let removal = if for_good { Removal::Final } else { Removal::Undoable };
-            remove::remove_all(&files, &paths, remove::How { recursive, force, removal }).await
+            remove::remove_all(&files, &paths, remove::RemoveOptions { recursive, force, removal }).await
         }
         FsCommand::Mkdir { paths, parents } => {
             for path in &paths {
@@ -297,8 +297,8 @@ pub async fn run(command: FsCommand, client: &Client, format: Format) -> anyhow:
             }
             Ok(())
         }
-        FsCommand::Stat { path } => look::stat(&native, &path, format).await,
-        FsCommand::Du { paths } => look::sums(&files, &native, &paths, format).await,
+        FsCommand::Stat { path } => list::stat(&native, &path, format).await,
+        FsCommand::Du { paths } => list::sums(&files, &native, &paths, format).await,
         FsCommand::Df => disks::df(&files, format).await,
         FsCommand::Scrub { no_wait } => disks::scrub(client, no_wait, format).await,
     }

@@ -49,7 +49,7 @@ async fn read_all(source: &Path, what: &str) -> anyhow::Result<Bytes> {
 
 /// What an append of a whole input did.
 #[derive(Default, Serialize)]
-struct Done {
+struct Totals {
     /// The number of the first record.
     first: u64,
     /// Where it begins.
@@ -67,7 +67,7 @@ pub(super) async fn append(
 ) -> anyhow::Result<()> {
     let path: FilePath = path.parse()?;
     ensure!(!path.is_directory(), "{path} is a folder; append to a file");
-    let mut done = Done::default();
+    let mut done = Totals::default();
     if lines {
         let (sender, mut lines) = mpsc::channel(LINES_WAITING);
         let reading = tokio::spawn(read_lines(BufReader::new(open(source).await?), sender));
@@ -106,7 +106,7 @@ async fn send(
     path: &FilePath,
     lengths: Vec<u64>,
     bytes: Bytes,
-    done: &mut Done,
+    done: &mut Totals,
 ) -> anyhow::Result<()> {
     let (records, size) = (lengths.len() as u64, bytes.len() as u64);
     let (bucket, key) = (path.bucket().to_owned(), path.key().to_owned());

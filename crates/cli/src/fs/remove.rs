@@ -10,14 +10,14 @@ use crate::transfer::Failures;
 
 /// Which things are removed, and how.
 #[derive(Clone, Copy)]
-pub(super) struct How {
+pub(super) struct RemoveOptions {
     pub(super) recursive: bool,
     /// What does not exist is no error.
     pub(super) force: bool,
     pub(super) removal: Removal,
 }
 
-pub(super) async fn remove_all(files: &Files, paths: &[String], how: How) -> anyhow::Result<()> {
+pub(super) async fn remove_all(files: &Files, paths: &[String], how: RemoveOptions) -> anyhow::Result<()> {
     let mut failures = Failures::default();
     for argument in paths {
         if let Err(error) = remove(files, argument, how).await
@@ -29,7 +29,7 @@ pub(super) async fn remove_all(files: &Files, paths: &[String], how: How) -> any
     failures.end()
 }
 
-async fn remove(files: &Files, argument: &str, how: How) -> anyhow::Result<()> {
+async fn remove(files: &Files, argument: &str, how: RemoveOptions) -> anyhow::Result<()> {
     let found = expand(files, argument).await?;
     match &found[..] {
         [path] if is_literal(path, argument) => remove_path(files, path, how).await,
@@ -42,7 +42,7 @@ async fn remove_matches(
     files: &Files,
     pattern: &str,
     found: &[FilePath],
-    how: How,
+    how: RemoveOptions,
 ) -> anyhow::Result<()> {
     if let Some(bucket) = found.iter().find(|path| path.is_bucket()) {
         bail!("{pattern} matches the bucket {bucket}, which could not be brought back; name it");
@@ -74,8 +74,8 @@ async fn remove_matches(
     Ok(())
 }
 
-async fn remove_path(files: &Files, path: &FilePath, how: How) -> anyhow::Result<()> {
-    let How { recursive, removal, .. } = how;
+async fn remove_path(files: &Files, path: &FilePath, how: RemoveOptions) -> anyhow::Result<()> {
+    let RemoveOptions { recursive, removal, .. } = how;
     if path.is_bucket() {
         if recursive {
             ensure!(

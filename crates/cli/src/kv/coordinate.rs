@@ -149,12 +149,12 @@ async fn while_alive<T>(
             Err(error) => Err(error.context("the lease was lost, and what it held with it")),
             Ok(()) => bail!("the lease ended"),
         },
-        () = told_to_stop() => Ok(None),
+        () = stop_signal() => Ok(None),
     }
 }
 
 /// Waits for Ctrl-C or SIGTERM: either way what is held is given up at once.
-async fn told_to_stop() {
+async fn stop_signal() {
     if interrupted().await.is_err() {
         // Without the one signal there is still the other.
         tokio::signal::ctrl_c().await.unwrap_or_default();

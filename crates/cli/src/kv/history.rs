@@ -18,7 +18,7 @@ use super::watch::name;
 const POLL_WAIT: Duration = Duration::from_secs(2);
 
 /// How long to go on while no node answers, and the rest between two tries.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// One change.
@@ -44,7 +44,7 @@ pub async fn run(
     let last = to.unwrap_or(present).min(present);
     let mut watch = WatchRequest { from_revision: watch.from_revision.max(Revision(1)), ..watch };
     let mut out = BufWriter::new(std::io::stdout().lock());
-    let mut until = Instant::now() + PATIENCE;
+    let mut until = Instant::now() + TIMEOUT;
     while watch.from_revision <= last {
         let poll =
             WatchPoll { watch: watch.clone(), wait: POLL_WAIT, bytes_max: WATCH_BATCH_BYTES };
@@ -55,7 +55,7 @@ pub async fn run(
             }
             batch => batch?,
         };
-        until = Instant::now() + PATIENCE;
+        until = Instant::now() + TIMEOUT;
         if let Some(compacted) = batch.compacted {
             anyhow::ensure!(
                 is_from_start,

@@ -18,10 +18,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// How long a port may be taken on every node before that is told.
-const PORT_PATIENCE: Duration = Duration::from_secs(5);
+const PORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a new quota may take to count before it is told as it is.
-const QUOTA_PATIENCE: Duration = Duration::from_secs(5);
+const QUOTA_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What can be done.
 #[derive(Subcommand)]
@@ -107,7 +107,7 @@ async fn create(client: &Client, new: NewKeyspace, format: Format) -> anyhow::Re
                 && info.unready.is_empty()
                 && (port.is_none()
                     || info.endpoints.iter().any(|it| it.problem.is_none())
-                    || is_refused(info) && began.elapsed() > PORT_PATIENCE)
+                    || is_refused(info) && began.elapsed() > PORT_TIMEOUT)
         }
         None => true,
     };
@@ -137,7 +137,7 @@ async fn set(client: &Client, change: LimitsChange, format: Format) -> anyhow::R
         let usage = found.and_then(|found| found.usage);
         usage.is_none_or(|usage| quota_bytes.is_none_or(|bytes| bytes == usage.quota_bytes))
     };
-    let found = match tokio::time::timeout(QUOTA_PATIENCE, wait(client, &name, is_heard)).await {
+    let found = match tokio::time::timeout(QUOTA_TIMEOUT, wait(client, &name, is_heard)).await {
         Ok(found) => found?,
         Err(_) => find(client, &name).await?,
     };

@@ -325,13 +325,13 @@ fn read_value(value: Option<OsString>) -> anyhow::Result<Bytes> {
 
 async fn put(kv: &dyn Kv, request: PutRequest, format: Format) -> anyhow::Result<()> {
     #[derive(Serialize)]
-    struct Done {
+    struct Written {
         revision: Revision,
         previous: Option<Record>,
     }
     let answer = kv.put(request).await?;
     let done =
-        Done { revision: answer.header.revision, previous: answer.prev_kv.map(Record::from) };
+        Written { revision: answer.header.revision, previous: answer.prev_kv.map(Record::from) };
     match format {
         Format::Json => print_json(&done)?,
         Format::Table => {

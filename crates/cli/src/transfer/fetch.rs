@@ -117,7 +117,7 @@ async fn fetch(
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(error).with_context(cannot_write),
     };
-    let target = behind_links(target).with_context(cannot_write)?;
+    let target = resolve_links(target).with_context(cannot_write)?;
     let folder = target.parent().filter(|folder| !folder.as_os_str().is_empty());
     let folder = folder.unwrap_or(Path::new("."));
     std::fs::create_dir_all(folder).with_context(cannot_write)?;
@@ -132,7 +132,7 @@ async fn fetch(
 }
 
 /// The file that a path means, which need not exist.
-fn behind_links(path: &Path) -> io::Result<PathBuf> {
+fn resolve_links(path: &Path) -> io::Result<PathBuf> {
     let mut path = path.to_owned();
     for _ in 0..LINKS_MAX {
         let Ok(next) = std::fs::read_link(&path) else { return Ok(path) };

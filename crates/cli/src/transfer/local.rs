@@ -59,7 +59,7 @@ pub fn find_below(folder: &Path, target: &FilePath) -> anyhow::Result<Found> {
         for entry in entries {
             let inside = entry.path();
             let outcome = (|| {
-                let (name, metadata) = look_at(&inside)?;
+                let (name, metadata) = name_and_metadata(&inside)?;
                 let key = format!("{key}{name}");
                 if metadata.is_file() {
                     let remote = target.join(&key)?;
@@ -84,7 +84,7 @@ pub fn find_below(folder: &Path, target: &FilePath) -> anyhow::Result<Found> {
 }
 
 /// The name of a file or a folder, and what is behind it.
-fn look_at(path: &Path) -> anyhow::Result<(String, std::fs::Metadata)> {
+fn name_and_metadata(path: &Path) -> anyhow::Result<(String, std::fs::Metadata)> {
     let shown = path.display();
     let metadata = std::fs::metadata(path).map_err(|error| match path.is_symlink() {
         true => anyhow!("{shown} is a link that leads nowhere: {error}"),

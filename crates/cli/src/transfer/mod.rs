@@ -68,7 +68,7 @@ impl Meter {
     }
 
     /// What was copied has to be copied again.
-    fn take_back(&self, bytes: u64) {
+    fn rewind(&self, bytes: u64) {
         let done = self.done.fetch_sub(bytes, Ordering::Relaxed) - bytes;
         self.show(done);
     }
@@ -92,10 +92,10 @@ impl Failures {
     /// Says what is wrong with one thing, and goes on unless all others would meet the same.
     pub fn note(&mut self, error: anyhow::Error) -> anyhow::Result<()> {
         if is_for_all(&error) {
-            self.say();
+            self.print_progress();
             return Err(error);
         }
-        self.say();
+        self.print_progress();
         self.0 = Some(error);
         Ok(())
     }
@@ -108,12 +108,12 @@ impl Failures {
     /// Adds those that were met elsewhere.
     pub fn join(&mut self, other: Self) {
         if other.0.is_some() {
-            self.say();
+            self.print_progress();
             self.0 = other.0;
         }
     }
 
-    fn say(&mut self) {
+    fn print_progress(&mut self) {
         if let Some(earlier) = self.0.take() {
             eprintln!("error: {earlier:#}");
         }

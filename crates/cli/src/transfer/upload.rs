@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use super::{BUFFER_BYTES, Found, Meter, Pair, all, check_distinct};
 
 /// How long a file is tried again after it last got further than before.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The metadata that says when a file was changed before it was stored: seconds since 1970, as rclone
@@ -46,7 +46,7 @@ async fn upload_file(
     pair: &Pair,
     meter: &Meter,
 ) -> anyhow::Result<()> {
-    let (mut give_up, mut sent_max) = (Instant::now() + PATIENCE, 0);
+    let (mut give_up, mut sent_max) = (Instant::now() + TIMEOUT, 0);
     let shown = pair.local.display();
     loop {
         let cannot_read = || format!("cannot read {shown}");
@@ -57,7 +57,7 @@ async fn upload_file(
         let counted = |bytes| {
             sent += bytes;
             if sent > sent_max {
-                (give_up, sent_max) = (Instant::now() + PATIENCE, sent);
+                (give_up, sent_max) = (Instant::now() + TIMEOUT, sent);
             }
             meter.add(bytes);
         };
@@ -68,7 +68,7 @@ async fn upload_file(
                 if is_retryable(&error) && metadata.is_file() && Instant::now() < give_up =>
             {
                 tracing::debug!("storing {shown} again: {error}");
-                meter.take_back(sent);
+                meter.rewind(sent);
             }
             Err(error) => return Err(error.context(format!("cannot store {shown}"))),
         }

@@ -12,7 +12,7 @@ pub(super) struct Filters(Vec<(GlobMatcher, bool)>);
 
 impl Filters {
     /// Whether a file of this name below the folder takes part.
-    pub(super) fn means(&self, name: &str) -> bool {
+    pub(super) fn matches(&self, name: &str) -> bool {
         let last = self.0.iter().rev().find(|(matcher, _)| matcher.is_match(name));
         last.is_none_or(|(_, is_included)| *is_included)
     }
@@ -68,9 +68,9 @@ mod tests {
             Filters::from_arg_matches(&matches).expect("good patterns")
         };
         let only = filters(&["--exclude", "*", "--include", "*.jpg"]);
-        assert!(only.means("a/b.jpg") && !only.means("a/b.txt"));
+        assert!(only.matches("a/b.jpg") && !only.matches("a/b.txt"));
         let but = filters(&["--include", "*", "--exclude", "tmp/*"]);
-        assert!(but.means("a") && !but.means("tmp/a/b"));
-        assert!(filters(&[]).means("a"));
+        assert!(but.matches("a") && !but.matches("tmp/a/b"));
+        assert!(filters(&[]).matches("a"));
     }
 }

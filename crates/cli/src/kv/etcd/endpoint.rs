@@ -133,7 +133,7 @@ impl EtcdEndpoint {
         let answer = AuthClient::new(self.channel.clone())
             .authenticate(self.request(request))
             .await
-            .map_err(|status| told(&status))?;
+            .map_err(|status| status_error(&status))?;
         let token = answer.into_inner().token;
         self.token = Some(token.parse().context("the server's token is no text")?);
         Ok(self)
@@ -178,12 +178,12 @@ async fn dial(tls: Connector, address: String) -> io::Result<TokioIo<onefold_tls
 }
 
 /// What a server answered instead.
-pub fn told(status: &tonic::Status) -> anyhow::Error {
-    anyhow::Error::msg(told_by("server", status))
+pub fn status_error(status: &tonic::Status) -> anyhow::Error {
+    anyhow::Error::msg(describe_status("server", status))
 }
 
 /// The same as text. A server that refuses TLS, or its lack, shows it only by breaking the first call.
-pub fn told_by(who: &str, status: &tonic::Status) -> String {
+pub fn describe_status(who: &str, status: &tonic::Status) -> String {
     match std::iter::successors(status.source(), |&it| it.source()).last() {
         Some(cause) => format!(
             "the connection to the {who} broke ({cause}); if it is encrypted, give --cacert, and \

@@ -140,7 +140,7 @@ fn print_users(contents: &Contents, auth_enabled: bool) {
 pub async fn examine(path: PathBuf) -> anyhow::Result<(EtcdFile, Contents)> {
     spawn_blocking(move || {
         let Found { file, log } = Found::open(&path)?;
-        tell(log);
+        print_log_summary(log);
         let contents = file.examine()?;
         Ok((file, contents))
     })
@@ -148,7 +148,7 @@ pub async fn examine(path: PathBuf) -> anyhow::Result<(EtcdFile, Contents)> {
 }
 
 /// Says what of a member's log is part of the content, or may be missing.
-fn tell(log: Log) {
+fn print_log_summary(log: Log) {
     match log {
         Log::NotNeeded | Log::Read { requests: 0, .. } => {}
         Log::Missing => eprintln!(

@@ -12,7 +12,7 @@ use onefold_kv::Kv;
 use serde::Serialize;
 use tokio::io::AsyncWriteExt;
 
-use super::endpoint::{EtcdEndpoint, MESSAGE_BYTES_MAX, TlsArgs, told};
+use super::endpoint::{EtcdEndpoint, MESSAGE_BYTES_MAX, TlsArgs, status_error};
 use super::import::{self, Revisions};
 use crate::output::{Format, Progress, Unit, bytes, print_json};
 
@@ -90,11 +90,11 @@ async fn receive(source: &EtcdEndpoint, path: &Path) -> anyhow::Result<()> {
     let mut client =
         MaintenanceClient::new(source.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let request = source.request(SnapshotRequest {});
-    let mut pieces = client.snapshot(request).await.map_err(|status| told(&status))?.into_inner();
+    let mut pieces = client.snapshot(request).await.map_err(|status| status_error(&status))?.into_inner();
     let mut file = tokio::fs::File::create(path).await.with_context(cannot_write)?;
     let mut progress = Progress::new("saving", Unit::Bytes, 0);
     let mut received = 0;
-    while let Some(piece) = pieces.message().await.map_err(|status| told(&status))? {
+    while let Some(piece) = pieces.message().await.map_err(|status| status_error(&status))? {
         file.write_all(&piece.blob).await.with_context(cannot_write)?;
         received += piece.blob.len() as u64;
         progress.set(received, received + piece.remaining_bytes);

@@ -23,7 +23,7 @@ pub struct Copied {
 /// Copies what differs, and notes the revision.
 pub async fn run(source: &Source, target: &mut Target) -> anyhow::Result<Copied> {
     let mut revision = source.header().revision;
-    target.lose_track().await?;
+    target.clear_cursor().await?;
     loop {
         match copy(source, target, revision).await? {
             Some(copied) => {
@@ -31,7 +31,7 @@ pub async fn run(source: &Source, target: &mut Target) -> anyhow::Result<Copied>
                 return Ok(copied);
             }
             // The revision was compacted on the way. What was copied is not copied again.
-            None => revision = source.present().await?,
+            None => revision = source.current_revision().await?,
         }
     }
 }
@@ -45,7 +45,7 @@ async fn copy(
     let mut copied = Copied { revision, keys: 0, written: 0, deleted: 0 };
     let mut progress = Progress::new("copying", Unit::Items, 0);
     let mut pages = source.pages(revision);
-    let mut there = There::new(target);
+    let mut there = TargetKeys::new(target);
     let mut changes = Changes::default();
     let mut wanted = None;
     let mut is_over = false;
@@ -93,12 +93,12 @@ async fn copy(
 }
 
 /// The target's keys in order, page by page.
-struct There {
+struct TargetKeys {
     next: Option<RangeRequest>,
     page: std::iter::Peekable<std::vec::IntoIter<(Bytes, Bytes)>>,
 }
 
-impl There {
+impl TargetKeys {
     fn new(target: &Target) -> Self {
         let (_, span) = target.kv();
         let next = Some(RangeRequest { limit: PAGE_KEYS, ..span });

@@ -101,7 +101,7 @@ async fn pass(
     .await?;
     if target.expect_source(source.header())? {
         eprintln!("the source is not as far as it was, as after a restore: copying what differs");
-        target.lose_track().await?;
+        target.clear_cursor().await?;
     }
     loop {
         let resumed = target.followed_to().filter(|_| !arguments.once);
@@ -122,6 +122,6 @@ async fn pass(
         }
         let compacted = follow::run(&source, target, revision).await?;
         eprintln!("the source has compacted to revision {compacted}: copying what differs");
-        target.lose_track().await?;
+        target.clear_cursor().await?;
     }
 }

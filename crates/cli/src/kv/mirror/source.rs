@@ -14,7 +14,7 @@ use onefold_tls::Connector;
 use thiserror::Error;
 use tonic::{Code, Status, Streaming};
 
-use crate::kv::etcd::endpoint::{EtcdEndpoint, MESSAGE_BYTES_MAX, told_by};
+use crate::kv::etcd::endpoint::{EtcdEndpoint, MESSAGE_BYTES_MAX, describe_status};
 
 /// Keys in one page of a copy. A page of keys with the largest values fits a message.
 const PAGE_KEYS: i64 = 256;
@@ -26,7 +26,7 @@ pub struct SourceError(String);
 
 impl From<Status> for SourceError {
     fn from(status: Status) -> Self {
-        Self(told_by("source", &status))
+        Self(describe_status("source", &status))
     }
 }
 
@@ -82,7 +82,7 @@ impl Source {
     }
 
     /// Its revision now.
-    pub async fn present(&self) -> Result<i64, SourceError> {
+    pub async fn current_revision(&self) -> Result<i64, SourceError> {
         Ok(self.ask().await?.revision)
     }
 

@@ -142,7 +142,7 @@ impl Target {
     }
 
     /// Notes that the target is at no revision: it is copied.
-    pub async fn lose_track(&mut self) -> anyhow::Result<()> {
+    pub async fn clear_cursor(&mut self) -> anyhow::Result<()> {
         self.write(Changes::default(), Some(None)).await
     }
 

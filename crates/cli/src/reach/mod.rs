@@ -1,8 +1,8 @@
 //! Finding the cluster: where the user says, and if nobody answers there, where earlier commands found
 //! the other nodes of the same cluster.
 
-mod memory;
-mod silence;
+mod cache;
+mod diagnosis;
 
 use std::time::{Duration, Instant};
 
@@ -10,26 +10,26 @@ use anyhow::bail;
 use onefold_client::{CallError, Client, ClientError, Login, Members, RemoteCode};
 use onefold_transport::Refusal;
 
-use memory::Memory;
-pub use silence::explain;
+use cache::AddressCache;
+pub use diagnosis::explain;
 
 /// How long the nodes that the user named are asked alone.
 const HEAD_START: Duration = Duration::from_secs(1);
 
 /// How long nodes are given that are just being started.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Notes where the nodes of a cluster are, for commands to come.
 pub async fn learn(client: &Client) {
     match client.members().await {
-        Ok(members) => Memory::of_user().remember(client.addresses(), &members),
+        Ok(members) => AddressCache::of_user().remember(client.addresses(), &members),
         Err(error) => tracing::debug!("commands have to find the nodes by themselves: {error}"),
     }
 }
 
 /// What was said about where the cluster is.
-pub struct Asked<'a> {
+pub struct Endpoints<'a> {
     /// Addresses of nodes.
     pub addresses: &'a [String],
     /// Whether they were typed with this command: then no others are asked. What stands in the
@@ -39,16 +39,16 @@ pub struct Asked<'a> {
     pub login: Option<&'a Login>,
 }
 
-impl Asked<'_> {
+impl Endpoints<'_> {
     /// A client of the cluster.
     pub async fn client(&self) -> anyhow::Result<Client> {
         let mut client = Client::new(self.addresses.to_vec())?;
         if let Some(login) = self.login {
             client = client.with_login(login)?;
         }
-        let memory = Memory::of_user();
+        let memory = AddressCache::of_user();
         let known = if self.is_typed { None } else { memory.find(self.addresses) };
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         let (client, members) = loop {
             match first(&client, known.clone()).await {
                 Ok(found) => break found,
@@ -76,7 +76,7 @@ impl Asked<'_> {
     }
 
     /// What to do when no node answers.
-    fn explain(&self, error: &ClientError, memory: &Memory) -> String {
+    fn explain(&self, error: &ClientError, memory: &AddressCache) -> String {
         let mut text = format!("no cluster answers: {error}");
         if self.login.is_some() {
             text.push_str("; for a cluster that is not encrypted, give --login none");

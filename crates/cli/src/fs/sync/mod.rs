@@ -81,7 +81,7 @@ struct Step {
 
 /// What was done.
 #[derive(Serialize)]
-struct Done {
+struct Totals {
     copied: u64,
     bytes: u64,
     removed: u64,
@@ -94,13 +94,13 @@ pub(super) async fn run(files: &Files, arguments: SyncArgs, format: Format) -> a
     let mut from = source.read(files, &target).await?;
     let mut to = target.read_target(files, &source).await?;
     for tree in [&mut from, &mut to] {
-        tree.files.retain(|name, _| filters.means(name));
-        tree.folders.retain(|name| filters.means(name));
+        tree.files.retain(|name, _| filters.matches(name));
+        tree.folders.retain(|name| filters.matches(name));
     }
     let (changed, times) = find_changed(files, (&source, &target), (&from, &to), checksum).await?;
     let unchanged = (from.files.len() - changed.len()) as u64;
     let is_local = matches!(target, Side::Local(_));
-    let surplus = if delete { surplus(&from, &to, is_local) } else { Vec::new() };
+    let surplus = if delete { extraneous(&from, &to, is_local) } else { Vec::new() };
     let changed_bytes = changed.iter().map(|name| from.files[name].bytes()).sum();
     if dry_run {
         let copy = |name: &String| Step {
@@ -134,7 +134,7 @@ pub(super) async fn run(files: &Files, arguments: SyncArgs, format: Format) -> a
     // Nothing is removed unless all else went well: what looks surplus may only have been unreadable.
     let removed = surplus.len() as u64;
     remove(files, &target, surplus).await?;
-    let done = Done { copied, bytes: changed_bytes, removed, unchanged };
+    let done = Totals { copied, bytes: changed_bytes, removed, unchanged };
     if format == Format::Json {
         return print_json(&done);
     }
@@ -144,7 +144,7 @@ pub(super) async fn run(files: &Files, arguments: SyncArgs, format: Format) -> a
 
 /// What only the target has, what is in a folder before the folder. Local folders stay when they become
 /// empty, and have to be named.
-fn surplus(from: &Tree, to: &Tree, is_local: bool) -> Vec<String> {
+fn extraneous(from: &Tree, to: &Tree, is_local: bool) -> Vec<String> {
     let is_wanted = |folder: &str| {
         let mut next = from.files.range(folder.to_owned()..).map(|(name, _)| name);
         let mut next_folder = from.folders.range(folder.to_owned()..);

@@ -271,7 +271,7 @@ async fn run_job(arguments: RunArgs, global: &Global) -> anyhow::Result<ExitCode
     spec.set_demands(&demands);
     if local {
         side_files::add_local(&mut spec, &files)?;
-        return conclude(&run_local(spec).await?, global.format());
+        return print_result(&run_local(spec).await?, global.format());
     }
     let client = global.client().await?;
     let mapreduce = client.mapreduce();
@@ -316,7 +316,7 @@ async fn run_job(arguments: RunArgs, global: &Global) -> anyhow::Result<ExitCode
         }
     };
     progress.finish();
-    conclude(&status, global.format())
+    print_result(&status, global.format())
 }
 
 async fn cancel(mapreduce: &dyn MapReduce, job: JobId) -> anyhow::Result<()> {
@@ -380,7 +380,7 @@ fn show_progress(progress: &mut Progress, status: &JobStatus) {
     progress.set(u64::from(status.permille() / 10), 100);
 }
 
-fn conclude(status: &JobStatus, format: Format) -> anyhow::Result<ExitCode> {
+fn print_result(status: &JobStatus, format: Format) -> anyhow::Result<ExitCode> {
     if status.summary.phase == Phase::Succeeded {
         show(status, format)?;
         return Ok(ExitCode::SUCCESS);

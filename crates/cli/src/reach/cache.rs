@@ -18,7 +18,7 @@ const FILE_BYTES_MAX: u64 = 256 << 10;
 
 /// What is remembered.
 #[derive(Debug, Default)]
-pub struct Memory {
+pub struct AddressCache {
     /// Where it is kept, if there is a place.
     path: Option<PathBuf>,
     /// The cluster that was reached last comes first.
@@ -34,7 +34,7 @@ struct Cluster {
     named: Vec<String>,
 }
 
-impl Memory {
+impl AddressCache {
     /// What the user's commands have found so far.
     pub fn of_user() -> Self {
         let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|p| p.is_absolute());
@@ -124,7 +124,7 @@ mod tests {
     fn the_cluster_reached_last_at_an_address_is_found_by_any_of_its_nodes() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("cache/onefold/clusters.json");
-        let memory = || Memory::at(path.clone());
+        let memory = || AddressCache::at(path.clone());
         let named = ["localhost:7000".to_owned()];
         let (old, new) = (members(u64::MAX, &[7000, 7010]), members(2, &[7000, 7020]));
         assert_eq!(memory().find(&named), None);
@@ -148,12 +148,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("clusters.json");
         std::fs::write(&path, b"{ half a fi").unwrap();
-        let memory = || Memory::at(path.clone());
+        let memory = || AddressCache::at(path.clone());
         assert!(memory().clusters.is_empty());
         memory().remember(&[], &members(1, &[7000]));
         assert_eq!(memory().clusters.len(), 1);
         // A file where a folder should be.
-        Memory::at(path.join("below/clusters.json")).remember(&[], &members(1, &[7000]));
-        Memory::default().remember(&[], &members(1, &[7000]));
+        AddressCache::at(path.join("below/clusters.json")).remember(&[], &members(1, &[7000]));
+        AddressCache::default().remember(&[], &members(1, &[7000]));
     }
 }
