@@ -119,7 +119,8 @@ impl Global {
         let login = security::login::find(self.login.as_deref(), given)?;
         let of_login = login.as_ref().map(|it| &it.addresses[..]).filter(|it| !it.is_empty());
         let addresses = given.or(of_login).unwrap_or(&self.endpoint);
-        let asked = Endpoints { addresses, is_typed: self.is_endpoint_typed, login: login.as_ref() };
+        let asked =
+            Endpoints { addresses, is_typed: self.is_endpoint_typed, login: login.as_ref() };
         let client = asked.client().await?;
         Ok(self.reached.get_or_init(|| client).clone())
     }

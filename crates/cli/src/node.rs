@@ -122,13 +122,23 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
             let (client, node) = (global.client().await?, NodeId(node));
             client.drain_node(NodeDrain { node, undo }).await?;
             if undo {
-                return print_state(format, node, "active", "it takes chunks and leaderships again");
+                return print_state(
+                    format,
+                    node,
+                    "active",
+                    "it takes chunks and leaderships again",
+                );
             }
             if no_wait {
                 return Ok(());
             }
             wait(&client, node, Goal::Drained).await?;
-            print_state(format, node, "drained", "it can be stopped; `--undo` makes it active again")
+            print_state(
+                format,
+                node,
+                "drained",
+                "it can be stopped; `--undo` makes it active again",
+            )
         }
         // The folder names the other nodes, and its own, which `--endpoint` may mean, does not run.
         NodeCommand::Repair { data_dir, renew, force, key } => {

@@ -1,7 +1,7 @@
 //! `onefold start`: one node.
 
 use std::io::Write;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::engine::LazyEngine;
 use crate::etcd_options::EtcdArgs;
+use crate::reach::is_loopback;
 use crate::recovery;
 use crate::security::flags::SecurityArgs;
 use crate::security::login;
@@ -326,12 +327,6 @@ fn split(address: &str) -> anyhow::Result<(&str, u16)> {
     onefold_types::address::split(address)
         .filter(|(host, _)| is_host(host))
         .with_context(|| format!("{address:?} is no address; write it as HOST:PORT"))
-}
-
-/// Whether a host is this machine, and reached by no other.
-pub fn is_loopback(host: &str) -> bool {
-    let bare = host.trim_start_matches('[').trim_end_matches(']');
-    bare == "localhost" || bare.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
 fn stop_on_signals(

@@ -216,8 +216,9 @@ async fn create(
             Origin::Folders(image) => repository.create(&**image, options, meter).await,
         }
     };
-    let backup =
-        run_with_progress(&repository, Some(("backing up", meter)), work).await.with_context(failed)?;
+    let backup = run_with_progress(&repository, Some(("backing up", meter)), work)
+        .await
+        .with_context(failed)?;
     let summary = Summary::from(&backup);
     let mut text = format!(
         "backup {} is in {target}: {} keys and {} files, {}; {} read, {} added",
@@ -300,7 +301,9 @@ async fn prune(
     let mut text: String = removed.iter().map(|name| format!("{verb} {name}\n")).collect();
     let pruned = match is_dry_run {
         true => onefold_backup::Pruned { removed, freed_bytes: None },
-        false => run_with_progress(&repository, None, repository.prune(removed)).await.with_context(target)?,
+        false => run_with_progress(&repository, None, repository.prune(removed))
+            .await
+            .with_context(target)?,
     };
     text += &match pruned.freed_bytes {
         Some(freed) => format!("{} are free again", bytes(freed)),

@@ -10,7 +10,7 @@ use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 
 use super::flags::{RateArgs, TargetArgs, moment};
-use super::{attend, cluster};
+use super::{cluster, run_with_progress};
 use crate::Global;
 use crate::kv::etcd::import::Revisions;
 use crate::output::{bytes, print_outcome, time};

@@ -85,7 +85,7 @@ fn describe(schedule: &BackupSchedule) -> String {
     let mut lines = vec![
         ("target", format!("{} ({encrypted})", schedule.target)),
         ("every", format!("{:#}", jiff::SignedDuration::from_secs(every))),
-        ("keeps", schedule.retention.map_or_else(|| "all".into(), kept)),
+        ("keeps", schedule.retention.map_or_else(|| "all".into(), describe_retention)),
     ];
     if schedule.bytes_per_second > 0 {
         lines.push(("at most", format!("{}/s", bytes(schedule.bytes_per_second))));

@@ -14,7 +14,7 @@ use onefold_files::{
 };
 
 use super::LoadArgs;
-use super::load::{Sample, Measured, measure, random};
+use super::load::{Measured, Sample, measure, random};
 
 /// Bytes that a client hands over at once.
 const PIECE_BYTES: usize = 1 << 20;

@@ -9,7 +9,7 @@ use onefold_kv::limits::REQUEST_BYTES_MAX;
 use onefold_kv::{DeleteRangeRequest, Kv, PutRequest, RangeRequest};
 
 use super::LoadArgs;
-use super::load::{Sample, Measured, measure, random};
+use super::load::{Measured, Sample, measure, random};
 
 /// In front of all keys.
 const PREFIX: &str = "onefold-bench/";

@@ -11,7 +11,7 @@ use onefold_node::client_address;
 use tokio::net::TcpStream;
 
 use crate::Global;
-use crate::start::is_loopback;
+use crate::reach::is_loopback;
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 const DIALS_AT_ONCE_MAX: usize = 128;

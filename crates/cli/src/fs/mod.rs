@@ -289,7 +289,8 @@ pub async fn run(command: FsCommand, client: &Client, format: Format) -> anyhow:
         FsCommand::Mv { paths } => copies::rename(&files, &paths).await,
         FsCommand::Rm { paths, recursive, force, for_good } => {
             let removal = if for_good { Removal::Final } else { Removal::Undoable };
-            remove::remove_all(&files, &paths, remove::RemoveOptions { recursive, force, removal }).await
+            remove::remove_all(&files, &paths, remove::RemoveOptions { recursive, force, removal })
+                .await
         }
         FsCommand::Mkdir { paths, parents } => {
             for path in &paths {

@@ -17,7 +17,11 @@ pub(super) struct RemoveOptions {
     pub(super) removal: Removal,
 }
 
-pub(super) async fn remove_all(files: &Files, paths: &[String], how: RemoveOptions) -> anyhow::Result<()> {
+pub(super) async fn remove_all(
+    files: &Files,
+    paths: &[String],
+    how: RemoveOptions,
+) -> anyhow::Result<()> {
     let mut failures = Failures::default();
     for argument in paths {
         if let Err(error) = remove(files, argument, how).await

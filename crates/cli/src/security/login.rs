@@ -10,7 +10,7 @@ use onefold_tls::{Login, NewKey, Token, write_public};
 use onefold_types::address;
 
 use crate::output::{Format, print_outcome};
-use crate::start::is_loopback;
+use crate::reach::is_loopback;
 
 /// As `--login`: connect in plain text.
 const NONE: &str = "none";

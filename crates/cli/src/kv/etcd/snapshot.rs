@@ -90,7 +90,8 @@ async fn receive(source: &EtcdEndpoint, path: &Path) -> anyhow::Result<()> {
     let mut client =
         MaintenanceClient::new(source.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let request = source.request(SnapshotRequest {});
-    let mut pieces = client.snapshot(request).await.map_err(|status| status_error(&status))?.into_inner();
+    let mut pieces =
+        client.snapshot(request).await.map_err(|status| status_error(&status))?.into_inner();
     let mut file = tokio::fs::File::create(path).await.with_context(cannot_write)?;
     let mut progress = Progress::new("saving", Unit::Bytes, 0);
     let mut received = 0;
