@@ -18,7 +18,7 @@ use onefold_types::{ClusterId, Location, NodeId};
 use crate::folder::FolderError;
 use crate::formation::FormationError;
 use crate::recovery::{Recovery, RecoveryError};
-use crate::security::{SecurityConfig, SecurityError};
+use onefold_security::{SecurityConfig, SecurityError};
 
 /// What a node has to know.
 #[derive(Clone, Debug)]

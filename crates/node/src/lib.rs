@@ -13,7 +13,7 @@
 //! | --- | --- |
 //! | `process` | putting the parts together, and taking them apart in the right order |
 //! | `joining` | becoming a node of a cluster |
-//! | `security` | whom it believes, and how it proves who it is |
+//! | `security` | wiring `onefold-security` to the other parts |
 //! | `registry` | who is in the cluster |
 //! | `placement` | who is where: the members and the leader of each group |
 //! | `following` | learning both, and doing this node's part of it |
@@ -58,7 +58,8 @@ pub use config::{NodeConfig, NodeError, NodeEvent};
 pub use folder::key::{LockError, MasterKeys};
 pub use folder::mending::{Repair, RepairOptions, repair, repair_as};
 pub use joining::formation;
+pub use onefold_security::{Encryption, SecurityConfig, SecurityError};
 pub use process::listening::client_address;
 pub use process::run;
 pub use process::stop::STOP_TIME_MAX;
-pub use security::{Encryption, SecurityConfig, SecurityError, connector_of_encrypted_folder};
+pub use security::connector_of_encrypted_folder;

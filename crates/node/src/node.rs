@@ -21,7 +21,6 @@ use onefold_types::{ClusterId, GroupId, NodeId};
 use parking_lot::Mutex;
 
 use crate::admin::doctor::machine::DiskHistory;
-use crate::admin::keys::S3Keys;
 use crate::config::NodeConfig;
 use crate::etcd::ports::ShownPorts;
 use crate::etcd::served::ServedKeyspaces;
@@ -31,7 +30,7 @@ use crate::following::records::Followed;
 use crate::joining::formation::Introduction;
 use crate::placement::moves::Moves;
 use crate::process::open_files::OpenFiles;
-use crate::security::Security;
+use onefold_security::{S3Keys, Security};
 
 /// A member of a cluster with its parts open.
 pub(crate) struct Node {

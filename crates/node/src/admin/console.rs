@@ -8,7 +8,7 @@ use futures::future::join_all;
 use onefold_console::history::{
     Chart, Counts, GetHistory, GetSamples, History, Question, SAMPLE_SECONDS, Window,
 };
-use onefold_console::{Backend, Console, Door};
+use onefold_console::{Backend, Console};
 use onefold_s3::{Embedded, Traffic};
 use onefold_transport::Router;
 use parking_lot::{Mutex, MutexGuard};
@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::STATUS_TIMEOUT;
 use crate::node::Node;
-use crate::security::{ConsoleDoor, S3Door};
+use onefold_security::AccessControl;
 
 /// Of the files that go through the console, in memory at once.
 const BODY_BYTES_MAX: usize = 128 << 20;
@@ -45,6 +45,7 @@ pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
 /// Answers the console's calls until clients are turned away.
 pub(crate) async fn serve(
     node: Arc<Node>,
+    access: Arc<AccessControl>,
     console: Console,
     router: Router,
     until: CancellationToken,
@@ -55,20 +56,16 @@ pub(crate) async fn serve(
     let backend = Backend {
         cluster: node.cluster,
         node: node.id,
-        door: Box::new(ConsoleDoor(node.clone())),
+        door: access.for_console(),
         router: Arc::new(router),
         peers: node.peers.clone(),
-        gateway: Embedded::new(
-            Arc::new(node.files.files()),
-            Arc::new(S3Door(node.clone())),
-            config,
-        ),
+        gateway: Embedded::new(Arc::new(node.files.files()), access.for_s3(), config),
         runtime: tokio::runtime::Handle::current(),
         until: until.clone(),
     };
     // Now, since the first who signs in may do so because the majority is gone.
     let agree_on_secret = async {
-        while ConsoleDoor(node.clone()).secret().await.is_err() {
+        while access.for_console().secret().await.is_err() {
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     };

@@ -1,9 +1,8 @@
-//! Answers to operators: how this node and the cluster are, and the access keys.
+//! Answers to operators: how this node and the cluster are.
 
 pub(crate) mod console;
 pub(crate) mod doctor;
 pub(crate) mod http;
-pub(crate) mod keys;
 pub(crate) mod metrics;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,9 +11,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use onefold_admin::{
-    ClusterStatus, CreateAccountKey, CreateS3Key, GetClusterStatus, GetKeyspaceUsage, GetMembers,
-    GetNodeStatus, GroupMembers, GroupReport, KeyspaceUsage, ListS3Accounts, ListS3Keys, Members,
-    NodeReport, NodeStatus, RemoveS3Key, Role, ScrubFiles, SetObjectOwnership,
+    ClusterStatus, GetClusterStatus, GetKeyspaceUsage, GetMembers, GetNodeStatus, GroupMembers,
+    GroupReport, KeyspaceUsage, Members, NodeReport, NodeStatus, Role, ScrubFiles,
 };
 use onefold_files::FileSystem;
 use onefold_kv::LocalKv;
@@ -22,10 +20,8 @@ use onefold_services::ServicesNode;
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
 
-use crate::admin::keys::KeyError;
 use crate::admin::metrics::Reading;
 use crate::node::Node;
-use crate::security::propagated;
 
 /// How long another node may take to say how it is.
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,22 +40,6 @@ pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
     router.answer(ScrubFiles, node, async |node, ()| {
         let began = node.files.files().scrub().await;
         began.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
-    });
-    router.answer(CreateS3Key, node, async |node, new| {
-        propagated(&node, node.keys.create(new)).await
-    });
-    router.answer(CreateAccountKey, node, async |node, new| {
-        // A node that knows no accounts would take the key for one of the first.
-        crate::upgrade::require(&node, "a second account").await?;
-        propagated(&node, node.keys.create_for(&new.account, new.key)).await
-    });
-    router.answer(ListS3Accounts, node, async |node, ()| Ok(node.keys.accounts().await?));
-    router.answer(SetObjectOwnership, node, async |node, name| {
-        Ok(node.keys.set_object_ownership(name.as_deref()).await?)
-    });
-    router.answer(ListS3Keys, node, async |node, ()| Ok(node.keys.list().await?));
-    router.answer(RemoveS3Key, node, async |node, key| {
-        propagated(&node, node.keys.remove(&key)).await
     });
 }
 
@@ -200,15 +180,4 @@ pub(crate) async fn usage_of(node: &Node, id: NodeId) -> Vec<KeyspaceUsage> {
         return usage(node);
     }
     node.peers.ask::<GetKeyspaceUsage>(id, &(), STATUS_TIMEOUT).await.unwrap_or_default()
-}
-
-impl From<KeyError> for RemoteError {
-    fn from(error: KeyError) -> Self {
-        let code = match error {
-            KeyError::Invalid(_) => RemoteCode::Invalid,
-            KeyError::Damaged { .. } => RemoteCode::Internal,
-            KeyError::Kv(_) => RemoteCode::Unavailable,
-        };
-        Self::new(code, error.to_string())
-    }
 }

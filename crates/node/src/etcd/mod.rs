@@ -16,7 +16,6 @@ use onefold_types::GroupId;
 use tokio_util::sync::CancellationToken;
 
 use crate::node::Node;
-use crate::security::etcd_warden;
 
 pub(crate) use view::Reports;
 
@@ -48,7 +47,11 @@ pub(crate) fn keyspace(
     let view = Arc::new(view::KeyspaceView { node: Arc::clone(node), id, replica, reports });
     let scratch_dir = node.config.data_dir.clone();
     let bounds = (
-        EtcdOptions { scratch_dir, warden: etcd_warden(node, name), ..node.config.etcd.clone() },
+        EtcdOptions {
+            scratch_dir,
+            warden: node.security.etcd_warden(name),
+            ..node.config.etcd.clone()
+        },
         node.room.clone(),
     );
     Arc::new(Keyspace::new(name.to_owned(), kv, view, control, bounds, until))

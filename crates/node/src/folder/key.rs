@@ -5,49 +5,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use onefold_cipher::{Key, Vault};
+use onefold_security::SecurityError;
+pub use onefold_security::{LockError, MasterKeys};
 use onefold_tls::write_secret;
 
 use super::blank::is_blank;
 use super::{Folder, LEVEL_2_FORMAT};
 use crate::config::NodeError;
-use crate::security::SecurityError;
 
 /// The same twice: all data depends on it.
 const FILES: [&str; 2] = ["data.key", "data.copy.key"];
-
-/// The operator's keys.
-#[derive(Clone, Debug)]
-pub struct MasterKeys {
-    /// What opens the folder from now on.
-    pub current: Key,
-    /// What opened it until now.
-    pub old: Option<Key>,
-}
-
-/// Why a data folder and a key do not go together.
-#[derive(Debug, thiserror::Error)]
-pub enum LockError {
-    /// No key was given.
-    #[error(
-        "{0} is encrypted; give its key with --encryption-key-file or --encryption-key-command"
-    )]
-    Locked(PathBuf),
-    /// Another key was given.
-    #[error(
-        "this key does not open {0}; give the right one, or, to change keys, the former one with --old-encryption-key-file"
-    )]
-    WrongKey(PathBuf),
-    /// The folder's own key is gone.
-    #[error(
-        "{0} is encrypted, and its data.key is gone; put it back, or run `onefold node remove` for the node and start on an empty --data-dir"
-    )]
-    Lost(PathBuf),
-    /// It has plain data.
-    #[error(
-        "{0} has data that is not encrypted; start without a key, or run `onefold node repair --renew` first, so that it gets all anew from the other nodes"
-    )]
-    Plain(PathBuf),
-}
 
 /// The folder's key from one of its files, if `master` opens that.
 fn unwrap(folder: &Path, name: &str, master: &Key) -> Option<Key> {

@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use crate::config::NodeError;
 use crate::folder::Folder;
 use crate::process::blocking;
-use crate::security::connector_of_folder;
+use onefold_security::offline_connector;
 
 /// How long others may take to be whole: they may be starting, too.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(20);
@@ -172,7 +172,7 @@ pub async fn repair_as(
         Err(error) => return Err(error),
     };
     let own = folder.node().unwrap_or_default();
-    let connector = connector_of_folder(&folder)?.or(login);
+    let connector = offline_connector(&folder.path, folder.vault())?.or(login);
     let others =
         others_without(connector, own, &formed, options.force).await.map_err(|reason| {
             NodeError::NotRepaired { path: data_dir.to_owned(), damage: damage.clone(), reason }

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::config::NodeError;
 use crate::recovery::RecoveryError;
-use crate::security::SecurityError;
+use onefold_security::SecurityError;
 
 /// Such a folder. No node starts on it while this lives.
 pub(crate) struct ReadOnlyFolder {

@@ -64,7 +64,7 @@ pub(crate) async fn obey(node: &Node) -> Result<(), FolderError> {
 /// The node was removed: no process shall start on its folder again.
 pub(crate) async fn close_folder(node: &Node) -> FolderError {
     let path = node.config.data_dir.clone();
-    crate::security::forget(&path);
+    onefold_security::delete_credentials(&path);
     let removed = FolderError::Removed { path, node: node.id, cluster: node.cluster };
     node.write_folder(Folder::mark_removed).await.err().unwrap_or(removed)
 }

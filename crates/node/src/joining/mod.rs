@@ -22,7 +22,7 @@ use crate::joining::formation::{Introduction, form};
 use crate::process::life::{Life, Phase};
 use crate::process::listening::listen_for_peers;
 use crate::process::open_files::OpenFiles;
-use crate::security::Security;
+use onefold_security::Security;
 
 /// A member of a cluster before its parts are opened.
 pub(crate) struct Joined {

@@ -34,8 +34,9 @@ use crate::process::life::{Life, Phase};
 use crate::process::listening::{Listeners, listen, listen_for_peers};
 use crate::process::open_files::OpenFiles;
 use crate::process::tasks::Tasks;
-use crate::security::{self, Security};
+use crate::security;
 use crate::{admin, following, image, joining, placement, recovery, registry, standby, upgrade};
+use onefold_security::{AccessControl, Security};
 
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -57,7 +58,7 @@ pub async fn run(
     let etcd = listen(&config.etcd_listen, "etcd clients").await?;
     let s3 = listen(&config.s3_listen, "S3 clients").await?;
     let http = listen(&config.http_listen, "HTTP").await?;
-    let security = shutdown.run_until_cancelled(Security::open(&config, &folder)).await;
+    let security = shutdown.run_until_cancelled(security::open(&config, &folder)).await;
     let Some(security) = security.transpose()? else { return Ok(()) };
     let ports = &security.ports;
     let listeners = Listeners {
@@ -118,16 +119,16 @@ async fn live(
         () = reception::receive(&listeners.etcd, &listeners.s3, life, shutdown) => return Ok(()),
     };
     let (mut tasks, stop_hearing) = (Tasks::new(&node), CancellationToken::new());
-    // So that the first clients are known. The task tries again.
-    drop(security::read_users(&node).await);
-    tasks.endless("following the users", async |node| security::follow_users(&node).await);
-    let (identity, router) = (Arc::clone(&node.identity), router(&node, &tasks, life));
+    let access = security::access_control(&node).await;
+    let (for_users, for_console) = (access.clone(), access.clone());
+    tasks.endless("following the users", async move |_| for_users.follow_users().await);
+    let (identity, router) = (Arc::clone(&node.identity), router(&node, &access, &tasks, life));
     let mut peer_port = tokio::spawn(server.serve(identity, router.clone(), stop_hearing.clone()));
     tasks.for_clients("the console", |node, until| {
-        admin::console::serve(node, console, router, until).map(Ok)
+        admin::console::serve(node, for_console, console, router, until).map(Ok)
     });
     tasks.endless("keeping the history", admin::console::sample);
-    serve_clients(&node, listeners, &mut tasks);
+    serve_clients(&node, &access, listeners, &mut tasks);
     follow_cluster(&mut tasks);
     life.set(Phase::Serving(Arc::clone(&node)));
     let outcome = tokio::select! {
@@ -170,7 +171,7 @@ where
 }
 
 /// All that the peer port answers.
-fn router(node: &Arc<Node>, tasks: &Tasks, life: &Life) -> Router {
+fn router(node: &Arc<Node>, access: &Arc<AccessControl>, tasks: &Tasks, life: &Life) -> Router {
     let mut router = Router::default();
     node.host.register(&mut router);
     onefold_kv::register(&node.stores, &node.peers, &mut router);
@@ -188,7 +189,7 @@ fn router(node: &Arc<Node>, tasks: &Tasks, life: &Life) -> Router {
     following::registry::register(node, &mut router);
     admin::register(node, &mut router);
     crate::backups::register(node, &mut router);
-    security::register(node, &mut router);
+    access.register(&mut router);
     upgrade::register(node, &mut router);
     image::register(node, &mut router);
     standby::register(node, &mut router);
@@ -197,7 +198,12 @@ fn router(node: &Arc<Node>, tasks: &Tasks, life: &Life) -> Router {
 }
 
 /// Starts the gateways.
-fn serve_clients(node: &Node, listeners: Listeners, tasks: &mut Tasks) {
+fn serve_clients(
+    node: &Node,
+    access: &Arc<AccessControl>,
+    listeners: Listeners,
+    tasks: &mut Tasks,
+) {
     tasks.for_clients("the etcd port", async move |node, until| {
         let source = Source::Here(node.group(GroupId::KV), node.kv.clone());
         let own = etcd::keyspace(&node, DEFAULT_NAME, source, until.clone());
@@ -205,9 +211,9 @@ fn serve_clients(node: &Node, listeners: Listeners, tasks: &mut Tasks) {
         let served = onefold_etcd::serve_keyspace(listeners.etcd, own, others, until).await;
         served.map_err(|error| error.to_string())
     });
+    let keys = access.for_s3();
     tasks.for_clients("the S3 port", async move |node, until| {
-        let (files, keys) =
-            (Arc::new(node.files.files().for_gateway()), Arc::new(security::S3Door(node.clone())));
+        let files = Arc::new(node.files.files().for_gateway());
         let (domain, connections_max) = (node.config.s3_domain.clone(), node.open_files.s3);
         let traffic = node.charted.s3.clone();
         let config = onefold_s3::Config { domain, connections_max, traffic, ..Default::default() };

@@ -23,7 +23,6 @@ use onefold_transport::{Peers, TransportStatus};
 use onefold_types::{GroupId, LogIndex};
 use parking_lot::Mutex;
 
-use crate::admin::keys::S3Keys;
 use crate::config::{NodeConfig, NodeError};
 use crate::folder::mending;
 use crate::following::records::Followed;
@@ -33,6 +32,7 @@ use crate::process::life::{Life, Phase};
 use crate::process::open_files::OpenFiles;
 use crate::process::{blocking, services};
 use crate::upgrade::Level;
+use onefold_security::S3Keys;
 
 /// The system group holds the cluster's own records: nothing may refuse them.
 const SYSTEM_OPTIONS: KvOptions = KvOptions {

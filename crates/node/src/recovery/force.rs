@@ -21,7 +21,7 @@ use crate::process::blocking;
 use crate::process::life::{Life, Phase};
 use crate::process::open::in_vault;
 use crate::process::open_files::OpenFiles;
-use crate::security::Security;
+use onefold_security::Security;
 
 type Replicas = BTreeMap<GroupId, StoredReplica>;
 

@@ -23,7 +23,7 @@ use crate::folder::Folder;
 use crate::joining::formation::{Introduction, probe};
 use crate::joining::{answering_probes, transport};
 use crate::process::open_files::OpenFiles;
-use crate::security::Security;
+use onefold_security::Security;
 
 /// How long the others are asked; they may be starting, too.
 const LOOK_TIME: Duration = Duration::from_secs(3);

@@ -25,7 +25,7 @@ use tokio::sync::OnceCell;
 
 use super::audit::Deed;
 use super::permit::Permit;
-use crate::node::Node;
+use crate::AccessControl;
 
 type Outcome = Result<HeldAnswer, RemoteError>;
 
@@ -49,21 +49,21 @@ const DELEGATING: [MethodId; 5] = [
 ];
 
 pub(super) struct PeerGuard {
-    node: Arc<Node>,
+    node: Arc<AccessControl>,
     /// What vouchers are made with.
     secret: OnceCell<Key>,
 }
 
 /// A user's call.
 struct Visit<'a> {
-    node: &'a Node,
+    node: &'a AccessControl,
     secret: &'a OnceCell<Key>,
     permit: Arc<Permit>,
     from: IpAddr,
 }
 
 impl PeerGuard {
-    pub(super) fn new(node: &Arc<Node>) -> Self {
+    pub(super) fn new(node: &Arc<AccessControl>) -> Self {
         Self { node: node.clone(), secret: OnceCell::new() }
     }
 

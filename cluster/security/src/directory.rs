@@ -15,7 +15,7 @@ use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 
 use super::permit::Permit;
-use crate::node::Node;
+use crate::AccessControl;
 
 pub(super) const USERS: &str = "security/users/";
 pub(super) const GROUPS: &str = "security/user-groups/";
@@ -183,17 +183,17 @@ pub(super) async fn load(
 }
 
 /// The directory with every change that was acknowledged.
-pub(super) async fn current(node: &Node) -> Result<Arc<Directory>, KvError> {
+pub(super) async fn current(node: &AccessControl) -> Result<Arc<Directory>, KvError> {
     load(&node.system, &node.security.door.directory, false).await
 }
 
 /// Learns what this node's replica has.
-pub(crate) async fn read(node: &Node) -> Result<Revision, KvError> {
+pub(crate) async fn read(node: &AccessControl) -> Result<Revision, KvError> {
     Ok(load(&node.system, &node.security.door.directory, true).await?.revision)
 }
 
 /// Does so after each change. Never ends.
-pub(crate) async fn follow(node: &Node) {
+pub(crate) async fn follow(node: &AccessControl) {
     loop {
         if let Err(error) = read_until_changed(node).await {
             tracing::debug!("following the cluster's users: {error}");
@@ -202,7 +202,7 @@ pub(crate) async fn follow(node: &Node) {
     }
 }
 
-async fn read_until_changed(node: &Node) -> Result<(), KvError> {
+async fn read_until_changed(node: &AccessControl) -> Result<(), KvError> {
     let RangeRequest { key, range_end, .. } = RangeRequest::prefix(ALL);
     let from_revision = read(node).await?.next();
     let request = WatchRequest { key, range_end, from_revision, ..WatchRequest::default() };

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::directory::UserRecord;
 use super::users;
 use super::{json, unavailable};
-use crate::node::Node;
+use crate::AccessControl;
 
 const PREFIX: &str = "security/tokens/";
 /// Nodes that a token names.
@@ -32,7 +32,7 @@ pub(super) enum Invited {
     User(UserRecord),
 }
 
-pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
+pub(super) fn register(node: &Arc<AccessControl>, router: &mut Router) {
     router.answer(InviteNode, node, async |node, lifetime| {
         make(&node, Invited::Node, lifetime).await
     });
@@ -40,13 +40,13 @@ pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
 }
 
 pub(super) async fn make(
-    node: &Node,
+    node: &AccessControl,
     invited: Invited,
     lifetime: Duration,
 ) -> Result<String, RemoteError> {
     let others =
         node.peers.addresses().into_iter().filter(|(id, _)| *id != node.id).map(|(_, at)| at);
-    let addresses = [node.config.advertise.clone()].into_iter().chain(others).take(ADDRESSES_MAX);
+    let addresses = [node.advertise.clone()].into_iter().chain(others).take(ADDRESSES_MAX);
     let token = Token::generate(node.security.authority()?, addresses.collect());
     let ttl_seconds = lifetime.min(TOKEN_LIFETIME_MAX).as_secs().cast_signed();
     let lease = LeaseGrantRequest { id: Default::default(), ttl_seconds };
@@ -56,7 +56,7 @@ pub(super) async fn make(
     Ok(token.reveal())
 }
 
-async fn redeem(node: &Node, claim: Claim) -> Result<String, RemoteError> {
+async fn redeem(node: &AccessControl, claim: Claim) -> Result<String, RemoteError> {
     let denied = |text: &str| RemoteError::new(RemoteCode::Denied, text);
     let gone = || denied("the token has expired, or was withdrawn; ask for a new one");
     let (authority, key) = (node.security.authority()?, key(&claim.secret));
@@ -90,7 +90,7 @@ fn key(secret: &[u8; 16]) -> String {
 }
 
 pub(super) async fn get(
-    node: &Node,
+    node: &AccessControl,
     key: impl Into<bytes::Bytes>,
 ) -> Result<Option<KeyValue>, RemoteError> {
     Ok(node.system.range(RangeRequest::key(key)).await.map_err(unavailable)?.kvs.pop())
@@ -98,7 +98,7 @@ pub(super) async fn get(
 
 /// Writes a key unless it exists, and says what is there afterwards.
 pub(super) async fn put_first(
-    node: &Node,
+    node: &AccessControl,
     put: PutRequest,
 ) -> Result<Option<KeyValue>, RemoteError> {
     let key = put.key.clone();

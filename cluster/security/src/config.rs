@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use onefold_cipher::{Key, Vault};
 use onefold_tls::{KeyFiles, TlsError, Token};
 use onefold_transport::CallError;
-
-use crate::folder::key::{LockError, MasterKeys};
 
 /// What a node does whose folder was never encrypted. One that was, stays so.
 #[derive(Clone, Debug, Default)]
@@ -56,6 +55,58 @@ impl SecurityConfig {
     pub(super) fn check_files(&self) -> Result<(), TlsError> {
         self.etcd.iter().chain(&self.https).try_for_each(|files| files.read().map(drop))
     }
+}
+
+/// What a starting node knows of itself, before it has a certificate.
+pub struct Startup<'a> {
+    /// What was chosen.
+    pub security: &'a SecurityConfig,
+    /// The data directory.
+    pub data_dir: &'a Path,
+    /// The key of the data directory, if that is encrypted.
+    pub vault: &'a Vault,
+    /// The address at which other nodes reach this one.
+    pub advertise: &'a str,
+    /// Every name and address by which clients may call this node.
+    pub hosts: Vec<String>,
+    /// Whether the data directory has never belonged to a cluster.
+    pub is_new: bool,
+    /// Whether the node was told of other nodes to join.
+    pub has_peers: bool,
+}
+
+/// The operator's keys.
+#[derive(Clone, Debug)]
+pub struct MasterKeys {
+    /// What opens the folder from now on.
+    pub current: Key,
+    /// What opened it until now.
+    pub old: Option<Key>,
+}
+
+/// Why a data folder and a key do not go together.
+#[derive(Debug, thiserror::Error)]
+pub enum LockError {
+    /// No key was given.
+    #[error(
+        "{0} is encrypted; give its key with --encryption-key-file or --encryption-key-command"
+    )]
+    Locked(PathBuf),
+    /// Another key was given.
+    #[error(
+        "this key does not open {0}; give the right one, or, to change keys, the former one with --old-encryption-key-file"
+    )]
+    WrongKey(PathBuf),
+    /// The folder's own key is gone.
+    #[error(
+        "{0} is encrypted, and its data.key is gone; put it back, or run `onefold node remove` for the node and start on an empty --data-dir"
+    )]
+    Lost(PathBuf),
+    /// It has plain data.
+    #[error(
+        "{0} has data that is not encrypted; start without a key, or run `onefold node repair --renew` first, so that it gets all anew from the other nodes"
+    )]
+    Plain(PathBuf),
 }
 
 /// Why a node has no keys.

@@ -13,8 +13,7 @@ use serde_json::json;
 
 use super::audit::{Audit, Deed};
 use super::directory::{self, Directory, Latest};
-use crate::node::Node;
-use crate::upgrade;
+use crate::AccessControl;
 
 /// What all ports share.
 #[derive(Debug)]
@@ -47,10 +46,12 @@ impl Doorkeeper for Door {
     }
 }
 
-/// The warden of a keyspace, if its port is encrypted.
-pub(crate) fn etcd_warden(node: &Node, keyspace: &str) -> Option<Arc<dyn Warden>> {
-    node.security.ports.etcd.as_ref()?;
-    Some(Arc::new(EtcdDoor { door: node.security.door.clone(), keyspace: keyspace.to_owned() }))
+impl crate::Security {
+    /// What judges the etcd calls on a keyspace, if their port is encrypted.
+    pub fn etcd_warden(&self, keyspace: &str) -> Option<Arc<dyn Warden>> {
+        self.ports.etcd.as_ref()?;
+        Some(Arc::new(EtcdDoor { door: self.door.clone(), keyspace: keyspace.to_owned() }))
+    }
 }
 
 #[derive(Debug)]
@@ -83,7 +84,7 @@ impl Warden for EtcdDoor {
 }
 
 /// The node as the S3 gateway asks it.
-pub(crate) struct S3Door(pub(crate) Arc<Node>);
+pub(crate) struct S3Door(pub(crate) Arc<AccessControl>);
 
 fn unavailable(error: impl ToString) -> CredentialsUnavailable {
     CredentialsUnavailable { reason: error.to_string() }
@@ -119,10 +120,10 @@ impl Credentials for S3Door {
         is_managed: bool,
     ) -> Result<Option<String>, CredentialsUnavailable> {
         static WARNED: Once = Once::new();
-        if is_managed && self.0.config.security.at_rest.is_none() {
+        if is_managed && !self.0.is_encrypted_at_rest {
             WARNED.call_once(|| tracing::warn!("a client asks for SSE-S3, and without --encryption-key-file this node keeps the objects' keys in the clear"));
         }
-        match upgrade::require(&self.0, "server-side encryption").await {
+        match self.0.cluster.require_upgrade("server-side encryption").await {
             Err(error) if error.code == RemoteCode::Unavailable => Err(unavailable(error.message)),
             outcome => Ok(outcome.err().map(|error| error.message)),
         }

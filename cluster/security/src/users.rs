@@ -20,8 +20,7 @@ use serde::de::DeserializeOwned;
 use super::directory::{self, Directory, GROUPS, GroupRecord, USERS, UserRecord};
 use super::tokens::{self, Invited};
 use super::{json, propagated, unavailable};
-use crate::node::Node;
-use crate::upgrade;
+use crate::AccessControl;
 
 /// Of users, of groups, and of the records of removed administrators.
 const HOLDERS_MAX: usize = 10_000;
@@ -33,7 +32,7 @@ const NAME_CHARACTERS_MAX: usize = 64;
 /// A page of a listing ends with the holder that takes it beyond this.
 const PAGE_BYTES: usize = 512 << 10;
 
-pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
+pub(super) fn register(node: &Arc<AccessControl>, router: &mut Router) {
     router.answer(AddUser, node, async |node, (user, lifetime)| {
         let record = UserRecord { rights: Rights::default(), ..add(&node, user).await? };
         if node.security.authority.is_none() {
@@ -58,7 +57,7 @@ pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
         .answer(CreateUserKey, node, async |node, (name, new)| create_key(&node, &name, new).await);
 }
 
-pub(super) async fn current(node: &Node) -> Result<Arc<Directory>, RemoteError> {
+pub(super) async fn current(node: &AccessControl) -> Result<Arc<Directory>, RemoteError> {
     directory::current(node).await.map_err(unavailable)
 }
 
@@ -88,7 +87,7 @@ fn check_new(kind: &str, name: &str, count: usize) -> Result<(), RemoteError> {
 
 /// Replaces a record by what `change` makes of it, again if somebody was faster. This node knows afterwards.
 async fn update<T: Serialize + DeserializeOwned>(
-    node: &Node,
+    node: &AccessControl,
     key: String,
     change: impl Fn(Option<T>) -> Result<T, RemoteError>,
 ) -> Result<T, RemoteError> {
@@ -121,7 +120,7 @@ async fn update<T: Serialize + DeserializeOwned>(
 
 /// Deletes a record and makes further changes, if it exists. Says whether it did.
 async fn remove(
-    node: &Node,
+    node: &AccessControl,
     key: String,
     mut success: Vec<Operation>,
 ) -> Result<bool, RemoteError> {
@@ -133,7 +132,7 @@ async fn remove(
     current(node).await.map(|_| existed)
 }
 
-async fn remove_user(node: &Node, name: &str) -> Result<bool, RemoteError> {
+async fn remove_user(node: &AccessControl, name: &str) -> Result<bool, RemoteError> {
     for (access_key, _) in node.keys.of_users().await?.iter().filter(|(_, user)| user.0 == name) {
         node.keys.remove(access_key).await?;
     }
@@ -152,7 +151,7 @@ fn note_removal(directory: &Directory, name: &str) -> Vec<Operation> {
     evict.map(Operation::DeleteRange).into_iter().chain([Operation::Put(note)]).collect()
 }
 
-async fn add(node: &Node, user: User) -> Result<UserRecord, RemoteError> {
+async fn add(node: &AccessControl, user: User) -> Result<UserRecord, RemoteError> {
     let (name, count) = (&user.name, node.security.door.directory.with(|it| it.users.len()));
     if name == "root" && user.role != Role::Admin {
         return invalid(
@@ -162,7 +161,7 @@ async fn add(node: &Node, user: User) -> Result<UserRecord, RemoteError> {
     if user.role == Role::Node {
         return invalid("nodes are no users; run `onefold node invite`");
     }
-    upgrade::require(node, "adding users").await?;
+    node.cluster.require_upgrade("adding users").await?;
     update(node, format!("{USERS}{name}"), |known: Option<UserRecord>| match known {
         Some(known) if known.user == user => Ok(known),
         Some(known) => invalid(format!(
@@ -179,8 +178,12 @@ async fn add(node: &Node, user: User) -> Result<UserRecord, RemoteError> {
     .await
 }
 
-async fn change(node: &Node, holder: &Holder, wanted: &RightsChange) -> Result<(), RemoteError> {
-    upgrade::require(node, "changing rights").await?;
+async fn change(
+    node: &AccessControl,
+    holder: &Holder,
+    wanted: &RightsChange,
+) -> Result<(), RemoteError> {
+    node.cluster.require_upgrade("changing rights").await?;
     match holder {
         Holder::User(name) => {
             let change = |known: Option<UserRecord>| {
@@ -257,12 +260,12 @@ fn change_rights(rights: &mut Rights, wanted: &RightsChange) -> Result<(), Remot
 }
 
 pub(super) async fn create_key(
-    node: &Node,
+    node: &AccessControl,
     name: &str,
     new: NewS3Key,
 ) -> Result<S3Key, RemoteError> {
     // A node that knows no users' keys would let this one do everything.
-    upgrade::require(node, "an access key of a user").await?;
+    node.cluster.require_upgrade("an access key of a user").await?;
     let user = (name.to_owned(), number_of(&*current(node).await?, name)?);
     if node.keys.of_users().await?.values().filter(|it| **it == user).count() >= KEYS_MAX {
         return invalid(format!(
@@ -274,7 +277,7 @@ pub(super) async fn create_key(
 
 /// A page of holders; with `only`, of that user and its groups.
 pub(super) async fn list(
-    node: &Node,
+    node: &AccessControl,
     after: Option<Holder>,
     only: Option<u64>,
 ) -> Result<Vec<HolderInfo>, RemoteError> {

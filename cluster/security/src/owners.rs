@@ -7,9 +7,9 @@ use onefold_authz::Principal;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 
 use super::unavailable;
-use crate::node::Node;
+use crate::AccessControl;
 
-pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
+pub(super) fn register(node: &Arc<AccessControl>, router: &mut Router) {
     router.answer(ListServiceOwners, node, async |node, ()| list(&node).await);
     // The guard answers authenticated users itself.
     router.answer(TakeOverService, &(), async |(), _| {
@@ -19,7 +19,7 @@ pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
     });
 }
 
-async fn list(node: &Node) -> Result<Vec<ServiceOwner>, RemoteError> {
+async fn list(node: &AccessControl) -> Result<Vec<ServiceOwner>, RemoteError> {
     let (Some(services), Some(_)) = (&node.services, &node.security.ports.peer) else {
         return Ok(Vec::new());
     };

@@ -4,13 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use onefold_admin::{NewS3Key, S3Account, S3Key, S3KeyName};
+use onefold_admin::{
+    CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewS3Key, RemoveS3Key, S3Account,
+    S3Key, S3KeyName, SetObjectOwnership,
+};
 use onefold_kv::{
     Compare, DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
 };
 use onefold_s3::{Account, ObjectOwnership, Secret, check_key_policy};
+use onefold_transport::{RemoteCode, RemoteError, Router};
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
+
+use crate::{AccessControl, propagated};
 
 const KEY_PREFIX: &str = "s3/keys/";
 /// Written together with the first key, so that there is only ever one first key.
@@ -26,7 +32,7 @@ const DRAWN_SECRET_KEY_CHARS: usize = 40;
 
 /// Why a key can't be created, listed or removed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum KeyError {
+pub enum KeyError {
     /// The name or the secret breaks a rule.
     #[error("{0}")]
     Invalid(String),
@@ -39,6 +45,36 @@ pub(crate) enum KeyError {
     /// The system keyspace does not answer.
     #[error(transparent)]
     Kv(#[from] KvError),
+}
+
+impl From<KeyError> for RemoteError {
+    fn from(error: KeyError) -> Self {
+        let code = match error {
+            KeyError::Invalid(_) => RemoteCode::Invalid,
+            KeyError::Damaged { .. } => RemoteCode::Internal,
+            KeyError::Kv(_) => RemoteCode::Unavailable,
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
+pub(crate) fn register(node: &Arc<AccessControl>, router: &mut Router) {
+    router.answer(CreateS3Key, node, async |node, new| {
+        propagated(&node, node.keys.create(new)).await
+    });
+    router.answer(CreateAccountKey, node, async |node, new| {
+        // A node that knows no accounts would take the key for one of the first.
+        node.cluster.require_upgrade("a second account").await?;
+        propagated(&node, node.keys.create_for(&new.account, new.key)).await
+    });
+    router.answer(ListS3Accounts, node, async |node, ()| Ok(node.keys.accounts().await?));
+    router.answer(SetObjectOwnership, node, async |node, name| {
+        Ok(node.keys.set_object_ownership(name.as_deref()).await?)
+    });
+    router.answer(ListS3Keys, node, async |node, ()| Ok(node.keys.list().await?));
+    router.answer(RemoveS3Key, node, async |node, key| {
+        propagated(&node, node.keys.remove(&key)).await
+    });
 }
 
 /// Name and number of the user whose key it is.
@@ -68,13 +104,13 @@ impl StoredKey {
 
 /// The cluster's access keys.
 #[derive(Clone)]
-pub(crate) struct S3Keys {
+pub struct S3Keys {
     kv: Arc<dyn Kv>,
 }
 
 impl S3Keys {
     /// Keys kept in `kv`, the system keyspace.
-    pub(crate) fn new(kv: Arc<dyn Kv>) -> Self {
+    pub fn new(kv: Arc<dyn Kv>) -> Self {
         Self { kv }
     }
 
@@ -130,7 +166,7 @@ impl S3Keys {
     ///
     /// # Errors
     /// When the keyspace does not answer.
-    pub(crate) async fn create_first(&self) -> Result<Option<S3Key>, KeyError> {
+    pub async fn create_first(&self) -> Result<Option<S3Key>, KeyError> {
         if !self.list().await?.is_empty() {
             return Ok(None);
         }

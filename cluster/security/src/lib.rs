@@ -17,6 +17,8 @@
 //! audit       who did what, and who was refused
 //! ```
 
+mod access_control;
+mod access_keys;
 mod admin_login;
 mod audit;
 mod authority;
@@ -34,46 +36,50 @@ mod tokens;
 mod users;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use onefold_kv::KvError;
 use onefold_tls::Authority;
-use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_transport::{RemoteCode, RemoteError};
 
-use crate::config::NodeConfig;
-use crate::folder::Folder;
-use crate::node::Node;
 use doors::Door;
-use ports::Ports;
 
-pub use authority::connector_of_encrypted_folder;
-pub(crate) use authority::{connector_of_folder, forget};
-pub use config::{Encryption, SecurityConfig, SecurityError};
-pub(crate) use console::ConsoleDoor;
-pub(crate) use directory::{follow as follow_users, read as read_users};
-pub(crate) use doors::{S3Door, etcd_warden};
-pub(crate) use ports::hosts;
-pub(crate) use propagation::propagated;
+pub use access_control::{AccessControl, Cluster, Parts};
+pub use access_keys::{KeyError, S3Keys};
+pub use authority::{delete_credentials, has_sealed_ca, offline_connector};
+pub use config::{Encryption, LockError, MasterKeys, SecurityConfig, SecurityError, Startup};
+use doors::S3Door;
+pub use ports::Ports;
+use propagation::propagated;
 
-/// What a node's jobs need of all this.
-pub(crate) struct Security {
-    pub(crate) ports: Ports,
+/// How long another node may take to answer.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What a node has before it joins its cluster: certificates, and the audit log. Cheap to clone.
+#[derive(Clone)]
+pub struct Security {
+    /// How each port is encrypted.
+    pub ports: Arc<Ports>,
     /// None in a plain cluster, and in one whose certificates somebody else makes.
     authority: Option<Arc<Authority>>,
     door: Arc<Door>,
-    links: console::Links,
+    links: Arc<console::Links>,
 }
 
 impl Security {
     /// Finds or makes the node's keys. With a token it may wait for the cluster.
-    pub(crate) async fn open(config: &NodeConfig, folder: &Folder) -> Result<Self, SecurityError> {
+    ///
+    /// # Errors
+    /// When the keys are missing or unusable, or the cluster refuses the token.
+    pub async fn open(config: &Startup<'_>) -> Result<Self, SecurityError> {
         let door = Arc::new(Door {
             directory: Default::default(),
-            audit: audit::Audit::start(&config.data_dir),
+            audit: audit::Audit::start(config.data_dir),
         });
         // Before a token is used up.
         config.security.check_files()?;
-        let authority = authority::obtain(config, folder).await?.map(Arc::new);
-        let ports = Ports::open(config, authority.clone(), door.clone())?;
+        let authority = authority::obtain(config).await?.map(Arc::new);
+        let ports = Arc::new(Ports::open(config, authority.clone(), door.clone())?);
         Ok(Self { ports, authority, door, links: Default::default() })
     }
 
@@ -86,16 +92,6 @@ impl Security {
             RemoteError::new(RemoteCode::Invalid, text)
         })
     }
-}
-
-/// Enters the methods into the node's router, and guards all of them.
-pub(crate) fn register(node: &Arc<Node>, router: &mut Router) {
-    router.set_guard(Arc::new(guard::PeerGuard::new(node)));
-    console::register(node, router);
-    owners::register(node, router);
-    propagation::register(node, router);
-    tokens::register(node, router);
-    users::register(node, router);
 }
 
 fn unavailable(error: KvError) -> RemoteError {

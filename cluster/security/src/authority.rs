@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use onefold_admin::{Claimant, redeem};
-use onefold_cipher::Key;
+use onefold_cipher::Vault;
 use onefold_tls::{
     Authority, Connector, Keys, Protocol, Role, Subject, TlsError, Token, write_public,
     write_secret,
@@ -14,9 +14,7 @@ use onefold_tls::{
 use onefold_transport::{CallError, Refusal, RemoteCode};
 
 use super::{Encryption, SecurityConfig, SecurityError};
-use crate::MasterKeys;
-use crate::config::{NodeConfig, NodeError};
-use crate::folder::Folder;
+use crate::Startup;
 
 const SECRET_FILE: &str = "tls/authority.pem";
 /// The same in an encrypted folder.
@@ -28,34 +26,30 @@ const CLAIM_FILE: &str = "tls/claim";
 const MARK_FILE: &str = "encrypted";
 
 /// The authority, if the cluster has its own.
-pub(super) async fn obtain(
-    config: &NodeConfig,
-    folder: &Folder,
-) -> Result<Option<Authority>, SecurityError> {
-    let (path, encryption) = (folder.part(SECRET_FILE), &config.security.encryption);
-    let mark = || ensure_file(&folder.part(MARK_FILE), "This node speaks TLS only.\n");
-    let is_new = folder.formed().is_none() && !folder.is_log_begun();
-    let has_others = config.join.iter().chain(folder.rejoins()).any(|it| *it != config.advertise);
-    let sealed = read_sealed(folder);
+pub(super) async fn obtain(config: &Startup<'_>) -> Result<Option<Authority>, SecurityError> {
+    let Startup { data_dir, vault, is_new, has_peers, .. } = *config;
+    let (path, encryption) = (data_dir.join(SECRET_FILE), &config.security.encryption);
+    let mark = || ensure_file(&data_dir.join(MARK_FILE), "This node speaks TLS only.\n");
+    let sealed = read_sealed(data_dir, vault);
     let authority = match encryption {
         Encryption::Brought(files) => {
             let keys = files.read()?;
             if keys.subject().and_then(|it| it.role) != Some(Role::Node) {
                 return Err(SecurityError::NoNode);
             }
-            if !keys.is_valid_at(&config.advertise) {
-                return Err(SecurityError::OtherHost(config.advertise.clone()));
+            if !keys.is_valid_at(config.advertise) {
+                return Err(SecurityError::OtherHost(config.advertise.to_owned()));
             }
             mark()?;
             return Ok(None);
         }
         _ if path.exists() => Authority::read(&path)?,
         _ if let Some(pem) = &sealed => Authority::from_pem(pem)?,
-        Encryption::Invited(token) => ask(token, claim(folder)?).await?,
+        Encryption::Invited(token) => ask(token, claim(data_dir)?).await?,
         Encryption::Keyed(key) => Authority::of_key(key)?,
-        _ if folder.part(MARK_FILE).exists() => return Err(SecurityError::Lost(path)),
+        _ if data_dir.join(MARK_FILE).exists() => return Err(SecurityError::Lost(path)),
         Encryption::Off => return Ok(None),
-        _ if is_new && has_others => return Err(SecurityError::Uninvited),
+        _ if is_new && has_peers => return Err(SecurityError::Uninvited),
         Encryption::Needed if !is_new => return Err(SecurityError::Plain),
         Encryption::Needed | Encryption::Asked => Authority::generate()?,
     };
@@ -67,26 +61,26 @@ pub(super) async fn obtain(
     {
         return Err(SecurityError::OtherKey);
     }
-    match folder.vault().key() {
+    match vault.key() {
         None if !path.exists() => write_secret(&path, &authority.secret_pem())?,
         Some(key) if path.exists() || sealed.is_none() => {
             write_secret(
-                &folder.part(SEALED_FILE),
+                &data_dir.join(SEALED_FILE),
                 &STANDARD.encode(key.seal(b"authority", authority.secret_pem().as_bytes())),
             )?;
             delete(&path);
         }
         _ => {}
     }
-    delete(&folder.part(CLAIM_FILE));
+    delete(&data_dir.join(CLAIM_FILE));
     mark()?;
-    ensure_file(&folder.part(PUBLIC_FILE), &authority.public_pem())?;
+    ensure_file(&data_dir.join(PUBLIC_FILE), &authority.public_pem())?;
     Ok(Some(authority))
 }
 
-fn read_sealed(folder: &Folder) -> Option<String> {
-    let sealed = STANDARD.decode(std::fs::read(folder.part(SEALED_FILE)).ok()?).ok()?;
-    String::from_utf8(folder.vault().key()?.open(b"authority", &sealed)?).ok()
+fn read_sealed(data_dir: &Path, vault: &Vault) -> Option<String> {
+    let sealed = STANDARD.decode(std::fs::read(data_dir.join(SEALED_FILE)).ok()?).ok()?;
+    String::from_utf8(vault.key()?.open(b"authority", &sealed)?).ok()
 }
 
 /// Writes only what is not there: a node has to start on a full disk.
@@ -100,8 +94,8 @@ fn ensure_file(path: &Path, text: &str) -> Result<(), TlsError> {
 
 /// A token is good for one claim, which may be repeated. So that a node which dies before it has the
 /// answer can repeat it, the number is on disk first.
-fn claim(folder: &Folder) -> Result<[u8; 16], TlsError> {
-    let path = folder.part(CLAIM_FILE);
+fn claim(data_dir: &Path) -> Result<[u8; 16], TlsError> {
+    let path = data_dir.join(CLAIM_FILE);
     let kept = std::fs::read_to_string(&path).ok().and_then(|text| text.parse().ok());
     let number: u128 = kept.unwrap_or_else(rand::random);
     write_secret(&path, &number.to_string())?;
@@ -124,10 +118,16 @@ fn is_final(error: &CallError) -> bool {
         || matches!(error, CallError::Refused { reason: Refusal::Untrusted(_), .. })
 }
 
-/// How the cluster of a node that does not run is looked at, if its folder has the authority.
-pub(crate) fn connector_of_folder(folder: &Folder) -> Result<Option<Connector>, SecurityError> {
-    let path = folder.part(SECRET_FILE);
-    let authority = match read_sealed(folder) {
+/// How the cluster of a node that does not run is looked at, if its data directory has the CA's key.
+///
+/// # Errors
+/// When that key is damaged.
+pub fn offline_connector(
+    data_dir: &Path,
+    vault: &Vault,
+) -> Result<Option<Connector>, SecurityError> {
+    let path = data_dir.join(SECRET_FILE);
+    let authority = match read_sealed(data_dir, vault) {
         _ if path.exists() => Authority::read(&path)?,
         Some(pem) => Authority::from_pem(&pem)?,
         None => return Ok(None),
@@ -138,24 +138,13 @@ pub(crate) fn connector_of_folder(folder: &Folder) -> Result<Option<Connector>, 
     Ok(Some(Connector::new(Protocol::Peer, &keys)?))
 }
 
-/// A connector to the cluster of a stopped node that is encrypted at rest, if its folder has the authority.
-///
-/// # Errors
-/// When the node runs, or the key does not open its folder.
-pub fn connector_of_encrypted_folder(
-    data_dir: &Path,
-    key: Key,
-) -> Result<Option<Connector>, NodeError> {
-    if !data_dir.join(SEALED_FILE).exists() {
-        return Ok(None);
-    }
-    let mut folder = Folder::open(data_dir)?;
-    folder.unlock(Some(&MasterKeys { current: key, old: None }))?;
-    Ok(connector_of_folder(&folder)?)
+/// Whether a data directory holds the CA's key in encrypted form.
+pub fn has_sealed_ca(data_dir: &Path) -> bool {
+    data_dir.join(SEALED_FILE).exists()
 }
 
 /// Deletes what would let the machine of a removed node back in.
-pub(crate) fn forget(data_dir: &Path) {
+pub fn delete_credentials(data_dir: &Path) {
     delete(&data_dir.join(SECRET_FILE));
     delete(&data_dir.join(SEALED_FILE));
     super::admin_login::remove(&SecurityConfig::admin_login(data_dir));

@@ -8,7 +8,7 @@ use onefold_transport::{HeldAnswer, HeldCall, Method, RemoteCode, RemoteError};
 
 use super::files::below;
 use super::{Outcome, Visit, denied};
-use crate::security::permit::s3_action;
+use crate::permit::s3_action;
 
 impl Visit<'_> {
     pub(super) async fn jobs(&self, mut call: HeldCall) -> Outcome {
@@ -66,7 +66,7 @@ impl Visit<'_> {
     }
 
     async fn owns(&self, job: JobId) -> Result<bool, RemoteError> {
-        match self.node.mapreduce.is_owner(job, &self.principal()).await {
+        match self.node.cluster.is_job_owner(job, &self.principal()).await {
             Ok(is_owner) => Ok(is_owner),
             Err(MapReduceError::NoSuchJob { .. }) => Ok(false),
             Err(error) => Err(RemoteError::new(RemoteCode::Unavailable, error.to_string())),

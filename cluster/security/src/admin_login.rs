@@ -12,7 +12,7 @@ use onefold_tls::{Login, TlsError};
 
 use super::SecurityConfig;
 use super::authority::delete;
-use crate::config::NodeConfig;
+use crate::Startup;
 
 /// What the names of logins outside the data folder begin with.
 const TEMPORARY_PREFIX: &str = "onefold-login-";
@@ -26,8 +26,8 @@ pub(super) enum AdminLogin {
 }
 
 impl AdminLogin {
-    pub(super) fn open(config: &NodeConfig) -> io::Result<Self> {
-        let link = SecurityConfig::admin_login(&config.data_dir);
+    pub(super) fn open(config: &Startup<'_>) -> io::Result<Self> {
+        let link = SecurityConfig::admin_login(config.data_dir);
         if config.security.at_rest.is_none() {
             return Ok(Self::File(link));
         }
@@ -79,7 +79,7 @@ mod volatile {
     use rustix::io::{DupFlags, dup3};
 
     /// A file without a name, which ends with the process.
-    pub(in crate::security) struct File(OwnedFd);
+    pub(crate) struct File(OwnedFd);
 
     impl File {
         pub(super) fn create() -> io::Result<Self> {
@@ -111,7 +111,7 @@ mod volatile {
     use onefold_tls::{TlsError, write_secret};
 
     /// A temporary file. It outlives a process that is killed, until the node's next start.
-    pub(in crate::security) struct File(tempfile::TempPath);
+    pub(crate) struct File(tempfile::TempPath);
 
     impl File {
         pub(super) fn create() -> io::Result<Self> {

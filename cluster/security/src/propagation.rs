@@ -9,27 +9,26 @@ use futures::future::join_all;
 use onefold_transport::{RemoteError, Router, methods};
 
 use super::users::current;
-use crate::admin::STATUS_TIMEOUT;
-use crate::node::Node;
+use crate::AccessControl;
+use crate::PEER_TIMEOUT;
 
 methods! {
     /// Answered once the node knows all users and access keys that were acknowledged before the call.
     349 CatchUp "node.catch_up" () => ();
 }
 
-pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
+pub(super) fn register(node: &Arc<AccessControl>, router: &mut Router) {
     router.answer_node(CatchUp, node, async |node, _, ()| current(&node).await.map(drop));
 }
 
 /// Makes a change, and then waits until every node that answers has it.
 pub(crate) async fn propagated<T, E: Into<RemoteError>>(
-    node: &Node,
+    node: &AccessControl,
     change: impl Future<Output = Result<T, E>>,
 ) -> Result<T, RemoteError> {
     let outcome = change.await.map_err(Into::into)?;
-    let registry = node.registry.get();
-    let others = registry.members().map(|record| record.id).filter(|id| *id != node.id);
+    let others = node.cluster.members().into_iter().filter(|id| *id != node.id);
     // One that is cut off, or of an earlier release, learns of it from the log.
-    join_all(others.map(|id| node.peers.ask::<CatchUp>(id, &(), STATUS_TIMEOUT))).await;
+    join_all(others.map(|id| node.peers.ask::<CatchUp>(id, &(), PEER_TIMEOUT))).await;
     Ok(outcome)
 }

@@ -12,8 +12,8 @@ use onefold_s3::Scope;
 use onefold_transport::{HeldCall, Method, RemoteCode, RemoteError};
 
 use super::{Outcome, Visit, to_remote};
-use crate::security::permit::{Need, s3_action};
-use crate::security::tokens::put_first;
+use crate::permit::{Need, s3_action};
+use crate::tokens::put_first;
 
 const SECRET_KEY: &str = "security/voucher-secret";
 
@@ -166,7 +166,7 @@ impl Visit<'_> {
     }
 
     pub(super) async fn allow(&self, need: Need<'_>) -> Result<(), RemoteError> {
-        let files = self.node.files.files();
+        let files = self.node.files.clone();
         self.permit.require_files(&files, self.from, need).await.map_err(to_remote)
     }
 

@@ -31,7 +31,7 @@ struct NodeAuthorizer {
 
 impl Security {
     /// None on a plain cluster, which authenticates nobody.
-    pub(crate) fn authorizer(
+    pub fn authorizer(
         &self,
         system: &LocalKv,
         kv: &LocalKv,
@@ -47,7 +47,7 @@ impl Security {
     }
 
     /// Writes to the audit log how an allowed request ended.
-    pub(crate) fn audit(&self, request: Request<'_>, error: Option<&str>) {
+    pub fn audit(&self, request: Request<'_>, error: Option<&str>) {
         self.door.audit.ended(&audit_event(request), error, false);
     }
 }

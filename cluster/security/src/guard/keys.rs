@@ -7,14 +7,14 @@ use onefold_transport::{HeldCall, Method, RemoteCode, RemoteError};
 use onefold_types::GroupId;
 
 use super::{Outcome, Visit};
-use crate::node::Node;
+use crate::AccessControl;
 
 /// The name of the users' keyspace that a group holds.
-pub(super) fn keyspace_of(node: &Node, group: GroupId) -> Option<String> {
+pub(super) fn keyspace_of(node: &AccessControl, group: GroupId) -> Option<String> {
     if group == GroupId::KV {
         return Some(DEFAULT_NAME.to_owned());
     }
-    node.catalog.get().of_group(group).filter(|_| group.is_keyspace()).map(|it| it.name.clone())
+    node.cluster.keyspace_name(group).filter(|_| group.is_keyspace())
 }
 
 impl Visit<'_> {

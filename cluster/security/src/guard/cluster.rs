@@ -8,7 +8,7 @@ use onefold_tls::Role;
 use onefold_transport::{HeldAnswer, HeldCall, Method};
 
 use super::{Outcome, Visit};
-use crate::security::users;
+use crate::users;
 
 impl Visit<'_> {
     pub(super) async fn cluster(&self, call: HeldCall) -> Outcome {
@@ -21,7 +21,7 @@ impl Visit<'_> {
             GetBackupSchedule::ID if self.permit.oversees() => {}
             SetBackupSchedule::ID if self.permit.is_admin() => {
                 let plan = call.request::<SetBackupSchedule>()?;
-                crate::backups::set(self.node, plan, Some(self.principal())).await?;
+                self.node.cluster.set_backup_schedule(plan, self.principal()).await?;
                 return HeldAnswer::new::<SetBackupSchedule>(&());
             }
             GetStandby::ID if self.permit.oversees() => {}

@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 
 use super::Outcome;
 use super::keys::keyspace_of;
-use crate::node::Node;
+use crate::AccessControl;
 
-pub(super) fn of(node: &Node, call: &HeldCall) -> Option<Value> {
+pub(super) fn of(node: &AccessControl, call: &HeldCall) -> Option<Value> {
     macro_rules! of {
         ($($method:ident($request:pat) => $target:expr,)*) => {
             match call.method {
@@ -72,7 +72,7 @@ pub(super) fn of(node: &Node, call: &HeldCall) -> Option<Value> {
     }
 }
 
-fn in_keyspace(node: &Node, call: &HeldCall, change: Value) -> Value {
+fn in_keyspace(node: &AccessControl, call: &HeldCall, change: Value) -> Value {
     let addressed = postcard::from_bytes::<Addressed>(&call.head).ok();
     json!({ "keyspace": addressed.and_then(|(group, _)| keyspace_of(node, group)), "change": change })
 }

@@ -1,7 +1,5 @@
 //! The keys of each port: renewed before they end, and read again when their files change.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime};
@@ -12,19 +10,21 @@ use onefold_tls::{
 
 use super::Encryption;
 use super::admin_login::AdminLogin;
-use crate::config::NodeConfig;
+use crate::Startup;
 
 /// How often files and the clock are looked at.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How each kind of port is encrypted, if it is.
-pub(crate) struct Ports {
-    pub(crate) peer: Option<Acceptor>,
+pub struct Ports {
+    /// The peer port.
+    pub peer: Option<Acceptor>,
     /// Towards other nodes.
-    pub(crate) connector: Option<Connector>,
-    pub(crate) etcd: Option<Acceptor>,
+    pub connector: Option<Connector>,
+    /// The ports of etcd clients.
+    pub etcd: Option<Acceptor>,
     /// S3, HTTP and services.
-    pub(crate) https: Option<Acceptor>,
+    pub https: Option<Acceptor>,
     expiries: Vec<Arc<AtomicI64>>,
     /// Its drop ends the renewals.
     _renewing: mpsc::Sender<()>,
@@ -32,11 +32,11 @@ pub(crate) struct Ports {
 
 impl Ports {
     pub(super) fn open(
-        config: &NodeConfig,
+        config: &Startup<'_>,
         authority: Option<Arc<Authority>>,
         keeper: Arc<dyn Doorkeeper>,
     ) -> Result<Self, TlsError> {
-        let chosen = &config.security;
+        let chosen = config.security;
         let files = |files: &KeyFiles| Supply::new(Source::Files(files.clone()));
         let own = |authority, login| Supply::new(Source::Own(Own::new(config, authority, login)));
         let mut node = match (&chosen.encryption, authority) {
@@ -78,7 +78,7 @@ impl Ports {
     }
 
     /// When the first of the certificates in use ends, in seconds since 1970.
-    pub(crate) fn expiry(&self) -> Option<u64> {
+    pub fn expiry(&self) -> Option<u64> {
         self.expiries.iter().map(|it| it.load(Ordering::Relaxed)).min()?.try_into().ok()
     }
 }
@@ -173,11 +173,12 @@ struct Own {
 }
 
 impl Own {
-    fn new(config: &NodeConfig, authority: Arc<Authority>, login: Option<AdminLogin>) -> Self {
-        let (lifetime, address) = (config.security.certificate_lifetime, config.advertise.clone());
+    fn new(config: &Startup<'_>, authority: Arc<Authority>, login: Option<AdminLogin>) -> Self {
+        let (lifetime, address) =
+            (config.security.certificate_lifetime, config.advertise.to_owned());
         Self {
             authority,
-            hosts: hosts(config),
+            hosts: config.hosts.clone(),
             lifetime,
             issued_at: SystemTime::UNIX_EPOCH,
             login,
@@ -202,23 +203,4 @@ impl Own {
         self.issued_at = SystemTime::now();
         Keys::from_pem(&node)
     }
-}
-
-/// All that clients may call this node.
-pub(crate) fn hosts(config: &NodeConfig) -> Vec<String> {
-    let addresses = [
-        &config.advertise,
-        &config.listen,
-        &config.etcd_listen,
-        &config.s3_listen,
-        &config.http_listen,
-    ];
-    let addresses = addresses.into_iter().chain(&config.etcd_advertise);
-    let mut hosts: BTreeSet<_> =
-        addresses.map(|it| onefold_types::address::bare_host(it).to_owned()).collect();
-    hosts.retain(|host| !host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()));
-    hosts.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
-    hosts.extend(config.s3_domain.iter().flat_map(|it| [it.clone(), format!("*.{it}")]));
-    hosts.extend(config.security.names.iter().cloned());
-    hosts.into_iter().collect()
 }

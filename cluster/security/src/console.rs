@@ -20,9 +20,8 @@ use serde_json::json;
 use super::audit::Deed;
 use super::tokens::put_first;
 use super::{S3Door, unavailable};
-use crate::admin::STATUS_TIMEOUT;
-use crate::node::Node;
-use crate::process::listening::client_address;
+use crate::AccessControl;
+use crate::PEER_TIMEOUT;
 
 const SECRET_KEY: &str = "security/console-secret";
 const ENDED_PREFIX: &str = "security/console-ended/";
@@ -64,7 +63,7 @@ fn root() -> Subject {
     Subject::new("root", Role::Admin)
 }
 
-pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
+pub(super) fn register(node: &Arc<AccessControl>, router: &mut Router) {
     // The guard answers visitors itself.
     router.answer(OpenConsole, node, async |node, ()| Ok(link(&node, root())));
     router.answer_node(RedeemLink, node, async |node, _, secret| {
@@ -72,7 +71,7 @@ pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
     });
 }
 
-pub(super) fn link(node: &Node, subject: Subject) -> ConsoleLink {
+pub(super) fn link(node: &AccessControl, subject: Subject) -> ConsoleLink {
     let (secret, user): ([u8; 16], _) = (rand::random(), subject.name.clone());
     let mut links = node.security.links.valid();
     if links.len() == LINKS_MAX {
@@ -80,13 +79,13 @@ pub(super) fn link(node: &Node, subject: Subject) -> ConsoleLink {
     }
     links.push_back(Link { digest: Token::digest(&secret), made: Instant::now(), subject });
     let scheme = if node.security.ports.https.is_some() { "https" } else { "http" };
-    let address = client_address(&node.config.advertise, &node.config.http_listen);
+    let address = &node.http_address;
     let url = format!("{scheme}://{address}/#link={}.{}", node.id, BASE64.encode(secret));
     ConsoleLink { url, user, valid_s: LINK_LIFETIME.as_secs() }
 }
 
 /// The node as the console asks it.
-pub(crate) struct ConsoleDoor(pub(crate) Arc<Node>);
+pub(crate) struct ConsoleDoor(pub(crate) Arc<AccessControl>);
 
 impl ConsoleDoor {
     /// What this node's replica has.
@@ -119,7 +118,7 @@ impl onefold_console::Door for ConsoleDoor {
             return Ok(self.0.security.links.take(&secret));
         }
         // A node that is gone has taken its links along.
-        let told = self.0.peers.ask::<RedeemLink>(maker, &secret, STATUS_TIMEOUT).await;
+        let told = self.0.peers.ask::<RedeemLink>(maker, &secret, PEER_TIMEOUT).await;
         Ok(told.ok().flatten().map(|(name, role, user)| Subject { name, role, user }))
     }
 

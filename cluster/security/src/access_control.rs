@@ -1,0 +1,116 @@
+//! Security on a node that serves: what it needs of the other parts, and what it gives to the ports.
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use onefold_admin::BackupPlan;
+use onefold_authz::Principal;
+use onefold_files::LocalFiles;
+use onefold_kv::LocalKv;
+use onefold_mapreduce::{JobId, MapReduceError};
+use onefold_services::ServicesNode;
+use onefold_transport::{Peers, RemoteError, Router};
+use onefold_types::{GroupId, NodeId};
+
+use crate::{S3Keys, Security, access_keys, console, directory, doors, guard};
+use crate::{owners, propagation, tokens, users};
+
+/// What access control asks of the parts of a node that stand above it.
+#[async_trait]
+pub trait Cluster: Send + Sync {
+    /// The nodes of the cluster, this one included.
+    fn members(&self) -> Vec<NodeId>;
+
+    /// The name of the keyspace that a group holds.
+    fn keyspace_name(&self, group: GroupId) -> Option<String>;
+
+    /// The group that holds a keyspace.
+    fn keyspace_group(&self, name: &str) -> Option<GroupId>;
+
+    /// Refuses `what` until `onefold upgrade finish` has been run.
+    async fn require_upgrade(&self, what: &str) -> Result<(), RemoteError>;
+
+    /// Whether this user submitted a job.
+    async fn is_job_owner(&self, job: JobId, user: &Principal) -> Result<bool, MapReduceError>;
+
+    /// Sets the schedule of backups, which then runs with the rights of `owner`.
+    async fn set_backup_schedule(
+        &self,
+        plan: BackupPlan,
+        owner: Principal,
+    ) -> Result<(), RemoteError>;
+}
+
+/// What [`AccessControl`] is made of.
+pub struct Parts {
+    /// This node.
+    pub id: NodeId,
+    /// Its peer address, which tokens name.
+    pub advertise: String,
+    /// Where browsers reach its console.
+    pub http_address: String,
+    /// Whether its data directory is encrypted.
+    pub is_encrypted_at_rest: bool,
+    /// Its certificates and audit log.
+    pub security: Security,
+    /// Connections to the other nodes.
+    pub peers: Peers,
+    /// The system keyspace, which holds users, groups and tokens.
+    pub system: LocalKv,
+    /// The access keys in that keyspace.
+    pub keys: S3Keys,
+    /// The file system, for the policies and ACLs of buckets.
+    pub files: LocalFiles,
+    /// Records who owns each service; none on a node that runs no services.
+    pub services: Option<ServicesNode>,
+    /// Membership, keyspaces, upgrades, jobs and backups.
+    pub cluster: Arc<dyn Cluster>,
+}
+
+/// Manages users, groups, logins and access keys, and enforces their rights at the ports of one node.
+pub struct AccessControl(Parts);
+
+impl Deref for AccessControl {
+    type Target = Parts;
+
+    fn deref(&self) -> &Parts {
+        &self.0
+    }
+}
+
+impl AccessControl {
+    /// Reads the users from this node's replica, so that the first clients are known.
+    pub async fn start(parts: Parts) -> Arc<Self> {
+        let control = Arc::new(Self(parts));
+        // `follow_users` tries again.
+        drop(directory::read(&control).await);
+        control
+    }
+
+    /// Keeps this node's view of the users current. Never ends.
+    pub async fn follow_users(&self) {
+        directory::follow(self).await;
+    }
+
+    /// Enters its methods into the node's router, and has every call of that router authorized.
+    pub fn register(self: &Arc<Self>, router: &mut Router) {
+        router.set_guard(Arc::new(guard::PeerGuard::new(self)));
+        access_keys::register(self, router);
+        console::register(self, router);
+        owners::register(self, router);
+        propagation::register(self, router);
+        tokens::register(self, router);
+        users::register(self, router);
+    }
+
+    /// Looks up access keys for the S3 gateway.
+    pub fn for_s3(self: &Arc<Self>) -> Arc<dyn onefold_s3::Credentials> {
+        Arc::new(doors::S3Door(self.clone()))
+    }
+
+    /// Looks up sessions and their users for the console.
+    pub fn for_console(self: &Arc<Self>) -> Box<dyn onefold_console::Door> {
+        Box::new(console::ConsoleDoor(self.clone()))
+    }
+}
