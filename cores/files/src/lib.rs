@@ -12,7 +12,6 @@ extern crate alloc;
 pub mod api;
 #[cfg(feature = "node")]
 pub mod chunk;
-pub mod content;
 pub mod etag;
 #[cfg(feature = "node")]
 pub mod host;
@@ -25,3 +24,5 @@ pub mod read;
 pub mod request;
 #[cfg(feature = "node")]
 pub mod write;
+
+pub use api::content;

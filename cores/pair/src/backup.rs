@@ -72,7 +72,7 @@ pub struct Backup {
     proposed: Option<View>,
     asked_at: Option<u64>,
     /// The primary waits for its word; whether something is missing.
-    owes_word: Option<bool>,
+    is_resend_due: Option<bool>,
     /// The view in which this node leads, and when the store was asked for it.
     leads: Option<(View, u64)>,
     ended: bool,
@@ -102,7 +102,7 @@ impl Backup {
             useless_since: None,
             proposed: None,
             asked_at: None,
-            owes_word: None,
+            is_resend_due: None,
             leads: None,
             ended: false,
             outputs: Vec::new(),
@@ -112,7 +112,7 @@ impl Backup {
     /// Has handed over, and is the backup from then on.
     pub(crate) const fn begin_as_member(&mut self, is_alone: bool) {
         (self.is_invited, self.greets) = (true, true);
-        self.owes_word = Some(false);
+        self.is_resend_due = Some(false);
         if is_alone {
             (self.call, self.alone_since) = (1, Some(1));
         }
@@ -130,7 +130,7 @@ impl Backup {
 
     /// Whether a state that arrives from the primary of a view may take its place. One that comes late may
     /// not: this replica may be a member whom nobody has told so.
-    pub fn gives_way_to(&self, view: View, taken: Mark) -> bool {
+    pub fn may_be_replaced_by(&self, view: View, taken: Mark) -> bool {
         let is_newer = view.epoch == self.view.epoch && taken.position > self.log.end();
         self.leads.is_none() && (is_newer || view.epoch > self.view.epoch)
     }
@@ -147,8 +147,8 @@ impl Backup {
 
     /// What the driver shall do, in this order.
     pub fn take_outputs(&mut self) -> Vec<BackupOutput> {
-        if let Some(lacks) = self.owes_word.take().filter(|_| self.leads.is_none()) {
-            self.say(lacks);
+        if let Some(lacks) = self.is_resend_due.take().filter(|_| self.leads.is_none()) {
+            self.report(lacks);
         }
         core::mem::take(&mut self.outputs)
     }
@@ -210,7 +210,7 @@ impl Backup {
             // They follow others that are on their way or lost, or were had long ago.
             None => {}
         }
-        self.owes_word = Some(after.position > self.log.end());
+        self.is_resend_due = Some(after.position > self.log.end());
     }
 
     /// Cannot go on, for a reason that the program gave.
@@ -224,7 +224,7 @@ impl Backup {
 
     fn end(&mut self, view: View) {
         self.ended = true;
-        self.owes_word = None;
+        self.is_resend_due = None;
         self.outputs.push(BackupOutput::Ended(view));
     }
 
@@ -239,7 +239,7 @@ impl Backup {
         // The primary may wait for it. Otherwise the next word tells in time.
         let is_waited_for = unrun_before >= UNRUN_BYTES_MAX / 2;
         if is_waited_for && self.is_invited && !self.ended && self.leads.is_none() {
-            self.owes_word.get_or_insert(false);
+            self.is_resend_due.get_or_insert(false);
         }
     }
 
@@ -255,7 +255,7 @@ impl Backup {
         if self.alone_since.is_none() {
             self.call += 1;
             self.alone_since = Some(self.call);
-            self.owes_word.get_or_insert(false);
+            self.is_resend_due.get_or_insert(false);
         }
     }
 
@@ -310,7 +310,7 @@ impl Backup {
         self.view = view;
         if view.primary == self.node {
             self.leads = Some((view, asked_at));
-            self.owes_word = None;
+            self.is_resend_due = None;
             self.outputs.push(BackupOutput::Lead(view));
         } else if self.alone_since.is_some() && self.proposed.is_none() {
             let next = view.succeeded_by(self.node, None);
@@ -337,7 +337,7 @@ impl Backup {
         if wants_word && now.saturating_sub(self.called_at) >= RESEND_MS {
             self.called_at = now;
             self.call += 1;
-            self.owes_word.get_or_insert(false);
+            self.is_resend_due.get_or_insert(false);
         }
         if self.is_outdated || is_alone && self.proposed.is_none() {
             self.ask(now);
@@ -379,7 +379,7 @@ impl Backup {
     }
 
     /// Tells the primary what is here.
-    fn say(&mut self, lacks: bool) {
+    fn report(&mut self, lacks: bool) {
         let Self { view, replica, run, call, .. } = *self;
         let held = Held { view, replica, held: self.log.end(), run, lacks, call };
         let message = Message::Held(held);

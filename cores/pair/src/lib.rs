@@ -47,7 +47,7 @@
 //! # What the driver owes
 //!
 //! - A node has one replica of a service at a time. A state that arrives takes the place of one only if that
-//!   [gives way](Backup::gives_way_to), and a node without a replica [declines](Message::declined).
+//!   [gives way](Backup::may_be_replaced_by), and a node without a replica [declines](Message::declined).
 //! - The store answers with what it has. `asked_at` is when it was asked first: after several tries nobody
 //!   knows which was answered.
 //! - A snapshot is written once [`Primary::released`] covers it, and the store takes it only from the primary
@@ -81,8 +81,8 @@ pub use log::{Log, Mark, Position};
 pub use message::{Held, Installed, Message, Records, ReplicaId};
 pub use primary::{Primary, PrimaryOutput};
 pub use service::{
-    ApartError, Base, Cause, ChannelId, ChannelKind, Chunk, Delivery, Digest, Entry, EntryError,
-    Event, Fault, Finding, Host, Image, Inbound, KEYS_EXHAUSTED, ModuleId, Modules, Number, Order,
-    Ordered, Orders, Outside, Program, Question, Reply, Service, ServiceState, Step,
+    Base, Cause, ChannelId, ChannelKind, Chunk, Delivery, Digest, DivergenceError, Entry,
+    EntryError, Environment, Event, Fault, Finding, Host, Image, Inbound, KEYS_EXHAUSTED, ModuleId,
+    Modules, Number, Order, Ordered, Orders, Program, Question, Reply, Service, ServiceState, Step,
 };
 pub use view::{Epoch, Mode, View};

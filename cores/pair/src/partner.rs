@@ -27,7 +27,7 @@ pub(crate) struct Partner {
     /// When it last got on; nothing if it has all.
     progress_at: Option<u64>,
     /// When it was last told something that it answers.
-    pub(crate) told_at: u64,
+    pub(crate) sent_at: u64,
     /// From where on entries were last sent again, and when.
     resent: Option<(Position, u64)>,
     warned_at: Option<u64>,
@@ -50,7 +50,7 @@ impl Partner {
             bound_at: Position::ZERO,
             is_lost: false,
             progress_at: None,
-            told_at: 0,
+            sent_at: 0,
             resent: None,
             warned_at: None,
             called: 0,
@@ -83,14 +83,14 @@ impl Partner {
 
     /// Whether it lacks something and was told nothing for a while. Without any progress for long it is
     /// lost.
-    pub(crate) fn owes_word(&mut self, end: Position, patience: u64, now: u64) -> bool {
+    pub(crate) fn is_resend_due(&mut self, end: Position, resend_ms: u64, now: u64) -> bool {
         if self.run == end {
             self.progress_at = None;
             return false;
         }
         let since = *self.progress_at.get_or_insert(now);
         self.is_lost |= now.saturating_sub(since) >= STUCK_MS;
-        !self.is_lost && now.saturating_sub(self.told_at) >= patience
+        !self.is_lost && now.saturating_sub(self.sent_at) >= resend_ms
     }
 
     /// Whether it may be told once more that the primary cannot reach the store.

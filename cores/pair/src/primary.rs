@@ -126,7 +126,7 @@ impl Primary {
 
     /// Whether a state that arrives from the primary of a view may take its place: not unless this one was
     /// deposed and does not know.
-    pub fn gives_way_to(&self, view: View) -> bool {
+    pub fn may_be_replaced_by(&self, view: View) -> bool {
         view.epoch > self.view.epoch && self.proposed != Some(view)
     }
 
@@ -277,7 +277,7 @@ impl Primary {
         self.promised = None;
         self.partner = Some(Partner::candidate(node, replica, mark.position));
         self.send_entries(now);
-        self.send_word(now);
+        self.send_view(now);
         true
     }
 
@@ -365,7 +365,7 @@ impl Primary {
             if view.backup.is_none() {
                 self.lose_partner();
             }
-            self.send_word(asked_at);
+            self.send_view(asked_at);
             if view.primary != self.node {
                 self.ended = true;
                 self.outputs.push(PrimaryOutput::HandedOver(view));
@@ -386,12 +386,12 @@ impl Primary {
         if self.hands_over {
             self.keep_contact(now);
         }
-        let (end, patience) = (self.log.end(), if self.hands_over { 0 } else { RESEND_MS });
+        let (end, resend_ms) = (self.log.end(), if self.hands_over { 0 } else { RESEND_MS });
         if let Some(partner) = &mut self.partner
-            && partner.owes_word(end, patience, now)
+            && partner.is_resend_due(end, resend_ms, now)
         {
             self.send_entries(now);
-            self.send_word(now);
+            self.send_view(now);
         }
         if self.partner.is_none() && now.saturating_sub(self.contact_at) >= QUIET_MS {
             // With nobody to tell it, it would look for a backup long after it was deposed.
@@ -429,7 +429,7 @@ impl Primary {
         let Some(partner) = self.partner.as_mut().filter(|it| it.called > it.heard) else { return };
         if is_in_contact {
             partner.heard = partner.called;
-            self.send_word(now);
+            self.send_view(now);
         } else {
             self.ask(now);
         }
@@ -510,16 +510,16 @@ impl Primary {
             }
             let after = partner.sent;
             partner.sent.0 += entries.len() as u64;
-            partner.told_at = now;
+            partner.sent_at = now;
             let records = partner.records(self.view, &self.log, self.durable, after, entries);
             self.outputs.push(records);
         }
     }
 
     /// Tells the partner the view, so that it answers.
-    fn send_word(&mut self, now: u64) {
+    fn send_view(&mut self, now: u64) {
         if let Some(partner) = &mut self.partner {
-            partner.told_at = now;
+            partner.sent_at = now;
             let after = partner.sent;
             let word = partner.records(self.view, &self.log, self.durable, after, Vec::new());
             self.outputs.push(word);

@@ -22,7 +22,7 @@ pub struct Config {
     /// for `election_ticks` steps down. Must be more than `heartbeat_ticks`.
     pub election_ticks: u32,
     /// How often these timeouts may be doubled where delays, and not failures, cause elections.
-    pub patience_doublings_max: u32,
+    pub timeout_doublings_max: u32,
     /// Ticks between heartbeats, at least 1.
     pub heartbeat_ticks: u32,
     /// Seeds the random election timeouts, together with `id` and `group`.
@@ -89,7 +89,7 @@ impl Config {
             id,
             group,
             election_ticks: 15,
-            patience_doublings_max: 4,
+            timeout_doublings_max: 4,
             heartbeat_ticks: 3,
             seed,
             inflight_messages_max: 256,

@@ -6,10 +6,10 @@ use alloc::vec::Vec;
 use onefold_types::{LogIndex, NodeId, Term};
 
 use crate::{
+    election_timeout::AdaptiveElectionTimeout,
     entry::Payload,
     membership::Membership,
     message::{Body, Message},
-    patience::Patience,
     quorum::{self, Tally},
     raft::Raft,
     status::Role,
@@ -28,7 +28,7 @@ impl Raft {
     }
 
     fn draw_election_timeout(&mut self) {
-        let base = self.patience.timeout();
+        let base = self.adaptive_timeout.timeout();
         let rank =
             self.config.election_rank + if self.is_state_lost { STATE_LOST_RANKS } else { 0 };
         self.election_timeout =
@@ -36,10 +36,10 @@ impl Raft {
     }
 
     /// What happened may tell how fast the group is. Then the present timeout is another.
-    pub(crate) fn learn(&mut self, what: impl FnOnce(&mut Patience)) {
-        let before = self.patience.doublings();
-        what(&mut self.patience);
-        if self.patience.doublings() != before {
+    pub(crate) fn adapt_timeout(&mut self, what: impl FnOnce(&mut AdaptiveElectionTimeout)) {
+        let before = self.adaptive_timeout.doublings();
+        what(&mut self.adaptive_timeout);
+        if self.adaptive_timeout.doublings() != before {
             self.draw_election_timeout();
         }
     }
@@ -47,7 +47,7 @@ impl Raft {
     pub(crate) fn tick_election(&mut self) {
         self.election_elapsed = self.election_elapsed.saturating_add(1);
         if self.leader.is_some() {
-            self.learn(Patience::tick);
+            self.adapt_timeout(AdaptiveElectionTimeout::tick);
         }
         if self.election_elapsed < self.election_timeout
             || self.is_bound_by_lease()
@@ -56,7 +56,7 @@ impl Raft {
             return;
         }
         if let Some(leader) = self.leader {
-            self.patience.gave_up(leader, self.term);
+            self.adaptive_timeout.gave_up(leader, self.term);
         }
         self.restart_election_timer();
         self.leader = None;
@@ -72,7 +72,7 @@ impl Raft {
     /// Whether a live leader was heard less than an election timeout ago. Such servers ignore
     /// candidates, so that a server which merely lost touch cannot depose a working leader.
     fn hears_leader(&self) -> bool {
-        self.leader.is_some() && self.election_elapsed < self.patience.timeout()
+        self.leader.is_some() && self.election_elapsed < self.adaptive_timeout.timeout()
     }
 
     pub(crate) fn ignores_newer_term(&self, body: &Body) -> bool {
@@ -247,7 +247,7 @@ impl Raft {
     fn measure_campaign(&mut self, from: NodeId) {
         if from != self.config.id {
             let elapsed = self.election_elapsed;
-            self.learn(|patience| patience.round_trip(elapsed));
+            self.adapt_timeout(|adaptive_timeout| adaptive_timeout.round_trip(elapsed));
         }
     }
 
@@ -280,7 +280,7 @@ impl Raft {
         self.election_elapsed = 0;
         self.heartbeat_elapsed = 0;
         self.quiescence.idle_ticks = 0;
-        self.patience.begin_to_lead();
+        self.adaptive_timeout.begin_to_lead();
         self.leadership_lease.begin_term();
         self.term_start = self.log.last_index().next();
         self.follow_members();
@@ -296,15 +296,17 @@ impl Raft {
         self.election_elapsed = self.election_elapsed.saturating_add(1);
         self.heartbeat_elapsed = self.heartbeat_elapsed.saturating_add(1);
         self.quiescence.idle_ticks = self.quiescence.idle_ticks.saturating_add(1);
-        self.patience.tick();
+        self.adaptive_timeout.tick();
         if self.end_transfer_if_due() {
             return self.become_follower(self.term, None);
         }
         if self.election_elapsed >= self.config.election_ticks {
             self.election_elapsed = 0;
-            let has_no_successor = self.transferee.is_none() && self.must_abdicate();
+            let has_no_successor = self.transferee.is_none() && self.must_step_down();
             let is_reached = self.take_quorum_check();
-            if has_no_successor || self.patience.checked_quorum(is_reached, self.is_majority_up()) {
+            if has_no_successor
+                || self.adaptive_timeout.checked_quorum(is_reached, self.is_majority_up())
+            {
                 return self.become_follower(self.term, None);
             }
         }

@@ -189,7 +189,7 @@ impl<'a> Fingerprint<'a> {
             transferee,
             transfer_ends,
             reads,
-            patience,
+            adaptive_timeout,
             quiescence,
             leadership_lease,
             output,
@@ -207,8 +207,8 @@ impl<'a> Fingerprint<'a> {
         persistence.fingerprint(self);
         self.mark_if_any(installing.as_ref().map(|(mark, _)| mark));
         self.server_if_any(installing.as_ref().map(|(_, from)| *from));
-        self.add((*election_elapsed).min(patience.timeout()));
-        patience.fingerprint(self);
+        self.add((*election_elapsed).min(adaptive_timeout.timeout()));
+        adaptive_timeout.fingerprint(self);
         if *role == Role::Leader {
             self.add((heartbeat_elapsed, term_start, uncommitted_bytes));
             self.server_if_any(*transferee);

@@ -51,7 +51,7 @@
 //! | `persistence` | nothing is promised before it is durable (figure 2) |
 //! | `validity` | what a message must keep to be taken at all |
 //! | `quiescence` | silence of idle groups; not in the paper |
-//! | `patience` | timeouts that grow where elections do not help; not in the paper |
+//! | `election_timeout` | timeouts that grow where elections do not help; not in the paper |
 //!
 //! Sections cited as "§5.2" are those of *In Search of an Understandable Consensus Algorithm
 //! (Extended Version)*, Ongaro and Ousterhout; those cited as "dissertation" are of *Consensus:
@@ -63,6 +63,7 @@ extern crate alloc;
 
 mod config;
 mod election;
+mod election_timeout;
 mod entry;
 mod fingerprint;
 mod lease;
@@ -70,7 +71,6 @@ mod log;
 mod membership;
 mod message;
 mod output;
-mod patience;
 mod persistence;
 mod progress;
 mod quiescence;

@@ -58,7 +58,7 @@ impl Raft {
             && self.persistence.is_idle()
             && self.reads.is_empty()
             && self.transferee.is_none()
-            && !self.must_abdicate()
+            && !self.must_step_down()
     }
 
     /// Members that are down are not waited for, unless a majority is.
@@ -84,7 +84,7 @@ impl Raft {
             self.send(to, Body::Quiesce { last });
         }
         self.quiescence.is_quiet = true;
-        self.patience.fell_quiet();
+        self.adaptive_timeout.fell_quiet();
     }
 
     pub(crate) fn receive_quiesce(&mut self, from: NodeId, last: LogIndex) {
@@ -96,7 +96,7 @@ impl Raft {
             && self.config.quiesce_after_ticks.is_some()
             && !self.quiescence.down.contains(&from);
         if self.quiescence.is_quiet {
-            self.patience.fell_quiet();
+            self.adaptive_timeout.fell_quiet();
         } else {
             self.send(from, Body::Awake);
         }
@@ -112,7 +112,7 @@ impl Raft {
             self.election_elapsed = 0;
             self.heartbeat_elapsed = self.config.heartbeat_ticks;
             self.progress.values_mut().for_each(|progress| progress.recent_active = false);
-            self.patience.begin_to_lead();
+            self.adaptive_timeout.begin_to_lead();
         } else {
             self.restart_election_timer();
         }
@@ -150,7 +150,7 @@ impl Raft {
         self.quiescence.down.insert(id);
         if self.is_quiet() && self.leader == Some(id) {
             self.wake();
-            self.election_elapsed = self.patience.timeout();
+            self.election_elapsed = self.adaptive_timeout.timeout();
         } else if self.role == Role::Leader && !self.is_majority_up() {
             self.wake();
         }

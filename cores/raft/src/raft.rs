@@ -11,13 +11,13 @@ use thiserror::Error;
 
 use crate::{
     config::{Config, ConfigError, Restored},
+    election_timeout::AdaptiveElectionTimeout,
     entry::{HardState, SnapshotMark},
     lease::LeadershipLease,
     log::Log,
     membership::{Membership, MembershipChange},
     message::{Body, Message},
     output::{Output, ReadId, RoleChange},
-    patience::Patience,
     persistence::{PersistSequence, Persistence},
     progress::Progress,
     quiescence::Quiescence,
@@ -247,7 +247,7 @@ pub struct Raft {
     pub(crate) transfer_ends: u64,
     pub(crate) reads: Reads,
 
-    pub(crate) patience: Patience,
+    pub(crate) adaptive_timeout: AdaptiveElectionTimeout,
     pub(crate) quiescence: Quiescence,
     pub(crate) leadership_lease: LeadershipLease,
 
@@ -296,7 +296,10 @@ impl Raft {
             transferee: None,
             transfer_ends: 0,
             reads: Reads::default(),
-            patience: Patience::new(config.election_ticks, config.patience_doublings_max),
+            adaptive_timeout: AdaptiveElectionTimeout::new(
+                config.election_ticks,
+                config.timeout_doublings_max,
+            ),
             quiescence: Quiescence::default(),
             leadership_lease: LeadershipLease::default(),
             output: Output::default(),
@@ -345,7 +348,7 @@ impl Raft {
     pub fn take_output(&mut self) -> Output {
         if self.role == Role::Leader {
             self.promote_those_who_caught_up();
-            self.abdicate_if_due();
+            self.step_down_if_due();
         }
         if self.role == Role::Leader {
             self.confirm_reads();
@@ -447,7 +450,7 @@ impl Raft {
             is_quiet: self.is_quiet(),
             is_state_lost: self.is_state_lost,
             transferee: self.transferee,
-            patience_doublings: self.patience.doublings(),
+            timeout_doublings: self.adaptive_timeout.doublings(),
             lease_until: self.lease_held_until(),
             followers: self.progress.iter().map(|(&id, p)| (id, p.status())).collect(),
         }
@@ -470,7 +473,7 @@ impl Raft {
 
     fn receive(&mut self, from: NodeId, message: Message) -> Result<(), StepError> {
         self.check_message(from, &message)?;
-        self.learn(|patience| patience.heard(from, &message));
+        self.adapt_timeout(|adaptive_timeout| adaptive_timeout.heard(from, &message));
         let Message { term, body } = message;
         self.wake_for_message(from, term, &body);
         if term > self.term {

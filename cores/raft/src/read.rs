@@ -80,13 +80,13 @@ impl Raft {
     /// A heartbeat goes out anyway: it carries the reads that wait, and repeats earlier rounds. With
     /// leases each one is a round, and else those are by which answers are timed.
     pub(crate) fn heartbeat_due(&mut self) {
-        let is_timed = self.patience.wants_to_ask();
+        let is_timed = self.adaptive_timeout.wants_round_trip_sample();
         let is_new = self.start_round();
         if !is_new && (is_timed || self.config.lease.is_some()) {
             self.reads.number += 1;
         }
         if is_timed {
-            self.patience.asked(self.reads.number, self.ticks);
+            self.adaptive_timeout.asked(self.reads.number, self.ticks);
         }
         self.broadcast_heartbeat();
     }
@@ -134,7 +134,7 @@ impl Raft {
         self.leadership_lease.round_confirmed(supported);
         let confirmed = self.last_round(|progress| progress.read_round);
         let now = self.ticks;
-        self.learn(|patience| patience.answered(confirmed, now));
+        self.adapt_timeout(|adaptive_timeout| adaptive_timeout.answered(confirmed, now));
         while let Some(round) = self.reads.rounds.pop_front_if(|round| round.number <= confirmed) {
             let index = round.index;
             let ready = round.reads.into_iter().map(|id| ReadState::Ready { id, index });

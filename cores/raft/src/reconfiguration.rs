@@ -82,7 +82,7 @@ impl Raft {
             let settled = membership.settled();
             self.append_own_membership(settled);
         } else {
-            self.let_leavers_go();
+            self.notify_removed_members();
         }
     }
 
@@ -142,7 +142,7 @@ impl Raft {
 
     /// Tells those that left that the entry which says so is committed. Losing that does no harm:
     /// a server that does not know it was removed disturbs nobody (dissertation, section 4.2.3).
-    fn let_leavers_go(&mut self) {
+    fn notify_removed_members(&mut self) {
         self.replicate_to_all();
         let membership = self.log.membership();
         self.progress.retain(|&id, _| membership.contains(id));

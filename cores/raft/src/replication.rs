@@ -186,7 +186,7 @@ impl Raft {
             self.become_follower(self.term, Some(leader));
         }
         if self.leader == Some(leader) {
-            self.patience.was_silent(self.election_elapsed);
+            self.adaptive_timeout.was_silent(self.election_elapsed);
         }
         self.leader = Some(leader);
         self.stood_in = None;

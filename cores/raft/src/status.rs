@@ -64,7 +64,7 @@ pub struct Status {
     /// To whom the leader hands leadership over, if it does.
     pub transferee: Option<NodeId>,
     /// How often this node has doubled its timeouts, because elections came of delays.
-    pub patience_doublings: u32,
+    pub timeout_doublings: u32,
     /// Until when the leader may read without asking, in the microseconds of
     /// [`crate::Input::Now`].
     pub lease_until: Option<u64>,

@@ -27,7 +27,7 @@ impl Raft {
 
     fn begin_transfer(&mut self, to: NodeId) {
         self.transferee = Some(to);
-        self.transfer_ends = self.ticks + u64::from(self.patience.timeout());
+        self.transfer_ends = self.ticks + u64::from(self.adaptive_timeout.timeout());
     }
 
     /// Gives a transfer up that has taken too long. True if this leader has to go all the same.
@@ -36,12 +36,12 @@ impl Raft {
         if is_over {
             self.transferee = None;
         }
-        is_over && self.must_abdicate()
+        is_over && self.must_step_down()
     }
 
     /// Whether this leader may not lead any longer than it takes to hand over: it left the voters,
     /// or it cannot answer anybody.
-    pub(crate) fn must_abdicate(&self) -> bool {
+    pub(crate) fn must_step_down(&self) -> bool {
         let is_voter = self.log.membership().is_voter(self.config.id);
         self.is_state_lost || (!is_voter && self.is_membership_settled())
     }
@@ -49,8 +49,8 @@ impl Raft {
     /// A leader that must go takes no more commands, finishes what it has, and asks the best voter
     /// to take over once that has everything (dissertation, section 4.2.2). After an election
     /// timeout it just goes: until then, whoever lags gets the log and can be elected.
-    pub(crate) fn abdicate_if_due(&mut self) {
-        if !self.must_abdicate() {
+    pub(crate) fn step_down_if_due(&mut self) {
+        if !self.must_step_down() {
             return;
         }
         if self.is_only_voter() {

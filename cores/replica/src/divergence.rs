@@ -55,7 +55,7 @@ pub enum Finding {
 
 /// Compares the checkpoints of one group's replicas, on one of them.
 #[derive(Clone, Debug)]
-pub struct Judge {
+pub struct HashComparator {
     node: NodeId,
     /// Of each replica, this one included, oldest first.
     checkpoints: BTreeMap<NodeId, VecDeque<Checkpoint>>,
@@ -66,7 +66,7 @@ pub struct Judge {
     is_diverged: bool,
 }
 
-impl Judge {
+impl HashComparator {
     /// The judge on a node.
     pub fn new(node: NodeId) -> Self {
         Self {
@@ -110,7 +110,7 @@ impl Judge {
     }
 
     /// Whether this replica made no checkpoint here or later.
-    pub fn is_news(&self, checkpoint: Checkpoint) -> bool {
+    pub fn is_new(&self, checkpoint: Checkpoint) -> bool {
         let last = self.checkpoints.get(&self.node).and_then(VecDeque::back);
         last.is_none_or(|last| last.index < checkpoint.index)
     }
@@ -197,8 +197,8 @@ mod tests {
         Membership::of_voters((1..=count).map(NodeId))
     }
 
-    fn judge() -> Judge {
-        Judge::new(NodeId(1))
+    fn judge() -> HashComparator {
+        HashComparator::new(NodeId(1))
     }
 
     #[test]

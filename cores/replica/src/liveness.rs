@@ -41,7 +41,7 @@ pub enum LivenessChange {
 
 /// What there is to say about another node's life.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct NodeLife {
+pub struct PeerLiveness {
     /// How often its process ended, or seemed to.
     pub deaths: u64,
     /// Whether it is silent now.
@@ -49,7 +49,7 @@ pub struct NodeLife {
 }
 
 /// The lives of the nodes of which something changed since this process started.
-pub type Lives = BTreeMap<NodeId, NodeLife>;
+pub type LivenessMap = BTreeMap<NodeId, PeerLiveness>;
 
 /// What one node knows of the life of the others.
 #[derive(Clone, Debug)]

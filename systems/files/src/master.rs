@@ -92,7 +92,7 @@ impl Leader {
         let store = self.host.0.chunks.store();
         let (replicas, replica_bytes) = store.used();
         let scrub = self.scrubber.progress();
-        let stock = self.master.stock().unwrap_or_default();
+        let stock = self.master.cached_usage().unwrap_or_default();
         FilesMetrics {
             replicas,
             replica_bytes,

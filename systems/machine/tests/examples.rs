@@ -12,8 +12,8 @@ use std::{env, fs};
 use bytes::Bytes;
 use onefold_machine::{Engine, Limits, Module};
 use onefold_pair::{
-    Cause, ChannelId, ChannelKind, Delivery, Fault, Finding, Inbound, ModuleId, Modules, Outside,
-    Position, Program, Question, Reply, Service, Step,
+    Cause, ChannelId, ChannelKind, Delivery, Environment, Fault, Finding, Inbound, ModuleId,
+    Modules, Position, Program, Question, Reply, Service, Step,
 };
 use sha2::{Digest as _, Sha256};
 
@@ -98,7 +98,7 @@ struct Cluster {
     lines: Vec<String>,
 }
 
-impl Outside for Cluster {
+impl Environment for Cluster {
     fn find(&mut self, _: &Question) -> Finding {
         Finding::Absent
     }

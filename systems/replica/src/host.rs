@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::forward::proposals;
-use crate::liveness::Lives;
+use crate::liveness::LivenessMap;
 use crate::shared::{Shared, lock};
 use crate::start::{Started, start};
 use crate::wire::{
@@ -217,7 +217,7 @@ impl Host {
     }
 
     /// The lives of the other nodes, as their beats tell.
-    pub fn lives(&self) -> watch::Receiver<Lives> {
+    pub fn lives(&self) -> watch::Receiver<LivenessMap> {
         self.shared.lives.subscribe()
     }
 

@@ -44,7 +44,7 @@ mod wire;
 pub use error::{GroupError, HostError};
 pub use group::{AnswerSize, Consistency, Group, Leadership};
 pub use host::{Formation, GroupSpec, Host};
-pub use liveness::{Lives, NodeLife};
+pub use liveness::{LivenessMap, PeerLiveness};
 pub use onefold_raft::{Membership, MembershipChange};
 pub use onefold_replica_core::metrics::{GroupMetrics, HostMetrics, NodeMetrics, SnapshotMetrics};
 pub use onefold_replica_core::{

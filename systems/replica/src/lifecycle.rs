@@ -58,7 +58,8 @@ pub(crate) fn destroy(shared: &Arc<Shared>, group: GroupId) -> Result<bool, Grou
     let _one_at_a_time = lock(&shared.lifecycle);
     check_running(shared)?;
     let Some(cell) = shared.groups.get(group) else { return Ok(false) };
-    presence::bury(&shared.table, group).map_err(|error| failed(shared, error.into()))?;
+    presence::write_tombstone(&shared.table, group)
+        .map_err(|error| failed(shared, error.into()))?;
     shared.groups.destroy(group);
     cell.set_destroyed();
     shared.transfers.forget(group);

@@ -17,7 +17,7 @@ use crate::chores::Chores;
 use crate::driver::Driver;
 use crate::groups::Groups;
 use crate::inbox::Inbox;
-use crate::liveness::Lives;
+use crate::liveness::LivenessMap;
 use crate::replicated_time::Clocks;
 use crate::snapshot::Transfers;
 use crate::{HostConfig, HostError};
@@ -39,7 +39,7 @@ pub(crate) struct Shared {
     pub(crate) transfers: Transfers,
     pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) failure: watch::Sender<Option<HostError>>,
-    pub(crate) lives: watch::Sender<Lives>,
+    pub(crate) lives: watch::Sender<LivenessMap>,
     pub(crate) counters: Arc<NodeCounters>,
     /// Commands that this node proposed, or was sent, and whose outcome somebody waits for.
     pub(crate) awaited: Counter,

@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use onefold_log::{Log, Recovered, Write};
 use onefold_raft::{Membership, Raft};
-use onefold_replica_core::consensus::Seat;
+use onefold_replica_core::consensus::GroupSetup;
 use onefold_replica_core::metrics::Counter;
 use onefold_table::{Space, Table};
 use onefold_transport::Peers;
@@ -34,7 +34,7 @@ pub(crate) struct Started {
 
 /// A group between recovery and the consensus thread.
 pub(crate) struct Restored {
-    pub(crate) seat: Seat<Arc<GroupCell>>,
+    pub(crate) seat: GroupSetup<Arc<GroupCell>>,
     pub(crate) state: GroupState,
 }
 
@@ -153,7 +153,7 @@ pub(crate) fn restore(
     }
     let last_checkpoint = Checkpoint { index: applied, hash: state.hash() };
     let published = cell.published.clone();
-    let seat = Seat { id, handle: cell, published, raft, logged, last_checkpoint };
+    let seat = GroupSetup { id, handle: cell, published, raft, logged, last_checkpoint };
     Ok(Restored { seat, state })
 }
 

@@ -9,7 +9,7 @@ use onefold_cipher::Vault;
 use onefold_files::FileSystem;
 use onefold_kv::Kv;
 use onefold_pair::{Inbound, Mode};
-use onefold_replica::Lives;
+use onefold_replica::LivenessMap;
 use onefold_transport::{Class, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::NodeId;
 use tokio::sync::{mpsc, watch};
@@ -54,7 +54,7 @@ pub struct Parts {
     /// What runs modules.
     pub engine: Arc<dyn Engine>,
     /// The lives of the other nodes.
-    pub lives: watch::Receiver<Lives>,
+    pub lives: watch::Receiver<LivenessMap>,
     /// Who leads the system group at the moment, and so decides for services that nobody runs any more.
     pub leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
     /// Where the durable logs of services are.

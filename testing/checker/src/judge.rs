@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use crate::chronicle::Chronicle;
+use crate::event_log::EventLog;
 use crate::findings::Findings;
 use crate::history::{History, News, Operation, Outcome, Record};
-use crate::order::{self, Compactions, Sightings};
+use crate::order::{self, Compactions, FirstSeen};
 use crate::replay::replay;
 use crate::violation::{Unjudged, Violation};
 use crate::{copies, leases, registers, watches};
@@ -88,13 +88,13 @@ pub struct Verdict {
 /// When a part of it could not be judged; that says nothing about the store.
 pub fn judge(history: &History) -> Result<Verdict, Unjudged> {
     let mut found = Findings::default();
-    let chronicle = Chronicle::compile(history, &mut found)?;
-    let sightings = Sightings::of(history);
+    let event_log = EventLog::compile(history, &mut found)?;
+    let first_seen = FirstSeen::of(history);
     let compactions = Compactions::of(history);
-    order::check(history, &chronicle, &sightings, &compactions, &mut found);
-    let replayed = replay(history, &chronicle, &sightings, &mut found)?;
-    leases::check(history, &replayed, &sightings, &mut found);
-    watches::check(history, &chronicle, &compactions, &mut found)?;
+    order::check(history, &event_log, &first_seen, &compactions, &mut found);
+    let replayed = replay(history, &event_log, &first_seen, &mut found)?;
+    leases::check(history, &replayed, &first_seen, &mut found);
+    watches::check(history, &event_log, &compactions, &mut found)?;
     copies::check(history, &replayed, &mut found)?;
     let searched = registers::check(history, registers::CONFIGURATIONS_MAX, &mut found)?;
     let mut looked = counted(history);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::findings::Findings;
 use crate::history::{Action, Answer, History, Nanos, Operation, Outcome, Refusal};
-use crate::order::Sightings;
+use crate::order::FirstSeen;
 use crate::replay::{LeaseEnd, Replayed};
 use crate::violation::{Promise, Violation};
 
@@ -42,12 +42,12 @@ impl Known<'_> {
 pub(crate) fn check(
     history: &History,
     replayed: &Replayed,
-    sightings: &Sightings,
+    first_seen: &FirstSeen,
     found: &mut Findings,
 ) {
     let known = known(history);
     for end in &replayed.lease_ends {
-        check_end(end, &known, sightings, found);
+        check_end(end, &known, first_seen, found);
     }
     for operation in &history.operations {
         if let Some(lease) = denied(operation)
@@ -70,11 +70,11 @@ pub(crate) fn check(
 fn check_end(
     end: &LeaseEnd,
     known: &BTreeMap<u64, Known<'_>>,
-    sightings: &Sightings,
+    first_seen: &FirstSeen,
     found: &mut Findings,
 ) {
     // It ended when somebody saw that, or earlier.
-    let Some(seen) = sightings.first_seen(end.revision) else { return };
+    let Some(seen) = first_seen.first_seen(end.revision) else { return };
     let Some(known) = known.get(&end.lease) else {
         let what = format!("lease {} ended and was never granted", end.lease);
         found.add(Violation::new(Promise::Caused, what));

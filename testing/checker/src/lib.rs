@@ -3,7 +3,7 @@
 //! ```text
 //! linearizability   could the operations on an object have happened one at a time?
 //! history           what was recorded of a store with etcd's API
-//! chronicle         every revision of that store, read back when all was over
+//! event log         every revision of that store, read back when all was over
 //! replay, state     is each answer what the history up to its revision makes of the request?
 //! order             does real time agree with the order of revisions?
 //! watches           ordered, unique, reliable, atomic, resumable, bookmarkable, and true
@@ -18,8 +18,8 @@
 //!
 //! Everything in here is a function of the history. Nothing reads a clock, a file or a socket.
 
-mod chronicle;
 mod copies;
+mod event_log;
 mod findings;
 pub mod history;
 mod judge;

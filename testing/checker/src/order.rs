@@ -2,18 +2,18 @@
 
 use onefold_types::Revision;
 
-use crate::chronicle::Chronicle;
+use crate::event_log::EventLog;
 use crate::findings::Findings;
 use crate::history::{Action, Answer, History, Nanos, News, Operation, Outcome, Refusal};
 use crate::violation::{Promise, Violation};
 
 /// When anybody first heard of each revision.
-pub(crate) struct Sightings {
+pub(crate) struct FirstSeen {
     /// Times in order, each with the highest revision heard of until then.
     steps: Vec<(Nanos, Revision)>,
 }
 
-impl Sightings {
+impl FirstSeen {
     pub(crate) fn of(history: &History) -> Self {
         let answered = history.operations.iter().filter(|operation| operation.is_about_keys());
         let answers =
@@ -83,19 +83,19 @@ impl<'a> Compactions<'a> {
 /// Whoever asks after something was known gets nothing older, and no refusal that denies it.
 pub(crate) fn check(
     history: &History,
-    chronicle: &Chronicle,
-    sightings: &Sightings,
+    event_log: &EventLog,
+    first_seen: &FirstSeen,
     compactions: &Compactions<'_>,
     found: &mut Findings,
 ) {
     for operation in &history.operations {
         match &operation.outcome {
             Outcome::Answered { revision, answer } if operation.is_about_keys() => {
-                check_answer(operation, *revision, answer, chronicle, sightings, found);
+                check_answer(operation, *revision, answer, event_log, first_seen, found);
                 check_served(operation, compactions, found);
             }
             Outcome::Refused(refusal) => {
-                check_refusal(operation, refusal, sightings, compactions, found);
+                check_refusal(operation, refusal, first_seen, compactions, found);
             }
             Outcome::Answered { .. } | Outcome::Unknown(_) => {}
         }
@@ -106,19 +106,19 @@ fn check_answer(
     operation: &Operation,
     revision: Revision,
     answer: &Answer,
-    chronicle: &Chronicle,
-    sightings: &Sightings,
+    event_log: &EventLog,
+    first_seen: &FirstSeen,
     found: &mut Findings,
 ) {
-    if revision > chronicle.end {
+    if revision > event_log.end {
         let what =
-            format!("revision {revision} was answered and history ends at {}", chronicle.end);
+            format!("revision {revision} was answered and history ends at {}", event_log.end);
         found.add(Violation::new(Promise::Durable, what).showing(operation));
     }
     if operation.is_serializable() {
         return;
     }
-    let known = sightings.known_before(operation.called);
+    let known = first_seen.known_before(operation.called);
     let is_old = if answer.wrote() { revision <= known } else { revision < known };
     if is_old {
         let what = format!("revision {known} was known when it was asked, {revision} was answered");
@@ -139,11 +139,11 @@ fn check_served(operation: &Operation, compactions: &Compactions<'_>, found: &mu
 fn check_refusal(
     operation: &Operation,
     refusal: &Refusal,
-    sightings: &Sightings,
+    first_seen: &FirstSeen,
     compactions: &Compactions<'_>,
     found: &mut Findings,
 ) {
-    let known = sightings.known_before(operation.called);
+    let known = first_seen.known_before(operation.called);
     let at_most = compactions.at_most(operation.returned);
     let is_right = match (refusal, &operation.action) {
         (Refusal::Compacted, Action::Range { at: Some(at), .. }) => *at < at_most,

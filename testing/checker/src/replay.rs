@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, HashMap};
 
 use onefold_types::Revision;
 
-use crate::chronicle::{Chronicle, Events};
+use crate::event_log::{EventLog, Events};
 use crate::findings::Findings;
 use crate::history::{Action, Event, History, Operation, Outcome};
-use crate::order::Sightings;
+use crate::order::FirstSeen;
 use crate::state::State;
 use crate::violation::{Promise, Unjudged, Violation};
 
@@ -39,13 +39,13 @@ pub(crate) struct Replayed {
 /// When an operation reads what lies before the history.
 pub(crate) fn replay(
     history: &History,
-    chronicle: &Chronicle,
-    sightings: &Sightings,
+    event_log: &EventLog,
+    first_seen: &FirstSeen,
     found: &mut Findings,
 ) -> Result<Replayed, Unjudged> {
-    let mut replay = Replay::new(history, sightings)?;
+    let mut replay = Replay::new(history, first_seen)?;
     replay.judge_reads(history.begin, found);
-    for (revision, events) in chronicle.between(history.begin.next(), history.end) {
+    for (revision, events) in event_log.between(history.begin.next(), history.end) {
         replay.explain(revision, events, found);
         replay.state.apply(events.values());
         check_sum(history, &replay.state, revision, events, found);
@@ -72,7 +72,7 @@ pub(crate) fn replay(
 
 struct Replay<'a> {
     operations: &'a [Operation],
-    sightings: &'a Sightings,
+    first_seen: &'a FirstSeen,
     state: State,
     /// What was acknowledged to have made each revision.
     owners: BTreeMap<Revision, Vec<&'a Operation>>,
@@ -88,7 +88,7 @@ struct Replay<'a> {
 }
 
 impl<'a> Replay<'a> {
-    fn new(history: &'a History, sightings: &'a Sightings) -> Result<Self, Unjudged> {
+    fn new(history: &'a History, first_seen: &'a FirstSeen) -> Result<Self, Unjudged> {
         let mut owners: BTreeMap<Revision, Vec<&Operation>> = BTreeMap::new();
         let mut reads: BTreeMap<Revision, Vec<&Operation>> = BTreeMap::new();
         let mut writers = HashMap::new();
@@ -118,7 +118,7 @@ impl<'a> Replay<'a> {
         deleters.sort_by_key(|&place| history.operations[place].called);
         Ok(Self {
             operations: &history.operations,
-            sightings,
+            first_seen,
             state: State::new(&history.base),
             owners,
             reads,
@@ -174,7 +174,7 @@ impl<'a> Replay<'a> {
         if !effect.events.iter().eq(events.values()) {
             let what = format!("revision {revision} was acknowledged and history has it otherwise");
             let violation = Violation::new(Promise::Durable, what).showing(owner);
-            found.add(violation.showing(told(events)));
+            found.add(violation.showing(describe(events)));
         } else if owner.answered().is_some_and(|(_, answer)| *answer != effect.answer) {
             let what = format!("at revision {revision} the answer is another one");
             let right = format!("right: {:?}", effect.answer);
@@ -193,7 +193,7 @@ impl<'a> Replay<'a> {
     ) {
         let Some(&place) = self.writers.get(value) else {
             let what = format!("nobody wrote {value:?}, which revision {revision} has");
-            found.add(Violation::new(Promise::Caused, what).showing(told(events)));
+            found.add(Violation::new(Promise::Caused, what).showing(describe(events)));
             return;
         };
         let writer = &self.operations[place];
@@ -203,10 +203,11 @@ impl<'a> Replay<'a> {
             return;
         }
         match &writer.outcome {
-            Outcome::Answered { revision: told_so, answer } => {
+            Outcome::Answered { revision: answered_at, answer } => {
                 let is_owner = owner.is_some_and(|owner| std::ptr::eq(owner, writer));
                 if !is_owner && answer.wrote() {
-                    let what = format!("it was told {told_so} and is at {revision} too or instead");
+                    let what =
+                        format!("it was told {answered_at} and is at {revision} too or instead");
                     found.add(Violation::new(Promise::ExecutedOnce, what).showing(writer));
                 } else if !is_owner {
                     let what = format!("it wrote nothing, by its answer, and made {revision}");
@@ -232,9 +233,9 @@ impl<'a> Replay<'a> {
         if !self.does(operation, revision, events) {
             let what = format!("revision {revision} is not what this request makes of it");
             let violation = Violation::new(Promise::Replayable, what).showing(operation);
-            found.add(violation.showing(told(events)));
+            found.add(violation.showing(describe(events)));
         }
-        let known = self.sightings.known_before(operation.called);
+        let known = self.first_seen.known_before(operation.called);
         if revision <= known {
             let what = format!("revision {known} was known before {revision} was asked for");
             found.add(Violation::new(Promise::RealTime, what).showing(operation));
@@ -256,7 +257,7 @@ impl<'a> Replay<'a> {
         let place = self.deleters.iter().position(|&place| {
             let operation = &self.operations[place];
             self.does(operation, revision, events)
-                && self.sightings.known_before(operation.called) < revision
+                && self.first_seen.known_before(operation.called) < revision
         });
         if let (Some(lease), Some(attached)) = (lease, attached)
             && attached.iter().eq(events.keys())
@@ -279,11 +280,11 @@ impl<'a> Replay<'a> {
             }
             _ => (Promise::Caused, format!("nobody asked for what revision {revision} deletes")),
         };
-        found.add(Violation::new(promise, what).showing(told(events)));
+        found.add(Violation::new(promise, what).showing(describe(events)));
     }
 }
 
-fn told(events: &Events) -> String {
+fn describe(events: &Events) -> String {
     let lines: Vec<String> = events.values().map(Event::to_string).collect();
     format!("history: {}", lines.join("; "))
 }
@@ -334,6 +335,6 @@ fn check_sum(
     let sum: Option<i64> = amounts.iter().copied().sum();
     if amounts.len() == accounts.count && sum != Some(accounts.total) {
         let what = format!("at revision {revision} the sum is {sum:?}, not {}", accounts.total);
-        found.add(Violation::new(Promise::SumKept, what).showing(told(events)));
+        found.add(Violation::new(Promise::SumKept, what).showing(describe(events)));
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use onefold_types::Revision;
 
-use crate::chronicle::{Chronicle, Events};
+use crate::event_log::{EventLog, Events};
 use crate::findings::Findings;
 use crate::history::{Event, History, Message, News, Stream, Watch};
 use crate::order::Compactions;
@@ -19,14 +19,14 @@ use crate::violation::{Promise, Unjudged, Violation};
 /// When a watcher did not go on where it ended, so that nobody can say what it should have heard.
 pub(crate) fn check(
     history: &History,
-    chronicle: &Chronicle,
+    event_log: &EventLog,
     compactions: &Compactions<'_>,
     found: &mut Findings,
 ) -> Result<(), Unjudged> {
     for watch in &history.watches {
-        let mut told = Told {
+        let mut delivered = Delivered {
             watch,
-            chronicle,
+            event_log,
             compactions,
             found,
             next: None,
@@ -34,17 +34,17 @@ pub(crate) fn check(
             stream: StreamState::default(),
         };
         for (place, stream) in watch.streams.iter().enumerate() {
-            told.stream(stream, place > 0)?;
+            delivered.stream(stream, place > 0)?;
         }
-        told.end();
+        delivered.end();
     }
     Ok(())
 }
 
 /// What a watch was told so far.
-struct Told<'a> {
+struct Delivered<'a> {
     watch: &'a Watch,
-    chronicle: &'a Chronicle,
+    event_log: &'a EventLog,
     compactions: &'a Compactions<'a>,
     found: &'a mut Findings,
     /// The first revision that was not told in full; none before the watch has begun.
@@ -58,9 +58,9 @@ struct Told<'a> {
 struct StreamState {
     /// Whether the stream goes on where another one ended.
     is_resumed: bool,
-    life: Life,
+    life: WatchState,
     /// Whether it told any event yet.
-    has_told: bool,
+    has_delivered: bool,
     /// The revision of the last event.
     last: Revision,
     /// The revision of the last bookmark.
@@ -73,14 +73,14 @@ struct StreamState {
 
 /// Where a watch stands on a stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Life {
+enum WatchState {
     #[default]
     Requested,
     Open,
     Ended,
 }
 
-impl Told<'_> {
+impl Delivered<'_> {
     fn stream(&mut self, stream: &Stream, is_resumed: bool) -> Result<(), Unjudged> {
         self.stream = StreamState { is_resumed, ..StreamState::default() };
         if let Some(start) = stream.start {
@@ -137,11 +137,11 @@ impl Told<'_> {
     fn form(&mut self, message: &Message, stream: &Stream) {
         let before = self.stream.life;
         let (may_come, after) = match message.news {
-            News::Created => (before == Life::Requested, Life::Open),
-            News::Events { .. } | News::Progress => (before == Life::Open, before),
-            News::Compacted { .. } => (before == Life::Open, Life::Ended),
+            News::Created => (before == WatchState::Requested, WatchState::Open),
+            News::Events { .. } | News::Progress => (before == WatchState::Open, before),
+            News::Compacted { .. } => (before == WatchState::Open, WatchState::Ended),
             // It may be refused in place of being created.
-            News::Ended(_) => (before != Life::Ended, Life::Ended),
+            News::Ended(_) => (before != WatchState::Ended, WatchState::Ended),
         };
         self.stream.life = after;
         if !may_come {
@@ -171,8 +171,8 @@ impl Told<'_> {
                 let what = format!("the header {} is below {event}", message.revision);
                 self.add(Promise::WatchHeader, what, stream, message);
             }
-            let told = self.stream.pending.entry(event.revision).or_default();
-            if told.insert(event.key.clone(), event.clone()).is_some() {
+            let delivered = self.stream.pending.entry(event.revision).or_default();
+            if delivered.insert(event.key.clone(), event.clone()).is_some() {
                 let what = format!("one message tells an event twice: {event}");
                 self.add(Promise::WatchUnique, what, stream, message);
             }
@@ -213,10 +213,10 @@ impl Told<'_> {
 
     /// Whether an event is told as it happened.
     fn content(&mut self, event: &Event, message: &Message, stream: &Stream) {
-        if event.revision > self.chronicle.end || event.revision <= self.chronicle.begin {
+        if event.revision > self.event_log.end || event.revision <= self.event_log.begin {
             return;
         }
-        let real = self.chronicle.at(event.revision).and_then(|events| events.get(&event.key));
+        let real = self.event_log.at(event.revision).and_then(|events| events.get(&event.key));
         let Some(real) = real.filter(|real| real.record == event.record) else {
             let what = format!("history does not have it so: {event}");
             self.add(Promise::WatchTruthful, what, stream, message);
@@ -247,21 +247,21 @@ impl Told<'_> {
         let next = self.next.unwrap_or_default();
         let first = pending.first_key_value().map_or(last, |(first, _)| *first);
         for (revision, missing) in self.missing(next, last, &pending) {
-            let is_told = pending.contains_key(&revision);
-            let promise = if is_told {
+            let is_delivered = pending.contains_key(&revision);
+            let promise = if is_delivered {
                 Promise::WatchAtomic
-            } else if self.stream.is_resumed && !self.stream.has_told && revision < first {
+            } else if self.stream.is_resumed && !self.stream.has_delivered && revision < first {
                 Promise::WatchResumable
             } else {
                 Promise::WatchReliable
             };
-            if is_told {
+            if is_delivered {
                 self.stream.split = Some(revision);
             }
             let what = format!("the message goes to revision {last} and lacks {missing}");
             self.add(promise, what, stream, message);
         }
-        self.stream.has_told = true;
+        self.stream.has_delivered = true;
         self.next = Some(next.max(last.next()));
     }
 
@@ -270,17 +270,19 @@ impl Told<'_> {
         &self,
         from: Revision,
         until: Revision,
-        told: &BTreeMap<Revision, Events>,
+        delivered: &BTreeMap<Revision, Events>,
     ) -> Vec<(Revision, String)> {
         let mut missing = Vec::new();
-        for (revision, events) in self.chronicle.between(from, until) {
+        for (revision, events) in self.event_log.between(from, until) {
             if revision > until {
                 break;
             }
-            let told = told.get(&revision);
+            let delivered = delivered.get(&revision);
             let watched = events.values().filter(|event| self.watch.wants(event));
-            let is_told = |event: &&Event| told.is_some_and(|told| told.contains_key(&event.key));
-            if let Some(event) = watched.clone().find(|event| !is_told(event)) {
+            let is_delivered = |event: &&Event| {
+                delivered.is_some_and(|delivered| delivered.contains_key(&event.key))
+            };
+            if let Some(event) = watched.clone().find(|event| !is_delivered(event)) {
                 missing.push((revision, event.to_string()));
             }
         }
@@ -321,10 +323,10 @@ impl Told<'_> {
     /// A watch was listened to until it had told everything.
     fn end(&mut self) {
         let Some(next) = self.next else { return };
-        if next <= self.chronicle.end {
+        if next <= self.event_log.end {
             let what = format!(
                 "client {} waited in vain for revision {next} of {:?}, and history goes to {}",
-                self.watch.client, self.watch.span, self.chronicle.end
+                self.watch.client, self.watch.span, self.event_log.end
             );
             self.found.add(Violation::new(Promise::WatchReliable, what));
         }

@@ -44,8 +44,8 @@ impl Network {
         *at(&mut self.cut, from, to) = true;
     }
 
-    /// Mends one direction.
-    pub(crate) fn mend(&mut self, from: NodeId, to: NodeId) {
+    /// Reconnects one direction.
+    pub(crate) fn reconnect(&mut self, from: NodeId, to: NodeId) {
         *at(&mut self.cut, from, to) = false;
     }
 

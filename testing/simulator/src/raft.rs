@@ -16,7 +16,7 @@
 use std::fmt;
 
 pub use crate::cluster::{Branch, Election, Sabotage, Settled, Settling, Slow};
-use crate::{Failure, Simulation, Trace, cluster};
+use crate::{Failure, Simulation, Trace, Violation, cluster};
 
 /// The world of a bare group.
 pub const SIMULATION: Simulation<Report, Sabotage> = Simulation {
@@ -35,7 +35,7 @@ pub const SIMULATION: Simulation<Report, Sabotage> = Simulation {
         Sabotage::WipeMember,
         Sabotage::FrozenLeaseClock,
     ],
-    unguarded: cluster::run_raft,
+    unguarded: run_unguarded,
 };
 
 /// What the seeds must reach.
@@ -87,7 +87,7 @@ const BRANCHES: &[(Branch, &str)] = &[
 
 /// How often each branch was taken.
 #[derive(Clone, Debug, Default)]
-pub struct Coverage(pub(crate) cluster::Coverage);
+pub struct Coverage(cluster::Coverage);
 
 impl Coverage {
     /// Adds what another run did.
@@ -141,4 +141,16 @@ pub struct Report {
 /// The first invariant that did not hold. An assertion of the core that failed counts as one.
 pub fn run(seed: u64, sabotage: Option<Sabotage>, trace: Trace) -> Result<Report, Box<Failure>> {
     SIMULATION.run(seed, sabotage, trace)
+}
+
+fn run_unguarded(seed: u64, sabotage: Option<Sabotage>, trace: Trace) -> Result<Report, Violation> {
+    let run = cluster::run_raft(seed, sabotage, trace)?;
+    Ok(Report {
+        seed,
+        trace_hash: run.trace_hash,
+        events: run.events,
+        committed: run.committed,
+        coverage: Coverage(run.coverage),
+        settled: run.settled,
+    })
 }

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::content::Content;
 use super::info::{FileInfo, Quota};
 use super::versions::{Version, Versioning};
-use crate::content::Content;
 
 /// What the name of a bucket begins with that only images and loads see. No valid name does.
 pub const HIDDEN: char = '~';

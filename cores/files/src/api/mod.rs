@@ -1,5 +1,6 @@
 //! What users of files name, ask for and are told: plain values.
 
+pub mod content;
 mod error;
 pub mod image;
 mod info;

@@ -17,15 +17,15 @@ mod demand;
 mod error;
 mod fetch;
 mod format;
+mod free_space;
 mod heartbeat;
 mod image;
 mod medium;
-mod pace;
 mod primary;
 mod replica;
 mod replicas;
 mod request;
-mod room;
+mod throttle;
 
 pub use demand::{Demand, Served};
 pub use error::ChunkError;
@@ -35,7 +35,6 @@ pub use format::{CHUNK_FORMAT, Crc32c, DATA_AT, SLOT_AT};
 pub use heartbeat::{HeartbeatRequest, ReportPage, Reporter};
 pub use image::{Change, Image};
 pub use medium::{Identity, Medium};
-pub use pace::Pace;
 pub use primary::LEASE_MS;
 pub use replica::{Answer, Operation, ReplicaReport, Summary};
 pub use replicas::{Input, Output, Replicas};
@@ -43,3 +42,4 @@ pub use request::{
     At, CopyRequest, CreateRequest, DeleteRequest, FenceRequest, Order, ReadRequest, Request,
     SealRequest, WriteRequest,
 };
+pub use throttle::Throttle;

@@ -62,7 +62,7 @@ impl<W> Replicas<W> {
             let reason = "its primary has not heard from the leader for too long";
             return Err(self.refuse(at.chunk, reason));
         }
-        self.take_room(at.chunk, bytes.len() as u64)?;
+        self.reserve_space(at.chunk, bytes.len() as u64)?;
         let replica = self.replica(at.chunk)?;
         let (end, secondaries) = replica.as_primary()?;
         replica.accept(at.version, end, bytes)?;

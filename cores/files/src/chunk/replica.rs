@@ -192,7 +192,7 @@ impl<W> Replica<W> {
 
     /// What the leader is told of it. A copy that is not in its place yet is not told of, nor a file
     /// that is being removed: neither is a replica that could be counted.
-    pub(super) fn told(&self) -> Option<ReplicaReport> {
+    pub(super) fn report_entry(&self) -> Option<ReplicaReport> {
         let is_here = self.exists || self.appends.is_some();
         (is_here && !self.is_going()).then(|| self.report())
     }

@@ -17,13 +17,13 @@ use bytes::Bytes;
 use onefold_types::{ChunkId, NodeId};
 
 use super::error::ChunkError;
+use super::free_space::FreeSpace;
 use super::primary::Lease;
 use super::replica::{Answer, Answers, Operation, Replica, ReplicaReport, Summary};
 use super::request::{
     CopyRequest, CreateRequest, DeleteRequest, FenceRequest, Order, Request, SealRequest,
     WriteRequest,
 };
-use super::room::Room;
 
 /// Copies that a node makes at once.
 const COPIES_MAX: usize = 4;
@@ -116,7 +116,7 @@ pub struct Replicas<W> {
     /// Replicas that the leader should replace.
     damaged: BTreeSet<ChunkId>,
     used_bytes: u64,
-    room: Room,
+    free_space: FreeSpace,
 }
 
 impl<W> Replicas<W> {
@@ -131,7 +131,7 @@ impl<W> Replicas<W> {
             overtaken: BTreeSet::new(),
             damaged: BTreeSet::new(),
             used_bytes: 0,
-            room: Room::default(),
+            free_space: FreeSpace::default(),
         };
         for (chunk, summary) in found {
             replicas.replicas.insert(chunk, Replica::found(chunk, node, summary));
@@ -165,10 +165,10 @@ impl<W> Replicas<W> {
             }
             Input::Persisted { chunk, result } => self.persisted(chunk, result, &mut outputs),
             Input::Damaged(chunk) => self.damaged(chunk, &mut outputs),
-            Input::Free { bytes } => self.room.seen(bytes),
+            Input::Free { bytes } => self.free_space.seen(bytes),
             Input::LeaseRenewed { sent_ms, term } => {
                 // An older leader's answer that comes late changes nothing.
-                if self.obey(term).is_ok() {
+                if self.adopt_term(term).is_ok() {
                     self.lease.renew(sent_ms);
                 }
             }
@@ -180,7 +180,7 @@ impl<W> Replicas<W> {
         match request {
             Request::Append(at, bytes) => self.append(now_ms, at, bytes, to, outputs),
             Request::Write(WriteRequest { at, offset }, bytes) => {
-                let has_room = self.take_room(at.chunk, bytes.len() as u64);
+                let has_room = self.reserve_space(at.chunk, bytes.len() as u64);
                 let accepted = has_room.and_then(|()| self.replica(at.chunk)).and_then(|replica| {
                     replica.accept(at.version, offset, bytes)?;
                     Ok(replica)
@@ -194,8 +194,9 @@ impl<W> Replicas<W> {
                 }
             }
             Request::Create(CreateRequest { order, at, secondaries }) => {
-                let may_create = self.obey(order.term).and_then(|()| self.check_absent(at.chunk));
-                match may_create.and_then(|()| self.take_room(at.chunk, 0)) {
+                let may_create =
+                    self.adopt_term(order.term).and_then(|()| self.check_absent(at.chunk));
+                match may_create.and_then(|()| self.reserve_space(at.chunk, 0)) {
                     Ok(()) => {
                         let is_primary = !secondaries.contains(&self.node);
                         let secondaries = is_primary.then_some(secondaries);
@@ -219,7 +220,7 @@ impl<W> Replicas<W> {
                 if self.replicas.contains_key(&chunk) {
                     self.ordered(order, chunk, Operation::Delete, to, outputs);
                 } else {
-                    let obeyed = self.obey(order.term).map(|()| self.overtake(chunk));
+                    let obeyed = self.adopt_term(order.term).map(|()| self.overtake(chunk));
                     outputs.push(Output::Reply(to, obeyed.map(|()| Answer::Done)));
                 }
             }
@@ -243,7 +244,7 @@ impl<W> Replicas<W> {
     }
 
     /// Obeys no leader of an older term from now on.
-    fn obey(&mut self, term: u64) -> Result<(), ChunkError> {
+    fn adopt_term(&mut self, term: u64) -> Result<(), ChunkError> {
         if term < self.term {
             return Err(ChunkError::Deposed { node: self.node, current: self.term, asked: term });
         }
@@ -270,9 +271,9 @@ impl<W> Replicas<W> {
         Ok(())
     }
 
-    pub(super) fn take_room(&mut self, chunk: ChunkId, bytes: u64) -> Result<(), ChunkError> {
+    pub(super) fn reserve_space(&mut self, chunk: ChunkId, bytes: u64) -> Result<(), ChunkError> {
         let missing = ChunkError::NoSpace { chunk, node: self.node };
-        self.room.take(bytes).then_some(()).ok_or(missing)
+        self.free_space.take(bytes).then_some(()).ok_or(missing)
     }
 
     fn overtake(&mut self, chunk: ChunkId) {
@@ -291,7 +292,7 @@ impl<W> Replicas<W> {
         to: W,
         outputs: &mut Vec<Output<W>>,
     ) {
-        if let Err(error) = self.obey(order.term) {
+        if let Err(error) = self.adopt_term(order.term) {
             outputs.push(Output::Reply(to, Err(error)));
             return;
         }
@@ -331,7 +332,7 @@ impl<W> Replicas<W> {
 
     /// Whether a copy has to be made; not when the node has the whole chunk already.
     fn begin_copy(&mut self, request: &CopyRequest) -> Result<bool, ChunkError> {
-        self.obey(request.order.term)?;
+        self.adopt_term(request.order.term)?;
         let chunk = request.at.chunk;
         if let Some(ReplicaReport { length, sealed, damaged, .. }) = self.stat(chunk)
             && sealed
@@ -347,7 +348,7 @@ impl<W> Replicas<W> {
         if self.copying.len() >= COPIES_MAX {
             return Err(self.refuse(chunk, "this node makes as many copies as it may"));
         }
-        self.take_room(chunk, request.length)?;
+        self.reserve_space(chunk, request.length)?;
         Ok(true)
     }
 
@@ -398,14 +399,15 @@ impl<W> Replicas<W> {
 
     /// What the node has of a chunk.
     pub fn stat(&self, chunk: ChunkId) -> Option<ReplicaReport> {
-        self.replicas.get(&chunk).and_then(Replica::told)
+        self.replicas.get(&chunk).and_then(Replica::report_entry)
     }
 
     /// The replicas after a chunk, at most `limit`, and whether that is all.
     pub fn page(&self, after: Option<ChunkId>, limit: usize) -> (Vec<ReplicaReport>, bool) {
         use core::ops::Bound::{Excluded, Unbounded};
         let mut rest = self.replicas.range((after.map_or(Unbounded, Excluded), Unbounded));
-        let page = rest.by_ref().filter_map(|(_, replica)| replica.told()).take(limit).collect();
+        let page =
+            rest.by_ref().filter_map(|(_, replica)| replica.report_entry()).take(limit).collect();
         (page, rest.next().is_none())
     }
 

@@ -79,7 +79,7 @@ pub(super) fn bytes_to_move(disks: &Disks) -> u64 {
 
 /// The move of one replica of a whole chunk that makes two disks most alike, if there is one that
 /// does not bring the replicas nearer to each other.
-pub(super) fn even_out(
+pub(super) fn rebalance(
     chunk: ChunkId,
     record: &ChunkRecord,
     nodes: &Nodes,
@@ -198,7 +198,7 @@ pub(super) mod tests {
 
     fn find(record: &ChunkRecord, disks: &Disks, nodes: &Nodes) -> Option<(NodeId, NodeId)> {
         let candidates: Vec<_> = disks.keys().copied().collect();
-        let found = even_out(ChunkId(1), record, nodes, disks, &candidates)?;
+        let found = rebalance(ChunkId(1), record, nodes, disks, &candidates)?;
         Some((found.instead_of.unwrap(), found.target))
     }
 

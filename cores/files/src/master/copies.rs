@@ -57,7 +57,7 @@ pub(super) struct State {
     /// Where the next look at the replicas of each dead or leaving node starts.
     lost: BTreeMap<NodeId, Option<ChunkId>>,
     /// Where the next look at chunks with so many replicas starts.
-    wanting: BTreeMap<usize, Option<ChunkId>>,
+    under_replicated: BTreeMap<usize, Option<ChunkId>>,
 }
 
 /// A copy under way.
@@ -96,8 +96,8 @@ impl State {
     }
 
     /// A node came back: what failed for want of it may be tried at once.
-    pub(super) fn hurry(&mut self) {
-        self.retries.hurry();
+    pub(super) fn reset_backoff(&mut self) {
+        self.retries.reset_backoff();
     }
 
     pub(super) fn progress(&mut self, now: u64) -> Progress {
@@ -135,7 +135,7 @@ impl<H: Host> Master<H> {
         if self.now().saturating_sub(self.state(term).since_ms) < DEAD_AFTER_MS {
             return Ok(());
         }
-        let view = self.look(term).await?;
+        let view = self.leader_view(term).await?;
         let (nodes, time) = (self.nodes(term), self.host.wall_time());
         for chunk in self.suspects(term, &view, &nodes)? {
             let Some(record) = Query(&view).chunk(chunk)? else { continue };
@@ -143,7 +143,7 @@ impl<H: Host> Master<H> {
             if record.is_gone(time) && !is_leaving {
                 continue;
             }
-            if plan::is_wanting(chunk, &record, &nodes) {
+            if plan::is_under_replicated(chunk, &record, &nodes) {
                 let need = Need::Repair(plan::good(chunk, &record, &nodes));
                 self.state(term).copies.need(self.now(), chunk, need);
             } else if let Some(node) = plan::surplus(chunk, &record, &nodes) {
@@ -165,9 +165,9 @@ impl<H: Host> Master<H> {
         let query = Query(view);
         let mut suspects = BTreeSet::new();
         for replicas in 1..nodes.wanted() {
-            let cursor = self.state(term).copies.wanting.get(&replicas).copied().flatten();
-            let page = query.chunks_wanting(replicas, cursor, PAGE)?;
-            self.state(term).copies.wanting.insert(replicas, next_cursor(&page));
+            let cursor = self.state(term).copies.under_replicated.get(&replicas).copied().flatten();
+            let page = query.under_replicated_chunks(replicas, cursor, PAGE)?;
+            self.state(term).copies.under_replicated.insert(replicas, next_cursor(&page));
             suspects.extend(page);
         }
         let known = self.state(term).servers.members(&self.host.hosts());
@@ -192,14 +192,14 @@ impl<H: Host> Master<H> {
             (is_idle && !is_new).then(|| state.copies.balance.next(now, &disks)).flatten()
         };
         let Some((node, after)) = next else { return Ok(()) };
-        let view = self.look(term).await?;
+        let view = self.leader_view(term).await?;
         let page = Query(&view).chunks_on(node, after, PAGE)?;
         let candidates = self.state(term).servers.candidates(now, &nodes.leaving);
         let mut found = 0;
         for chunk in &page {
             let record = Query(&view).chunk(*chunk)?.filter(|record| !record.is_gone(time));
             let Some(record) = record else { continue };
-            if balance::even_out(*chunk, &record, &nodes, &disks, &candidates).is_some() {
+            if balance::rebalance(*chunk, &record, &nodes, &disks, &candidates).is_some() {
                 self.state(term).copies.need(now, *chunk, Need::Balance);
                 found += 1;
             }
@@ -210,7 +210,7 @@ impl<H: Host> Master<H> {
 
     /// Enters chunks that are read much on a node that serves far more than another one, when nothing
     /// else waits.
-    pub(super) fn find_relief(&self, term: u64) -> Result<(), FilesError> {
+    pub(super) fn find_load_moves(&self, term: u64) -> Result<(), FilesError> {
         let (leaving, now) = (self.host.leaving(), self.now());
         let chunks = {
             let mut state = self.state(term);
@@ -223,7 +223,7 @@ impl<H: Host> Master<H> {
             if !is_due {
                 return Ok(());
             }
-            load::pressing(&state.servers.loads(now, &leaving))
+            load::hot_chunks(&state.servers.loads(now, &leaving))
         };
         for chunk in chunks {
             self.state(term).copies.need(now, chunk, Need::Relief);
@@ -293,10 +293,10 @@ impl<H: Host> Master<H> {
         let found = match need {
             Need::Repair(_) => plan::repair(chunk, record, nodes, &candidates, elsewhere),
             Need::Spread => plan::spread(chunk, record, nodes, &candidates),
-            Need::Balance => balance::even_out(chunk, record, nodes, &disks, &candidates),
+            Need::Balance => balance::rebalance(chunk, record, nodes, &disks, &candidates),
             Need::Relief => {
                 let loads = state.servers.loads(self.now(), &nodes.leaving);
-                load::relieve(chunk, record, nodes, (&loads, &disks), &candidates)
+                load::offload(chunk, record, nodes, (&loads, &disks), &candidates)
             }
         };
         let Some(repair) = found else { return Choice::Nothing };
@@ -348,7 +348,7 @@ impl<H: Host> Master<H> {
         let request = CopyRequest { order: self.order(term), at, length, sources, is_urgent };
         let copied = self.host.ask(node, Request::Copy(request)).await;
         copied.map_err(|error| FilesError::Unavailable { reason: error.to_string() })?;
-        self.state(term).mended(chunk, node);
+        self.state(term).repaired(chunk, node);
         let record = Query(&self.host.view()).chunk(chunk)?;
         let Some(record) = record else { return Ok(()) };
         if record.replicas.contains(&node) {

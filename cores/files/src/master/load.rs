@@ -60,12 +60,12 @@ impl Load {
     }
 
     /// A replica came from another node, or went to one: what was read of it follows.
-    pub(super) fn comes(&mut self, chunk: ChunkId, rate: u64) {
+    pub(super) fn replica_added(&mut self, chunk: ChunkId, rate: u64) {
         self.all += rate;
         *self.chunks.entry(chunk).or_default() += rate;
     }
 
-    pub(super) fn goes(&mut self, chunk: ChunkId) -> u64 {
+    pub(super) fn replica_removed(&mut self, chunk: ChunkId) -> u64 {
         let rate = self.chunks.remove(&chunk).unwrap_or_default();
         self.all = self.all.saturating_sub(rate);
         rate
@@ -74,7 +74,7 @@ impl Load {
 
 /// The chunks that may move away from the node that has most to do, if that is more than twice as much
 /// as another one has.
-pub(super) fn pressing(loads: &Loads) -> Vec<ChunkId> {
+pub(super) fn hot_chunks(loads: &Loads) -> Vec<ChunkId> {
     let (most, least) = (
         loads.values().max_by_key(|load| load.all),
         loads.values().map(|load| load.all).min().unwrap_or_default(),
@@ -88,7 +88,7 @@ pub(super) fn pressing(loads: &Loads) -> Vec<ChunkId> {
 
 /// The move of one replica of a whole chunk to a node that has less to do even then, if there is one
 /// that does not bring the replicas nearer to each other.
-pub(super) fn relieve(
+pub(super) fn offload(
     chunk: ChunkId,
     record: &ChunkRecord,
     nodes: &Nodes,
@@ -148,7 +148,7 @@ mod tests {
         let record = sealed(&replicas.iter().copied().map(NodeId).collect::<Vec<_>>());
         let candidates: Vec<_> = loads.keys().copied().collect();
         let nodes = Nodes { alive: loads.keys().copied().collect(), ..Nodes::default() };
-        let repair = relieve(ChunkId(chunk), &record, &nodes, (loads, disks), &candidates)?;
+        let repair = offload(ChunkId(chunk), &record, &nodes, (loads, disks), &candidates)?;
         Some((repair.instead_of.unwrap().0, repair.target.0))
     }
 
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn a_chunk_goes_from_the_busiest_node_to_the_idlest() {
         let loads = loads(&[&[(1, 40), (2, 20)], &[(1, 30)], &[(2, 5)], &[], &[(3, 1)]]);
-        assert_eq!(pressing(&loads), [ChunkId(1), ChunkId(2)]);
+        assert_eq!(hot_chunks(&loads), [ChunkId(1), ChunkId(2)]);
         assert_eq!(find(2, &[1, 2, 3], &loads), Some((1, 4)));
         assert_eq!(find(1, &[1, 2, 3], &loads), None, "its new node would be the busier one");
         let disk = |node: &NodeId| (*node, Disk { used_bytes: node.0 << 30, free_bytes: 10 << 30 });
@@ -176,9 +176,9 @@ mod tests {
 
     #[test]
     fn what_is_even_or_idle_is_left_alone() {
-        assert!(pressing(&loads(&[&[(1, 60)], &[(1, 40)], &[(1, 35)]])).is_empty());
-        assert!(pressing(&loads(&[&[(1, 20)], &[], &[]])).is_empty());
-        assert!(pressing(&Loads::new()).is_empty());
+        assert!(hot_chunks(&loads(&[&[(1, 60)], &[(1, 40)], &[(1, 35)]])).is_empty());
+        assert!(hot_chunks(&loads(&[&[(1, 20)], &[], &[]])).is_empty());
+        assert!(hot_chunks(&Loads::new()).is_empty());
     }
 
     #[test]
@@ -188,11 +188,11 @@ mod tests {
         let mut moves = 0;
         for chunk in 1..=12 {
             let Some((from, to)) = find(chunk, &[1], &loads) else { continue };
-            let rate = loads.get_mut(&NodeId(from)).unwrap().goes(ChunkId(chunk));
-            loads.get_mut(&NodeId(to)).unwrap().comes(ChunkId(chunk), rate);
+            let rate = loads.get_mut(&NodeId(from)).unwrap().replica_removed(ChunkId(chunk));
+            loads.get_mut(&NodeId(to)).unwrap().replica_added(ChunkId(chunk), rate);
             moves += 1;
         }
         assert_eq!(moves, 8, "{loads:?}");
-        assert!(pressing(&loads).is_empty());
+        assert!(hot_chunks(&loads).is_empty());
     }
 }

@@ -86,7 +86,7 @@ struct State {
     copies: copies::State,
     survey: survey::State,
     /// What there was when stock was taken last.
-    stock: Option<Usage>,
+    cached_usage: Option<Usage>,
     stock_ticks: u64,
 }
 
@@ -98,7 +98,7 @@ impl State {
     }
 
     /// Notes that a replica is whole.
-    fn mended(&mut self, chunk: ChunkId, node: NodeId) {
+    fn repaired(&mut self, chunk: ChunkId, node: NodeId) {
         if self.damaged.contains(&(chunk, node)) {
             Arc::make_mut(&mut self.damaged).remove(&(chunk, node));
         }
@@ -148,7 +148,7 @@ impl<H: Host> Master<H> {
     /// The namespace as its leader has it: all that earlier leaders did, and whatever this one has
     /// answered. Asks no other node, so that a cluster in which nothing happens falls silent. If
     /// there is a newer leader already, orders and commands that follow from it are refused.
-    async fn look(&self, term: u64) -> Result<SpaceView, FilesError> {
+    async fn leader_view(&self, term: u64) -> Result<SpaceView, FilesError> {
         if self.state(term).has_caught_up {
             return Ok(self.host.view());
         }
@@ -208,9 +208,9 @@ impl<H: Host> Master<H> {
                 self.find_repairs(term).await,
                 self.survey(term).await,
                 self.find_moves(term).await,
-                self.find_relief(term),
+                self.find_load_moves(term),
                 self.collect(term).await,
-                self.take_stock(term).await,
+                self.refresh_usage(term).await,
             ] {
                 if let Err(error) = result {
                     self.host.warn(format_args!(
@@ -231,8 +231,8 @@ impl<H: Host> Master<H> {
         let HeartbeatRequest { node, free_bytes, used_bytes, chunks, scrub, .. } = request;
         let HeartbeatRequest { served, writing, damaged, page, .. } = request;
         if !state.servers.is_alive(node, now) {
-            state.copies.hurry();
-            state.seals.hurry();
+            state.copies.reset_backoff();
+            state.seals.reset_backoff();
         }
         state.servers.served(node, now, served);
         state.servers.heard(node, now, (free_bytes, used_bytes, chunks));

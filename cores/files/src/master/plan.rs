@@ -12,7 +12,7 @@ use crate::chunk::ReplicaReport;
 use crate::namespace::{ChunkRecord, ChunkState};
 
 /// How long a seal waits for a second replica, if the first cannot be copied instead.
-const SEAL_PATIENCE_MS: u64 = 60_000;
+const SEAL_WAIT_MS: u64 = 60_000;
 
 /// What a report asks the leader to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,11 +103,11 @@ pub(super) fn examine(
         (true, true) => Action::Seal { length: record.length },
         // Every replica holds a prefix of what one primary ordered, so one that is long enough has all
         // of the chunk.
-        (false, true) if is_wanting(report.chunk, record, nodes) => {
+        (false, true) if is_under_replicated(report.chunk, record, nodes) => {
             Action::Adopt { length: record.length }
         }
         // Until the chunk is whole again, any of its bytes may be of use.
-        (false, _) if others && !is_wanting(report.chunk, record, nodes) => Action::Delete,
+        (false, _) if others && !is_under_replicated(report.chunk, record, nodes) => Action::Delete,
         (false, _) => Action::None,
     }
 }
@@ -123,7 +123,7 @@ pub(super) fn good(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> usize
 }
 
 /// Whether the chunk has fewer of them than there are such nodes for.
-pub(super) fn is_wanting(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> bool {
+pub(super) fn is_under_replicated(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> bool {
     good(chunk, record, nodes) < nodes.wanted()
 }
 
@@ -144,7 +144,7 @@ pub(super) struct Repair {
 /// The replica that a chunk does not need any more, if there is one: on a leaving node, or one more
 /// than a chunk should have, as after the return of a node whose replicas were made anew.
 pub(super) fn surplus(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> Option<NodeId> {
-    let is_whole = nodes.wanted() > 0 && !is_wanting(chunk, record, nodes);
+    let is_whole = nodes.wanted() > 0 && !is_under_replicated(chunk, record, nodes);
     if record.state != ChunkState::Sealed || !is_whole {
         return None;
     }
@@ -172,7 +172,7 @@ pub(super) fn repair(
     candidates: &[NodeId],
     elsewhere: bool,
 ) -> Option<Repair> {
-    if record.state != ChunkState::Sealed || !is_wanting(chunk, record, nodes) {
+    if record.state != ChunkState::Sealed || !is_under_replicated(chunk, record, nodes) {
         return None;
     }
     let replicas = || record.replicas.iter().copied();
@@ -290,7 +290,7 @@ pub(super) fn may_finish(
     silent: usize,
     tried_for_ms: u64,
 ) -> bool {
-    silent == 0 || survivors >= record.replicas.len().min(2) || tried_for_ms >= SEAL_PATIENCE_MS
+    silent == 0 || survivors >= record.replicas.len().min(2) || tried_for_ms >= SEAL_WAIT_MS
 }
 
 #[cfg(test)]
@@ -385,8 +385,8 @@ mod tests {
     fn a_chunk_ends_on_one_replica_only_after_the_others_had_their_time() {
         let three = sealed(&[1, 2, 3]);
         let may_finish = |survivors, silent, ms| may_finish(&three, survivors, silent, ms);
-        assert!(!may_finish(1, 2, 0) && !may_finish(1, 1, SEAL_PATIENCE_MS - 1));
-        assert!(may_finish(1, 2, SEAL_PATIENCE_MS));
+        assert!(!may_finish(1, 2, 0) && !may_finish(1, 1, SEAL_WAIT_MS - 1));
+        assert!(may_finish(1, 2, SEAL_WAIT_MS));
         assert!(may_finish(2, 1, 0), "two are enough");
         assert!(may_finish(1, 0, 0), "all have answered");
         assert!(super::may_finish(&sealed(&[1]), 1, 0, 0));

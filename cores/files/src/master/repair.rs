@@ -72,7 +72,7 @@ impl<H: Host> Master<H> {
         if damaged.is_empty() && page.is_none() {
             return Ok(());
         }
-        let view = self.look(term).await?;
+        let view = self.leader_view(term).await?;
         if let Some(page) = &page {
             for chunk in missing(&view, node, page)? {
                 self.confirm_missing(term, &view, node, chunk).await?;
@@ -102,7 +102,7 @@ impl<H: Host> Master<H> {
         }
         // Also where nothing can be done about it: the chunk then counts as unavailable.
         if !record.is_some_and(|record| plan::is_faulty(node, report, record)) {
-            self.state(term).mended(chunk, node);
+            self.state(term).repaired(chunk, node);
         } else if self.state(term).damaged(chunk, node) {
             self.host
                 .warn(format_args!("a replica is damaged or incomplete chunk={chunk} node={node}"));
@@ -124,7 +124,7 @@ impl<H: Host> Master<H> {
             // removed is gone soon.
             Action::Adopt { .. } if is_busy => {}
             Action::Adopt { length } => match self.seal_replica(term, node, at, length).await {
-                Ok(()) => self.take_up(term, at, node).await?,
+                Ok(()) => self.adopt_replica(term, at, node).await?,
                 Err(error) => {
                     self.host.info(format_args!(
                         "a replica is taken up later chunk={chunk} node={node} error={error}"
@@ -144,7 +144,7 @@ impl<H: Host> Master<H> {
     }
 
     /// Enters a whole replica that the record lacks.
-    async fn take_up(
+    async fn adopt_replica(
         &self,
         term: u64,
         At { chunk, version }: At,
@@ -209,7 +209,7 @@ impl<H: Host> Master<H> {
         let (damaged, view) = (self.state(term).damaged.clone(), self.host.view());
         for &(chunk, node) in damaged.iter() {
             if !Query(&view).chunk(chunk)?.is_some_and(|record| record.replicas.contains(&node)) {
-                self.state(term).mended(chunk, node);
+                self.state(term).repaired(chunk, node);
             }
         }
         Ok(())

@@ -50,7 +50,7 @@ impl Retries {
     }
 
     /// Something has changed for the better: every chunk may be tried at once.
-    pub(super) fn hurry(&mut self) {
+    pub(super) fn reset_backoff(&mut self) {
         self.0.values_mut().for_each(|retry| retry.next_ms = 0);
     }
 
@@ -73,7 +73,7 @@ mod tests {
             retries.failed(chunk, 50);
             assert_eq!((retries.failures(chunk), retries.next_ms(chunk)), (count, 50 + pause));
         }
-        retries.hurry();
+        retries.reset_backoff();
         assert_eq!((retries.failures(chunk), retries.next_ms(chunk)), (6, 0));
         retries.succeeded(chunk);
         assert_eq!(retries.failures(chunk), 0);

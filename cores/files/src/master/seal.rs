@@ -68,8 +68,8 @@ impl State {
     }
 
     /// A node came back: what failed for want of it may be tried at once.
-    pub(super) fn hurry(&mut self) {
-        self.retries.hurry();
+    pub(super) fn reset_backoff(&mut self) {
+        self.retries.reset_backoff();
     }
 }
 
@@ -77,7 +77,7 @@ impl<H: Host> Master<H> {
     /// Seals open chunks whose writers are gone, that lose a replica or could have one more, and goes
     /// on with seals that were interrupted.
     pub(super) async fn seal_abandoned(&self, term: u64) -> Result<(), FilesError> {
-        let view = self.look(term).await?;
+        let view = self.leader_view(term).await?;
         let query = Query(&view);
         let leaving = self.host.leaving();
         let candidates = self.state(term).servers.candidates(self.now(), &leaving);
@@ -199,7 +199,7 @@ impl<H: Host> Master<H> {
         if let Reply::Chunk { record: Some(record), .. } = finished
             && record.state == ChunkState::Sealed
         {
-            self.tell_sealed(term, chunk, &record).await;
+            self.notify_sealed(term, chunk, &record).await;
         }
         Ok(())
     }
@@ -233,7 +233,7 @@ impl<H: Host> Master<H> {
     }
 
     /// Tells the replicas where their chunk ends. One that does not hear it is told when it reports.
-    async fn tell_sealed(&self, term: u64, chunk: ChunkId, record: &ChunkRecord) {
+    async fn notify_sealed(&self, term: u64, chunk: ChunkId, record: &ChunkRecord) {
         let at = At { chunk, version: record.version };
         let seals =
             record.replicas.iter().map(|node| self.seal_replica(term, *node, at, record.length));

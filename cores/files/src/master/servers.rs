@@ -72,9 +72,9 @@ impl Servers {
 
     /// A replica moves: what is read of it will be read there.
     pub(super) fn load_moves(&mut self, chunk: ChunkId, from: NodeId, to: NodeId) {
-        let rate = self.0.get_mut(&from).map(|server| server.load.goes(chunk));
+        let rate = self.0.get_mut(&from).map(|server| server.load.replica_removed(chunk));
         if let (Some(rate), Some(server)) = (rate, self.0.get_mut(&to)) {
-            server.load.comes(chunk, rate);
+            server.load.replica_added(chunk, rate);
         }
     }
 

@@ -64,7 +64,7 @@ impl<H: Host> Master<H> {
             }
             (now, state.survey.after)
         };
-        let view = self.look(term).await?;
+        let view = self.leader_view(term).await?;
         let page = Query(&view).chunks(after, PAGE)?;
         let candidates = self.state(term).servers.candidates(now, &nodes.leaving);
         for &chunk in &page {

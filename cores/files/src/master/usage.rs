@@ -39,7 +39,7 @@ impl<H: Host> Master<H> {
         let wanted = wanted.min(CHUNK_REPLICAS);
         let mut weak: BTreeSet<_> = nodes.damaged.iter().map(|(chunk, _)| *chunk).collect();
         for replicas in 1..wanted {
-            weak.extend(query.chunks_wanting(replicas, None, COUNTED_MAX)?);
+            weak.extend(query.under_replicated_chunks(replicas, None, COUNTED_MAX)?);
         }
         let dead = servers.iter().filter(|server| !server.alive).map(|server| server.node);
         let mut leaving = BTreeMap::new();
@@ -86,7 +86,7 @@ impl<H: Host> Master<H> {
     }
 
     /// Takes stock for the metrics page.
-    pub(super) async fn take_stock(&self, term: u64) -> Result<(), FilesError> {
+    pub(super) async fn refresh_usage(&self, term: u64) -> Result<(), FilesError> {
         let is_due = {
             let mut state = self.state(term);
             state.stock_ticks += 1;
@@ -94,14 +94,14 @@ impl<H: Host> Master<H> {
         };
         if is_due {
             self.forget_unlisted_damage(term)?;
-            let usage = self.usage_in(term, &self.look(term).await?)?;
-            self.state(term).stock = Some(usage);
+            let usage = self.usage_in(term, &self.leader_view(term).await?)?;
+            self.state(term).cached_usage = Some(usage);
         }
         Ok(())
     }
 
     /// What there was when stock was taken last, if this node leads.
-    pub fn stock(&self) -> Option<Usage> {
-        self.state(self.host.term()?).stock.clone()
+    pub fn cached_usage(&self) -> Option<Usage> {
+        self.state(self.host.term()?).cached_usage.clone()
     }
 }

@@ -102,12 +102,12 @@ impl Change<'_> {
         record.state = ChunkState::Sealed;
         record.length = length;
         self.table.delete(keys::open_chunk(chunk));
-        self.enter_wanting(chunk, &record);
+        self.index_under_replicated(chunk, &record);
         if record.references == 0 {
             self.enter_garbage(chunk, &mut record);
         } else {
             self.counters.live_bytes += length;
-            self.note_hollow(chunk, false, &record);
+            self.index_sparse(chunk, false, &record);
         }
         self.put_chunk(chunk, &record);
         Ok(Reply::Chunk { chunk, record: Some(record), changed: true })
@@ -171,8 +171,8 @@ impl Change<'_> {
         for node in &record.replicas {
             self.table.put(keys::replica(*node, chunk), Vec::new());
         }
-        self.table.delete(keys::wanting(before.len(), chunk));
-        self.enter_wanting(chunk, &record);
+        self.table.delete(keys::under_replicated(before.len(), chunk));
+        self.index_under_replicated(chunk, &record);
         self.put_chunk(chunk, &record);
         Ok(Reply::Chunk { chunk, record: Some(record), changed })
     }
@@ -212,7 +212,7 @@ impl Change<'_> {
             for node in &record.replicas {
                 self.table.delete(keys::replica(*node, chunk));
             }
-            self.table.delete(keys::wanting(record.replicas.len(), chunk));
+            self.table.delete(keys::under_replicated(record.replicas.len(), chunk));
             self.table.delete(keys::chunk(chunk));
             self.counters.chunks -= 1;
             collected.push((chunk, record.replicas));
@@ -254,10 +254,10 @@ impl Change<'_> {
             self.leave_garbage(chunk, &record);
             self.counters.live_bytes += record.length;
         }
-        let was_hollow = record.is_hollow();
+        let was_sparse = record.is_sparse();
         record.references += u64::from(!is_joined);
         record.referenced_bytes += u64::from(extent.length);
-        self.note_hollow(chunk, was_hollow, &record);
+        self.index_sparse(chunk, was_sparse, &record);
         record.committed_end = record.committed_end.max(extent.end());
         self.put_chunk(chunk, &record);
         Ok(())
@@ -276,10 +276,10 @@ impl Change<'_> {
         let record = get_chunk(&self.table, chunk)?;
         let mut record = record.ok_or_else(|| corrupt("file", "its chunk has no record"))?;
         assert!(record.references > 0, "a chunk in use has references");
-        let was_hollow = record.is_hollow();
+        let was_sparse = record.is_sparse();
         record.references -= 1;
         record.referenced_bytes -= u64::from(extent.length);
-        self.note_hollow(chunk, was_hollow, &record);
+        self.index_sparse(chunk, was_sparse, &record);
         if record.references == 0 && record.state == ChunkState::Sealed {
             self.counters.live_bytes -= record.length;
             self.enter_garbage(chunk, &mut record);
@@ -288,11 +288,11 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Keeps the list of hollow chunks when one becomes so or ceases to be.
-    fn note_hollow(&mut self, chunk: ChunkId, was: bool, record: &ChunkRecord) {
-        match (was, record.is_hollow()) {
-            (false, true) => self.table.put(keys::hollow(chunk), Vec::new()),
-            (true, false) => self.table.delete(keys::hollow(chunk)),
+    /// Keeps the list of sparse chunks when one becomes so or ceases to be.
+    fn index_sparse(&mut self, chunk: ChunkId, was: bool, record: &ChunkRecord) {
+        match (was, record.is_sparse()) {
+            (false, true) => self.table.put(keys::sparse(chunk), Vec::new()),
+            (true, false) => self.table.delete(keys::sparse(chunk)),
             _ => {}
         }
     }
@@ -301,9 +301,9 @@ impl Change<'_> {
         self.table.put(keys::chunk(chunk), encode(record));
     }
 
-    fn enter_wanting(&mut self, chunk: ChunkId, record: &ChunkRecord) {
+    fn index_under_replicated(&mut self, chunk: ChunkId, record: &ChunkRecord) {
         if record.replicas.len() < CHUNK_REPLICAS {
-            self.table.put(keys::wanting(record.replicas.len(), chunk), Vec::new());
+            self.table.put(keys::under_replicated(record.replicas.len(), chunk), Vec::new());
         }
     }
 

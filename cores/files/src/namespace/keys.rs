@@ -181,11 +181,11 @@ pub(super) fn garbage_until(since: Timestamp) -> (Vec<u8>, Vec<u8>) {
     (key(b'G', &[], b""), key(b'G', &[since.0], b""))
 }
 
-pub(super) fn hollow(chunk: ChunkId) -> Vec<u8> {
+pub(super) fn sparse(chunk: ChunkId) -> Vec<u8> {
     key(b'H', &[chunk.0], b"")
 }
 
-pub(super) fn hollow_chunks() -> Vec<u8> {
+pub(super) fn sparse_chunks() -> Vec<u8> {
     key(b'H', &[], b"")
 }
 
@@ -197,12 +197,12 @@ pub(super) fn replicas(node: NodeId) -> Vec<u8> {
     key(b'R', &[node.0], b"")
 }
 
-pub(super) fn wanting(replicas: usize, chunk: ChunkId) -> Vec<u8> {
+pub(super) fn under_replicated(replicas: usize, chunk: ChunkId) -> Vec<u8> {
     key(b'W', &[replicas as u64, chunk.0], b"")
 }
 
 /// What the keys of all chunks with this number of replicas start with.
-pub(super) fn wanting_with(replicas: usize) -> Vec<u8> {
+pub(super) fn under_replicated_with(replicas: usize) -> Vec<u8> {
     key(b'W', &[replicas as u64], b"")
 }
 

@@ -53,6 +53,6 @@ mod work;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
 pub use query::Query;
 pub use records::{ChunkRecord, ChunkState, Content, Counters, Extent, FileRecord};
-pub use relocate::{Hollow, Users};
+pub use relocate::{SparseChunks, Users};
 pub use state::{Namespace, apply};
 pub use work::{Question, Work};

@@ -17,7 +17,7 @@ use super::records::{
     BucketId, BucketRecord, ChunkRecord, Content, Counters, Directory, Entry, EntryHead,
     FileRecord, UploadId, UploadRecord, corrupt, decode,
 };
-use super::relocate::{Hollow, Users};
+use super::relocate::{SparseChunks, Users};
 use super::state::Stop;
 use super::tree::{components, find_directory, find_file, get_bucket, no_such_bucket, no_such_key};
 use super::uploads::{get_upload, no_such_upload, parts};
@@ -394,8 +394,8 @@ impl Query<'_> {
     }
 
     /// Chunks that hold mostly bytes of files that are gone.
-    pub fn hollow(&self, limit: usize) -> Answer<Hollow> {
-        Ok(super::relocate::hollow(self.0, limit)?)
+    pub fn sparse(&self, limit: usize) -> Answer<SparseChunks> {
+        Ok(super::relocate::sparse(self.0, limit)?)
     }
 
     /// Rows of files that refer to some chunks, after a row.
@@ -452,12 +452,12 @@ impl Query<'_> {
     }
 
     /// Sealed chunks with this number of replicas, fewer than wanted, after a chunk.
-    pub fn chunks_wanting(
+    pub fn under_replicated_chunks(
         &self,
         replicas: usize,
         after: Option<ChunkId>,
         limit: usize,
     ) -> Answer<Vec<ChunkId>> {
-        self.chunks_in(&keys::wanting_with(replicas), after, limit)
+        self.chunks_in(&keys::under_replicated_with(replicas), after, limit)
     }
 }

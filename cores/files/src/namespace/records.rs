@@ -219,7 +219,7 @@ impl ChunkRecord {
 
     /// Whether most of its bytes are of files that are gone. Its space comes back when the others are
     /// moved elsewhere.
-    pub fn is_hollow(&self) -> bool {
+    pub fn is_sparse(&self) -> bool {
         let is_used = self.state == ChunkState::Sealed && self.references > 0;
         is_used && self.referenced_bytes < self.length / 2
     }

@@ -27,7 +27,7 @@ const FILE_TAGS: [u8; 3] = [keys::ENTRY_TAG, keys::REMOVED_TAG, keys::VERSION_TA
 
 /// Chunks that are mostly empty.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Hollow {
+pub struct SparseChunks {
     /// Which.
     pub chunks: BTreeSet<ChunkId>,
     /// Bytes in them that nothing refers to.
@@ -44,17 +44,17 @@ pub struct Users {
 }
 
 /// Up to `limit` of them.
-pub(super) fn hollow(view: &dyn View, limit: usize) -> Result<Hollow, TableError> {
-    let mut hollow = Hollow::default();
-    let listed = KeyRange::prefix(&keys::hollow_chunks());
+pub(super) fn sparse(view: &dyn View, limit: usize) -> Result<SparseChunks, TableError> {
+    let mut sparse = SparseChunks::default();
+    let listed = KeyRange::prefix(&keys::sparse_chunks());
     for pair in view.scan(listed, Order::Ascending).take(limit) {
         let chunk = keys::trailing_chunk(&pair?.0).ok_or_else(|| corrupt("hollow", "short key"))?;
         if let Some(record) = get_chunk(view, chunk)? {
-            hollow.dead_bytes += record.length.saturating_sub(record.referenced_bytes);
-            hollow.chunks.insert(chunk);
+            sparse.dead_bytes += record.length.saturating_sub(record.referenced_bytes);
+            sparse.chunks.insert(chunk);
         }
     }
-    Ok(hollow)
+    Ok(sparse)
 }
 
 /// The files after a row that refer to one of the chunks, among the next `limit` rows.

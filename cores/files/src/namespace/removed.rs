@@ -132,7 +132,7 @@ impl Change<'_> {
                 }
             }
         }
-        self.bring_back(bucket, to, what)
+        self.reinsert(bucket, to, what)
     }
 
     /// Brings back what was removed last under a key, and keeps what is there now in its place.
@@ -147,7 +147,7 @@ impl Change<'_> {
                 }
             }
         }
-        self.bring_back(bucket, key, what)
+        self.reinsert(bucket, key, what)
     }
 
     /// What was removed last under a key, which is to be entered or given up.
@@ -164,7 +164,7 @@ impl Change<'_> {
     }
 
     /// Enters something where nothing is.
-    fn bring_back(&mut self, bucket: &str, key: &str, what: RemovedEntry) -> Applied<Reply> {
+    fn reinsert(&mut self, bucket: &str, key: &str, what: RemovedEntry) -> Applied<Reply> {
         let totals = what.totals();
         match what {
             RemovedEntry::File(file) => drop(self.place(bucket, key, file)?),

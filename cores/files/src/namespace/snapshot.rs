@@ -60,9 +60,9 @@ impl Change<'_> {
             return Err(precondition_failed(to.bucket(), to.key(), "the folder exists").into());
         }
 
-        let mut way = self.open_way(from.bucket(), &names)?;
+        let mut way = self.open_path(from.bucket(), &names)?;
         let copy = self.fork(way.directory())?;
-        self.close_way(way, Totals::default(), Totals::default())?;
+        self.close_path(way, Totals::default(), Totals::default())?;
         let totals = copy.totals;
         self.enter_directory(to.bucket(), to.key(), copy)?;
         Ok(Reply::Totals(totals))
@@ -134,11 +134,11 @@ impl Change<'_> {
             self.table.put(row, encode(&Merge { after: Some(after), ..merge }));
             return Ok(done);
         }
-        let mut way = self.open_way(&merge.bucket, &names)?;
+        let mut way = self.open_path(&merge.bucket, &names)?;
         let merged = way.directory().layers.split_off(1);
         let below = Directory { layers: merged, totals: Totals::default() };
         self.give_up_directory(&below)?;
-        self.close_way(way, Totals::default(), Totals::default())?;
+        self.close_path(way, Totals::default(), Totals::default())?;
         self.table.put(row, encode(&Merge { after: None, is_sweeping: true, ..merge }));
         Ok(done)
     }

@@ -101,14 +101,14 @@ pub(super) fn find_file(
 }
 
 /// The directories from a bucket's root to the one where an entry changes. Each may be written to.
-pub(super) struct Way<'a> {
+pub(super) struct DirectoryPath<'a> {
     bucket: &'a str,
     names: &'a [&'a str],
     /// The root, and one for each name; and whether the one above does not know it as it is.
     steps: Vec<(Directory, bool)>,
 }
 
-impl Way<'_> {
+impl DirectoryPath<'_> {
     /// Where the way leads.
     pub(super) fn directory(&mut self) -> &mut Directory {
         let (directory, is_new) = self.steps.last_mut().expect("it starts with the root");
@@ -133,12 +133,13 @@ impl Entry {
 
 impl Change<'_> {
     /// Opens the way to the directory that the names lead to; what is missing is made.
-    pub(super) fn open_way<'a>(
+    pub(super) fn open_path<'a>(
         &mut self,
         bucket: &'a str,
         names: &'a [&'a str],
-    ) -> Applied<Way<'a>> {
-        let mut way = Way { bucket, names, steps: vec![(self.bucket(bucket)?.tree, false)] };
+    ) -> Applied<DirectoryPath<'a>> {
+        let mut way =
+            DirectoryPath { bucket, names, steps: vec![(self.bucket(bucket)?.tree, false)] };
         for name in names {
             let found = find_entry(&self.table, way.end(), name)?;
             let step = match found.map(|found| (found.entry, found.is_own)) {
@@ -152,12 +153,12 @@ impl Change<'_> {
     }
 
     /// Opens the way to the directory that has an entry; nothing is changed if it does not exist.
-    fn open_way_to<'a>(
+    fn open_path_to<'a>(
         &mut self,
         bucket: &'a str,
         names: &'a [&'a str],
         name: &str,
-    ) -> Applied<Option<(Way<'a>, Found)>> {
+    ) -> Applied<Option<(DirectoryPath<'a>, Found)>> {
         // What is below a shared directory is shared.
         let mut passed = vec![(self.bucket(bucket)?.tree, true)];
         let next = |(above, is_own): &(Directory, bool), name| {
@@ -177,7 +178,7 @@ impl Change<'_> {
         let Some(found) = next(passed.last().expect("it starts with the root"), name)? else {
             return Ok(None);
         };
-        let mut way = Way { bucket, names, steps: Vec::with_capacity(passed.len()) };
+        let mut way = DirectoryPath { bucket, names, steps: Vec::with_capacity(passed.len()) };
         for (directory, is_own) in passed {
             let step = if is_own { (directory, false) } else { (self.derive(&directory)?, true) };
             way.steps.push(step);
@@ -186,8 +187,13 @@ impl Change<'_> {
     }
 
     /// Writes back the directories of a way below which `less` went and `more` came.
-    pub(super) fn close_way(&mut self, way: Way<'_>, less: Totals, more: Totals) -> Applied<()> {
-        let Way { bucket, names, mut steps } = way;
+    pub(super) fn close_path(
+        &mut self,
+        way: DirectoryPath<'_>,
+        less: Totals,
+        more: Totals,
+    ) -> Applied<()> {
+        let DirectoryPath { bucket, names, mut steps } = way;
         while let Some((mut directory, is_new)) = steps.pop() {
             directory.totals = directory.totals + more - less;
             let is_empty = directory.totals.files == 0;
@@ -237,9 +243,9 @@ impl Change<'_> {
         if let Entry::Directory(directory) = entry {
             self.merge_later(directory, bucket, &[&above.concat(), name].concat())?;
         }
-        let way = self.open_way(bucket, above)?;
+        let way = self.open_path(bucket, above)?;
         self.table.put(keys::entry(way.end().own(), name.as_bytes()), entry.encode());
-        self.close_way(way, Totals::default(), entry.totals())
+        self.close_path(way, Totals::default(), entry.totals())
     }
 
     /// Enters a file under its key; the caller has dealt with one that was there.
@@ -256,7 +262,7 @@ impl Change<'_> {
         above: &[&str],
         name: &str,
     ) -> Applied<Option<Entry>> {
-        let Some((way, found)) = self.open_way_to(bucket, above, name)? else { return Ok(None) };
+        let Some((way, found)) = self.open_path_to(bucket, above, name)? else { return Ok(None) };
         let taken = match found.entry {
             entry if found.is_own => entry,
             Entry::Directory(shared) => Entry::Directory(self.derive(&shared)?),
@@ -267,7 +273,7 @@ impl Change<'_> {
             Entry::Gone => unreachable!("what is gone is not found"),
         };
         self.hide(way.end(), name)?;
-        self.close_way(way, taken.totals(), Totals::default())?;
+        self.close_path(way, taken.totals(), Totals::default())?;
         Ok(Some(taken))
     }
 

@@ -1,7 +1,7 @@
 //! Reading pieces of files: each from the nearest replica that has it.
 
+mod hedge;
 mod open_files;
-mod patience;
 mod race;
 mod replicas;
 

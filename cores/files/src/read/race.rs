@@ -30,24 +30,24 @@ pub(super) struct Race {
     pub(super) won: Option<(usize, Bytes)>,
 }
 
-/// Asks nodes in this order until one gives the bytes. If `patience` passes without an answer, the next
-/// one is asked beside it, once and if `may_ask_another` allows it.
+/// Asks nodes in this order until one gives the bytes. If `hedge_delay` passes without an answer, the next
+/// one is asked beside it, once and if `may_hedge` allows it.
 /// `ask` also says what time it is.
 pub(super) async fn race<P: Future<Output = ()>, F: Future<Output = Result<Bytes, ChunkError>>>(
     nodes: &[NodeId],
-    patience: impl Fn() -> P,
-    may_ask_another: impl FnOnce() -> bool,
+    hedge_delay: impl Fn() -> P,
+    may_hedge: impl FnOnce() -> bool,
     ask: impl Fn(NodeId) -> (Duration, F),
 ) -> Race {
     let (mut asked, mut answers) = (Vec::new(), FuturesUnordered::new());
-    let mut may_ask_another = Some(may_ask_another);
+    let mut may_hedge = Some(may_hedge);
     for (place, &node) in nodes.iter().enumerate() {
         let (began, answer) = ask(node);
         asked.push(Asked { node, began, problem: None });
         answers.push(async move { (place, answer.await) });
         while !answers.is_empty() {
-            let in_time = if may_ask_another.is_some() && asked.len() < nodes.len() {
-                match select(answers.next(), pin!(patience())).await {
+            let in_time = if may_hedge.is_some() && asked.len() < nodes.len() {
+                match select(answers.next(), pin!(hedge_delay())).await {
                     Either::Left((answer, _)) => answer,
                     Either::Right(_) => None,
                 }
@@ -57,7 +57,7 @@ pub(super) async fn race<P: Future<Output = ()>, F: Future<Output = Result<Bytes
             match in_time {
                 Some((place, Ok(bytes))) => return Race { asked, won: Some((place, bytes)) },
                 Some((place, Err(error))) => asked[place].problem = Some(error),
-                None if may_ask_another.take().is_some_and(|may| may()) => break,
+                None if may_hedge.take().is_some_and(|may| may()) => break,
                 None => {}
             }
         }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use onefold_types::NodeId;
 
 use super::ChunkReader;
-use super::patience::Patience;
+use super::hedge::HedgePolicy;
 use super::race::{Asked, race};
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::chunk::{ChunkError, ReadRequest, around_damage};
@@ -25,13 +25,13 @@ const SMALL_BYTES_MAX: u32 = 64 << 10;
 pub(super) struct State {
     /// Until when nodes are asked last.
     avoided: BTreeMap<NodeId, Duration>,
-    small: Patience,
-    large: Patience,
+    small: HedgePolicy,
+    large: HedgePolicy,
     counts: Counts,
 }
 
 impl State {
-    fn patience(&mut self, request: ReadRequest) -> &mut Patience {
+    fn hedge(&mut self, request: ReadRequest) -> &mut HedgePolicy {
         if request.length > SMALL_BYTES_MAX { &mut self.large } else { &mut self.small }
     }
 }
@@ -69,19 +69,19 @@ impl<H: Host> ChunkReader<H> {
         nodes: &[NodeId],
         request: ReadRequest,
     ) -> Result<Bytes, ChunkError> {
-        let patience = {
+        let delay = {
             let mut state = self.state.lock();
             state.counts.reads += 1;
-            state.patience(request).begin()
+            state.hedge(request).begin()
         };
-        let may_ask_another = || {
+        let may_hedge = || {
             let mut state = self.state.lock();
-            let may = state.patience(request).may_ask_another();
+            let may = state.hedge(request).may_hedge();
             state.counts.hedged += u64::from(may);
             may
         };
         let ask = |node| (self.host.now(), self.host.read(node, request));
-        let race = race(nodes, || self.host.sleep(patience), may_ask_another, ask).await;
+        let race = race(nodes, || self.host.sleep(delay), may_hedge, ask).await;
         let own = self.host.node();
         let mut problem = ChunkError::NotFound { chunk: request.at.chunk, node: own };
         let mut state = self.state.lock();
@@ -90,7 +90,7 @@ impl<H: Host> ChunkReader<H> {
         for (place, asked) in race.asked.into_iter().enumerate() {
             let Asked { node, began, problem: found } = asked;
             let Some(error) = found else {
-                state.patience(request).learn(now - began);
+                state.hedge(request).learn(now - began);
                 if race.won.as_ref().is_some_and(|(winner, _)| *winner > place) {
                     state.counts.hedges_won += 1;
                     state.avoided.insert(node, avoid_until);

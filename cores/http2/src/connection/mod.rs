@@ -64,7 +64,7 @@ pub struct Connection {
     streams: BTreeMap<StreamId, Stream>,
     /// The last that the client opened.
     last_stream: StreamId,
-    inflow: Inflow,
+    receive_window: ReceiveWindow,
     /// Bytes that the client takes on the connection, on a new stream, and in one frame.
     window: i64,
     stream_window: i64,
@@ -91,7 +91,7 @@ enum Phase {
 }
 
 struct Stream {
-    inflow: Inflow,
+    receive_window: ReceiveWindow,
     is_request_whole: bool,
     /// Bytes of the body that are still to come, if the request said how many it has.
     expected: Option<u64>,
@@ -115,14 +115,14 @@ struct Continued {
 
 /// What has become of the bytes that the client was allowed to send.
 #[derive(Default)]
-struct Inflow {
+struct ReceiveWindow {
     /// Received, and not taken yet.
     held: usize,
     /// Taken, and the client does not know.
     released: usize,
 }
 
-impl Inflow {
+impl ReceiveWindow {
     /// Counts bytes in; false if the window has no room for them.
     fn hold(&mut self, bytes: usize, window: u32) -> bool {
         self.held += bytes;
@@ -162,7 +162,7 @@ impl Connection {
             limits,
             streams: BTreeMap::new(),
             last_stream: StreamId::CONNECTION,
-            inflow: Inflow::default(),
+            receive_window: ReceiveWindow::default(),
             window: WINDOW_BYTES.into(),
             stream_window: WINDOW_BYTES.into(),
             payload_bytes_max: PAYLOAD_BYTES,
@@ -196,9 +196,14 @@ impl Connection {
     fn make_room(&mut self, id: StreamId, bytes: usize) {
         let stream = self.streams.get_mut(&id).expect("who holds bytes is open");
         if stream.is_request_whole {
-            stream.inflow.held -= bytes;
+            stream.receive_window.held -= bytes;
         } else {
-            stream.inflow.release(bytes, self.limits.stream_window_bytes, id, &mut self.output);
+            stream.receive_window.release(
+                bytes,
+                self.limits.stream_window_bytes,
+                id,
+                &mut self.output,
+            );
         }
         self.release_of_connection(bytes);
     }
@@ -207,7 +212,7 @@ impl Connection {
     fn drain(&mut self, id: StreamId) {
         let stream = self.streams.get_mut(&id).expect("who is answered is open");
         stream.is_answered = true;
-        let held = stream.inflow.held;
+        let held = stream.receive_window.held;
         if stream.is_request_whole {
             self.forget(id);
         } else {
@@ -217,7 +222,7 @@ impl Connection {
 
     fn release_of_connection(&mut self, bytes: usize) {
         let window = self.limits.connection_window_bytes;
-        self.inflow.release(bytes, window, StreamId::CONNECTION, &mut self.output);
+        self.receive_window.release(bytes, window, StreamId::CONNECTION, &mut self.output);
     }
 
     /// Gives a stream up.
@@ -232,7 +237,7 @@ impl Connection {
         if stream.has_turn {
             self.turns.retain(|other| *other != id);
         }
-        self.release_of_connection(stream.inflow.held);
+        self.release_of_connection(stream.receive_window.held);
         true
     }
 
@@ -256,7 +261,7 @@ impl Connection {
     }
 
     /// Tells the client which request is the last that is served.
-    fn name_last(&mut self, reason: Reason, what: &str) {
+    fn announce_last_stream(&mut self, reason: Reason, what: &str) {
         let last = if let Phase::Last(last) = self.phase { last } else { self.last_stream };
         self.phase = Phase::Last(last);
         self.go_away(last, reason, what);

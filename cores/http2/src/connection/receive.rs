@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Connection, Continued, Event, Inflow, LEAVING, Phase, Stream};
+use super::{Connection, Continued, Event, LEAVING, Phase, ReceiveWindow, Stream};
 use crate::frame::{Frame, HEADER_BYTES, NUMBER_MAX, PAYLOAD_BYTES, flag, kind, number, setting};
 use crate::head::is_regular;
 use crate::hpack::{Decoded, TABLE_BYTES};
@@ -43,7 +43,7 @@ impl Connection {
         next().inspect_err(|violation: &Violation| {
             self.streams.clear();
             self.turns.clear();
-            self.name_last(violation.reason, violation.what);
+            self.announce_last_stream(violation.reason, violation.what);
         })
     }
 
@@ -84,7 +84,7 @@ impl Connection {
                 if !frame.has(flag::ACK) {
                     self.output.frame(kind::PING, flag::ACK, id, &[&payload]);
                 } else if payload == LEAVING && self.phase == Phase::Leaving {
-                    self.name_last(Reason::NoError, "");
+                    self.announce_last_stream(Reason::NoError, "");
                 }
                 Ok(None)
             }
@@ -104,13 +104,13 @@ impl Connection {
     fn data<'a>(&mut self, frame: Frame<'a>) -> Received<'a> {
         let (id, bytes, is_end) = (frame.stream, frame.content()?, frame.has(flag::END_STREAM));
         let length = frame.payload.len();
-        let fits = self.inflow.hold(length, self.limits.connection_window_bytes);
+        let fits = self.receive_window.hold(length, self.limits.connection_window_bytes);
         Reason::FlowControl.unless(fits, "more data than the connection's window allows")?;
         let Some(stream) = self.streams.get_mut(&id).filter(|it| !it.is_request_whole) else {
             self.release_of_connection(length);
             return self.refuse(id, Reason::StreamClosed);
         };
-        if !stream.inflow.hold(length, self.limits.stream_window_bytes) {
+        if !stream.receive_window.hold(length, self.limits.stream_window_bytes) {
             return self.refuse(id, Reason::FlowControl);
         }
         if !stream.take_body(bytes.len(), is_end) {
@@ -171,7 +171,7 @@ impl Connection {
         }
         let is_end = opening.is_end;
         let stream = self.streams.entry(id).or_insert(Stream {
-            inflow: Inflow::default(),
+            receive_window: ReceiveWindow::default(),
             is_request_whole: is_end,
             expected: None,
             is_answered: false,
@@ -245,7 +245,7 @@ impl Connection {
         let opened = stream_window - core::mem::replace(&mut self.stream_window, stream_window);
         for (&id, stream) in self.streams.iter_mut().take_while(|_| opened != 0) {
             stream.window = checked_window(stream.window + opened)?;
-            stream.line_up(id, &mut self.turns);
+            stream.schedule(id, &mut self.turns);
         }
         self.has_settings = true;
         self.output.frame(kind::SETTINGS, flag::ACK, frame.stream, &[]);
@@ -262,7 +262,7 @@ impl Connection {
                 Err(violation) => return self.refuse(id, violation.reason),
                 Ok(window) => window,
             };
-            stream.line_up(id, &mut self.turns);
+            stream.schedule(id, &mut self.turns);
         }
         Ok(None)
     }

@@ -40,7 +40,7 @@ impl Connection {
         if stream.unsent.is_empty() || (self.turns.is_empty() && self.take_turn(id)) {
             return true;
         }
-        self.streams.entry(id).and_modify(|stream| stream.line_up(id, &mut self.turns));
+        self.streams.entry(id).and_modify(|stream| stream.schedule(id, &mut self.turns));
         false
     }
 
@@ -61,7 +61,7 @@ impl Connection {
             let stream = self.streams.get_mut(&id).expect("who has a turn is open");
             stream.has_turn = false;
             if !is_sent {
-                stream.line_up(id, &mut self.turns);
+                stream.schedule(id, &mut self.turns);
             } else if let Some(trailers) = stream.trailers.take() {
                 self.send_block(id, &trailers, true);
             } else {
@@ -124,7 +124,7 @@ impl Connection {
 
 impl Stream {
     /// Gets a turn, if it has something to send and may.
-    pub(super) fn line_up(&mut self, id: StreamId, turns: &mut VecDeque<StreamId>) {
+    pub(super) fn schedule(&mut self, id: StreamId, turns: &mut VecDeque<StreamId>) {
         if !self.has_turn && !self.unsent.is_empty() && self.window > 0 {
             self.has_turn = true;
             turns.push_back(id);

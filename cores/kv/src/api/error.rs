@@ -61,7 +61,7 @@ pub enum KvError {
         /// The lease.
         id: LeaseId,
     },
-    /// A lease with the wished id exists.
+    /// A lease with the requested id exists.
     #[error("a lease {id} exists already; choose another id or let one be chosen")]
     LeaseExists {
         /// The lease.

@@ -10,7 +10,7 @@ use crate::{Header, LeaseId};
 /// Creates a lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseGrantRequest {
-    /// The wish for an id; none to have one chosen.
+    /// The requested id; none to have one chosen.
     pub id: LeaseId,
     /// Seconds to live from each keep-alive on; raised to
     /// [`LEASE_TTL_SECONDS_MIN`](crate::limits::LEASE_TTL_SECONDS_MIN).

@@ -1,7 +1,7 @@
 //! What the leader of a store does by itself: it counts the time of leases, removes compacted
 //! history, and keeps the store within what was chosen for it.
 
-mod book;
+mod lease_table;
 mod options;
 mod upkeep;
 
@@ -14,7 +14,7 @@ use crate::LeaseId;
 use crate::store::Position;
 use crate::store::command::Command;
 
-pub use book::{Book, Found, Inherited, TICK};
+pub use lease_table::{Found, Inherited, LeaseTable, TICK};
 pub use options::{
     AutoCompaction, KvOptions, LEASE_CHECKPOINT_INTERVAL_DEFAULT, QUOTA_BYTES_DEFAULT,
     RETENTION_DEFAULT,
@@ -24,9 +24,9 @@ pub use upkeep::REVISIONS_KEPT_MIN;
 /// A command that only a leader gives. It is no [`Change`](crate::store::Change) and cannot be
 /// deserialized, so that no client's request can carry it.
 #[derive(Debug)]
-pub struct Duty(Command);
+pub struct LeaderCommand(Command);
 
-impl Duty {
+impl LeaderCommand {
     /// The leader of this term counts the time of leases from now on, and no earlier one does.
     pub fn lead(term: Term) -> Self {
         Self(Command::Lead(term))

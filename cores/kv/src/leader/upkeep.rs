@@ -11,7 +11,7 @@ pub const REVISIONS_KEPT_MIN: u64 = 1000;
 /// The parts of the kept time after which history is given up, and the store notes the time.
 const ROUNDS_PER_RETENTION: u32 = 10;
 
-/// Revisions beyond the wished ones that are worth a compaction, as a divisor of these.
+/// Revisions beyond the configured ones that are worth a compaction, as a divisor of these.
 const SLACK_DIVISOR: u64 = 8;
 
 /// What is to be done at the tick of this number.

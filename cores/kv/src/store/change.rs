@@ -67,7 +67,7 @@ impl Change for PutRequest {
     }
 
     fn response(answer: Answer) -> Result<Self::Response, KvError> {
-        let Answer::Put(response) = answer else { return Err(misfit(&answer)) };
+        let Answer::Put(response) = answer else { return Err(mismatched_answer(&answer)) };
         Ok(response)
     }
 }
@@ -88,7 +88,7 @@ impl Change for DeleteRangeRequest {
     }
 
     fn response(answer: Answer) -> Result<Self::Response, KvError> {
-        let Answer::DeleteRange(response) = answer else { return Err(misfit(&answer)) };
+        let Answer::DeleteRange(response) = answer else { return Err(mismatched_answer(&answer)) };
         Ok(response)
     }
 }
@@ -109,7 +109,7 @@ impl Change for TxnRequest {
     }
 
     fn response(answer: Answer) -> Result<Self::Response, KvError> {
-        let Answer::Txn(response) = answer else { return Err(misfit(&answer)) };
+        let Answer::Txn(response) = answer else { return Err(mismatched_answer(&answer)) };
         Ok(response)
     }
 }
@@ -122,7 +122,7 @@ impl Change for CompactRequest {
     }
 
     fn response(answer: Answer) -> Result<Self::Response, KvError> {
-        let Answer::Compact(response) = answer else { return Err(misfit(&answer)) };
+        let Answer::Compact(response) = answer else { return Err(mismatched_answer(&answer)) };
         Ok(response)
     }
 }
@@ -135,7 +135,7 @@ impl Change for LeaseGrantRequest {
     }
 
     fn response(answer: Answer) -> Result<Self::Response, KvError> {
-        let Answer::LeaseGrant(response) = answer else { return Err(misfit(&answer)) };
+        let Answer::LeaseGrant(response) = answer else { return Err(mismatched_answer(&answer)) };
         Ok(response)
     }
 }
@@ -155,7 +155,7 @@ impl Change for Revoke {
         match answer {
             Answer::LeaseRevoke(response) => Ok(Some(response)),
             Answer::LeaseGoesOn => Ok(None),
-            other => Err(misfit(&other)),
+            other => Err(mismatched_answer(&other)),
         }
     }
 }
@@ -172,7 +172,7 @@ impl Change for ImportStep {
     }
 
     fn response(answer: Answer) -> Result<Self::Response, KvError> {
-        let Answer::Import(response) = answer else { return Err(misfit(&answer)) };
+        let Answer::Import(response) = answer else { return Err(mismatched_answer(&answer)) };
         Ok(response)
     }
 }
@@ -186,7 +186,7 @@ impl Change for Load {
     }
 
     fn response(answer: Answer) -> Result<Self::Response, KvError> {
-        let Answer::Load { is_done } = answer else { return Err(misfit(&answer)) };
+        let Answer::Load { is_done } = answer else { return Err(mismatched_answer(&answer)) };
         Ok(is_done)
     }
 }
@@ -199,11 +199,11 @@ impl Change for AuthCommand {
     }
 
     fn response(answer: Answer) -> Result<Self::Response, KvError> {
-        let Answer::Auth(response) = answer else { return Err(misfit(&answer)) };
+        let Answer::Auth(response) = answer else { return Err(mismatched_answer(&answer)) };
         Ok(response)
     }
 }
 
-fn misfit(answer: &Answer) -> KvError {
+fn mismatched_answer(answer: &Answer) -> KvError {
     KvError::Internal { reason: format!("the store's answer does not fit the request: {answer:?}") }
 }

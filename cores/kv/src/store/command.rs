@@ -26,7 +26,7 @@ const FORMAT_OF_CALLER: u8 = 2;
 /// One command of the replicated log. The order of the variants is the format.
 ///
 /// Other crates cannot name it: they have a client's [`Change`](super::Change) or a leader's
-/// [`Duty`](crate::leader::Duty).
+/// [`LeaderCommand`](crate::leader::LeaderCommand).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Writes one key.

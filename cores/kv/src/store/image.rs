@@ -64,7 +64,7 @@ impl StoreImage<'_> {
     /// Its state, and whether it is being filled: then it counts as empty.
     fn state(&self) -> Result<(State, bool), TableError> {
         Ok(match State::read_with_import(self.0)? {
-            (_, Some(import)) if !import.goes_on() => (State::default(), true),
+            (_, Some(import)) if !import.is_incremental() => (State::default(), true),
             (state, _) => (state, false),
         })
     }

@@ -138,15 +138,15 @@ impl Import {
     }
 
     /// One that adds revisions to a store.
-    pub(crate) fn going_on(state: &State) -> Self {
+    pub(crate) fn incremental(state: &State) -> Self {
         let begin =
             ImportBegin { id: GOES_ON, revision: LOADED_REVISION_MAX, compacted: state.compacted };
         let (progress, last) = (ImportProgress::default(), (state.revision, u32::MAX));
         Self { begin, progress, last, is_aborted: false }
     }
 
-    /// Whether it [adds revisions](Self::going_on) to what was there.
-    pub(crate) fn goes_on(&self) -> bool {
+    /// Whether it [adds revisions](Self::incremental) to what was there.
+    pub(crate) fn is_incremental(&self) -> bool {
         self.begin.id == GOES_ON
     }
 
@@ -183,7 +183,7 @@ impl Import {
         record: &ImportRecord,
     ) -> Result<Option<Event>, StoreError> {
         let revision = record.kv.mod_revision;
-        if self.is_aborted || self.goes_on() && revision > self.last.0.next() {
+        if self.is_aborted || self.is_incremental() && revision > self.last.0.next() {
             return Err(refused("revisions are missing; use another copy"));
         }
         if (revision, record.sub) <= self.last {

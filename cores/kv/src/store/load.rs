@@ -44,7 +44,7 @@ impl Fence {
     }
 
     /// Whether nothing at all is written, and the time of leases stands still.
-    pub(crate) fn is_shut(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.closure.as_ref().is_some_and(|closure| closure.prefixes.is_empty())
     }
 
@@ -132,7 +132,7 @@ impl KvStore {
         if self.fence.is_copy && self.import.is_some() {
             return Ok(());
         }
-        if self.fence.is_shut() {
+        if self.fence.is_closed() {
             for (id, lease) in lease::all(table)? {
                 if lease.is_ending() {
                     self.round.leases.push(LeaseChange::Ending(id));
@@ -180,7 +180,7 @@ impl KvStore {
         entries: &[StoreEntry],
         whole_until: Revision,
     ) -> Result<(), StoreError> {
-        let mut import = self.import.clone().unwrap_or_else(|| Import::going_on(&self.state));
+        let mut import = self.import.clone().unwrap_or_else(|| Import::incremental(&self.state));
         let (mut usage, mut events) = (self.state.usage, Vec::new());
         let mut scratch = Overlay::new(&*table);
         for entry in entries {
@@ -205,7 +205,8 @@ impl KvStore {
         table.extend(changes);
         self.state.usage = usage;
         self.reread_accounts(table, entries)?;
-        if import.goes_on() && import.last_revision() <= whole_until.max(self.state.revision) {
+        if import.is_incremental() && import.last_revision() <= whole_until.max(self.state.revision)
+        {
             (self.state.revision, self.import) = (import.last_revision(), None);
             self.jump();
         } else {

@@ -353,7 +353,7 @@ impl KvStore {
             sweep_is_due: self.state.sweep_is_due(),
             quota_bytes: self.state.usage.quota_bytes,
             is_full: self.state.usage.is_full,
-            is_closed: self.fence.is_shut(),
+            is_closed: self.fence.is_closed(),
         }
     }
 
@@ -382,7 +382,7 @@ impl StateMachine for KvStore {
     }
 
     fn may_gather(&self) -> bool {
-        self.observer.is_patient()
+        self.observer.accepts_batching()
     }
 
     fn restored(&mut self, view: &SpaceView) -> Result<(), TableError> {

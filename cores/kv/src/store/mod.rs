@@ -42,4 +42,4 @@ pub use image::StoreImage;
 pub use machine::KvStore;
 pub use observer::{LeaseChange, Observer, Position, RevisionEvents, Round};
 pub use question::{Asker, Question};
-pub use range::{Rest, Rests};
+pub use range::{RemainingKeys, RemainingKeysCache};

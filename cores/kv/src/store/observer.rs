@@ -73,7 +73,7 @@ pub trait Observer: Send + 'static {
     fn restored(&mut self, position: Position, auth: &AuthState);
 
     /// Whether it may hear of commits a few milliseconds late, and of many at once.
-    fn is_patient(&self) -> bool {
+    fn accepts_batching(&self) -> bool {
         false
     }
 }

@@ -9,7 +9,7 @@ use onefold_types::{Revision, Term};
 
 use super::auth::{AuthState, Rights, permit};
 use super::error::StoreError;
-use super::range::Rests;
+use super::range::RemainingKeysCache;
 use super::state::State;
 use super::txn::{self, Plan};
 use super::writer::Writer;
@@ -75,7 +75,7 @@ pub struct Asker {
     /// The users and roles that the store told last: they are not read again if the view has the same.
     pub known: Option<Arc<AuthState>>,
     /// What earlier pages have counted in the history that the view shows.
-    pub rests: Option<Arc<dyn Rests>>,
+    pub rests: Option<Arc<dyn RemainingKeysCache>>,
 }
 
 /// The store at the moment of a question.
@@ -283,7 +283,7 @@ impl Question for MayRenew {
 pub struct TimeToLive {
     /// What the client asks.
     pub request: LeaseTimeToLiveRequest,
-    /// The time that the lease has left by the leader's book, if it lives.
+    /// The time that the lease has left by the leader's lease table, if it lives.
     pub left: Option<Duration>,
 }
 

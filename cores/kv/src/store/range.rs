@@ -23,12 +23,12 @@ use crate::{
 /// Records beyond the limit that a sorted range holds before it sorts and cuts.
 const SORT_SLACK: usize = 1024;
 
-/// Most bytes of the two keys of a [`Rest`].
+/// Most bytes of the two keys of a [`RemainingKeys`].
 const REST_BYTES_MAX: usize = 4 << 10;
 
 /// What a list has left: the keys of a revision from one that exists up to the end of a span.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rest {
+pub struct RemainingKeys {
     revision: Revision,
     first: Bytes,
     range_end: Bytes,
@@ -36,12 +36,12 @@ pub struct Rest {
 
 /// Where a page leaves the count for the next page, which would have to read a few thousand keys and all
 /// events since the list began. A count is true for as long as the store has the same history.
-pub trait Rests: Debug + Send + Sync {
+pub trait RemainingKeysCache: Debug + Send + Sync {
     /// The keys of a rest, if they are still known.
-    fn count(&self, rest: &Rest) -> Option<u64>;
+    fn count(&self, rest: &RemainingKeys) -> Option<u64>;
 
     /// A rest has so many keys.
-    fn note(&self, rest: Rest, count: u64);
+    fn note(&self, rest: RemainingKeys, count: u64);
 }
 
 /// Reads a range from a view of the whole store, in which nothing waits for its commit.
@@ -52,7 +52,7 @@ pub(crate) fn range(
     state: &State,
     request: &RangeRequest,
     bytes_max: usize,
-    rests: Option<&dyn Rests>,
+    rests: Option<&dyn RemainingKeysCache>,
 ) -> Result<RangePage, StoreError> {
     let at = state.readable(request.revision)?;
     let span = request.span();
@@ -72,7 +72,7 @@ pub(crate) fn range(
     let rests = rests.filter(|_| !is_by_key_descending(request));
     // Copies, since a key may be a slice of a block of the table.
     let rest_from = |first: &[u8]| {
-        (first.len() + request.range_end.len() <= REST_BYTES_MAX).then(|| Rest {
+        (first.len() + request.range_end.len() <= REST_BYTES_MAX).then(|| RemainingKeys {
             revision: at,
             first: Bytes::copy_from_slice(first),
             range_end: Bytes::copy_from_slice(&request.range_end),

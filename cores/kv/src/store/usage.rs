@@ -60,7 +60,7 @@ impl Usage {
         }
         if self.is_full || self.bytes().saturating_add(growth_bytes) > self.quota_bytes {
             // One request that is too large for what is left is no reason to refuse smaller ones.
-            self.is_full = self.bytes() > self.goes_on_at();
+            self.is_full = self.bytes() > self.resume_below_bytes();
             return Err(KvError::NoSpace { quota_bytes: self.quota_bytes });
         }
         Ok(())
@@ -68,10 +68,10 @@ impl Usage {
 
     /// Goes on once there is room again. Called whenever something was removed.
     pub(crate) fn settle(&mut self) {
-        self.is_full &= self.quota_bytes != 0 && self.bytes() > self.goes_on_at();
+        self.is_full &= self.quota_bytes != 0 && self.bytes() > self.resume_below_bytes();
     }
 
-    fn goes_on_at(&self) -> u64 {
+    fn resume_below_bytes(&self) -> u64 {
         self.quota_bytes - self.quota_bytes / QUOTA_FREE_DIVISOR
     }
 }

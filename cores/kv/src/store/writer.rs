@@ -52,16 +52,16 @@ pub(crate) struct Writer<'t, 'v> {
     previous_room: usize,
     /// Bytes of keys and values in the answers so far.
     answer_bytes: usize,
-    deletion_room: DeletionRoom,
+    deletion_budget: DeletionBudget,
 }
 
 /// What one revision may still delete. All of it moves to the history in one write, on every node.
-struct DeletionRoom {
+struct DeletionBudget {
     record_bytes: usize,
     value_bytes: usize,
 }
 
-impl DeletionRoom {
+impl DeletionBudget {
     const WHOLE: Self =
         Self { record_bytes: DELETION_BYTES_MAX, value_bytes: DELETION_VALUES_BYTES_MAX };
 
@@ -85,7 +85,7 @@ impl<'t, 'v> Writer<'t, 'v> {
             written: Written { events: Vec::new(), is_whole: true, usage: state.usage },
             previous_room: PREVIOUS_BYTES_MAX,
             answer_bytes: 0,
-            deletion_room: DeletionRoom::WHOLE,
+            deletion_budget: DeletionBudget::WHOLE,
         }
     }
 
@@ -173,7 +173,7 @@ impl<'t, 'v> Writer<'t, 'v> {
         request: &DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, StoreError> {
         let found = versions::currents(&*self.table, &request.span(), Order::Ascending);
-        let victims = within(&mut self.deletion_room, found)?;
+        let victims = within(&mut self.deletion_budget, found)?;
         let deleted = victims.len() as u64;
         let mut prev_kvs = Vec::new();
         self.table.reserve(DELETION_RECORDS * victims.len());
@@ -196,7 +196,7 @@ impl<'t, 'v> Writer<'t, 'v> {
         for key in attached {
             let version = versions::current(&*self.table, &key)?
                 .ok_or_else(|| stored::damaged("a key attached to a lease"))?;
-            if !self.deletion_room.take(&version) {
+            if !self.deletion_budget.take(&version) {
                 return Ok(false);
             }
             self.delete(version)?;
@@ -274,7 +274,7 @@ impl<'t, 'v> Writer<'t, 'v> {
 }
 
 /// The versions to be deleted, if there is room for all of them.
-fn within(room: &mut DeletionRoom, versions: Versions<'_>) -> Result<Vec<Version>, StoreError> {
+fn within(room: &mut DeletionBudget, versions: Versions<'_>) -> Result<Vec<Version>, StoreError> {
     let mut found = Vec::new();
     for version in versions {
         let version = version?;
@@ -315,8 +315,8 @@ mod tests {
         };
         let (record_bytes, value_bytes) = (3 * (132 + DELETION_OVERHEAD), 300);
         let rooms = [
-            DeletionRoom { record_bytes, ..DeletionRoom::WHOLE },
-            DeletionRoom { value_bytes, ..DeletionRoom::WHOLE },
+            DeletionBudget { record_bytes, ..DeletionBudget::WHOLE },
+            DeletionBudget { value_bytes, ..DeletionBudget::WHOLE },
         ];
         for mut room in rooms {
             assert_eq!(within(&mut room, versions(2)).expect("room").len(), 2);

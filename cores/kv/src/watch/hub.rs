@@ -1,7 +1,7 @@
 //! The newest revisions in memory, and who waits for which keys.
 //!
-//! A watcher takes a seat. A commit marks the seats whose span it touches with the first revision
-//! that they have not seen, and wakes them; that number is all that a slow watcher costs. A seat
+//! A watcher takes a subscription. A commit marks the subscriptions whose span it touches with the first revision
+//! that they have not seen, and wakes them; that number is all that a slow watcher costs. A subscription
 //! takes its revisions from the ring of the newest ones, or hears that it must read the history.
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -22,7 +22,7 @@ const RING_REVISIONS_MAX: usize = 8192;
 /// Most bytes of events in the ring. A revision larger than that is read from history.
 const RING_BYTES_MAX: usize = 8 << 20;
 
-/// What a seat has to look at next.
+/// What a subscription has to look at next.
 #[derive(Debug)]
 pub(super) enum Taken {
     /// Nothing before this revision that it has not seen.
@@ -33,7 +33,7 @@ pub(super) enum Taken {
     History(Revision),
 }
 
-/// The newest revisions of a replica, and the seats of its watchers.
+/// The newest revisions of a replica, and the subscriptions of its watchers.
 #[derive(Default)]
 pub struct Hub {
     /// The newest revision that was published.
@@ -44,10 +44,10 @@ pub struct Hub {
     ring_bytes: usize,
     /// The bound, if it is not [`RING_REVISIONS_MAX`].
     ring_revisions_max: Option<usize>,
-    /// Revisions that are still kept although no seat is taken: who has just left may come back, as long polls do.
+    /// Revisions that are still kept although no subscription is taken: who has just left may come back, as long polls do.
     /// Where nobody watches, a ring would only make all memory of requests go cold before it is used again.
     grace: usize,
-    seats: Slab<Entry>,
+    subscriptions: Slab<Entry>,
     /// Seats for one key.
     by_key: BTreeMap<Bytes, Vec<usize>>,
     /// Seats for more than one key.
@@ -55,7 +55,7 @@ pub struct Hub {
 }
 
 /// A watcher's place at the hub.
-pub(super) struct Seat {
+pub(super) struct Subscription {
     id: usize,
     pub(super) span: KeySpan,
 }
@@ -87,21 +87,21 @@ impl Hub {
         self.grace > 0
     }
 
-    /// How many seats are taken.
-    pub fn seats(&self) -> usize {
-        self.seats.len()
+    /// How many subscriptions are taken.
+    pub fn subscriptions(&self) -> usize {
+        self.subscriptions.len()
     }
 
     /// Hands out what was committed, in order.
     ///
-    /// Who is seated gets what is compacted now from the ring if that has it; who comes later does
+    /// Who is subscribed gets what is compacted now from the ring if that has it; who comes later does
     /// not.
     pub fn publish(&mut self, revisions: Vec<RevisionEvents>, compacted: Revision) {
         self.compacted = compacted;
         for revision in revisions {
             debug_assert!(revision.revision == self.current.next(), "revisions have no gaps");
             self.current = revision.revision;
-            if self.seats.is_empty() {
+            if self.subscriptions.is_empty() {
                 self.grace = self.grace.saturating_sub(1);
             }
             if self.grace == 0 {
@@ -119,7 +119,7 @@ impl Hub {
         let from = self.current.next();
         self.forget();
         self.current = current;
-        for (_, entry) in &mut self.seats {
+        for (_, entry) in &mut self.subscriptions {
             let from = from.max(entry.from);
             if from <= current {
                 entry.see(from);
@@ -127,26 +127,37 @@ impl Hub {
         }
     }
 
-    /// Takes a seat for a span, from a revision on; zero means from the next one on.
-    pub(super) fn sit(&mut self, span: KeySpan, from: Revision) -> Seat {
+    /// Takes a subscription for a span, from a revision on; zero means from the next one on.
+    pub(super) fn subscribe(&mut self, span: KeySpan, from: Revision) -> Subscription {
         let next = self.current.next();
         let from = if from == Revision::ZERO { next } else { from };
         self.grace = RING_REVISIONS_MAX;
         let unseen = (from < next).then_some(from);
         let is_too_late = from < self.compacted;
-        let id =
-            self.seats.insert(Entry { from, unseen, is_too_late, wake: Waker::noop().clone() });
+        let id = self.subscriptions.insert(Entry {
+            from,
+            unseen,
+            is_too_late,
+            wake: Waker::noop().clone(),
+        });
         match &span {
             KeySpan::One(key) => self.by_key.entry(key.clone()).or_default().push(id),
             _ => drop(self.by_span.insert(id, span.clone())),
         }
-        Seat { id, span }
+        Subscription { id, span }
     }
 
     /// The next revisions of about `bytes_max` bytes; they count as seen. `wake` is woken when the
     /// ring has more, at once if that is so already.
-    pub(super) fn take(&mut self, seat: &Seat, bytes_max: usize, wake: &Waker) -> Taken {
-        let Some(entry) = self.seats.get_mut(seat.id) else { return Taken::Nothing };
+    pub(super) fn take(
+        &mut self,
+        subscription: &Subscription,
+        bytes_max: usize,
+        wake: &Waker,
+    ) -> Taken {
+        let Some(entry) = self.subscriptions.get_mut(subscription.id) else {
+            return Taken::Nothing;
+        };
         entry.wake.clone_from(wake);
         let Some(start) = entry.unseen else { return Taken::Nothing };
         let (is_too_late, ring_start) = (entry.is_too_late, self.ring_start());
@@ -165,50 +176,50 @@ impl Hub {
             next = revision.revision.next();
             revisions.push(revision.clone());
         }
-        self.saw(seat, next);
+        self.saw(subscription, next);
         if next <= self.current {
             wake.wake_by_ref();
         }
         Taken::Revisions(revisions)
     }
 
-    /// The seat has seen everything before `next`.
-    pub(super) fn saw(&mut self, seat: &Seat, next: Revision) {
-        if let Some(entry) = self.seats.get_mut(seat.id) {
+    /// The subscription has seen everything before `next`.
+    pub(super) fn saw(&mut self, subscription: &Subscription, next: Revision) {
+        if let Some(entry) = self.subscriptions.get_mut(subscription.id) {
             entry.from = next;
             entry.unseen = (next <= self.current).then_some(next);
         }
     }
 
-    /// Everything that touches the seat's span before this revision was taken.
-    pub(super) fn next(&self, seat: &Seat) -> Revision {
+    /// Everything that touches the subscription's span before this revision was taken.
+    pub(super) fn next(&self, subscription: &Subscription) -> Revision {
         let nothing = self.current.next();
-        let entry = self.seats.get(seat.id);
+        let entry = self.subscriptions.get(subscription.id);
         entry.map_or(nothing, |entry| entry.unseen.unwrap_or(nothing.max(entry.from)))
     }
 
-    /// Gives a seat up.
-    pub(super) fn leave(&mut self, seat: &Seat) {
-        self.seats.remove(seat.id);
-        self.by_span.remove(&seat.id);
-        if let KeySpan::One(key) = &seat.span
+    /// Gives a subscription up.
+    pub(super) fn unsubscribe(&mut self, subscription: &Subscription) {
+        self.subscriptions.remove(subscription.id);
+        self.by_span.remove(&subscription.id);
+        if let KeySpan::One(key) = &subscription.span
             && let Some(ids) = self.by_key.get_mut(key)
         {
-            ids.retain(|id| *id != seat.id);
+            ids.retain(|id| *id != subscription.id);
             if ids.is_empty() {
                 self.by_key.remove(key);
             }
         }
     }
 
-    /// Marks the seats that a revision touches.
+    /// Marks the subscriptions that a revision touches.
     fn mark(&mut self, revision: &RevisionEvents) {
         for event in &revision.events {
             let key = &event.kv.key;
             let at_key = self.by_key.get(key).into_iter().flatten();
             let at_span = self.by_span.iter().filter(|(_, span)| span.contains(key));
             for id in at_key.chain(at_span.map(|(id, _)| id)) {
-                if let Some(entry) = self.seats.get_mut(*id) {
+                if let Some(entry) = self.subscriptions.get_mut(*id) {
                     entry.see(revision.revision);
                 }
             }
@@ -289,8 +300,8 @@ mod tests {
         hub
     }
 
-    fn taken(hub: &mut Hub, seat: &Seat) -> Vec<u64> {
-        match hub.take(seat, usize::MAX, Waker::noop()) {
+    fn taken(hub: &mut Hub, subscription: &Subscription) -> Vec<u64> {
+        match hub.take(subscription, usize::MAX, Waker::noop()) {
             Taken::Revisions(revisions) => {
                 revisions.iter().map(|revision| revision.revision.get()).collect()
             }
@@ -299,10 +310,10 @@ mod tests {
     }
 
     #[test]
-    fn a_seat_hears_of_its_span_only() {
+    fn a_subscription_gets_its_span_only() {
         let mut hub = hub_at(1);
-        let one = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
-        let from = hub.sit(KeySpan::From("b".into()), Revision::ZERO);
+        let one = hub.subscribe(KeySpan::One("a".into()), Revision::ZERO);
+        let from = hub.subscribe(KeySpan::From("b".into()), Revision::ZERO);
         hub.publish(vec![put(2, "a", 0)], Revision::ZERO);
         assert_eq!(taken(&mut hub, &one), [2]);
         assert!(matches!(hub.take(&from, usize::MAX, Waker::noop()), Taken::Nothing));
@@ -314,20 +325,20 @@ mod tests {
 
     #[test]
     fn who_took_last_is_woken_for_news_and_for_what_did_not_fit() {
-        struct Rings(AtomicUsize);
-        impl Wake for Rings {
+        struct WakeCount(AtomicUsize);
+        impl Wake for WakeCount {
             fn wake(self: Arc<Self>) {
                 self.0.fetch_add(1, Ordering::Relaxed);
             }
         }
-        let rings = Arc::new(Rings(0.into()));
+        let rings = Arc::new(WakeCount(0.into()));
         let (wake, mut hub) = (Waker::from(rings.clone()), hub_at(1));
-        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
-        hub.take(&seat, 1, &wake);
+        let subscription = hub.subscribe(KeySpan::One("a".into()), Revision::ZERO);
+        hub.take(&subscription, 1, &wake);
         hub.publish(vec![put(2, "a", 9), put(3, "a", 9)], Revision::ZERO);
         let rung = [(); 3].map(|()| {
             let rung = rings.0.swap(0, Ordering::Relaxed);
-            hub.take(&seat, 1, &wake);
+            hub.take(&subscription, 1, &wake);
             rung
         });
         assert_eq!(rung, [1, 1, 0]);
@@ -336,65 +347,74 @@ mod tests {
     #[test]
     fn a_seat_in_the_past_reads_history_and_then_the_ring() {
         let mut hub = hub_at(10);
-        let seat = hub.sit(KeySpan::From("a".into()), Revision(4));
-        assert!(matches!(hub.take(&seat, usize::MAX, Waker::noop()), Taken::History(Revision(4))));
+        let subscription = hub.subscribe(KeySpan::From("a".into()), Revision(4));
+        assert!(matches!(
+            hub.take(&subscription, usize::MAX, Waker::noop()),
+            Taken::History(Revision(4))
+        ));
         hub.publish(vec![put(11, "a", 0)], Revision::ZERO);
-        hub.saw(&seat, Revision(11));
-        assert_eq!(taken(&mut hub, &seat), [11]);
-        assert!(matches!(hub.take(&seat, usize::MAX, Waker::noop()), Taken::Nothing));
+        hub.saw(&subscription, Revision(11));
+        assert_eq!(taken(&mut hub, &subscription), [11]);
+        assert!(matches!(hub.take(&subscription, usize::MAX, Waker::noop()), Taken::Nothing));
     }
 
     #[test]
     fn what_history_told_before_it_was_published_is_not_told_again() {
         let mut hub = hub_at(10);
-        let seat = hub.sit(KeySpan::From("a".into()), Revision(4));
-        hub.saw(&seat, Revision(12));
+        let subscription = hub.subscribe(KeySpan::From("a".into()), Revision(4));
+        hub.saw(&subscription, Revision(12));
         hub.publish(vec![put(11, "a", 0)], Revision::ZERO);
-        assert!(matches!(hub.take(&seat, usize::MAX, Waker::noop()), Taken::Nothing));
-        assert_eq!(hub.next(&seat), Revision(12));
+        assert!(matches!(hub.take(&subscription, usize::MAX, Waker::noop()), Taken::Nothing));
+        assert_eq!(hub.next(&subscription), Revision(12));
         hub.publish(vec![put(12, "a", 0)], Revision::ZERO);
-        assert_eq!(taken(&mut hub, &seat), [12]);
+        assert_eq!(taken(&mut hub, &subscription), [12]);
     }
 
     #[test]
     fn a_seat_in_the_future_skips_what_is_before() {
         let mut hub = hub_at(1);
-        let seat = hub.sit(KeySpan::One("a".into()), Revision(4));
+        let subscription = hub.subscribe(KeySpan::One("a".into()), Revision(4));
         for revision in 2..=4 {
             hub.publish(vec![put(revision, "a", 0)], Revision::ZERO);
         }
-        assert_eq!(taken(&mut hub, &seat), [4]);
+        assert_eq!(taken(&mut hub, &subscription), [4]);
     }
 
     #[test]
     fn a_slow_seat_costs_no_ring() {
         let mut hub = hub_at(1);
-        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
+        let subscription = hub.subscribe(KeySpan::One("a".into()), Revision::ZERO);
         for revision in 2..40 {
             hub.publish(vec![put(revision, "a", RING_BYTES_MAX / 8)], Revision::ZERO);
         }
         assert!(hub.ring_bytes <= RING_BYTES_MAX);
-        assert!(matches!(hub.take(&seat, usize::MAX, Waker::noop()), Taken::History(Revision(2))));
+        assert!(matches!(
+            hub.take(&subscription, usize::MAX, Waker::noop()),
+            Taken::History(Revision(2))
+        ));
     }
 
     #[test]
     fn only_who_comes_after_a_compaction_is_too_late() {
         let mut hub = hub_at(1);
-        let seated = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
+        let subscribed = hub.subscribe(KeySpan::One("a".into()), Revision::ZERO);
         hub.publish(vec![put(2, "a", 0), put(3, "a", 0)], Revision(3));
-        let late = hub.sit(KeySpan::One("a".into()), Revision(2));
-        assert_eq!(taken(&mut hub, &seated), [2, 3]);
+        let late = hub.subscribe(KeySpan::One("a".into()), Revision(2));
+        assert_eq!(taken(&mut hub, &subscribed), [2, 3]);
         assert!(matches!(hub.take(&late, usize::MAX, Waker::noop()), Taken::History(Revision(2))));
-        let in_time = hub.sit(KeySpan::One("a".into()), Revision(3));
+        let in_time = hub.subscribe(KeySpan::One("a".into()), Revision(3));
         assert_eq!(taken(&mut hub, &in_time), [3]);
     }
 
     #[test]
     fn a_restored_store_sends_everybody_to_the_history() {
         let mut hub = hub_at(5);
-        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
+        let subscription = hub.subscribe(KeySpan::One("a".into()), Revision::ZERO);
         hub.restore(Revision(9), Revision::ZERO);
-        assert!(matches!(hub.take(&seat, usize::MAX, Waker::noop()), Taken::History(Revision(6))));
+        assert!(matches!(
+            hub.take(&subscription, usize::MAX, Waker::noop()),
+            Taken::History(Revision(6))
+        ));
     }
 
     #[test]
@@ -404,9 +424,9 @@ mod tests {
             let from = hub.current().next();
             let passed = (0..revisions).map(|it| put(from.get() + it, "a", 0));
             hub.publish(passed.collect(), Revision::ZERO);
-            let seat = hub.sit(KeySpan::One("a".into()), hub.current());
-            let taken = hub.take(&seat, usize::MAX, Waker::noop());
-            hub.leave(&seat);
+            let subscription = hub.subscribe(KeySpan::One("a".into()), hub.current());
+            let taken = hub.take(&subscription, usize::MAX, Waker::noop());
+            hub.unsubscribe(&subscription);
             taken
         };
         assert!(matches!(comes_back_after(1), Taken::History(_)));
@@ -417,10 +437,10 @@ mod tests {
     #[test]
     fn a_dropped_seat_leaves_nothing_behind() {
         let mut hub = hub_at(1);
-        let seat = hub.sit(KeySpan::One("a".into()), Revision::ZERO);
-        hub.leave(&seat);
-        let seat = hub.sit(KeySpan::From("a".into()), Revision::ZERO);
-        hub.leave(&seat);
-        assert!(hub.seats.is_empty() && hub.by_key.is_empty() && hub.by_span.is_empty());
+        let subscription = hub.subscribe(KeySpan::One("a".into()), Revision::ZERO);
+        hub.unsubscribe(&subscription);
+        let subscription = hub.subscribe(KeySpan::From("a".into()), Revision::ZERO);
+        hub.unsubscribe(&subscription);
+        assert!(hub.subscriptions.is_empty() && hub.by_key.is_empty() && hub.by_span.is_empty());
     }
 }

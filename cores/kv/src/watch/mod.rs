@@ -1,4 +1,4 @@
-//! What a watcher does without waiting: takes news from its seat, and asks history for what is not
+//! What a watcher does without waiting: takes news from its subscription, and asks history for what is not
 //! there any more.
 
 mod hub;
@@ -14,7 +14,7 @@ use onefold_types::Revision;
 use crate::store::question::{Events, History};
 use crate::store::{Question, RevisionEvents};
 use crate::{Event, EventRef, KeySpan, KvError, WatchRequest};
-use hub::{Seat, Taken};
+use hub::{Subscription, Taken};
 
 pub use hub::Hub;
 
@@ -28,9 +28,9 @@ pub trait SharedHub {
 }
 
 /// Follows a span: from the hub's ring, and from history when it is behind.
-pub struct Watching<H: SharedHub> {
+pub struct WatchCursor<H: SharedHub> {
     hub: H,
-    seat: Seat,
+    subscription: Subscription,
     request: WatchRequest,
     bytes_max: usize,
     compacted: Option<Revision>,
@@ -38,12 +38,12 @@ pub struct Watching<H: SharedHub> {
 
 /// What there is to hear now.
 #[derive(Debug)]
-pub enum News<'a> {
+pub enum WatchUpdate<'a> {
     /// Nothing.
     None,
     /// These events, perhaps none.
     Fresh(Fresh<'a>),
-    /// What history has: to be [asked](Question::ask), and [told](Watching::looked_back).
+    /// What history has: to be [asked](Question::ask), and [told](WatchCursor::history_read).
     History(History),
 }
 
@@ -71,12 +71,12 @@ impl Fresh<'_> {
     }
 }
 
-impl<H: SharedHub> Watching<H> {
-    /// Takes a seat for a [checked](WatchRequest::check) request, until this is dropped. A batch
+impl<H: SharedHub> WatchCursor<H> {
+    /// Takes a subscription for a [checked](WatchRequest::check) request, until this is dropped. A batch
     /// begins no revision after `bytes_max`.
     pub fn new(hub: H, request: WatchRequest, bytes_max: usize) -> Self {
-        let seat = hub.with(|hub| hub.sit(request.span(), request.from_revision));
-        Self { hub, seat, request, bytes_max, compacted: None }
+        let subscription = hub.with(|hub| hub.subscribe(request.span(), request.from_revision));
+        Self { hub, subscription, request, bytes_max, compacted: None }
     }
 
     /// The oldest readable revision, once that was found to be beyond what is wanted: nothing is told
@@ -92,10 +92,10 @@ impl<H: SharedHub> Watching<H> {
 
     /// Every event before this revision was told.
     pub fn next_revision(&self) -> Revision {
-        self.hub.with(|hub| hub.next(&self.seat))
+        self.hub.with(|hub| hub.next(&self.subscription))
     }
 
-    /// The next events, of whole revisions, from the seat and from a view of the store: none when
+    /// The next events, of whole revisions, from the subscription and from a view of the store: none when
     /// there is no news, or when what is wanted is [compacted](Self::compacted).
     ///
     /// # Errors
@@ -103,9 +103,9 @@ impl<H: SharedHub> Watching<H> {
     pub fn next(&mut self, view: &dyn View) -> Result<Vec<Event>, KvError> {
         loop {
             let events = match self.look(Waker::noop()) {
-                News::None => return Ok(Vec::new()),
-                News::Fresh(fresh) => fresh.events().map(Event::from).collect(),
-                News::History(query) => self.looked_back(query.ask(view))?,
+                WatchUpdate::None => return Ok(Vec::new()),
+                WatchUpdate::Fresh(fresh) => fresh.events().map(Event::from).collect(),
+                WatchUpdate::History(query) => self.history_read(query.ask(view))?,
             };
             if !events.is_empty() || self.compacted.is_some() {
                 return Ok(events);
@@ -113,15 +113,18 @@ impl<H: SharedHub> Watching<H> {
         }
     }
 
-    /// Takes what the seat has. Unless history has to be asked, `wake` is woken when there may be more.
-    pub fn look(&self, wake: &Waker) -> News<'_> {
-        let (taken, current) =
-            self.hub.with(|hub| (hub.take(&self.seat, self.bytes_max, wake), hub.current()));
-        let (request, span) = (&self.request, &self.seat.span);
+    /// Takes what the subscription has. Unless history has to be asked, `wake` is woken when there may be more.
+    pub fn look(&self, wake: &Waker) -> WatchUpdate<'_> {
+        let (taken, current) = self
+            .hub
+            .with(|hub| (hub.take(&self.subscription, self.bytes_max, wake), hub.current()));
+        let (request, span) = (&self.request, &self.subscription.span);
         match taken {
-            Taken::Nothing => News::None,
-            Taken::Revisions(revisions) => News::Fresh(Fresh { current, revisions, request, span }),
-            Taken::History(from) => News::History(History {
+            Taken::Nothing => WatchUpdate::None,
+            Taken::Revisions(revisions) => {
+                WatchUpdate::Fresh(Fresh { current, revisions, request, span })
+            }
+            Taken::History(from) => WatchUpdate::History(History {
                 span: span.clone(),
                 filters: request.filters,
                 prev_kv: request.prev_kv,
@@ -136,14 +139,14 @@ impl<H: SharedHub> Watching<H> {
     ///
     /// # Errors
     /// That look's, unless what is wanted is compacted; and when history ends before what was asked for.
-    pub fn looked_back(&mut self, found: Result<Events, KvError>) -> Result<Vec<Event>, KvError> {
+    pub fn history_read(&mut self, found: Result<Events, KvError>) -> Result<Vec<Event>, KvError> {
         match found {
             // A replica that has lost its state has told more than it has now.
             Ok(found) if found.next <= self.next_revision() => {
                 Err(KvError::Unavailable { reason: "this replica is being rebuilt".to_owned() })
             }
             Ok(found) => {
-                self.hub.with(|hub| hub.saw(&self.seat, found.next));
+                self.hub.with(|hub| hub.saw(&self.subscription, found.next));
                 Ok(found.events)
             }
             Err(KvError::Compacted { compacted, .. }) => {
@@ -155,9 +158,9 @@ impl<H: SharedHub> Watching<H> {
     }
 }
 
-impl<H: SharedHub> Drop for Watching<H> {
+impl<H: SharedHub> Drop for WatchCursor<H> {
     fn drop(&mut self) {
-        self.hub.with(|hub| hub.leave(&self.seat));
+        self.hub.with(|hub| hub.unsubscribe(&self.subscription));
     }
 }
 
@@ -181,7 +184,7 @@ mod tests {
         let mut hub = Hub::default();
         hub.restore(Revision(9), Revision::ZERO);
         let request = WatchRequest { from_revision: Revision(4), ..WatchRequest::prefix("") };
-        let mut watching = Watching::new(RefCell::new(hub), request, 1 << 20);
+        let mut watching = WatchCursor::new(RefCell::new(hub), request, 1 << 20);
         let empty = Space::new(Arc::new(MemoryTable::new()), GroupId::KV).snapshot();
         let refused = watching.next(&empty).err();
         assert!(matches!(refused, Some(KvError::Unavailable { .. })), "{refused:?}");

@@ -92,7 +92,11 @@ pub const FETCHES_MAX: usize = 4;
 pub const TASK_TIMEOUT_DEFAULT: Duration = Duration::from_secs(600);
 
 /// Time for which a task waits for files that cannot be had at the moment.
-pub const FILES_PATIENCE: Duration = Duration::from_secs(60);
+pub const FILES_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The earlier name of [`FILES_RETRY_TIMEOUT`].
+#[deprecated(since = "0.3.0", note = "renamed to `FILES_RETRY_TIMEOUT`")]
+pub const FILES_PATIENCE: Duration = FILES_RETRY_TIMEOUT;
 
 /// Time between two reports of a worker.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use onefold_types::{Location, NodeId};
 
 use crate::api::NodeState;
+use crate::catalog::REPLICAS;
 use crate::records;
 use crate::registry::{Formed, NodeRecord, Registry};
 
@@ -17,9 +18,6 @@ pub const NODES_MAX: usize = 500;
 
 /// Nodes that have to be active beside one that is drained.
 const ACTIVE_NODES_MIN: usize = 2;
-
-/// Nodes that have to stay active for all data to keep its copies: a drained node takes none.
-const COPIES: usize = 3;
 
 /// Why the registry is not changed as asked.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -247,7 +245,8 @@ pub fn retire(registry: &Registry, node: NodeId, force: bool) -> Decision<()> {
         return Err(ChangeRefused::Last(node));
     }
     let count = |state| others_in(registry, node, state);
-    let is_short = count(NodeState::Active) < COPIES && count(NodeState::Draining) > 0;
+    // A draining node takes no copies, so the active ones alone have to hold all replicas.
+    let is_short = count(NodeState::Active) < REPLICAS && count(NodeState::Draining) > 0;
     if state == NodeState::Removing && is_short && !force && !record.force {
         let hint = "data would lose a copy, since another node is drained; make that one \
                     active again first (onefold node drain --undo)";
@@ -288,7 +287,7 @@ pub fn settle(registry: &Registry, node: NodeId) -> Decision<()> {
 }
 
 /// A node that was being removed has left every group.
-pub fn bury(registry: &Registry, node: NodeId) -> Decision<()> {
+pub fn finish_removal(registry: &Registry, node: NodeId) -> Decision<()> {
     advance(registry, node, NodeState::Removing, NodeState::Removed)
 }
 
@@ -370,7 +369,7 @@ mod tests {
         assert!(registry.all[&NodeId(2)].force, "its chunks are gone with its folder");
         assert_eq!(registry.replacement(NodeId(2)).unwrap().id, NodeId(4));
         assert_eq!(admit(&registry, 102, "h:2").unwrap().answer, NodeId(2), "until it is gone");
-        registry.apply(bury(&registry, NodeId(2)).unwrap());
+        registry.apply(finish_removal(&registry, NodeId(2)).unwrap());
         assert_eq!(admit(&registry, 102, "h:2"), Err(ChangeRefused::Removed(NodeId(2))));
     }
 
@@ -405,10 +404,10 @@ mod tests {
         for expected in 4..8 {
             let node = registry.apply(admit(&registry, 50 + expected, "h:4").unwrap());
             assert_eq!(node, NodeId(expected));
-            for decide in [retire(&registry, node, true), bury(&registry, node)] {
+            for decide in [retire(&registry, node, true), finish_removal(&registry, node)] {
                 registry.apply(decide.unwrap());
             }
-            registry.apply(bury(&registry, node).unwrap());
+            registry.apply(finish_removal(&registry, node).unwrap());
             assert_eq!(registry.state(node), Some(NodeState::Removed));
         }
     }

@@ -50,7 +50,7 @@ pub(super) fn handle(
         },
         Cause::Upgrade { module } => upgrade(modules, program, turn, *module),
         Cause::Anew { seed } => {
-            turn.state.begin_anew(*seed);
+            turn.state.restart_after_loss(*seed);
             Ok(())
         }
         Cause::Timer { .. } | Cause::Checkpoint | Cause::Compare { .. } => Ok(()),

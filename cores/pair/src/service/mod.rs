@@ -38,7 +38,7 @@ pub use program::{
     Event, Fault, Finding, Host, ModuleId, Modules, Number, Order, Program, Question,
 };
 pub use state::{Ordered, Orders, ServiceState};
-pub use turn::Outside;
+pub use turn::Environment;
 
 use crate::limits::{ANSWERS_BYTES_MAX, CHANNELS_MAX, KEY_BYTES_MAX};
 use crate::{Mark, Position};
@@ -90,7 +90,7 @@ pub struct Step {
 
 /// Why a replica cannot go on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ApartError {
+pub enum DivergenceError {
     /// An entry is not one.
     #[error(transparent)]
     Entry(#[from] EntryError),
@@ -137,14 +137,14 @@ impl<M: Modules> Service<M> {
     ///
     /// # Errors
     /// When the state is not what it was there.
-    pub fn install(mut modules: M, taken: Base) -> Result<Self, ApartError> {
+    pub fn install(mut modules: M, taken: Base) -> Result<Self, DivergenceError> {
         let position = taken.state.mark.position;
-        let failed = |fault| ApartError::Failed { position, fault };
+        let failed = |fault| DivergenceError::Failed { position, fault };
         let mut program = modules.make(taken.state.module).map_err(failed)?;
         program.restore(&taken.image).map_err(failed)?;
         let base = Base::of(program.as_mut(), &taken.state);
         if base.digest != taken.digest {
-            return Err(ApartError::Different { position });
+            return Err(DivergenceError::Different { position });
         }
         Ok(Self::from_parts(modules, program, taken.state, base))
     }
@@ -266,12 +266,12 @@ impl<M: Modules> Service<M> {
         &mut self,
         cause: Cause,
         now_ms: u64,
-        outside: &mut dyn Outside,
+        environment: &mut dyn Environment,
         since: impl FnOnce(Position) -> Vec<Bytes>,
-    ) -> Result<Step, ApartError> {
+    ) -> Result<Step, DivergenceError> {
         let elapsed_ms = self.clock.read(now_ms, self.state.time_ms) - self.state.time_ms;
         let mut entry = Entry { elapsed_ms, cause, findings: Vec::new(), fault: None };
-        let handled = self.handle(&entry, outside);
+        let handled = self.handle(&entry, environment);
         let replies = match handled {
             Ok((findings, replies)) => {
                 entry.findings = findings;
@@ -300,7 +300,10 @@ impl<M: Modules> Service<M> {
     ///
     /// # Errors
     /// When that is not possible: the replica must not go on.
-    pub fn repeat(&mut self, bytes: &[u8]) -> Result<Vec<(ChannelId, u64, Reply)>, ApartError> {
+    pub fn repeat(
+        &mut self,
+        bytes: &[u8],
+    ) -> Result<Vec<(ChannelId, u64, Reply)>, DivergenceError> {
         let entry = Entry::decode(bytes)?;
         let replies = if entry.fault.is_some() {
             self.skip(&entry)
@@ -308,7 +311,7 @@ impl<M: Modules> Service<M> {
             let mut recorded = Recorded::new(entry.findings.clone());
             let handled = self.handle(&entry, &mut recorded);
             let position = self.state.mark.position.next();
-            handled.map_err(|fault| ApartError::Failed { position, fault })?.1
+            handled.map_err(|fault| DivergenceError::Failed { position, fault })?.1
         };
         self.state.mark = self.state.mark.followed_by(bytes);
         self.after(&entry)?;
@@ -316,10 +319,10 @@ impl<M: Modules> Service<M> {
     }
 
     /// Goes back to the last checkpoint and repeats what came after it.
-    fn undo(&mut self, entries: Vec<Bytes>) -> Result<(), ApartError> {
+    fn undo(&mut self, entries: Vec<Bytes>) -> Result<(), DivergenceError> {
         let position = self.state.mark.position;
         let restored = self.program.restore(&self.base.image);
-        restored.map_err(|fault| ApartError::Failed { position, fault })?;
+        restored.map_err(|fault| DivergenceError::Failed { position, fault })?;
         self.state = self.base.state.clone();
         for entry in entries {
             self.repeat(&entry)?;
@@ -328,10 +331,10 @@ impl<M: Modules> Service<M> {
     }
 
     /// Takes a checkpoint if the entry is one, or compares the last one.
-    fn after(&mut self, entry: &Entry) -> Result<(), ApartError> {
+    fn after(&mut self, entry: &Entry) -> Result<(), DivergenceError> {
         match entry.cause {
             Cause::Compare { digest } if digest != self.base.digest => {
-                Err(ApartError::Different { position: self.base.state.mark.position })
+                Err(DivergenceError::Different { position: self.base.state.mark.position })
             }
             Cause::Checkpoint | Cause::Upgrade { .. } | Cause::Anew { .. } => {
                 self.base = Base::of(self.program.as_mut(), &self.state);
@@ -346,9 +349,15 @@ impl<M: Modules> Service<M> {
     }
 
     /// Does an entry. What it causes bears its position, and it is the next one.
-    fn handle(&mut self, entry: &Entry, outside: &mut dyn Outside) -> Result<Handled, Fault> {
+    fn handle(
+        &mut self,
+        entry: &Entry,
+        environment: &mut dyn Environment,
+    ) -> Result<Handled, Fault> {
         let Self { modules, program, state, .. } = self;
-        in_turn(state, entry, outside, |turn| events::handle(modules, program, turn, &entry.cause))
+        in_turn(state, entry, environment, |turn| {
+            events::handle(modules, program, turn, &entry.cause)
+        })
     }
 
     /// Does an entry without the program, which failed at it.
@@ -368,13 +377,13 @@ type Handled = (Vec<Finding>, Vec<(ChannelId, u64, Reply)>);
 fn in_turn(
     state: &mut ServiceState,
     entry: &Entry,
-    outside: &mut dyn Outside,
+    environment: &mut dyn Environment,
     act: impl FnOnce(&mut Turn<'_>) -> Result<(), Fault>,
 ) -> Result<Handled, Fault> {
     let before = state.mark;
     state.mark.position = before.position.next();
     state.pass(entry.elapsed_ms);
-    let mut turn = Turn::new(state, outside);
+    let mut turn = Turn::new(state, environment);
     let done = act(&mut turn);
     let made = (turn.findings, turn.replies);
     state.mark = before;

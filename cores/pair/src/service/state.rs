@@ -170,7 +170,7 @@ impl ServiceState {
 
     /// What came after this state was lost. Others may know what is not to be repeated: random bytes,
     /// numbers of orders, how far a channel was.
-    pub(super) const fn begin_anew(&mut self, seed: [u8; 32]) {
+    pub(super) const fn restart_after_loss(&mut self, seed: [u8; 32]) {
         (self.seed, self.random_words) = (seed, 0);
         self.orders.next += ORDERS_LOST_MAX;
         self.broken_to = Number(self.numbers);

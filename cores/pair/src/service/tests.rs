@@ -107,7 +107,7 @@ impl Modules for Adders {
 
 struct World(u64);
 
-impl Outside for World {
+impl Environment for World {
     fn find(&mut self, _: &Question) -> Finding {
         self.0 += 1;
         Finding::Found(format!("{}", self.0).into())
@@ -241,7 +241,7 @@ fn an_installed_state_goes_on_like_the_first() {
 
     let image = Image { rest: Bytes::from_static(&[0, 0]), ..base.image.clone() };
     let damaged = Service::install(Adders, Base { image, ..base });
-    assert!(matches!(damaged, Err(ApartError::Different { .. })));
+    assert!(matches!(damaged, Err(DivergenceError::Different { .. })));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use super::state::ServiceState;
 use crate::limits::{CHANNEL_BYTES_MAX, ORDERS_MAX, TIMERS_MAX};
 
 /// Where a program's questions are answered: by the cluster, or by the log.
-pub trait Outside {
+pub trait Environment {
     /// Reads something.
     fn find(&mut self, question: &Question) -> Finding;
 
@@ -23,15 +23,18 @@ pub trait Outside {
 
 pub(super) struct Turn<'a> {
     pub(super) state: &'a mut ServiceState,
-    outside: &'a mut dyn Outside,
+    environment: &'a mut dyn Environment,
     pub(super) findings: Vec<Finding>,
     pub(super) replies: Vec<(ChannelId, u64, Reply)>,
     random: Option<ChaCha20Rng>,
 }
 
 impl<'a> Turn<'a> {
-    pub(super) const fn new(state: &'a mut ServiceState, outside: &'a mut dyn Outside) -> Self {
-        Self { state, outside, findings: Vec::new(), replies: Vec::new(), random: None }
+    pub(super) const fn new(
+        state: &'a mut ServiceState,
+        environment: &'a mut dyn Environment,
+    ) -> Self {
+        Self { state, environment, findings: Vec::new(), replies: Vec::new(), random: None }
     }
 
     /// Gives a reply to a request or on a connection, and to whoever repeated the request.
@@ -94,7 +97,7 @@ impl Host for Turn<'_> {
     }
 
     fn find(&mut self, question: Question) -> Finding {
-        let finding = self.outside.find(&question);
+        let finding = self.environment.find(&question);
         self.findings.push(finding.clone());
         finding
     }
@@ -106,7 +109,7 @@ impl Host for Turn<'_> {
     }
 
     fn log(&mut self, line: &str) {
-        self.outside.log(line);
+        self.environment.log(line);
     }
 }
 
@@ -121,7 +124,7 @@ impl Recorded {
     }
 }
 
-impl Outside for Recorded {
+impl Environment for Recorded {
     fn find(&mut self, _: &Question) -> Finding {
         let came_apart = || Finding::Failed(String::from("this was not asked at first"));
         self.findings.next().unwrap_or_else(came_apart)

@@ -110,7 +110,7 @@ fn who_waits_long_for_a_vote_becomes_patient() {
     }
     cluster.step(node(1), vote_of_server_2()).expect("a vote");
     assert_eq!(cluster.role(node(1)), Role::Leader);
-    assert_eq!(cluster.cores[&node(1)].status().patience_doublings, 1);
+    assert_eq!(cluster.cores[&node(1)].status().timeout_doublings, 1);
 }
 
 #[test]
@@ -191,10 +191,10 @@ fn stalling(cluster: &mut Cluster, stall_ticks: u32, rounds: u32) -> u64 {
 
 #[test]
 fn elections_settle_where_leaders_are_late_again_and_again() {
-    let mut impatient = Cluster::configured(3, |config| config.patience_doublings_max = 0);
-    impatient.elect(node(1));
+    let mut fixed_timeouts = Cluster::configured(3, |config| config.timeout_doublings_max = 0);
+    fixed_timeouts.elect(node(1));
     let stall = 3 * ELECTION_TICKS;
-    let without = stalling(&mut impatient, stall, 60);
+    let without = stalling(&mut fixed_timeouts, stall, 60);
     let mut cluster = Cluster::new(3);
     cluster.elect(node(1));
     let with = stalling(&mut cluster, stall, 60);
@@ -225,7 +225,7 @@ fn a_group_without_delays_becomes_quick_again() {
     cluster.elect(node(1));
     stalling(&mut cluster, 3 * ELECTION_TICKS, 20);
     let doublings = |cluster: &Cluster| {
-        cluster.cores.values().map(|core| core.status().patience_doublings).max()
+        cluster.cores.values().map(|core| core.status().timeout_doublings).max()
     };
     assert!(doublings(&cluster) > Some(0));
     cluster.ticks(4 * 70 * ELECTION_TICKS);
@@ -240,5 +240,5 @@ fn a_leader_that_is_gone_makes_nobody_patient() {
     cluster.ticks(6 * ELECTION_TICKS);
     cluster.start(node(1));
     cluster.ticks(4 * ELECTION_TICKS);
-    assert!(cluster.cores.values().all(|core| core.status().patience_doublings == 0));
+    assert!(cluster.cores.values().all(|core| core.status().timeout_doublings == 0));
 }

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 
 use onefold_types::{GroupId, LogIndex};
 
-use super::group::Driven;
+use super::group::ConsensusGroup;
 use super::{Consensus, Outputs, retained};
 use crate::ReplicaError;
 
@@ -14,7 +14,7 @@ impl<O: Outputs> Consensus<O> {
         &mut self,
         out: &mut O,
         group: GroupId,
-        step: impl FnOnce(&mut Driven<O>, &mut O) -> Result<(), ReplicaError>,
+        step: impl FnOnce(&mut ConsensusGroup<O>, &mut O) -> Result<(), ReplicaError>,
     ) -> Result<(), ReplicaError> {
         let driven = self.at(out, group);
         let before = driven.retained_bytes();
@@ -67,7 +67,7 @@ impl<O: Outputs> Consensus<O> {
             return Ok(());
         }
         // The biggest go first, down to where all others are.
-        let sizes = self.groups.values().map(Driven::retained_bytes).collect();
+        let sizes = self.groups.values().map(ConsensusGroup::retained_bytes).collect();
         let level = retained::level(sizes, limits.retained_bytes_max);
         let mut may_sync_again = false;
         for (&group, &index) in durable {

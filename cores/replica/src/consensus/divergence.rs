@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use onefold_raft::{Input, SnapshotMark};
 use onefold_types::{GroupId, NodeId};
 
-use super::group::Driven;
+use super::group::ConsensusGroup;
 use super::{Consensus, Notice, Outputs};
 use crate::divergence::Finding;
 use crate::frames::FrameKind;
@@ -55,7 +55,7 @@ impl<O: Outputs> Consensus<O> {
     ) -> Result<(), ReplicaError> {
         let own = self.config.node;
         let driven = self.groups.get_mut(&group).expect("it made a checkpoint");
-        if !driven.judge.is_news(made) {
+        if !driven.hash_comparator.is_new(made) {
             return Ok(());
         }
         for to in driven.raft.membership().members() {
@@ -63,8 +63,8 @@ impl<O: Outputs> Consensus<O> {
                 self.checkpoints.entry(to).or_default().push((group, made));
             }
         }
-        let Driven { judge, raft, .. } = driven;
-        let findings = judge.own(made, raft.membership());
+        let ConsensusGroup { hash_comparator, raft, .. } = driven;
+        let findings = hash_comparator.own(made, raft.membership());
         self.act_on(out, group, findings)
     }
 
@@ -78,8 +78,8 @@ impl<O: Outputs> Consensus<O> {
         for (group, checkpoint) in made {
             // A group that is not here is none of this node's business.
             let Some(driven) = self.groups.get_mut(&group) else { continue };
-            let Driven { judge, raft, .. } = driven;
-            let findings = judge.heard(from, checkpoint, raft.membership());
+            let ConsensusGroup { hash_comparator, raft, .. } = driven;
+            let findings = hash_comparator.heard(from, checkpoint, raft.membership());
             self.act_on(out, group, findings)?;
         }
         Ok(())

@@ -15,8 +15,8 @@ use onefold_types::{GroupId, LogIndex, NodeId, Term};
 use super::retained::Retained;
 use super::time::aligned;
 use super::unapplied::Unapplied;
-use super::{Dropped, News, Notice, Outputs, Seat};
-use crate::divergence::Judge;
+use super::{Dropped, GroupChange, GroupSetup, Notice, Outputs};
+use crate::divergence::HashComparator;
 use crate::state::{Checkpoint, StateHash};
 use crate::{HostConfig, Limits, MemberProgress, ProposeError, Published, ReplicaError};
 
@@ -25,7 +25,7 @@ use crate::{HostConfig, Limits, MemberProgress, ProposeError, Published, Replica
 const KEPT_WHILE_SENDING: usize = 8;
 
 /// One group: its core, and who waits for what.
-pub(super) struct Driven<O: Outputs> {
+pub(super) struct ConsensusGroup<O: Outputs> {
     pub(super) id: GroupId,
     pub(super) node: NodeId,
     pub(super) handle: O::Handle,
@@ -49,7 +49,7 @@ pub(super) struct Driven<O: Outputs> {
     withheld_until: u64,
     clock_micros: Option<u64>,
     /// Compares the states of the replicas.
-    pub(super) judge: Judge,
+    pub(super) hash_comparator: HashComparator,
     /// Where the state ends.
     pub(super) last_checkpoint: Checkpoint,
     /// Syncs of the table up to this one began with another state than the present one.
@@ -58,9 +58,9 @@ pub(super) struct Driven<O: Outputs> {
     pub(super) is_installing: bool,
 }
 
-impl<O: Outputs> Driven<O> {
-    pub(super) fn new(seat: Seat<O::Handle>, config: &HostConfig) -> Self {
-        let Seat { id, handle, published, raft, logged, last_checkpoint } = seat;
+impl<O: Outputs> ConsensusGroup<O> {
+    pub(super) fn new(setup: GroupSetup<O::Handle>, config: &HostConfig) -> Self {
+        let GroupSetup { id, handle, published, raft, logged, last_checkpoint } = setup;
         let mut retained =
             Retained::after(LogIndex(raft.first_index().get() - 1), config.limits.keep_entries);
         let mut unapplied = Unapplied::default();
@@ -73,7 +73,7 @@ impl<O: Outputs> Driven<O> {
             }
         }
         Self {
-            judge: Judge::new(config.node),
+            hash_comparator: HashComparator::new(config.node),
             last_checkpoint,
             syncs_ignored: 0,
             is_installing: false,
@@ -209,7 +209,7 @@ impl<O: Outputs> Driven<O> {
         self.published.set_whole();
         // What syncs that began before say of the state is of another one.
         self.syncs_ignored = syncs;
-        self.judge.rebuilt();
+        self.hash_comparator.rebuilt();
         self.last_checkpoint = Checkpoint { index, hash };
         // Whether they were executed is hidden in the snapshot.
         let later = self.waiters.split_off(&(index.next(), Term::ZERO));
@@ -309,7 +309,7 @@ impl<O: Outputs> Driven<O> {
 
     /// Publishes who belongs to the group.
     pub(super) fn publish_membership(&mut self, out: &mut O) {
-        out.publish(&self.handle, News::Members(self.raft.membership()));
+        out.publish(&self.handle, GroupChange::Members(self.raft.membership()));
         self.may_have_new_members = true;
     }
 
@@ -350,7 +350,7 @@ impl<O: Outputs> Driven<O> {
             let Status { followers, last_index, .. } = self.raft.status();
             let progress = followers.iter();
             let progress = progress.map(|(id, it)| (*id, MemberProgress::new(it, last_index)));
-            out.publish(&self.handle, News::Progress(Some(progress.collect())));
+            out.publish(&self.handle, GroupChange::Progress(Some(progress.collect())));
         }
     }
 
@@ -378,9 +378,9 @@ impl<O: Outputs> Driven<O> {
         }
         out.log(Notice::Role(self.id, *change));
         if role != Role::Leader {
-            out.publish(&self.handle, News::Progress(None));
+            out.publish(&self.handle, GroupChange::Progress(None));
         }
-        out.publish(&self.handle, News::Leadership(*change));
+        out.publish(&self.handle, GroupChange::Leadership(*change));
         if has_led && !self.is_leading && self.raft.is_disk_stalled() {
             // This node could not tell what became of them before its disk goes on.
             self.give_up_all_waiters(out, "the leader's disk stands still, and others take over");

@@ -7,13 +7,13 @@ use alloc::vec::Vec;
 use onefold_raft::{Input, Raft};
 use onefold_types::{GroupId, LogIndex};
 
-use super::group::Driven;
+use super::group::ConsensusGroup;
 use super::{Consensus, Outputs};
 use crate::state::Checkpoint;
 use crate::{Published, ReplicaError};
 
 /// A group as log and table hold it.
-pub struct Seat<Handle> {
+pub struct GroupSetup<Handle> {
     /// The group.
     pub id: GroupId,
     /// By what the driver knows it.
@@ -33,9 +33,13 @@ impl<O: Outputs> Consensus<O> {
     ///
     /// # Errors
     /// What stops the host.
-    pub fn take_up(&mut self, out: &mut O, seat: Seat<O::Handle>) -> Result<(), ReplicaError> {
-        let (node, group) = (self.config.node, seat.id);
-        let driven = Driven::new(seat, &self.config);
+    pub fn add_group(
+        &mut self,
+        out: &mut O,
+        setup: GroupSetup<O::Handle>,
+    ) -> Result<(), ReplicaError> {
+        let (node, group) = (self.config.node, setup.id);
+        let driven = ConsensusGroup::new(setup, &self.config);
         self.retained_bytes += driven.retained_bytes();
         self.groups.insert(group, driven);
         self.active.insert(group);

@@ -28,11 +28,11 @@ use alloc::vec::Vec;
 use onefold_raft::{Input, Raft};
 use onefold_types::{GroupId, NodeId};
 
-use self::group::Driven;
+use self::group::ConsensusGroup;
 pub use self::inputs::{Arrived, Proposal, Report};
-pub use self::lifecycle::Seat;
+pub use self::lifecycle::GroupSetup;
 use self::neighbours::Neighbours;
-pub use self::outputs::{Dropped, News, Notice, Outputs, Waiter};
+pub use self::outputs::{Dropped, GroupChange, Notice, Outputs, Waiter};
 pub use self::requests::ChangeStep;
 use crate::frames::{Frame, messages};
 use crate::liveness::{Beat, Liveness};
@@ -44,7 +44,7 @@ use crate::{HostConfig, ReplicaError};
 pub struct Consensus<O: Outputs> {
     config: Arc<HostConfig>,
     counters: Arc<NodeCounters>,
-    groups: BTreeMap<GroupId, Driven<O>>,
+    groups: BTreeMap<GroupId, ConsensusGroup<O>>,
     /// The groups that need ticks: all that are not quiet.
     active: BTreeSet<GroupId>,
     /// Groups that were stepped since their output was taken.
@@ -156,8 +156,8 @@ impl<O: Outputs> Consensus<O> {
 
     fn step_beat(&mut self, out: &mut O, from: NodeId, beat: Beat) -> Result<(), ReplicaError> {
         self.counters.beats_received_total.increment();
-        let is_untold = |driven: &Driven<O>| driven.raft.membership().is_empty();
-        if !self.liveness.watches(from) && self.groups.values().any(is_untold) {
+        let has_no_members = |driven: &ConsensusGroup<O>| driven.raft.membership().is_empty();
+        if !self.liveness.watches(from) && self.groups.values().any(has_no_members) {
             // It may count this node among the members of a group that nobody told this one of:
             // once it knows that this node is up, it will.
             self.greeted.insert(from);
@@ -195,7 +195,7 @@ impl<O: Outputs> Consensus<O> {
     }
 
     /// The group, which knows what time it is, and will be asked for its output.
-    fn at(&mut self, out: &mut O, group: GroupId) -> &mut Driven<O> {
+    fn at(&mut self, out: &mut O, group: GroupId) -> &mut ConsensusGroup<O> {
         let now_micros = self.now_micros;
         self.stepped.insert(group);
         let driven = self.groups.get_mut(&group).expect("only groups that are here are stepped");

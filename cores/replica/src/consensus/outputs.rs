@@ -53,7 +53,7 @@ pub trait Outputs {
     fn answer_read(&mut self, reader: Self::Reader, index: Result<LogIndex, ReadError>);
 
     /// Shows news of a group to those who use it.
-    fn publish(&mut self, group: &Self::Handle, news: News<'_>);
+    fn publish(&mut self, group: &Self::Handle, news: GroupChange<'_>);
     /// Shows that a neighbour fell silent, restarted or came back.
     fn neighbour_changed(&mut self, change: LivenessChange);
     /// Tells operators.
@@ -93,7 +93,7 @@ pub struct Waiter<Proposer> {
 
 /// What changed in a group, beside the numbers that are [`Published`](crate::Published).
 #[derive(Debug)]
-pub enum News<'a> {
+pub enum GroupChange<'a> {
     /// Who leads.
     Leadership(RoleChange),
     /// Who belongs to it.

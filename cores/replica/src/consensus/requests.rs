@@ -10,8 +10,8 @@ use onefold_raft::{
 };
 use onefold_types::{GroupId, LogIndex, NodeId, Term, share};
 
-use super::group::Driven;
-use super::{Consensus, News, Outputs, Proposal, Waiter};
+use super::group::ConsensusGroup;
+use super::{Consensus, GroupChange, Outputs, Proposal, Waiter};
 use crate::{ChangeError, Limits, ProposeError, ReadError, TransferError};
 
 /// What the leader's core says to a change.
@@ -118,7 +118,7 @@ impl<O: Outputs> Consensus<O> {
     }
 }
 
-impl<O: Outputs> Driven<O> {
+impl<O: Outputs> ConsensusGroup<O> {
     /// Appends the commands of one round.
     pub(super) fn propose(&mut self, out: &mut O, mut proposals: Vec<Proposal<O::Proposer>>) {
         // Who gave up already need not wait, and its command need not be executed.
@@ -209,9 +209,9 @@ impl<O: Outputs> Driven<O> {
             answer(out, replies, &Err(ReadError::NotHosted { group }));
         }
         self.is_leading = false;
-        out.publish(&self.handle, News::Progress(None));
+        out.publish(&self.handle, GroupChange::Progress(None));
         let nobody = RoleChange { role: Role::Follower, term: self.raft.term(), leader: None };
-        out.publish(&self.handle, News::Leadership(nobody));
+        out.publish(&self.handle, GroupChange::Leadership(nobody));
     }
 
     pub(super) fn give_up(

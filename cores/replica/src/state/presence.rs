@@ -69,7 +69,7 @@ fn is_destroyed(group: GroupId, space: &Space) -> Result<bool, ReplicaError> {
 ///
 /// # Errors
 /// When the table fails.
-pub fn bury(table: &Arc<dyn Table>, group: GroupId) -> Result<(), ReplicaError> {
+pub fn write_tombstone(table: &Arc<dyn Table>, group: GroupId) -> Result<(), ReplicaError> {
     let mut batch = Batch::new();
     batch.put(TOMBSTONE, encode(&Tombstone { group }));
     Space::new(table.clone(), group).write(batch)?;
@@ -128,8 +128,8 @@ mod tests {
         }
         let found = stored_groups(&table).expect("memory does not fail");
         assert_eq!(found.present, BTreeSet::from(groups));
-        bury(&table, GroupId(7)).expect("memory does not fail");
-        bury(&table, GroupId(7)).expect("twice is as good as once");
+        write_tombstone(&table, GroupId(7)).expect("memory does not fail");
+        write_tombstone(&table, GroupId(7)).expect("twice is as good as once");
         let found = stored_groups(&table).expect("memory does not fail");
         assert_eq!(found.present, [1, u64::MAX].map(GroupId).into());
         assert_eq!(found.destroyed, [GroupId(7)].into());
@@ -150,7 +150,7 @@ mod tests {
             let space = Space::new(table.clone(), GroupId(group));
             space.scan(KeyRange::all(), Order::Ascending).count()
         };
-        bury(&table, GroupId(7)).expect("memory does not fail");
+        write_tombstone(&table, GroupId(7)).expect("memory does not fail");
         let mut steps = 0;
         while reclaim(&table, GroupId(7), 16).expect("memory does not fail") {
             steps += 1;

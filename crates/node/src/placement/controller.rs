@@ -90,7 +90,7 @@ async fn take(node: &Node, step: Step, world: &World) -> Outcome {
         }
         Step::Bury(id) => {
             tracing::info!("node {id} has left");
-            node.registry.change(|it| registry::change::bury(it, id)).await?;
+            node.registry.change(|it| registry::change::finish_removal(it, id)).await?;
         }
     }
     Ok(())

@@ -7,7 +7,7 @@ use onefold_admin::{CreateKeyspace, FindKeyspace, History, KeyspaceLimits, NewKe
 use onefold_kv::{Kv, RemoteKv};
 use onefold_node_core::catalog::{Catalog, change};
 use onefold_node_core::grants::RESERVED_NAME;
-use onefold_replica::Lives;
+use onefold_replica::LivenessMap;
 use onefold_services::{Journals, LogKeyspace};
 use onefold_transport::{CallError, Peers, RemoteCode};
 use onefold_types::{GroupId, NodeId};
@@ -27,7 +27,7 @@ struct Logs {
     node: NodeId,
     peers: Peers,
     catalog: watch::Receiver<Arc<Catalog>>,
-    lives: watch::Receiver<Lives>,
+    lives: watch::Receiver<LivenessMap>,
     client: Mutex<Option<Client>>,
 }
 
@@ -43,7 +43,7 @@ pub(super) fn journals(
     node: NodeId,
     peers: Peers,
     catalog: watch::Receiver<Arc<Catalog>>,
-    lives: watch::Receiver<Lives>,
+    lives: watch::Receiver<LivenessMap>,
 ) -> Journals {
     let logs = Arc::new(Logs { node, peers, catalog, lives, client: Mutex::default() });
     Box::new(move || {

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryStreamExt};
 use onefold_files_core::chunk::{
-    Answer, At, ChunkError, CopyRequest, Demand, Input, Operation, Output, Pace, ReadRequest,
-    Request, Served, WriteRequest, fetch,
+    Answer, At, ChunkError, CopyRequest, Demand, Input, Operation, Output, ReadRequest, Request,
+    Served, Throttle, WriteRequest, fetch,
 };
 use onefold_transport::{CallError, Method, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::limits::CHUNK_BYTES_MAX;
@@ -32,7 +32,7 @@ struct Inner {
     store: ChunkStore,
     peers: Peers,
     /// Of copies, on a clock that counts from `began`.
-    pace: Mutex<Pace>,
+    pace: Mutex<Throttle>,
     began: Instant,
     copied_bytes: AtomicU64,
     demand: Mutex<Demand>,
@@ -66,7 +66,7 @@ impl ChunkServer {
     /// A chunkserver over a node's replicas, which copies so many bytes a second from others; zero
     /// stands for no bound.
     pub(crate) fn new(store: ChunkStore, peers: Peers, copy_bytes_per_second: u64) -> Self {
-        let (pace, began) = (Mutex::new(Pace::new(copy_bytes_per_second)), Instant::now());
+        let (pace, began) = (Mutex::new(Throttle::new(copy_bytes_per_second)), Instant::now());
         let (copied_bytes, demand) = Default::default();
         Self(Arc::new(Inner { store, peers, pace, began, copied_bytes, demand }))
     }

@@ -80,19 +80,19 @@ impl LocalFiles {
 
     /// One pass, if it is worth it; says how many bytes it moved.
     async fn compact(&self, dead_bytes_min: u64) -> Result<Option<u64>, FilesError> {
-        let (hollow, live_bytes) = {
+        let (sparse, live_bytes) = {
             let view = self.commands.group().view();
-            (Query(&view).hollow(CHUNKS_MAX)?, Query(&view).counters()?.live_bytes)
+            (Query(&view).sparse(CHUNKS_MAX)?, Query(&view).counters()?.live_bytes)
         };
         let worth = dead_bytes_min.max(live_bytes / LIVE_FOR_ONE_DEAD);
-        if hollow.chunks.is_empty() || hollow.dead_bytes < worth {
+        if sparse.chunks.is_empty() || sparse.dead_bytes < worth {
             return Ok(None);
         }
         let (began, moved) = (Instant::now(), Moved::default());
         let (mut after, mut bytes) = (None, 0);
         loop {
             let view = self.commands.view().await?;
-            let users = Query(&view).users_of(&hollow.chunks, after, PAGE)?;
+            let users = Query(&view).users_of(&sparse.chunks, after, PAGE)?;
             drop(view);
             after = users.next;
             let moving =

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use onefold_kv_core::leader::Book;
+use onefold_kv_core::leader::LeaseTable;
 use onefold_kv_core::store::{AuthState, Observer, Position, RevisionEvents, Round};
 use onefold_kv_core::watch::{Hub, SharedHub};
 use onefold_types::Revision;
@@ -27,7 +27,7 @@ pub struct Feed {
 pub(super) struct Shared {
     start: OnceLock<Instant>,
     hub: Mutex<Hub>,
-    book: Mutex<Book>,
+    book: Mutex<LeaseTable>,
     /// Replaced when the store may get another history: who still reads the old one has the old counts.
     rests: Mutex<Arc<LatestRests>>,
     /// Written by who notes the time of leases in the log, read by who clears such notes.
@@ -58,7 +58,7 @@ impl Shared {
         self.hub.lock()
     }
 
-    pub(super) fn book(&self) -> MutexGuard<'_, Book> {
+    pub(super) fn book(&self) -> MutexGuard<'_, LeaseTable> {
         self.book.lock()
     }
 
@@ -149,7 +149,7 @@ impl Observer for Feed {
         self.shared.set_applied(position);
     }
 
-    fn is_patient(&self) -> bool {
+    fn accepts_batching(&self) -> bool {
         !self.shared.hub().is_watched()
     }
 }

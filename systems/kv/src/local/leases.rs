@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use onefold_kv_core::leader::{Duty, Found};
+use onefold_kv_core::leader::{Found, LeaderCommand};
 use onefold_kv_core::store::question::{Question, Status};
 use onefold_table::SpaceView;
 use onefold_transport::{LeaderSearch, Method, RemoteCode};
@@ -67,7 +67,7 @@ impl LocalKv {
     async fn clear_notes(&self, term: Term, ids: &[LeaseId]) -> Result<(), KvError> {
         let _not_while_noting = self.inner.shared.notes.read().await;
         let cleared = ids.iter().map(|id| (*id, 0)).collect();
-        propose(&self.inner.group, Duty::checkpoint(term, cleared)).await?;
+        propose(&self.inner.group, LeaderCommand::checkpoint(term, cleared)).await?;
         // A later leader to whom the command was sent on has found it out of date, and the note as it
         // was. That this one has led all the while says that it was not sent on.
         let now = *self.inner.leadership.borrow();

@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_kv_core::leader::{Duty, Inherited, TICK};
+use onefold_kv_core::leader::{Inherited, LeaderCommand, TICK};
 use onefold_kv_core::store::Answer;
 use onefold_replica::Group;
 use onefold_types::Term;
@@ -46,7 +46,7 @@ pub(super) async fn run(group: Group, shared: Arc<Shared>, note_interval: Durati
 
 /// Keeps the book of a term. Dropped when leadership changes.
 async fn lead(group: &Group, shared: &Shared, term: Term) {
-    while let Err(error) = propose(group, Duty::lead(term)).await {
+    while let Err(error) = propose(group, LeaderCommand::lead(term)).await {
         tracing::debug!(group = %group.id(), %term, %error, "announcing the lessor failed");
         sleep(RETRY).await;
     }
@@ -106,7 +106,7 @@ impl Clock {
 }
 
 async fn expire(group: &Group, shared: &Shared, id: LeaseId, term: Term) {
-    match propose(group, Duty::expire(id, term)).await {
+    match propose(group, LeaderCommand::expire(id, term)).await {
         // It is due again at the next tick.
         Ok(Answer::LeaseGoesOn) => {}
         // The store has told the book; but one that it did not know stays only in the book.
@@ -126,7 +126,7 @@ async fn note(group: &Group, shared: &Shared, term: Term) {
     if left.is_empty() {
         return;
     }
-    if let Err(error) = propose(group, Duty::checkpoint(term, left)).await {
+    if let Err(error) = propose(group, LeaderCommand::checkpoint(term, left)).await {
         // What was noted before still holds, only for longer.
         tracing::debug!(group = %group.id(), %error, "noting the time of leases failed");
     }

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use onefold_kv_core::leader::Duty;
+use onefold_kv_core::leader::LeaderCommand;
 use onefold_kv_core::store::question::Status;
 use onefold_kv_core::store::{Answer, Question};
 use onefold_replica::{Group, Leadership};
@@ -139,7 +139,7 @@ impl LocalKv {
 
     /// Watches that read from this replica now.
     pub fn watchers_here(&self) -> usize {
-        self.inner.shared.hub().seats()
+        self.inner.shared.hub().subscriptions()
     }
 
     /// Leases that live, where this replica leads; 0 elsewhere.
@@ -186,7 +186,7 @@ impl LocalKv {
 }
 
 /// Has the store do what the leader finds to be done.
-async fn propose(group: &Group, duty: Duty) -> Result<Answer, KvError> {
+async fn propose(group: &Group, duty: LeaderCommand) -> Result<Answer, KvError> {
     let answer = group.propose(duty.encode(), None, REQUEST_TIMEOUT).await;
     Answer::decode(&answer.map_err(from_propose)?)
 }

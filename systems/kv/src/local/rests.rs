@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use onefold_kv_core::store::{Rest, Rests};
+use onefold_kv_core::store::{RemainingKeys, RemainingKeysCache};
 use parking_lot::Mutex;
 
 /// Most lists that are under way at once and all find their count.
@@ -10,14 +10,14 @@ const RESTS_MAX: usize = 256;
 
 /// Oldest first.
 #[derive(Debug, Default)]
-pub(super) struct LatestRests(Mutex<VecDeque<(Rest, u64)>>);
+pub(super) struct LatestRests(Mutex<VecDeque<(RemainingKeys, u64)>>);
 
-impl Rests for LatestRests {
-    fn count(&self, rest: &Rest) -> Option<u64> {
+impl RemainingKeysCache for LatestRests {
+    fn count(&self, rest: &RemainingKeys) -> Option<u64> {
         self.0.lock().iter().rev().find(|(known, _)| known == rest).map(|(_, count)| *count)
     }
 
-    fn note(&self, rest: Rest, count: u64) {
+    fn note(&self, rest: RemainingKeys, count: u64) {
         let mut rests = self.0.lock();
         if rests.len() == RESTS_MAX {
             rests.pop_front();

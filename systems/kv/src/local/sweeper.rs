@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_kv_core::leader::Duty;
+use onefold_kv_core::leader::LeaderCommand;
 use onefold_replica::Group;
 use tokio::time::sleep;
 
@@ -25,7 +25,7 @@ pub(super) async fn run(group: Group, shared: Arc<Shared>) {
     loop {
         let is_due = shared.position().sweep_is_due;
         if is_due && leadership.borrow_and_update().is_self {
-            let step = Duty::sweep(EVENTS_PER_STEP);
+            let step = LeaderCommand::sweep(EVENTS_PER_STEP);
             let rest = match group.propose(step.encode(), None, REQUEST_TIMEOUT).await {
                 Ok(_) => REST,
                 Err(error) => {

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_kv_core::leader::{Duty, KvOptions};
+use onefold_kv_core::leader::{KvOptions, LeaderCommand};
 use onefold_replica::Group;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -43,7 +43,8 @@ async fn lead(
     let mut ticks = 0;
     loop {
         let chosen = *options.borrow_and_update();
-        if let Some(duty) = chosen.and_then(|it| Duty::upkeep(&it, &shared.position(), ticks))
+        if let Some(duty) =
+            chosen.and_then(|it| LeaderCommand::upkeep(&it, &shared.position(), ticks))
             && let Err(error) = propose(group, duty).await
         {
             tracing::debug!(group = %group.id(), %error, "the upkeep was not done");

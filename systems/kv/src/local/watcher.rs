@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use async_trait::async_trait;
 use onefold_kv_core::store::question::{History, Question};
-use onefold_kv_core::watch::{News, Watching};
+use onefold_kv_core::watch::{WatchCursor, WatchUpdate};
 use onefold_replica::{Consistency, Group, Leadership, ReadError};
 use onefold_types::{Revision, Term};
 use tokio::sync::{Semaphore, watch};
@@ -18,13 +18,13 @@ use super::{Feed, LocalKv, blocking, unfinished};
 use crate::limits::REQUEST_TIMEOUT;
 use crate::{AtHand, Event, Header, KvError, Tell, WatchBatch, WatchRequest, Watcher};
 
-/// [`Watching`], and the waiting for news and for history.
+/// [`WatchCursor`], and the waiting for news and for history.
 pub(super) struct LocalWatcher {
     group: Group,
     leadership: watch::Receiver<Leadership>,
     /// As that was seen last: looking takes a lock that all watchers share.
     term: Term,
-    watching: Watching<Feed>,
+    watching: WatchCursor<Feed>,
     /// Bounds the looks into history at once, over all watchers.
     history_looks: Arc<Semaphore>,
     permit: WatchPermit,
@@ -45,7 +45,7 @@ impl LocalWatcher {
         let mut permit = kv.watch_permit(request.span());
         permit.check()?;
         let feed = Feed { shared: kv.inner.shared.clone() };
-        let watching = Watching::new(feed, request, bytes_max);
+        let watching = WatchCursor::new(feed, request, bytes_max);
         let (mut leadership, history_looks) = (group.leadership(), kv.inner.history_looks.clone());
         let term = leadership.borrow_and_update().term;
         Ok(Self { group, leadership, term, watching, history_looks, permit })
@@ -66,9 +66,9 @@ impl LocalWatcher {
     /// Events, perhaps none, or the question that history has to answer.
     fn poll_news(&self, context: &Context<'_>) -> Poll<Result<Vec<Event>, History>> {
         match self.watching.look(context.waker()) {
-            News::None => Poll::Pending,
-            News::Fresh(fresh) => Poll::Ready(Ok(fresh.events().map(Event::from).collect())),
-            News::History(query) => Poll::Ready(Err(query)),
+            WatchUpdate::None => Poll::Pending,
+            WatchUpdate::Fresh(fresh) => Poll::Ready(Ok(fresh.events().map(Event::from).collect())),
+            WatchUpdate::History(query) => Poll::Ready(Err(query)),
         }
     }
 
@@ -86,7 +86,7 @@ impl LocalWatcher {
             .await
         });
         let found = task.join_next().await.expect("there is one").map_err(unfinished)?;
-        self.watching.looked_back(found)
+        self.watching.history_read(found)
     }
 
     fn tell(&mut self, events: Vec<Event>) -> Result<WatchBatch, KvError> {
@@ -125,10 +125,10 @@ impl Watcher for LocalWatcher {
     ) -> Poll<Result<AtHand, KvError>> {
         let fresh = loop {
             match self.watching.look(context.waker()) {
-                News::None => return Poll::Pending,
-                News::Fresh(fresh) if fresh.events().next().is_none() => {}
-                News::Fresh(fresh) => break fresh,
-                News::History(_) => return Poll::Ready(Ok(AtHand::Behind)),
+                WatchUpdate::None => return Poll::Pending,
+                WatchUpdate::Fresh(fresh) if fresh.events().next().is_none() => {}
+                WatchUpdate::Fresh(fresh) => break fresh,
+                WatchUpdate::History(_) => return Poll::Ready(Ok(AtHand::Behind)),
             }
         };
         self.permit.check()?;

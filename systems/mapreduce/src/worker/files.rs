@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant, sleep};
 
-use crate::api::limits::FILES_PATIENCE;
+use crate::api::limits::FILES_RETRY_TIMEOUT;
 use crate::input::FileRange;
 use crate::task::{InputFile, OutputFile, Pieces, TaskError, TaskFiles};
 
@@ -62,7 +62,7 @@ async fn patiently<T, F>(mut attempt: impl FnMut() -> F) -> Result<T, FilesError
 where
     F: Future<Output = Result<T, FilesError>>,
 {
-    let deadline = Instant::now() + FILES_PATIENCE;
+    let deadline = Instant::now() + FILES_RETRY_TIMEOUT;
     let mut pause = RETRY_PAUSE;
     loop {
         match attempt().await {
@@ -130,14 +130,14 @@ async fn pump(
 ) {
     let end = range.end.min(reader.info().size);
     let mut position = range.start;
-    let mut patience = Instant::now() + FILES_PATIENCE;
+    let mut patience = Instant::now() + FILES_RETRY_TIMEOUT;
     while position < end {
         let mut stream = reader.read(position..end);
         let interruption = loop {
             match stream.next().await {
                 Some(Ok(piece)) => {
                     position += piece.len() as u64;
-                    patience = Instant::now() + FILES_PATIENCE;
+                    patience = Instant::now() + FILES_RETRY_TIMEOUT;
                     if pieces.send(Ok(piece)).await.is_err() {
                         return;
                     }

@@ -60,7 +60,7 @@ pub(crate) fn run(
     let mut consensus = Consensus::new(shared.config.clone(), shared.counters.clone(), process);
     for Restored { seat, state } in groups {
         out.pin(&seat.handle, state);
-        consensus.take_up(&mut out, seat)?;
+        consensus.add_group(&mut out, seat)?;
     }
     let now = Instant::now();
     let (next_tick, commits) = (now + shared.config.tick, Commits::new(now));
@@ -145,7 +145,7 @@ fn step(
         Event::Report(report) => consensus.report(out, report)?,
         Event::GroupCreated { restored, taken } => {
             out.pin(&restored.seat.handle, restored.state);
-            consensus.take_up(out, restored.seat)?;
+            consensus.add_group(out, restored.seat)?;
             let _ = taken.send(());
         }
         Event::GroupDestroyed { group, gone } => {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use onefold_log::{Log, Write};
 use onefold_raft::{Entry, Persist, PersistSequence, SnapshotMark};
-use onefold_replica_core::consensus::{News, Notice, Outputs, Report};
+use onefold_replica_core::consensus::{GroupChange, Notice, Outputs, Report};
 use onefold_replica_core::frames::FrameKind;
 use onefold_types::{GroupId, LogIndex, NodeId};
 use tokio::sync::Semaphore;
@@ -179,11 +179,11 @@ impl Outputs for Wiring {
         let _ = reader.send(index);
     }
 
-    fn publish(&mut self, cell: &Arc<GroupCell>, news: News<'_>) {
+    fn publish(&mut self, cell: &Arc<GroupCell>, news: GroupChange<'_>) {
         match news {
-            News::Leadership(change) => cell.set_leadership(change),
-            News::Members(membership) => cell.set_membership(membership),
-            News::Progress(progress) => cell.set_progress(progress),
+            GroupChange::Leadership(change) => cell.set_leadership(change),
+            GroupChange::Members(membership) => cell.set_membership(membership),
+            GroupChange::Progress(progress) => cell.set_progress(progress),
         }
     }
 

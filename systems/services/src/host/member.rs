@@ -277,8 +277,8 @@ impl Member {
     pub(crate) fn give_way(&self, view: View, taken: Mark) -> bool {
         let mut core = self.core.lock();
         let gives_way = match &core.role {
-            Role::Primary(primary) => primary.gives_way_to(view),
-            Role::Backup(backup) => backup.gives_way_to(view, taken),
+            Role::Primary(primary) => primary.may_be_replaced_by(view),
+            Role::Backup(backup) => backup.may_be_replaced_by(view, taken),
             Role::Changing | Role::Ended => true,
         };
         if gives_way {

@@ -10,7 +10,7 @@ use onefold_admin::ServiceLine;
 use onefold_authz::{Action, Resource};
 use onefold_files::{FilePath, FilesError};
 use onefold_kv::RangeRequest;
-use onefold_pair::{Cause, Finding, ModuleId, Outside, Question};
+use onefold_pair::{Cause, Environment, Finding, ModuleId, Question};
 use onefold_types::Timestamp;
 use parking_lot::Mutex;
 
@@ -64,7 +64,7 @@ pub(super) struct Cluster {
 }
 
 /// The cluster for a program that nobody runs yet.
-pub(crate) fn cluster(context: Arc<Context>, deployment: &Deployment) -> impl Outside + use<> {
+pub(crate) fn cluster(context: Arc<Context>, deployment: &Deployment) -> impl Environment + use<> {
     Cluster::new(context, deployment, Arc::default())
 }
 
@@ -121,7 +121,7 @@ impl Cluster {
     }
 }
 
-impl Outside for Cluster {
+impl Environment for Cluster {
     fn find(&mut self, question: &Question) -> Finding {
         // A timeout has to be made within the runtime that counts it.
         let finding = async { tokio::time::timeout(FIND_TIMEOUT, self.read(question)).await };

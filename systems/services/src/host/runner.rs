@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_pair::{
-    ApartError, Cause, ChannelId, ChannelKind, Delivery, ModuleId, Orders, Position, Reply,
+    Cause, ChannelId, ChannelKind, Delivery, DivergenceError, ModuleId, Orders, Position, Reply,
     Service, View,
 };
 use tokio::sync::oneshot;
@@ -106,7 +106,7 @@ impl Runner {
     }
 
     /// Ends the timers that are due.
-    fn ring(&mut self) -> Result<(), ApartError> {
+    fn ring(&mut self) -> Result<(), DivergenceError> {
         let faults = self.faults();
         for _ in 0..TIMERS_MAX {
             match self.service.next_timer(wall_ms()) {
@@ -134,7 +134,7 @@ impl Runner {
         matches!(&self.member.core.lock().role, Role::Primary(primary) if primary.accepts())
     }
 
-    fn answer(&mut self, messages: Vec<Asked>) -> Result<(), ApartError> {
+    fn answer(&mut self, messages: Vec<Asked>) -> Result<(), DivergenceError> {
         for asked in messages {
             self.take(asked)?;
         }
@@ -143,7 +143,7 @@ impl Runner {
     }
 
     /// Handles a client's message, or finds the replies to one that was handled.
-    fn take(&mut self, asked: Asked) -> Result<(), ApartError> {
+    fn take(&mut self, asked: Asked) -> Result<(), DivergenceError> {
         let Asked { inbound, front, taken_at } = asked;
         let (id, received) = (inbound.channel, inbound.received);
         // Bytes may have no answer, and a message without any has none; a request has one, and who only asks
@@ -213,7 +213,7 @@ impl Runner {
         }
     }
 
-    fn obey(&mut self, order: Order) -> Result<(), ApartError> {
+    fn obey(&mut self, order: Order) -> Result<(), DivergenceError> {
         match order {
             Order::Repeat(entries) => self.repeat(&entries),
             Order::Lead(view) => {
@@ -260,7 +260,7 @@ impl Runner {
     }
 
     /// Closes the channels of fronts that are gone. One that was missed once may have just started.
-    fn close_orphans(&mut self, alive: &BTreeSet<u64>) -> Result<(), ApartError> {
+    fn close_orphans(&mut self, alive: &BTreeSet<u64>) -> Result<(), DivergenceError> {
         let missing: BTreeSet<u64> =
             self.service.fronts().filter(|front| !alive.contains(front)).collect();
         let gone: Vec<u64> = missing.intersection(&self.missing).copied().collect();
@@ -277,7 +277,7 @@ impl Runner {
     }
 
     /// Runs what the primary ran.
-    fn repeat(&mut self, entries: &[Bytes]) -> Result<(), ApartError> {
+    fn repeat(&mut self, entries: &[Bytes]) -> Result<(), DivergenceError> {
         for entry in entries {
             self.service.repeat(entry)?;
             self.member.provenance.lock().note(self.service.module(), self.service.orders());
@@ -348,7 +348,7 @@ impl Runner {
         &mut self,
         module: ModuleId,
         answer: oneshot::Sender<Result<Position, String>>,
-    ) -> Result<(), ApartError> {
+    ) -> Result<(), DivergenceError> {
         if !self.runs() {
             let _ = answer.send(Err("the service is busy or moves; try again".to_owned()));
             return Ok(());
@@ -366,7 +366,7 @@ impl Runner {
     }
 
     /// Makes an entry. What comes of it leaves when it is safe.
-    fn make(&mut self, cause: Cause) -> Result<Position, ApartError> {
+    fn make(&mut self, cause: Cause) -> Result<Position, DivergenceError> {
         let began = Instant::now();
         self.outside.begin(&cause, self.service.module());
         let member = &self.member;
@@ -393,7 +393,7 @@ impl Runner {
     }
 
     /// Sends what was made, and takes a checkpoint if one is due.
-    fn flush(&mut self) -> Result<(), ApartError> {
+    fn flush(&mut self) -> Result<(), DivergenceError> {
         self.publish();
         self.member.flush();
         self.member.unwritten.notify_one();
@@ -407,7 +407,7 @@ impl Runner {
         Ok(())
     }
 
-    fn checkpoint(&mut self) -> Result<(), ApartError> {
+    fn checkpoint(&mut self) -> Result<(), DivergenceError> {
         self.make(Cause::Checkpoint)?;
         let digest = self.service.base().digest;
         self.make(Cause::Compare { digest })?;

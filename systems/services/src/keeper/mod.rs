@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, join_all};
 use onefold_pair::{Base, Installed, Log, Mode, View};
-use onefold_replica::Lives;
+use onefold_replica::LivenessMap;
 use onefold_types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -133,7 +133,7 @@ impl Keeper {
     pub(crate) async fn run(
         self: Arc<Self>,
         mut wishes: mpsc::Receiver<(String, Wish)>,
-        mut lives: tokio::sync::watch::Receiver<Lives>,
+        mut lives: tokio::sync::watch::Receiver<LivenessMap>,
         stop: CancellationToken,
     ) {
         let mut news = self.catalog.subscribe();
@@ -141,7 +141,7 @@ impl Keeper {
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut known, mut tick) = (Lives::new(), 0);
+        let (mut known, mut tick) = (LivenessMap::new(), 0);
         loop {
             let has_members = !self.members.lock().is_empty();
             tokio::select! {
@@ -180,15 +180,15 @@ impl Keeper {
     }
 
     /// Tells the replicas which nodes fell silent or restarted.
-    fn tell(&self, before: &Lives, now: &Lives) {
-        let deaths = |lives: &Lives, node| lives.get(node).map_or(0, |life| life.deaths);
+    fn tell(&self, before: &LivenessMap, now: &LivenessMap) {
+        let deaths = |lives: &LivenessMap, node| lives.get(node).map_or(0, |life| life.deaths);
         for node in now.keys().filter(|node| deaths(now, node) > deaths(before, node)) {
             self.all().iter().for_each(|member| member.node_down(*node));
         }
     }
 
     /// Looks at each service, and begins what is to be done.
-    fn look(self: &Arc<Self>, lives: &Lives) {
+    fn look(self: &Arc<Self>, lives: &LivenessMap) {
         if self.leaves.load(Ordering::Relaxed) {
             return;
         }

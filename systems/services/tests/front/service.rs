@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_pair::{
-    Cause, ChannelId, Delivery, Entry, Finding, Inbound, ModuleId, Outside, Question, Reply,
+    Cause, ChannelId, Delivery, Entry, Environment, Finding, Inbound, ModuleId, Question, Reply,
     Service,
 };
 use onefold_services::front::{Front, Limits, Protocol};
@@ -23,7 +23,7 @@ const MODULE: ModuleId = ModuleId([0; 32]);
 
 struct Nothing;
 
-impl Outside for Nothing {
+impl Environment for Nothing {
     fn find(&mut self, _: &Question) -> Finding {
         Finding::Absent
     }

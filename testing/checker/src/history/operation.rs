@@ -53,7 +53,7 @@ pub enum Action {
     },
     /// Asks for a lease.
     Grant {
-        /// The time to live that was wished for.
+        /// The time to live that was requested.
         ttl_seconds: u64,
     },
     /// Ends a lease.

@@ -6,7 +6,7 @@ use super::{
     bug::Bug,
     scope::Scope,
     state::State,
-    table::{Hash128, Trusting},
+    table::{Hash128, IdentityHasher},
     trace,
     universe::{Choice, Sums, Universe},
 };
@@ -104,7 +104,7 @@ pub fn run(
 struct Search {
     universe: Universe,
     states_max: usize,
-    seen: HashSet<Hash128, Trusting>,
+    seen: HashSet<Hash128, IdentityHasher>,
     /// By the number of the state: states are numbered as they are found.
     origins: Vec<Origin>,
     /// The states of the level, packed; the first of them has this number.
@@ -209,7 +209,7 @@ impl Search {
             number = origin.parent;
         }
         choices.reverse();
-        let steps = trace::tell(&mut self.universe, &choices);
+        let steps = trace::render(&mut self.universe, &choices);
         Counterexample { violation, steps }
     }
 }

@@ -136,7 +136,7 @@ impl Server {
         config.heartbeat_ticks = 1;
         config.election_rank = ELECTION_RANK;
         // When timeouts pass is decided here.
-        config.patience_doublings_max = 0;
+        config.timeout_doublings_max = 0;
         config.disk_stall_ticks = u32::MAX;
         config.quiesce_after_ticks = scope.has_silence.then_some(1);
         if scope.has_small_appends {

@@ -50,7 +50,7 @@ pub(super) struct Table<T> {
     /// So many hashes for each thing.
     permutations: usize,
     hashes: Vec<Hash128>,
-    keys: HashMap<Hash128, u32, Trusting>,
+    keys: HashMap<Hash128, u32, IdentityHasher>,
 }
 
 impl<T> Table<T> {
@@ -90,9 +90,9 @@ impl<T> Table<T> {
 
 /// Keys that are hashes already, or small numbers.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Trusting;
+pub(super) struct IdentityHasher;
 
-impl BuildHasher for Trusting {
+impl BuildHasher for IdentityHasher {
     type Hasher = Folded;
 
     fn build_hasher(&self) -> Folded {

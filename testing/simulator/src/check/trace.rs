@@ -9,7 +9,7 @@ use super::{
 };
 
 /// One line a step: what happens and what it changes.
-pub(super) fn tell(universe: &mut Universe, choices: &[Choice]) -> Vec<String> {
+pub(super) fn render(universe: &mut Universe, choices: &[Choice]) -> Vec<String> {
     let mut state = universe.first_state().expect("it was found before");
     let mut lines = Vec::new();
     for &choice in choices {
@@ -31,7 +31,7 @@ fn describe(universe: &Universe, choice: Choice) -> String {
         Choice::Delivers(message) => {
             let flight = universe.flight(message);
             let (from, to) = (flight.from, flight.to);
-            format!("n{from}→n{to} {}", message_words(&flight.message))
+            format!("n{from}→n{to} {}", describe_message(&flight.message))
         }
         Choice::TimesOut(one) => format!("the election timeout of n{} passes", one + 1),
         Choice::Lapses(one) => format!("n{} has not heard a leader for a while", one + 1),
@@ -57,13 +57,13 @@ fn changes(universe: &Universe, before: &State, after: &State) -> String {
     let pairs = before.servers.iter().zip(&after.servers).filter(|(old, new)| old != new);
     let told = pairs.map(|(&old, &new)| {
         let (old, new) = (&universe.server(old).core, &universe.server(new).core);
-        (server_words(old), server_words(new), new.status().id)
+        (describe_server(old), describe_server(new), new.status().id)
     });
     let news = told.filter(|(old, new, _)| old != new);
     news.map(|(_, new, id)| format!("n{id} is {new}")).collect::<Vec<_>>().join("; ")
 }
 
-fn server_words(core: &Raft) -> String {
+fn describe_server(core: &Raft) -> String {
     let role = match core.role() {
         Role::Follower => "follower",
         Role::PreCandidate => "pre-candidate",
@@ -84,7 +84,7 @@ fn server_words(core: &Raft) -> String {
     format!("{role} in term {term}{vote}, log{start} [{log}], commit {commit}")
 }
 
-fn message_words(message: &Message) -> String {
+fn describe_message(message: &Message) -> String {
     let term = message.term;
     match &message.body {
         Body::Append { prev_index, prev_term, entries, commit } => {

@@ -11,7 +11,7 @@ use super::{
     scope::Scope,
     server::{Event, Server, ensure},
     state::{Counters, State},
-    table::{Hash128, Hashes, Permutations, Table, Trusting},
+    table::{Hash128, Hashes, IdentityHasher, Permutations, Table},
 };
 use crate::{trace::hash_of, violation::Violation};
 
@@ -115,9 +115,9 @@ pub(super) struct Universe {
     logs: Vec<LogShape>,
     log_keys: HashMap<LogShape, u32>,
     /// Pairs of logs that are known to match.
-    matching: HashSet<(u32, u32), Trusting>,
+    matching: HashSet<(u32, u32), IdentityHasher>,
     /// What each event makes of each server, as far as it was needed; `None` if it cannot happen.
-    steps: HashMap<(u32, u64), Option<u32>, Trusting>,
+    steps: HashMap<(u32, u64), Option<u32>, IdentityHasher>,
     afters: Vec<After>,
 }
 

@@ -93,7 +93,7 @@ impl World {
         for ((index, sealed), (answered, answer)) in commands.iter().zip(&applied.answers) {
             assert_eq!(index, answered, "each command is answered in its turn");
             let coverage = &mut self.coverage;
-            if self.plan.is_store(group) || self.plan.prodding.is_some() {
+            if self.plan.is_store(group) || self.plan.raft_workload.is_some() {
                 self.history.applied_somewhere(group, *index, answer)?;
             } else {
                 self.history.applied(group, *index, sealed, answer, coverage)?;

@@ -68,7 +68,7 @@ pub(super) struct Checker {
     /// The members from each committed index on that changed them.
     in_force: BTreeMap<LogIndex, Membership>,
     /// The members whose majority holds what is committed.
-    keepers: Membership,
+    holders: Membership,
     seen: BTreeMap<NodeId, Seen>,
     /// The last hard state that each node asked to persist.
     hard_states: BTreeMap<NodeId, HardState>,
@@ -93,7 +93,7 @@ impl Checker {
             written: Vec::new(),
             committed: Vec::new(),
             in_force: BTreeMap::from([(LogIndex::ZERO, formed.clone())]),
-            keepers: formed.clone(),
+            holders: formed.clone(),
             memberships: vec![(LogIndex::ZERO, Term::ZERO, formed)],
             seen: BTreeMap::new(),
             hard_states: BTreeMap::new(),
@@ -265,15 +265,15 @@ impl Checker {
         let is_written = self.last_asked.get(&id).is_some_and(|last| *last >= core.last_index());
         let membership = if is_written { self.membership_of(core) } else { core.membership() };
         self.check_held(index, membership, durable)?;
-        if index == self.committed_index() && *membership != self.keepers {
-            self.keepers = membership.clone();
+        if index == self.committed_index() && *membership != self.holders {
+            self.holders = membership.clone();
         }
         Ok(())
     }
 
     /// What was committed outlives crashes.
     pub(super) fn crashed<'a>(&self, durable: impl Iterator<Item = Durable<'a>>) -> Checked {
-        self.check_held(self.committed_index(), &self.keepers, durable)
+        self.check_held(self.committed_index(), &self.holders, durable)
     }
 
     fn check_held<'a>(

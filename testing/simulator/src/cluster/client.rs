@@ -115,7 +115,7 @@ impl World {
         if self.clients[client].turn != turn {
             return Ok(());
         }
-        let (patience, is_healed) = (self.plan.patience, self.is_healed);
+        let (request_timeout, is_healed) = (self.plan.request_timeout, self.is_healed);
         let Some(current) = &self.clients[client].current else {
             let group = if is_healed {
                 self.clients[client].probes.pop()
@@ -128,7 +128,7 @@ impl World {
             }
             return Ok(());
         };
-        if !is_healed && self.now >= current.began + patience {
+        if !is_healed && self.now >= current.began + request_timeout {
             self.give_up(client)?;
             self.think(client);
             return Ok(());

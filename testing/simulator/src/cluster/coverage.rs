@@ -159,7 +159,7 @@ counted! {
     /// A step of compaction removed something.
     HistorySwept,
     /// A watcher was told events.
-    WatchTold,
+    WatchDelivered,
     /// A watch went on where another stream ended.
     WatchResumed,
     /// A watcher was told that what it wants is compacted.

@@ -80,7 +80,7 @@ impl World {
             .any(|node| node.is_changed[group] || node.flips[group].load(Ordering::Relaxed));
         let follows = self.node(id).raft(group).is_some_and(|core| core.role() == Role::Follower);
         if can_tell && follows && !is_another {
-            self.tell(|| format!("a bit of g{group} on n{id} will flip"));
+            self.explain(|| format!("a bit of g{group} on n{id} will flip"));
             self.node(id).flips[group].store(true, Ordering::Relaxed);
         }
     }

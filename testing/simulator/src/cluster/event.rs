@@ -14,42 +14,42 @@ use onefold_types::{GroupId, LogIndex, NodeId, Revision, Term};
 
 use super::{
     history::OpId,
-    store::{desk::Own, watch::Told, words::Answered},
+    store::{convert::Answered, leader::Own, watch::WatchMessage},
     world::place_of,
 };
 
 /// Numbers the lives of a node: what was begun in an earlier one has no effect in the next.
-pub(super) type Life = u32;
+pub(super) type Incarnation = u32;
 
 /// One event in the queue.
 #[derive(Debug)]
 pub(super) enum Event {
     /// A node's clock ticks. Only the latest tick that was scheduled counts.
-    Tick { node: NodeId, life: Life, turn: u64 },
+    Tick { node: NodeId, life: Incarnation, turn: u64 },
     /// A packet arrives.
     Deliver { from: NodeId, to: NodeId, packet: Box<Packet> },
     /// The log has synced its first appends.
-    Synced { node: NodeId, life: Life, appends: usize },
+    Synced { node: NodeId, life: Incarnation, appends: usize },
     /// A group's turn on its apply thread.
-    Apply { node: NodeId, life: Life, group: usize },
+    Apply { node: NodeId, life: Incarnation, group: usize },
     /// The table has synced what was applied then.
-    TableSynced { node: NodeId, life: Life, applied: BTreeMap<GroupId, LogIndex> },
+    TableSynced { node: NodeId, life: Incarnation, applied: BTreeMap<GroupId, LogIndex> },
     /// A call of a snapshot transfer was not answered in time, or may be tried again.
-    Transfer { node: NodeId, life: Life, group: usize, transfer: u64, attempt: u64 },
+    Transfer { node: NodeId, life: Incarnation, group: usize, transfer: u64, attempt: u64 },
     /// A node starts.
-    Start { node: NodeId, life: Life },
+    Start { node: NodeId, life: Incarnation },
     /// A new leader meets its fate while it still commits what it inherited (figure 8).
-    Ambush { node: NodeId, life: Life },
+    Ambush { node: NodeId, life: Incarnation },
     /// A disk has room again, and whoever watches over the node starts it.
-    DiskFreed { node: NodeId, life: Life },
+    DiskFreed { node: NodeId, life: Incarnation },
     /// A client's request arrives at a node.
     Request { node: NodeId, request: Box<Request> },
     /// A node's answer arrives at a client.
     Answer { op: OpId, node: NodeId, outcome: Box<Outcome> },
     /// The leader of a store looks after it.
-    Attend { node: NodeId, life: Life, group: usize, term: Term },
+    Attend { node: NodeId, life: Incarnation, group: usize, term: Term },
     /// A task of a node proposes something.
-    Own { node: NodeId, life: Life, group: usize, own: Own, command: Bytes },
+    Own { node: NodeId, life: Incarnation, group: usize, own: Own, command: Bytes },
     /// A watcher goes on: opens a stream, asks or leaves.
     Watcher { watcher: usize, turn: u64 },
     /// A watcher's request arrives at a node.
@@ -57,15 +57,15 @@ pub(super) enum Event {
     /// A watcher's question arrives at a node.
     AskedForProgress { node: NodeId, watcher: usize, stream: u64 },
     /// A node tells its watchers the news.
-    Tell { node: NodeId, life: Life, group: usize },
+    Tell { node: NodeId, life: Incarnation, group: usize },
     /// A watcher hears something; nothing when its stream is over.
-    Told { watcher: usize, stream: u64, told: Box<Told> },
+    WatchMessage { watcher: usize, stream: u64, delivered: Box<WatchMessage> },
     /// A client goes on: begins, tries again or gives up.
     Client { client: usize, turn: u64 },
     /// A link that flaps changes its mind.
     Flap { from: NodeId, to: NodeId, left: u32 },
     /// A network mends.
-    Mend,
+    Reconnect,
     /// The operator looks after the members.
     Operator,
     /// Somebody asks something of a bare Raft group.
@@ -124,7 +124,7 @@ pub(super) enum Outcome {
     Written(Bytes),
     /// What was read: the revision of the store, and the value.
     Read { revision: u64, value: Option<Bytes> },
-    /// What a store answered from a view or from its leader's book.
+    /// What a store answered from a view or from its leader's lease table.
     Answered(Answered),
     /// Refused, and certainly not executed for this request.
     Refused,
@@ -179,7 +179,7 @@ impl Event {
             Self::Answer { op, .. } => [11, op.fingerprint(), 0],
             Self::Client { client, turn } => [12, number(*client), *turn],
             Self::Flap { from, to, left } => [13, from.0 << 8 | to.0, u64::from(*left)],
-            Self::Mend => [14, 0, 0],
+            Self::Reconnect => [14, 0, 0],
             Self::Operator => [15, 0, 0],
             Self::Prod => [24, 0, 0],
             Self::Wait { node } => [25, node.0, 0],
@@ -196,8 +196,9 @@ impl Event {
                 [20, node.0 << 32 | number(*watcher), *stream]
             }
             Self::Tell { node, group, .. } => [21, node.0, number(*group)],
-            Self::Told { watcher, stream, told } => {
-                let revision = told.as_ref().as_ref().map_or(0, |(revision, _)| revision.get());
+            Self::WatchMessage { watcher, stream, delivered } => {
+                let revision =
+                    delivered.as_ref().as_ref().map_or(0, |(revision, _)| revision.get());
                 [22, number(*watcher) << 32 | *stream, revision]
             }
         }
@@ -239,7 +240,7 @@ impl fmt::Display for Event {
             Self::Answer { op, outcome, .. } => write!(f, "{op} <- {outcome:?}"),
             Self::Client { client, .. } => write!(f, "c{client} goes on"),
             Self::Flap { from, to, .. } => write!(f, "the link n{from} -> n{to} flaps"),
-            Self::Mend => f.write_str("all cuts are mended"),
+            Self::Reconnect => f.write_str("all links are reconnected"),
             Self::Operator => f.write_str("operator"),
             Self::Prod => f.write_str("client"),
             Self::Wait { node } => write!(f, "n{node} may wait for the processor"),
@@ -254,8 +255,8 @@ impl fmt::Display for Event {
                 write!(f, "n{node} <- w{watcher} asks for progress")
             }
             Self::Tell { node, group, .. } => write!(f, "n{node} g{group} tells the news"),
-            Self::Told { watcher, stream, told } => {
-                write!(f, "w{watcher} <- stream {stream}: {told:?}")
+            Self::WatchMessage { watcher, stream, delivered } => {
+                write!(f, "w{watcher} <- stream {stream}: {delivered:?}")
             }
         }
     }

@@ -45,11 +45,11 @@ impl World {
             (_, Some(leader)) if self.random.chance(500) => leader,
             _ => anyone,
         };
-        if let Some(prodding) = self.plan.prodding {
-            if self.random.chance(prodding.wrong_hints) {
-                self.mislead(&ids, anyone)?;
+        if let Some(raft_workload) = self.plan.raft_workload {
+            if self.random.chance(raft_workload.wrong_hints) {
+                self.inject_wrong_liveness(&ids, anyone)?;
             }
-            if self.random.chance(prodding.state_losses) {
+            if self.random.chance(raft_workload.state_losses) {
                 self.lose_state(victim)?;
             }
         }
@@ -64,12 +64,12 @@ impl World {
                 self.pause(victim);
             }
             let delay = self.random.within(1..=10 * SECOND);
-            self.schedule(delay, Event::Mend);
+            self.schedule(delay, Event::Reconnect);
             return Ok(());
         }
         match self.random.within(0..=99) {
             0..18 => {
-                self.tell(|| "all cuts are mended".into());
+                self.explain(|| "all links are reconnected".into());
                 self.network.heal();
             }
             18..26 => self.split(&ids),
@@ -86,19 +86,19 @@ impl World {
             68..72 => self.stall_disk(victim),
             72..75 => {
                 self.faults.hit(FaultKind::DiskFull);
-                self.tell(|| format!("the disk of n{victim} is full"));
+                self.explain(|| format!("the disk of n{victim} is full"));
                 self.node_mut(victim).disk.is_full = true;
             }
             75..78 => self.node_mut(victim).disk.is_failing = true,
             78..82 => self.damage(victim)?,
             82..86 => self.pause(victim),
             86..90 => self.skew_clock(victim),
-            90..93 => self.usurp(&ids, anyone, group)?,
-            _ => self.mislead(&ids, victim)?,
+            90..93 => self.force_election(&ids, anyone, group)?,
+            _ => self.inject_wrong_liveness(&ids, victim)?,
         }
         // Most cuts do not last.
         let delay = self.random.within(1..=60 * SECOND);
-        self.schedule(delay, Event::Mend);
+        self.schedule(delay, Event::Reconnect);
         Ok(())
     }
 
@@ -108,14 +108,14 @@ impl World {
             if self.random.chance(500) { left.push(id) } else { right.push(id) }
         }
         self.faults.hit(FaultKind::Split);
-        self.tell(|| format!("the network splits in {left:?} and {right:?}"));
+        self.explain(|| format!("the network splits in {left:?} and {right:?}"));
         self.network.split(&left, &right);
     }
 
     fn isolate(&mut self, victim: NodeId, ids: &[NodeId]) {
         let others: Vec<NodeId> = ids.iter().copied().filter(|&id| id != victim).collect();
         self.faults.hit(FaultKind::Isolated);
-        self.tell(|| format!("n{victim} is cut off"));
+        self.explain(|| format!("n{victim} is cut off"));
         self.network.split(&[victim], &others);
     }
 
@@ -124,7 +124,7 @@ impl World {
         let kind = self.random.within(0..=2);
         let one = self.random.pick(ids);
         self.faults.hit(FaultKind::OneWay);
-        self.tell(|| match kind {
+        self.explain(|| match kind {
             0 => format!("n{victim} hears nobody"),
             1 => format!("nobody hears n{victim}"),
             _ => format!("n{one} does not hear n{victim}"),
@@ -143,7 +143,7 @@ impl World {
         let other = self.random.pick(ids);
         let left = self.random.within(4..=30) as u32;
         self.faults.hit(FaultKind::Flapped);
-        self.tell(|| format!("the links between n{victim} and n{other} flap"));
+        self.explain(|| format!("the links between n{victim} and n{other} flap"));
         self.flap(victim, other, left);
         self.flap(other, victim, left);
     }
@@ -153,7 +153,7 @@ impl World {
         if left.is_multiple_of(2) {
             self.network.cut(from, to);
         } else {
-            self.network.mend(from, to);
+            self.network.reconnect(from, to);
         }
         if left > 1 {
             let delay = self.random.within(50..=2_000) * MILLISECOND;
@@ -166,13 +166,13 @@ impl World {
         let other = self.random.pick(ids);
         let until = self.now + self.random.within(500..=8_000) * MILLISECOND;
         self.faults.hit(FaultKind::Clogged);
-        self.tell(|| format!("the link from n{other} to n{victim} is clogged"));
+        self.explain(|| format!("the link from n{other} to n{victim} is clogged"));
         self.network.clog(other, victim, until);
     }
 
     /// A stray message makes a node stand for election, whatever it knows: safety must not depend
     /// on pre-votes, nor on who deserves to lead.
-    fn usurp(&mut self, ids: &[NodeId], id: NodeId, group: usize) -> Checked {
+    fn force_election(&mut self, ids: &[NodeId], id: NodeId, group: usize) -> Checked {
         let from = self.random.pick(ids);
         let Some(term) = self.node(id).raft(group).map(onefold_raft::Raft::term) else {
             return Ok(());
@@ -181,7 +181,7 @@ impl World {
             return Ok(());
         }
         self.faults.hit(FaultKind::Usurped);
-        self.tell(|| format!("n{id} is made to stand for election in g{group}"));
+        self.explain(|| format!("n{id} is made to stand for election in g{group}"));
         if self.plan.lease.is_some() {
             // Then such a message is a promise: the leader that sent it has given up its lease.
             return self.order(id, |consensus, world| consensus.campaign(world, group_id(group)));
@@ -193,7 +193,7 @@ impl World {
     }
 
     /// A node is told wrongly, or too early, who is down and who is up.
-    fn mislead(&mut self, ids: &[NodeId], id: NodeId) -> Checked {
+    fn inject_wrong_liveness(&mut self, ids: &[NodeId], id: NodeId) -> Checked {
         let other = self.random.pick(ids);
         if other == id || self.node(id).process.is_none() {
             return Ok(());
@@ -207,7 +207,7 @@ impl World {
         self.faults.hit(fault);
         let until = self.now + self.random.within(100..=20_000) * MILLISECOND;
         self.node_mut(id).misled.push((other, until));
-        self.tell(|| format!("n{id} is told wrongly: {change:?}"));
+        self.explain(|| format!("n{id} is told wrongly: {change:?}"));
         self.order(id, |consensus, world| consensus.step_liveness(world, change))
     }
 
@@ -230,7 +230,7 @@ impl World {
         }
         let Some((new, old)) = sides_of_change(leader, members) else { return };
         self.faults.hit(FaultKind::ChangeSplit);
-        self.tell(|| {
+        self.explain(|| {
             format!("the network splits in {new:?} and {old:?} along the change of g{group}")
         });
         self.network.heal();
@@ -254,12 +254,12 @@ impl World {
             }
         }
         let group = self.random.within(0..=self.plan.groups as u64 - 1) as usize;
-        let heir = self.heir(id, &ids, group);
-        if heir == id { Ok(()) } else { self.usurp(&ids, heir, group) }
+        let next_candidate = self.next_candidate(id, &ids, group);
+        if next_candidate == id { Ok(()) } else { self.force_election(&ids, next_candidate, group) }
     }
 
     /// Who stands for election instead: anyone, or who has the latest term in its log.
-    fn heir(&mut self, id: NodeId, ids: &[NodeId], group: usize) -> NodeId {
+    fn next_candidate(&mut self, id: NodeId, ids: &[NodeId], group: usize) -> NodeId {
         let anyone = self.random.pick(ids);
         if self.random.chance(500) {
             return anyone;
@@ -275,7 +275,7 @@ impl World {
     fn stall_disk(&mut self, id: NodeId) {
         let stall = TICK * self.random.within(5..=100);
         self.faults.hit(FaultKind::DiskStalled);
-        self.tell(|| format!("the disk of n{id} stalls for {stall} us"));
+        self.explain(|| format!("the disk of n{id} stalls for {stall} us"));
         let until = self.now + stall;
         self.node_mut(id).disk.stalled_until = until;
     }
@@ -303,7 +303,7 @@ impl World {
         let pause = self.random.within(200..=10_000) * MILLISECOND;
         self.faults.hit(FaultKind::Paused);
         self.coverage.hit(Branch::Paused);
-        self.tell(|| format!("n{id} is paused for {pause} us"));
+        self.explain(|| format!("n{id} is paused for {pause} us"));
         let until = self.now + pause;
         let now = self.now;
         self.node_mut(id).pause(now, until);
@@ -314,15 +314,15 @@ impl World {
         if self.random.chance(500) {
             let drift = self.drift();
             self.faults.hit(FaultKind::ClockDrifted);
-            self.tell(|| format!("the clock of n{id} is fast by {drift} ppm"));
+            self.explain(|| format!("the clock of n{id} is fast by {drift} ppm"));
             self.node_mut(id).clock.drift(now, drift);
-            if self.plan.prodding.is_some() {
+            if self.plan.raft_workload.is_some() {
                 self.node_mut(id).tick = self.random.within(TICK * 7 / 10..=TICK * 13 / 10);
             }
         } else {
             let offset = self.wall_offset();
             self.faults.hit(FaultKind::ClockJumped);
-            self.tell(|| format!("the wall clock of n{id} is off by {offset} ms"));
+            self.explain(|| format!("the wall clock of n{id} is off by {offset} ms"));
             self.node_mut(id).clock.jump(offset);
         }
     }
@@ -374,7 +374,7 @@ impl World {
             node.table = std::sync::Arc::default();
         }
         let (kept, lost) = (outcome.kept, outcome.lost);
-        self.tell(|| {
+        self.explain(|| {
             format!(
                 "n{id} ends: {lost} appends are lost, {kept} are kept; {table_lost} batches of its \
                  table are lost"

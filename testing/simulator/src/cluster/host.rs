@@ -10,7 +10,7 @@ use bytes::Bytes;
 use onefold_raft::Raft;
 use onefold_replica_core::{
     ReplicaError, checkpoints,
-    consensus::{Arrived, Consensus, Report, Seat},
+    consensus::{Arrived, Consensus, GroupSetup, Report},
     frames::{self, FrameKind},
     liveness::LivenessChange,
     state::{Checkpoint, Generations, GroupState},
@@ -24,9 +24,9 @@ use super::{
     event::{Event, Packet},
     node::{Asker, Hosted, Process, Reply, Standing},
     plan::TICK,
-    prodding::Blank,
+    raft_clients::EmptyMachine,
     sabotage::Sabotage,
-    store::desk::Desk,
+    store::leader::StoreDriver,
     world::{World, group_id},
 };
 use crate::violation::{Checked, Violation, ensure};
@@ -39,7 +39,7 @@ impl World {
             return Ok(());
         }
         if node.disk.is_damaged {
-            self.tell(|| format!("n{id} finds its log damaged and does not start"));
+            self.explain(|| format!("n{id} finds its log damaged and does not start"));
             return self.lose_node(id);
         }
         let (process_number, first_tick) = (self.random.any(), self.random.within(1..=TICK));
@@ -63,11 +63,11 @@ impl World {
         });
         node.end_pause(now);
         self.order(id, |consensus, world| {
-            seats.into_iter().try_for_each(|seat| consensus.take_up(world, seat))
+            seats.into_iter().try_for_each(|seat| consensus.add_group(world, seat))
         })
     }
 
-    fn open(&mut self, id: NodeId, group: usize) -> Result<(Hosted, Seat<usize>), Violation> {
+    fn open(&mut self, id: NodeId, group: usize) -> Result<(Hosted, GroupSetup<usize>), Violation> {
         let failed = |what: String| Violation {
             invariant: "what is durable can be restored",
             detail: format!("g{group} n{id}: {what}"),
@@ -78,8 +78,9 @@ impl World {
         let space = Space::new(table.clone(), group_id(group));
         let generations = Generations::open(group_id(group), space, &node.formed);
         let generations = Arc::new(generations.map_err(|error| failed(error.to_string()))?);
-        let desk = self.plan.is_store(group).then(|| Desk::new(self.plan.store.ring_revisions_max));
-        let machine = self.store(id, group, desk.as_ref());
+        let driver =
+            self.plan.is_store(group).then(|| StoreDriver::new(self.plan.store.ring_revisions_max));
+        let machine = self.store(id, group, driver.as_ref());
         let state = GroupState::open_bounded(generations.clone(), machine, self.session_bounds());
         let state = state.map_err(|error| failed(error.to_string()))?;
         let logged = node.disk.recovered(group);
@@ -97,7 +98,7 @@ impl World {
         let staging = staging.map_err(|error| failed(error.to_string()))?;
         let time = self.time_read(id, state.time());
         let last_checkpoint = Checkpoint { index: state.applied(), hash: state.hash() };
-        let hosted = Hosted::new(state, time, desk, staging);
+        let hosted = Hosted::new(state, time, driver, staging);
         let published = hosted.published.clone();
         let was_discarded =
             replace(&mut self.node_mut(id).is_discarded[group], raft.is_state_lost());
@@ -109,7 +110,14 @@ impl World {
         }
         Ok((
             hosted,
-            Seat { id: group_id(group), handle: group, published, raft, logged, last_checkpoint },
+            GroupSetup {
+                id: group_id(group),
+                handle: group,
+                published,
+                raft,
+                logged,
+                last_checkpoint,
+            },
         ))
     }
 
@@ -117,14 +125,14 @@ impl World {
         &self,
         id: NodeId,
         group: usize,
-        desk: Option<&Desk>,
+        driver: Option<&StoreDriver>,
     ) -> Box<dyn onefold_replica_core::StateMachine> {
-        if self.plan.prodding.is_some() {
-            return Box::new(Blank);
+        if self.plan.raft_workload.is_some() {
+            return Box::new(EmptyMachine);
         }
-        let store = desk.map_or_else(
+        let store = driver.map_or_else(
             || onefold_kv_core::store::KvStore::new(()),
-            |desk| desk.attendant.store(),
+            |driver| driver.observer.store(),
         );
         Box::new(Flipping::new(store, self.node(id).flips[group].clone()))
     }
@@ -225,7 +233,7 @@ impl World {
                 detail: format!("n{id}: {error}"),
             })?;
             if self.process(id).is_out_of_room {
-                self.tell(|| format!("n{id} cannot append to its log and stops"));
+                self.explain(|| format!("n{id} cannot append to its log and stops"));
                 return self.stop_on_full_disk(id);
             }
             self.sync_log(id);
@@ -328,7 +336,7 @@ impl World {
     /// The log has synced its first appends.
     pub(super) fn synced(&mut self, id: NodeId, appends: usize) -> Checked {
         if self.node(id).disk.is_failing {
-            self.tell(|| format!("a sync of the log of n{id} fails, and it stops"));
+            self.explain(|| format!("a sync of the log of n{id} fails, and it stops"));
             self.faults.hit(FaultKind::SyncFailed);
             return self.crash(id);
         }

@@ -42,7 +42,7 @@ mod node;
 mod observer;
 mod operator;
 mod plan;
-mod prodding;
+mod raft_clients;
 mod recovery;
 mod requests;
 mod run;

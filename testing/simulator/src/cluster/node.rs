@@ -19,11 +19,11 @@ use super::{
     checker::Durable,
     clock::{Clock, Micros},
     disk::Disk,
-    event::{Freshness, Life, Query},
+    event::{Freshness, Incarnation, Query},
     history::OpId,
     plan::TICK,
     sabotage::Sabotage,
-    store::desk::{Desk, Own, PAUSE_UNNOTICED_MAX},
+    store::leader::{Own, PAUSE_UNNOTICED_MAX, StoreDriver},
     table::CrashTable,
     world::{World, group_id},
 };
@@ -43,7 +43,7 @@ pub(super) enum Standing {
 pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) standing: Standing,
-    pub(super) life: Life,
+    pub(super) life: Incarnation,
     pub(super) clock: Clock,
     /// Time between two of its ticks, by that clock.
     pub(super) tick: Micros,
@@ -167,9 +167,9 @@ pub(super) struct Hosted {
     /// By what names the export; one for each follower.
     pub(super) sending: BTreeMap<u64, Sending>,
     /// What is kept beside the state, where the state is a whole store.
-    pub(super) desk: Option<Desk>,
+    pub(super) driver: Option<StoreDriver>,
     /// The streams of watchers, by the watcher and the stream's number.
-    pub(super) watches: BTreeMap<(usize, u64), super::store::attendant::Watching>,
+    pub(super) watches: BTreeMap<(usize, u64), super::store::observer::WatchCursor>,
     /// The watchers will be told the news soon.
     pub(super) is_telling: bool,
     /// A bug put in on purpose: the next committed entry is dropped.
@@ -250,7 +250,7 @@ impl Node {
     }
 
     /// Whether something done in this life of the node still matters.
-    pub(super) fn lives(&self, life: Life) -> bool {
+    pub(super) fn lives(&self, life: Incarnation) -> bool {
         self.life == life && self.process.is_some()
     }
 
@@ -268,7 +268,7 @@ impl Hosted {
     pub(super) fn new(
         state: GroupState,
         time: ReplicatedTime,
-        desk: Option<Desk>,
+        driver: Option<StoreDriver>,
         staging: Option<Staging>,
     ) -> Self {
         Self {
@@ -290,7 +290,7 @@ impl Hosted {
             is_staging_inherited: staging.is_some(),
             staging,
             sending: BTreeMap::new(),
-            desk,
+            driver,
             watches: BTreeMap::new(),
             is_telling: false,
             skips_next: false,
@@ -298,7 +298,7 @@ impl Hosted {
     }
 
     /// What is kept beside a whole store.
-    pub(super) fn desk(&mut self) -> &mut Desk {
-        self.desk.as_mut().expect("the group is a whole store")
+    pub(super) fn driver(&mut self) -> &mut StoreDriver {
+        self.driver.as_mut().expect("the group is a whole store")
     }
 }

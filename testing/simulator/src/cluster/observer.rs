@@ -10,14 +10,14 @@ use crate::violation::{Checked, Violation};
 
 /// What changes of a core are counted by.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Stance {
+struct RaftSummary {
     role: Role,
     term: Term,
     is_quiet: bool,
     leads_jointly: bool,
 }
 
-impl Stance {
+impl RaftSummary {
     fn of(core: &Raft) -> Self {
         let leads_jointly = core.role() == Role::Leader && core.membership().is_joint();
         Self { role: core.role(), term: core.term(), is_quiet: core.is_quiet(), leads_jointly }
@@ -82,16 +82,16 @@ impl World {
         core: &mut Raft,
         act: impl FnOnce(&mut Raft) -> T,
     ) -> T {
-        let before = Stance::of(core);
+        let before = RaftSummary::of(core);
         let done = act(core);
-        if Stance::of(core) != before {
+        if RaftSummary::of(core) != before {
             self.changed(self.stepping, group, core, before);
         }
         done
     }
 
-    fn changed(&mut self, id: NodeId, group: usize, core: &Raft, before: Stance) {
-        let after = Stance::of(core);
+    fn changed(&mut self, id: NodeId, group: usize, core: &Raft, before: RaftSummary) {
+        let after = RaftSummary::of(core);
         if !before.is_quiet && after.is_quiet {
             self.coverage.hit(match after.role {
                 Role::Leader => Branch::FellQuiet,

@@ -75,7 +75,7 @@ impl World {
 
     /// Asks a node to hand over leadership. It may refuse.
     pub(super) fn hand_over(&mut self, id: NodeId, group: usize, to: NodeId) -> Checked {
-        self.tell(|| format!("n{id} is to hand g{group} to n{to}"));
+        self.explain(|| format!("n{id} is to hand g{group} to n{to}"));
         self.order(id, |consensus, world| consensus.transfer(world, group_id(group), to).or(Ok(())))
     }
 
@@ -86,7 +86,7 @@ impl World {
         group: usize,
         change: MembershipChange,
     ) -> Result<bool, Violation> {
-        self.tell(|| format!("n{id} g{group} is asked for {change:?}"));
+        self.explain(|| format!("n{id} g{group} is asked for {change:?}"));
         let mut step = None;
         self.order(id, |consensus, world| {
             step = consensus.change_membership(world, group_id(group), change).ok();
@@ -102,7 +102,7 @@ impl World {
     /// A machine that will join.
     fn new_node(&mut self) -> Result<NodeId, Violation> {
         let id = self.add_node(Membership::default());
-        self.tell(|| format!("n{id} is put up"));
+        self.explain(|| format!("n{id} is put up"));
         self.start(id)?;
         Ok(id)
     }
@@ -120,7 +120,7 @@ impl World {
     }
 
     fn set_goal(&mut self, change: MembershipChange) {
-        self.tell(|| format!("the operator wants {change:?}"));
+        self.explain(|| format!("the operator wants {change:?}"));
         self.operator.goal = Some((change, BTreeSet::new()));
     }
 
@@ -234,7 +234,7 @@ impl World {
 
     /// A node that belongs to no group any more ends.
     fn retire(&mut self, id: NodeId) {
-        self.tell(|| format!("n{id} is taken down"));
+        self.explain(|| format!("n{id} is taken down"));
         let node = self.node_mut(id);
         node.process = None;
         node.life += 1;
@@ -247,7 +247,7 @@ impl World {
     /// one such loss is not repaired, there must not be another.
     pub(super) fn may_lose(&self, id: NodeId) -> bool {
         if !self.operator.is_idle()
-            || self.plan.prodding.is_some()
+            || self.plan.raft_workload.is_some()
             || self.is_damage_pending()
             || self.node(id).standing != Standing::Serving
         {
@@ -273,7 +273,7 @@ impl World {
 
     /// The disk of a node is lost: it never comes back as who it was.
     pub(super) fn lose_node(&mut self, id: NodeId) -> Checked {
-        self.tell(|| format!("n{id} is lost, and must be replaced"));
+        self.explain(|| format!("n{id} is lost, and must be replaced"));
         let node = self.node_mut(id);
         node.process = None;
         node.life += 1;

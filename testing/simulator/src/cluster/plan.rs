@@ -6,7 +6,7 @@ use onefold_types::{GroupId, NodeId};
 
 use super::{
     clock::{MILLISECOND, Micros, SECOND},
-    prodding::Prodding,
+    raft_clients::RaftWorkload,
     slowness::{Slow, Slowness},
     store::plan::{StorePlan, Workload},
 };
@@ -31,7 +31,7 @@ const LEASE_DRIFT_PPM: u32 = 50_000;
 
 /// What kind of time the cluster has.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Weather {
+enum FaultProfile {
     /// Something breaks every few seconds.
     Storm,
     /// Something breaks every minute or so.
@@ -77,7 +77,7 @@ pub(super) struct Plan {
     /// Operations that read.
     pub(super) reads: u64,
     /// How long a client tries before it gives an operation up.
-    pub(super) patience: Micros,
+    pub(super) request_timeout: Micros,
     /// Applied entries that start a compaction, and those that it keeps.
     compact_after_entries: usize,
     keep_entries: usize,
@@ -97,11 +97,11 @@ pub(super) struct Plan {
     /// The minority that stays down for the first part of the recovery.
     pub(super) is_minority_lost: bool,
     /// Takes the place of clients and operator, where the world is one bare Raft group.
-    pub(super) prodding: Option<Prodding>,
+    pub(super) raft_workload: Option<RaftWorkload>,
     /// What stays slow when everything else is healed.
     pub(super) slowness: Slowness,
     unsynced_bytes_max: usize,
-    patience_doublings_max: u32,
+    timeout_doublings_max: u32,
     pub(super) heartbeat_ticks: u32,
     inflight_messages_max: usize,
     inflight_bytes_max: usize,
@@ -119,32 +119,33 @@ pub(super) struct Plan {
 impl Plan {
     /// Draws a world. Some seeds are calm in some respect, so that rare faults are also seen alone.
     pub(super) fn draw(random: &mut Random) -> Self {
-        let weather = random.pick(&[Weather::Storm, Weather::Changeable, Weather::Calm]);
+        let profile =
+            random.pick(&[FaultProfile::Storm, FaultProfile::Changeable, FaultProfile::Calm]);
         let mut calm_or = |max: u64| if random.chance(400) { 0 } else { random.within(0..=max) };
         let (loss, duplication, straggler) = (calm_or(150), calm_or(100), calm_or(30));
         let (deferred, ambush) = (calm_or(500), calm_or(600));
         let (piece_damage, transfer_cut) = (calm_or(200), calm_or(200));
-        let (duration, fault_interval, lull, change_interval) = match weather {
-            Weather::Storm => (
+        let (duration, fault_interval, lull, change_interval) = match profile {
+            FaultProfile::Storm => (
                 random.within(60..=240) * SECOND,
                 random.within(1_000..=8_000) * MILLISECOND,
                 0,
                 random.within(3..=25) * SECOND,
             ),
-            Weather::Changeable => (
+            FaultProfile::Changeable => (
                 random.within(400..=1_200) * SECOND,
                 random.within(10..=60) * SECOND,
                 random.pick(&[0, 0, 30 * SECOND]),
                 random.within(30..=300) * SECOND,
             ),
-            Weather::Calm => (
+            FaultProfile::Calm => (
                 random.within(3_000..=12_000) * SECOND,
                 random.within(100..=600) * SECOND,
                 random.within(60..=600) * SECOND,
                 random.within(200..=2_000) * SECOND,
             ),
         };
-        let (is_busy, is_calm) = (weather == Weather::Storm, weather == Weather::Calm);
+        let (is_busy, is_calm) = (profile == FaultProfile::Storm, profile == FaultProfile::Calm);
         let lease = random.chance(250).then_some(Lease {
             micros: random.within(300..=900) * MILLISECOND,
             drift_ppm: LEASE_DRIFT_PPM,
@@ -179,7 +180,7 @@ impl Plan {
             keys: random.within(1..=4),
             value_bytes_max: random.pick(&[8, 64, 300]),
             reads: random.within(200..=700),
-            patience: SECOND * random.within(2..=15),
+            request_timeout: SECOND * random.within(2..=15),
             compact_after_entries: random.pick(&[8, 30, 100, 1_000]),
             keep_entries: random.pick(&[1, 5, 50]),
             deferred,
@@ -188,10 +189,10 @@ impl Plan {
             checkpoint_every: random.pick(&[8, 64, 1024]),
             divergence: random.chance(250),
             is_minority_lost: random.chance(500),
-            prodding: None,
+            raft_workload: None,
             slowness: Slowness::none(),
             install_delay_max: 0,
-            patience_doublings_max: random.pick(&[0, 1, 4]),
+            timeout_doublings_max: random.pick(&[0, 1, 4]),
             heartbeat_ticks: if is_calm {
                 random.pick(&[2, 3, 3])
             } else {
@@ -221,7 +222,7 @@ impl Plan {
         let mut calm_or = |max: u64| if random.chance(300) { 0 } else { random.within(0..=max) };
         let (loss, duplication, straggler) = (calm_or(250), calm_or(150), calm_or(50));
         let (transfer_cut, deferred, ambush) = (calm_or(500), calm_or(700), calm_or(700));
-        let prodding = Prodding {
+        let raft_workload = RaftWorkload {
             wrong_hints: calm_or(200),
             changes: calm_or(150),
             pauses: calm_or(100),
@@ -234,7 +235,7 @@ impl Plan {
             drift_ppm: random.pick(&[0, 1_000, 100_000, 400_000]),
         });
         let plan = Self {
-            prodding: Some(prodding),
+            raft_workload: Some(raft_workload),
             founders: random.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 5]),
             groups: 1,
             workloads: vec![Workload::Registers],
@@ -275,8 +276,8 @@ impl Plan {
         let Config { inflight_messages_max, inflight_bytes_max, append_bytes_max, .. } =
             Config::new(NodeId(1), GroupId::KV, 0);
         Self {
-            slowness: Slowness::draw(slow, plan.founders + prodding.spares, random),
-            patience_doublings_max: 4,
+            slowness: Slowness::draw(slow, plan.founders + raft_workload.spares, random),
+            timeout_doublings_max: 4,
             disk_stall_ticks: 10 * ELECTION_TICKS,
             inflight_messages_max,
             inflight_bytes_max,
@@ -295,7 +296,7 @@ impl Plan {
     pub(super) fn config(&self, id: NodeId, group: GroupId, seed: u64) -> Config {
         Config {
             election_ticks: ELECTION_TICKS,
-            patience_doublings_max: self.patience_doublings_max,
+            timeout_doublings_max: self.timeout_doublings_max,
             heartbeat_ticks: self.heartbeat_ticks,
             inflight_messages_max: self.inflight_messages_max,
             inflight_bytes_max: self.inflight_bytes_max,
@@ -332,7 +333,7 @@ impl Plan {
     /// election takes, and a few round trips for each entry and piece that a node may lack, because
     /// some worlds send them one by one.
     pub(super) fn recovery_time_max(&self, entries: u64) -> Micros {
-        let (election, entry) = if self.prodding.is_some() {
+        let (election, entry) = if self.raft_workload.is_some() {
             let lease = self.lease.map_or(0, |lease| lease.micros);
             (
                 ELECTION * (60 + 20 * self.rank_max) + 10 * lease,
@@ -341,7 +342,7 @@ impl Plan {
         } else {
             (ELECTION * 100, 400 * MILLISECOND)
         };
-        (election << self.patience_doublings_max) + entries * entry
+        (election << self.timeout_doublings_max) + entries * entry
     }
 
     /// The world at the end: nothing fails any more, and nothing takes long.

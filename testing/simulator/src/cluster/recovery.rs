@@ -42,7 +42,7 @@ impl World {
             self.fall_quiet()?;
         }
         // The last lease may have ended on its leader only so far.
-        let is_over = |world: &Self| world.are_watchers_told() && world.is_whole();
+        let is_over = |world: &Self| world.are_watchers_caught_up() && world.is_whole();
         self.run_until_holds("watchers are told everything", is_over)?;
         self.check_states()?;
         self.judge_stores()?;
@@ -54,7 +54,7 @@ impl World {
         self.is_healed = true;
         self.plan.heal();
         self.network.heal();
-        self.tell(|| "everything is healed, and all nodes run".into());
+        self.explain(|| "everything is healed, and all nodes run".into());
         self.start_all()
     }
 
@@ -68,7 +68,7 @@ impl World {
         })
     }
 
-    fn are_watchers_told(&self) -> bool {
+    fn are_watchers_caught_up(&self) -> bool {
         self.watchers.iter().all(|watcher| watcher.has_heard(self.accounts[watcher.group].end()))
     }
 
@@ -142,7 +142,7 @@ impl World {
         let deadline = self.now + limit;
         while !holds(self) {
             if self.now >= deadline {
-                let detail = format!("not within {} s:\n{}", limit / SECOND, self.picture());
+                let detail = format!("not within {} s:\n{}", limit / SECOND, self.describe_state());
                 return Err(Violation { invariant: what, detail });
             }
             self.run_until(self.now + LOOK_INTERVAL)?;
@@ -218,7 +218,7 @@ impl World {
         if was_leading && self.plan.quiesce_after_ticks.is_some() {
             self.coverage.hit(Branch::QuietLeaderReplaced);
         }
-        self.tell(|| format!("a minority is lost: {lost:?}"));
+        self.explain(|| format!("a minority is lost: {lost:?}"));
         Ok(!lost.is_empty())
     }
 
@@ -258,7 +258,7 @@ impl World {
     }
 
     /// The state of everything, for whoever looks into a failure.
-    pub(super) fn picture(&self) -> String {
+    pub(super) fn describe_state(&self) -> String {
         let mut lines = Vec::new();
         for node in &self.nodes {
             if node.standing != Standing::Serving && node.process.is_none() {

@@ -12,7 +12,7 @@ use super::{
     node::{Asker, Question, Reading, Reply},
     plan::NODES_MAX,
     sabotage::Sabotage,
-    store::words,
+    store::convert,
     world::{World, group_id},
 };
 use crate::violation::{Checked, Violation};
@@ -247,11 +247,11 @@ impl World {
             }
             Query::Range(request) => {
                 let read = request.ask(&view);
-                Outcome::Answered(read.as_ref().map(words::ranged).map_err(words::refused))
+                Outcome::Answered(read.as_ref().map(convert::ranged).map_err(convert::refused))
             }
             Query::Txn(request) => {
                 let read = request.ask(&view);
-                Outcome::Answered(read.as_ref().map(words::transacted).map_err(words::refused))
+                Outcome::Answered(read.as_ref().map(convert::transacted).map_err(convert::refused))
             }
             Query::KeepAlive(lease, term) => {
                 self.keep_alive(id, group, reading.op, lease, term);

@@ -8,12 +8,11 @@ use super::{
     clock::SECOND,
     coverage::{Coverage, Faults},
     plan::Plan,
-    prodding::GROUP,
+    raft_clients::GROUP,
     sabotage::Sabotage,
     world::World,
 };
 use crate::{
-    raft,
     seeded::{Failure, Report, Simulation},
     totals::{Figure, totals},
     trace::Trace,
@@ -89,21 +88,29 @@ fn run_unguarded(
     })
 }
 
-/// The same world with one bare group.
+/// What a seed with one bare group did.
+pub(crate) struct BareRun {
+    pub(crate) trace_hash: u64,
+    pub(crate) events: u64,
+    pub(crate) committed: u64,
+    pub(crate) coverage: Coverage,
+    pub(crate) settled: super::Settled,
+}
+
+/// Runs a seed with one bare Raft group in place of the stores.
 pub(crate) fn run_raft(
     seed: u64,
     sabotage: Option<Sabotage>,
     trace: Trace,
-) -> Result<raft::Report, Violation> {
+) -> Result<BareRun, Violation> {
     let mut world = World::new(seed, Plan::draw_raft, sabotage, trace)?;
     world.run_until(world.plan.duration)?;
     let settled = world.recover_bare()?;
-    Ok(raft::Report {
-        seed,
+    Ok(BareRun {
         trace_hash: world.trace.hash(),
         events: world.events,
         committed: world.checkers[GROUP].committed_index().0,
-        coverage: raft::Coverage(world.coverage),
+        coverage: world.coverage,
         settled,
     })
 }

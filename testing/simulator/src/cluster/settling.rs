@@ -8,7 +8,7 @@ use onefold_types::Term;
 use super::{
     node::Node,
     plan::{ELECTION, TICK},
-    prodding::GROUP,
+    raft_clients::GROUP,
     slowness::Slow,
     world::World,
 };
@@ -167,8 +167,11 @@ impl World {
             }
             self.run_until(self.now + TICK)?;
         }
-        let detail =
-            format!("not within {} election timeouts:\n{}", limit / ELECTION, self.picture());
+        let detail = format!(
+            "not within {} election timeouts:\n{}",
+            limit / ELECTION,
+            self.describe_state()
+        );
         Err(Violation { invariant: "elections settle", detail })
     }
 

@@ -71,7 +71,7 @@ impl World {
         }
         let hours = self.random.within(1..=OFF_HOURS_MAX);
         self.faults.hit(FaultKind::SwitchedOff);
-        self.tell(|| format!("everything is switched off for {hours} hours"));
+        self.explain(|| format!("everything is switched off for {hours} hours"));
         self.off_ms += hours * HOUR_MS;
         for node in &mut self.nodes {
             node.clock.was_off(hours * HOUR_MS);

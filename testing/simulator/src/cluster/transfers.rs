@@ -335,7 +335,7 @@ impl World {
         wipe_generation(&generations, replaced)?;
         let index = mark.index;
         let hash = hosted.state.hash();
-        self.tell(|| format!("n{id} g{group} installed a snapshot of {index}"));
+        self.explain(|| format!("n{id} g{group} installed a snapshot of {index}"));
         self.coverage.hit(Branch::SnapshotInstalled);
         if std::mem::take(&mut self.node_mut(id).is_discarded[group]) {
             self.coverage.hit(Branch::DivergenceRebuilt);

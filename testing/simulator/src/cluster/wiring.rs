@@ -4,7 +4,7 @@ use bytes::Bytes;
 use onefold_raft::{Entry, Input, Output, Persist, Raft, Role, SnapshotMark, StepError, Stepped};
 use onefold_replica_core::{
     ProposeError, ReadError,
-    consensus::{News, Notice, Outputs, Proposal, Report, Waiter},
+    consensus::{GroupChange, Notice, Outputs, Proposal, Report, Waiter},
     divergence::Finding,
     frames::FrameKind,
     liveness::LivenessChange,
@@ -108,26 +108,28 @@ impl Outputs for World {
         self.check(|world, id| world.answer_question(id, question, index.ok()));
     }
 
-    fn publish(&mut self, &group: &usize, news: News<'_>) {
+    fn publish(&mut self, &group: &usize, news: GroupChange<'_>) {
         let id = self.stepping;
         match news {
-            News::Leadership(change) => {
+            GroupChange::Leadership(change) => {
                 let hosted = self.here(group);
                 hosted.leader = change.leader;
                 hosted.leads = (change.role == Role::Leader).then_some(change.term);
                 self.note_leadership(id, group);
             }
-            News::Members(now) => self.tell(|| format!("n{id} g{group} has the members {now:?}")),
-            News::Progress(_) => {}
+            GroupChange::Members(now) => {
+                self.explain(|| format!("n{id} g{group} has the members {now:?}"))
+            }
+            GroupChange::Progress(_) => {}
         }
     }
 
     fn neighbour_changed(&mut self, change: LivenessChange) {
-        self.tell(|| format!("n{} believes {change:?}", self.stepping));
+        self.explain(|| format!("n{} believes {change:?}", self.stepping));
     }
 
     fn log(&mut self, notice: Notice<'_>) {
-        self.tell(|| format!("n{} notes {notice:?}", self.stepping));
+        self.explain(|| format!("n{} notes {notice:?}", self.stepping));
         match notice {
             Notice::Compacted(..) => self.coverage.hit(Branch::Compacted),
             Notice::Found(_, Finding::Diverged { .. }) => {

@@ -121,8 +121,8 @@ impl World {
         }
         world.wake_clients();
         world.wake_watchers();
-        match world.plan.prodding {
-            Some(prodding) => world.begin_prodding(prodding)?,
+        match world.plan.raft_workload {
+            Some(raft_workload) => world.begin_raft_workload(raft_workload)?,
             None => world.schedule(world.plan.change_interval, Event::Operator),
         }
         world.schedule(world.plan.fault_interval, Event::Fault);
@@ -177,7 +177,7 @@ impl World {
     }
 
     /// Explains the event that was shown last.
-    pub(super) fn tell(&self, what: impl FnOnce() -> String) {
+    pub(super) fn explain(&self, what: impl FnOnce() -> String) {
         self.trace.show(|| format!("{:>16}{}", "", what()));
     }
 
@@ -269,7 +269,7 @@ impl World {
             }
             Event::Answer { op, node, outcome } => self.answered(op, node, *outcome),
             Event::Attend { node, life, group, term } if self.node(node).lives(life) => {
-                self.attend(node, group, term)?;
+                self.leader_tick(node, group, term)?;
                 self.settle(node)
             }
             Event::Own { node, life, group, own, command } if self.node(node).lives(life) => {
@@ -288,11 +288,11 @@ impl World {
                 Ok(())
             }
             Event::Tell { node, life, group } if self.node(node).lives(life) => {
-                self.tell_now(node, group);
+                self.send_update_now(node, group);
                 Ok(())
             }
-            Event::Told { watcher, stream, told } => {
-                self.told(watcher, stream, *told);
+            Event::WatchMessage { watcher, stream, delivered } => {
+                self.delivered(watcher, stream, *delivered);
                 Ok(())
             }
             Event::Client { client, turn } => self.client_turn(client, turn),
@@ -300,11 +300,11 @@ impl World {
                 self.flap(from, to, left);
                 Ok(())
             }
-            Event::Mend if !self.is_healed => {
+            Event::Reconnect if !self.is_healed => {
                 self.network.heal();
                 Ok(())
             }
-            Event::Prod if !self.is_healed => self.prod(),
+            Event::Prod if !self.is_healed => self.raft_client_turn(),
             Event::Wait { node } => {
                 self.wait_for_processor(node);
                 Ok(())
@@ -336,12 +336,12 @@ impl World {
         let mut packet = Some(packet);
         for copy in (0..copies).rev() {
             if !self.network.reaches(from, to) {
-                self.tell(|| format!("cut off from n{from} to n{to}"));
+                self.explain(|| format!("cut off from n{from} to n{to}"));
                 continue;
             }
             if self.plan.loss > 0 && self.random.chance(self.plan.loss) {
                 self.faults.hit(FaultKind::PacketLost);
-                self.tell(|| format!("lost from n{from} to n{to}"));
+                self.explain(|| format!("lost from n{from} to n{to}"));
                 continue;
             }
             let mut delay = self.random.within(1..=self.plan.delay_max);

@@ -108,7 +108,7 @@ impl World {
     pub(super) fn acknowledged(&mut self, id: NodeId, append: &Append, offset: u64) {
         let Append { at: At { chunk, version }, bytes, asked } = append;
         let (chunk, end) = (*chunk, offset + bytes.len() as u64);
-        self.tell(|| format!("n{id} acknowledges {} bytes at {offset} of {chunk}", bytes.len()));
+        self.explain(|| format!("n{id} acknowledges {} bytes at {offset} of {chunk}", bytes.len()));
         self.checker.appends += 1;
         self.checker.bytes += bytes.len() as u64;
         // Clocks are wrong by a few percent.

@@ -166,7 +166,7 @@ impl Process {
         let named = if is_append { None } else { Some(format!("{operation:?}")) };
         let result = self.carry_out(chunk, operation).await;
         if let Some(operation) = named {
-            self.world().tell(|| format!("n{} {operation} {chunk}: {result:?}", self.id));
+            self.world().explain(|| format!("n{} {operation} {chunk}: {result:?}", self.id));
         }
         self.step(Input::Persisted { chunk, result });
     }

@@ -78,7 +78,7 @@ impl File {
         true
     }
 
-    fn put_down(&mut self, sector: usize) {
+    fn persist_sector(&mut self, sector: usize) {
         let start = sector * SECTOR;
         let end = (start + SECTOR).min(self.cached.len());
         if start >= end {
@@ -93,7 +93,7 @@ impl File {
     /// Everything written so far is durable.
     pub(super) fn sync(&mut self) {
         for sector in std::mem::take(&mut self.dirty) {
-            self.put_down(sector);
+            self.persist_sector(sector);
         }
     }
 
@@ -101,7 +101,7 @@ impl File {
     pub(super) fn fail_sync(&mut self, random: &mut Random) {
         for sector in std::mem::take(&mut self.dirty) {
             if random.chance(500) {
-                self.put_down(sector);
+                self.persist_sector(sector);
             }
         }
     }

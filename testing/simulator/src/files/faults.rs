@@ -23,7 +23,7 @@ pub(super) fn fault(shared: &Shared) {
     let leader = world.log.leader.filter(|_| world.random.chance(400));
     let victim = leader.unwrap_or(anyone);
     match world.random.within(0..=99) {
-        0..14 => world.mend(),
+        0..14 => world.reconnect(),
         14..21 => world.split(&ids),
         21..30 => world.isolate(victim, &ids),
         30..36 => world.cut_one_way(victim, &ids),
@@ -44,18 +44,18 @@ pub(super) fn fault(shared: &Shared) {
         61..67 => {
             world.faults.hit(FaultKind::DiskStalled);
             let until = world.now + world.random.within(1..=20) * SECOND;
-            world.tell(|| format!("the disk of n{victim} stalls"));
+            world.explain(|| format!("the disk of n{victim} stalls"));
             world.node_mut(victim).disk.stalled_until = until;
         }
         67..74 => world.fill_disk(victim),
         74..83 => {
-            world.tell(|| format!("the next sync of n{victim} will fail"));
+            world.explain(|| format!("the next sync of n{victim} will fail"));
             world.node_mut(victim).disk.is_failing = true;
         }
         83..90 => {
             world.faults.hit(FaultKind::Paused);
             let until = world.now + world.random.within(100..=30_000) * MILLISECOND;
-            world.tell(|| format!("n{victim} is paused"));
+            world.explain(|| format!("n{victim} is paused"));
             let node = world.node_mut(victim);
             (node.paused_until, node.disturbed_at) = (until, until);
         }
@@ -68,10 +68,10 @@ pub(super) fn fault(shared: &Shared) {
         _ => {}
     }
     let delay = world.random.within(1..=40 * SECOND);
-    world.schedule(delay, None, "mends", |shared| {
+    world.schedule(delay, None, "reconnects", |shared| {
         let mut world = shared.lock();
         if !world.is_healed {
-            world.mend();
+            world.reconnect();
         }
     });
     let interval = world.plan.fault_interval;
@@ -80,8 +80,8 @@ pub(super) fn fault(shared: &Shared) {
 }
 
 impl World {
-    fn mend(&mut self) {
-        self.tell(|| "all cuts are mended".to_owned());
+    fn reconnect(&mut self) {
+        self.explain(|| "all links are reconnected".to_owned());
         self.network.heal();
     }
 
@@ -91,21 +91,21 @@ impl World {
             if self.random.chance(500) { left.push(id) } else { right.push(id) }
         }
         self.faults.hit(FaultKind::Split);
-        self.tell(|| format!("the network splits in {left:?} and {right:?}"));
+        self.explain(|| format!("the network splits in {left:?} and {right:?}"));
         self.network.split(&left, &right);
     }
 
     fn isolate(&mut self, victim: NodeId, ids: &[NodeId]) {
         let others: Vec<NodeId> = ids.iter().copied().filter(|&id| id != victim).collect();
         self.faults.hit(FaultKind::Isolated);
-        self.tell(|| format!("n{victim} is cut off"));
+        self.explain(|| format!("n{victim} is cut off"));
         self.network.split(&[victim], &others);
     }
 
     fn cut_one_way(&mut self, victim: NodeId, ids: &[NodeId]) {
         let is_deaf = self.random.chance(500);
         self.faults.hit(FaultKind::OneWay);
-        self.tell(|| {
+        self.explain(|| {
             if is_deaf {
                 format!("n{victim} hears nobody")
             } else {
@@ -125,13 +125,13 @@ impl World {
         let other = self.random.pick(ids);
         let until = self.now + self.random.within(500..=15_000) * MILLISECOND;
         self.faults.hit(FaultKind::Clogged);
-        self.tell(|| format!("the link from n{other} to n{victim} is clogged"));
+        self.explain(|| format!("the link from n{other} to n{victim} is clogged"));
         self.network.clog(other, victim, until);
     }
 
     fn fill_disk(&mut self, victim: NodeId) {
         self.faults.hit(FaultKind::DiskFull);
-        self.tell(|| format!("the disk of n{victim} is full"));
+        self.explain(|| format!("the disk of n{victim} is full"));
         self.node_mut(victim).disk.is_full = true;
         let delay: Micros = self.random.within(1..=40) * SECOND;
         self.schedule(delay, None, "has room", move |shared| {
@@ -153,7 +153,7 @@ impl World {
         let file = nodes[id.0 as usize - 1].disk.files.get_mut(&chunk).expect("it was picked");
         if let Some(place) = file.flip(SLOTS_AT, random) {
             self.faults.hit(FaultKind::BitFlipped);
-            self.tell(|| format!("a bit in byte {place} of {chunk} on n{id} flips"));
+            self.explain(|| format!("a bit in byte {place} of {chunk} on n{id} flips"));
             self.checker.harm(id, chunk, place as u64 >= DATA_AT);
         }
     }
@@ -171,7 +171,7 @@ impl World {
 
     /// The disk of a node that does not run loses all its replicas.
     pub(super) fn erase(&mut self, id: NodeId) {
-        self.tell(|| format!("the disk of n{id} is wiped"));
+        self.explain(|| format!("the disk of n{id} is wiped"));
         let chunks: Vec<ChunkId> = self.node(id).disk.files.keys().copied().collect();
         chunks.into_iter().for_each(|chunk| self.checker.harm(id, chunk, true));
         self.node_mut(id).disk.wipe();
@@ -186,7 +186,7 @@ impl World {
             node.paused_until = 0;
             node.disk.heal();
         }
-        self.tell(|| "everything is healed".to_owned());
+        self.explain(|| "everything is healed".to_owned());
         for id in self.ids() {
             self.schedule(1, None, "starts", move |shared| node::start(shared, id));
         }

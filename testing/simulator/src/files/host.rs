@@ -59,7 +59,7 @@ impl Host for Process {
     }
 
     fn debug(&self, message: Arguments<'_>) {
-        self.world().tell(|| format!("n{}: {message}", self.id));
+        self.world().explain(|| format!("n{}: {message}", self.id));
     }
 
     fn hosts(&self) -> BTreeSet<NodeId> {
@@ -96,7 +96,7 @@ impl Host for Process {
     async fn propose(&self, command: &Command, turn: &Turn) -> Result<Reply, FilesError> {
         let mut command = command.clone();
         self.world().spoil_seal(self, &mut command);
-        self.world().watch_command(self, &command);
+        self.world().observe_command(self, &command);
         let answer = self.send(&command, Bytes::new(), turn).await;
         self.world()
             .disturbed(self.id, matches!(command, Command::Touch { .. }) && answer.is_err());
@@ -108,7 +108,7 @@ impl Host for Process {
         let serve = move |server: Process| server.serve(sent);
         let answer = self.at(node, request.chunk(), request.timeout(), serve).await;
         let mut world = self.world();
-        world.watch_answer(self, node, &request, &answer);
+        world.observe_answer(self, node, &request, &answer);
         match (request, world.sabotage) {
             (Request::Seal(_), Some(Sabotage::StaleReplicaTaken)) => Ok(Answer::Done),
             _ => answer,
@@ -117,7 +117,7 @@ impl Host for Process {
 
     async fn read(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {
         let read = self.read_from(node, request).await;
-        self.world().watch_read(self, node, request, read.is_ok());
+        self.world().observe_read(self, node, request, read.is_ok());
         read
     }
 }

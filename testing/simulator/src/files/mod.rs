@@ -33,12 +33,12 @@ mod faults;
 mod host;
 mod namespace;
 mod node;
+mod observer;
 mod plan;
 mod recovery;
 mod run;
 mod sabotage;
 mod tasks;
-mod watch;
 mod world;
 
 use crate::{counted, network};

@@ -47,7 +47,7 @@ const RETRY: Micros = 50 * MILLISECOND;
 const ELECTION_TICK: Micros = 200 * MILLISECOND;
 
 /// Silence after which a leader is replaced, or gives up.
-const PATIENCE: Micros = 1_200 * MILLISECOND;
+const ELECTION_TIMEOUT: Micros = 1_200 * MILLISECOND;
 
 /// A session with one command; idle again when it is dropped.
 pub(super) struct Turn {
@@ -206,7 +206,7 @@ impl World {
         });
         if let Ok(bytes) = &answer {
             let answer = decode_answer(bytes);
-            self.tell(|| format!("applied {:?}: {answer:?}", proposal.command));
+            self.explain(|| format!("applied {:?}: {answer:?}", proposal.command));
             self.applied(&proposal.command, &proposal.written, &answer);
         }
         answer
@@ -225,7 +225,7 @@ impl World {
         let deposed = self.log.leader.replace(leader);
         deposed.into_iter().chain([leader]).for_each(|id| self.catch_up(id));
         let known = (self.log.term, Some(leader));
-        self.tell(|| format!("n{leader} leads term {}", known.0));
+        self.explain(|| format!("n{leader} leads term {}", known.0));
         let others = self.nodes.iter().filter(|node| node.id != leader);
         let believers = others.filter(|node| {
             node.running.as_ref().is_some_and(|running| running.leader.1 == Some(node.id))
@@ -247,7 +247,7 @@ pub(super) fn hold_elections(shared: &Shared) {
         world.log.lost_since = None;
     } else {
         let since = *world.log.lost_since.get_or_insert(now);
-        if now - since >= PATIENCE {
+        if now - since >= ELECTION_TIMEOUT {
             world.elect();
         }
     }

@@ -18,8 +18,8 @@ use super::{
     client,
     coverage::{Branch, FaultKind},
     disk::Disk,
-    tasks::Life,
-    watch::Seen,
+    observer::Seen,
+    tasks::Incarnation,
     world::{Micros, Process, SECOND, Shared, World},
 };
 use crate::random::Random;
@@ -30,7 +30,7 @@ const DRIFT_PPM_MAX: u64 = 20_000;
 /// One machine.
 pub(super) struct Node {
     pub(super) id: NodeId,
-    pub(super) life: Life,
+    pub(super) life: Incarnation,
     pub(super) running: Option<Running>,
     pub(super) paused_until: Micros,
     pub(super) disk: Disk,
@@ -109,7 +109,7 @@ impl World {
         let life = node.life;
         node.disk.abandon();
         let (torn, undone) = if is_power_lost { node.disk.lose_power(random) } else { (0, 0) };
-        self.tell(|| format!("n{id} crashes; power lost: {is_power_lost}"));
+        self.explain(|| format!("n{id} crashes; power lost: {is_power_lost}"));
         if torn > 0 {
             self.faults.hit(FaultKind::WritesLost);
         }
@@ -149,7 +149,7 @@ pub(super) fn start(shared: &Shared, id: NodeId) {
         };
         let node = world.node_mut(id);
         (node.running, node.paused_until, node.disturbed_at) = (Some(running), 0, now);
-        world.tell(|| format!("n{id} starts"));
+        world.explain(|| format!("n{id} starts"));
         process
     };
     process.spawn(chunkserver::heartbeats(process.clone()));

@@ -241,7 +241,7 @@ impl Run {
             let is_sound = harmed.is_empty() || record.references == 0 || !read.contains(&chunk);
             world.ensure(
                 is_sound || record.committed_end < record.length,
-                "damage is mended",
+                "damage is repaired",
                 || format!("{chunk} on {harmed:?}: {record:?}"),
             );
             world.check_replicas(chunk, &record);

@@ -12,10 +12,10 @@ use onefold_types::NodeId;
 use parking_lot::Mutex;
 
 /// Numbers the lives of a node: what was begun in an earlier one has no effect in the next.
-pub(super) type Life = u32;
+pub(super) type Incarnation = u32;
 
 /// The process that a task belongs to, and ends with.
-pub(super) type Owner = (NodeId, Life);
+pub(super) type Owner = (NodeId, Incarnation);
 
 /// What a task does.
 pub(super) type Work = Pin<Box<dyn Future<Output = ()> + Send>>;

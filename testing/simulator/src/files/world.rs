@@ -20,7 +20,7 @@ use super::{
     node::{Node, Running},
     plan::Plan,
     sabotage::Sabotage,
-    tasks::{Life, Owner, Tasks, Work},
+    tasks::{Incarnation, Owner, Tasks, Work},
 };
 pub(super) use crate::clock::{MILLISECOND, Micros, SECOND};
 use crate::{
@@ -145,7 +145,7 @@ impl World {
     }
 
     /// Explains what happens.
-    pub(super) fn tell(&self, what: impl FnOnce() -> String) {
+    pub(super) fn explain(&self, what: impl FnOnce() -> String) {
         self.trace.show(|| format!("{:>14.6}    {}", self.now as f64 / 1e6, what()));
     }
 
@@ -240,7 +240,7 @@ impl World {
 pub(super) struct Process {
     pub(super) shared: Shared,
     pub(super) id: NodeId,
-    pub(super) life: Life,
+    pub(super) life: Incarnation,
 }
 
 impl Process {

@@ -207,7 +207,7 @@ impl World {
         let pieces = pieces.into_iter().filter(|piece| !piece.is_empty()).collect();
         this.asks = Some(Asking { op, key, bytes, pieces, attempts: 0, is_repeated: false });
         let now = self.now;
-        self.tell(|| {
+        self.explain(|| {
             format!("client {client} asks {op}: {act:?}{}", if fails { ", to fail" } else { "" })
         });
         self.history.asked(op, act, fails, now);
@@ -218,7 +218,7 @@ impl World {
         let Some(front) = self.clients[client].connection.as_ref().map(|it| it.front) else {
             return;
         };
-        let known = self.running(front).and_then(|running| running.keeper.view());
+        let known = self.running(front).and_then(|running| running.supervisor.view());
         let other = self.random.pick(&self.ids());
         if let Some(connection) = &mut self.clients[client].connection {
             connection.primary = known.map_or(other, |view| view.primary);
@@ -332,7 +332,7 @@ impl World {
             Reply::Bytes(bytes) => Some(Answer::decode(bytes).expect("programs answer well")),
             Reply::Failed(_) | Reply::End => None,
         };
-        self.tell(|| format!("client {client} is answered {}: {answer:?}", asks.op));
+        self.explain(|| format!("client {client} is answered {}: {answer:?}", asks.op));
         self.longest_pause = self.longest_pause.max(now - self.answered_at);
         self.answered_at = now;
         self.history.answered(asks.op, answer, mark, life, now)?;

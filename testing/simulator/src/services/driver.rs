@@ -3,7 +3,9 @@
 
 use std::sync::atomic::Ordering;
 
-use onefold_pair::{ApartError, BackupOutput, Cause, Mark, Message, Mode, PrimaryOutput, View};
+use onefold_pair::{
+    BackupOutput, Cause, DivergenceError, Mark, Message, Mode, PrimaryOutput, View,
+};
 use onefold_types::NodeId;
 
 use super::{
@@ -12,7 +14,7 @@ use super::{
     member::{Member, Role, apart},
     node::{Node, Question, Then},
     sabotage::Sabotage,
-    store::{Call, Told},
+    store::{Call, StoreReply},
     world::World,
 };
 use crate::violation::Checked;
@@ -101,7 +103,9 @@ impl World {
                     if outputs.is_empty() {
                         return self.take_queued(id);
                     }
-                    outputs.into_iter().try_for_each(|output| self.obey_primary(id, output))?;
+                    outputs
+                        .into_iter()
+                        .try_for_each(|output| self.carry_out_primary(id, output))?;
                 }
                 Role::Backup(backup) => {
                     let outputs = backup.take_outputs();
@@ -109,14 +113,14 @@ impl World {
                     if outputs.is_empty() {
                         return Ok(());
                     }
-                    outputs.into_iter().try_for_each(|output| self.obey_backup(id, output))?;
+                    outputs.into_iter().try_for_each(|output| self.carry_out_backup(id, output))?;
                 }
                 Role::Changing => return Ok(()),
             }
         }
     }
 
-    fn obey_primary(&mut self, id: NodeId, output: PrimaryOutput) -> Checked {
+    fn carry_out_primary(&mut self, id: NodeId, output: PrimaryOutput) -> Checked {
         let (now_ms, sabotage) = (self.now_ms(id), self.sabotage);
         let Some(member) = self.member(id) else { return Ok(()) };
         let then = Then::Core(member.number);
@@ -154,7 +158,7 @@ impl World {
         Ok(())
     }
 
-    fn obey_backup(&mut self, id: NodeId, output: BackupOutput) -> Checked {
+    fn carry_out_backup(&mut self, id: NodeId, output: BackupOutput) -> Checked {
         let Some(member) = self.member(id) else { return Ok(()) };
         let (number, then) = (member.number, Then::Core(member.number));
         match output {
@@ -193,9 +197,16 @@ impl World {
     }
 
     /// The store answered.
-    pub(super) fn told(&mut self, id: NodeId, asked: &Question, told: Told) -> Checked {
+    pub(super) fn store_answered(
+        &mut self,
+        id: NodeId,
+        asked: &Question,
+        store_reply: StoreReply,
+    ) -> Checked {
         let number = match asked.then {
-            Then::Keeper | Then::Begin(_) => return self.keeper_told(id, asked, told),
+            Then::Supervisor | Then::Begin(_) => {
+                return self.supervisor_answered(id, asked, store_reply);
+            }
             Then::Core(it)
             | Then::Write(it)
             | Then::Lead(it)
@@ -205,8 +216,8 @@ impl World {
         let Some(member) = self.member(id).filter(|member| member.number == number) else {
             return Ok(());
         };
-        match (asked.then, told, &mut member.role) {
-            (Then::Core(_), Told::View(view), Role::Primary(primary)) => {
+        match (asked.then, store_reply, &mut member.role) {
+            (Then::Core(_), StoreReply::View(view), Role::Primary(primary)) => {
                 let before = primary.view();
                 primary.stored(view, asked.asked_at);
                 let after = primary.view();
@@ -217,23 +228,23 @@ impl World {
                     _ => {}
                 }
             }
-            (Then::Core(_), Told::View(view), Role::Backup(backup)) => {
-                let was_told = backup.view().backup == Some(id);
+            (Then::Core(_), StoreReply::View(view), Role::Backup(backup)) => {
+                let was_notified = backup.view().backup == Some(id);
                 backup.stored(view, asked.asked_at);
-                if view.backup == Some(id) && !was_told {
+                if view.backup == Some(id) && !was_notified {
                     self.coverage.hit(Branch::TookOverUntold);
                 }
             }
-            (Then::Write(_), Told::Appended(end), Role::Primary(primary)) => {
+            (Then::Write(_), StoreReply::Appended(end), Role::Primary(primary)) => {
                 let durable = end.min(primary.log().end());
                 primary.persisted(durable);
                 member.durable = Some(durable);
             }
-            (Then::Write(_) | Then::Lead(_), Told::Refused, _) => {
+            (Then::Write(_) | Then::Lead(_), StoreReply::Refused, _) => {
                 self.coverage.hit(Branch::Fenced);
                 self.ask_view(id, Then::Core(number));
             }
-            (Then::Lead(_), Told::Log(end, entries), Role::Backup(backup)) => {
+            (Then::Lead(_), StoreReply::Log(end, entries), Role::Backup(backup)) => {
                 let Some(entries) = entries else {
                     // The log was cut off behind a snapshot: that has to be the beginning.
                     self.end_member(id, None);
@@ -251,7 +262,7 @@ impl World {
                 self.settle(id)?;
                 return self.lead_if_ready(id);
             }
-            (Then::Save(_), Told::Refused, _) => self.coverage.hit(Branch::SnapshotRefused),
+            (Then::Save(_), StoreReply::Refused, _) => self.coverage.hit(Branch::SnapshotRefused),
             (Then::Order(_, number), ..) => {
                 let first = member.service.orders().waiting.front();
                 if first.is_some_and(|first| first.number == number) {
@@ -292,7 +303,7 @@ impl World {
             let before = service.mark();
             match service.repeat(&entry) {
                 Ok(_) => {}
-                Err(ApartError::Different { .. }) if member.flaw.load(Ordering::Relaxed) => {
+                Err(DivergenceError::Different { .. }) if member.flaw.load(Ordering::Relaxed) => {
                     coverage.hit(Branch::ApartFound);
                     backup.withdraw();
                     return self.settle(id);
@@ -329,7 +340,7 @@ impl World {
             other => other,
         };
         let (life, mark) = (member.life, member.service.mark());
-        self.tell(|| format!("n{id} leads {view:?} from {mark:?} on"));
+        self.explain(|| format!("n{id} leads {view:?} from {mark:?} on"));
         if view.backup.is_none() {
             self.coverage.hit(Branch::TookOver);
         }

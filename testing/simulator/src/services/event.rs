@@ -5,7 +5,7 @@ use onefold_pair::{Base, ChannelId, Inbound, Installed, Mark, Message, Reply, Vi
 use onefold_replica_core::liveness::Beat;
 use onefold_types::NodeId;
 
-use super::store::{Call, Told};
+use super::store::{Call, StoreReply};
 
 /// Numbers the processes of a node: what was begun in an earlier one has no effect in the next.
 pub(super) type Process = u32;
@@ -20,7 +20,7 @@ pub(super) enum Event {
     /// A question arrives at the store.
     Ask { node: NodeId, process: Process, question: u64, call: Box<Call> },
     /// Its answer arrives.
-    Told { node: NodeId, process: Process, question: u64, told: Box<Told> },
+    StoreReply { node: NodeId, process: Process, question: u64, store_reply: Box<StoreReply> },
     /// A question was not answered in time.
     Overdue { node: NodeId, process: Process, question: u64 },
     /// A backup has time for its next entries.
@@ -33,8 +33,8 @@ pub(super) enum Event {
     Ambush { node: NodeId, process: Process },
     /// Something breaks.
     Fault,
-    /// All cuts are mended.
-    Mend,
+    /// All links are reconnected.
+    Reconnect,
     /// An operator does something.
     Operator,
 }
@@ -103,7 +103,7 @@ impl Event {
     pub(super) const fn owner(&self) -> Option<(NodeId, Option<Process>)> {
         match self {
             Self::Tick { node, process }
-            | Self::Told { node, process, .. }
+            | Self::StoreReply { node, process, .. }
             | Self::Overdue { node, process, .. }
             | Self::Run { node, process, .. }
             | Self::Ambush { node, process } => Some((*node, Some(*process))),
@@ -118,14 +118,14 @@ impl Event {
             Self::Tick { node, .. } => ("ticks", node.0, 0),
             Self::Deliver { from, to, packet } => (packet.name(), from.0, to.0),
             Self::Ask { node, question, .. } => ("asks the store", node.0, *question),
-            Self::Told { node, question, .. } => ("hears from the store", node.0, *question),
+            Self::StoreReply { node, question, .. } => ("hears from the store", node.0, *question),
             Self::Overdue { node, question, .. } => ("asks once more", node.0, *question),
             Self::Run { node, member, .. } => ("runs entries", node.0, *member),
             Self::Client { client, turn } => ("a client goes on", *client as u64, *turn),
             Self::Start { node, .. } => ("starts", node.0, 0),
             Self::Ambush { node, .. } => ("is ambushed", node.0, 0),
             Self::Fault => ("something breaks", 0, 0),
-            Self::Mend => ("all cuts are mended", 0, 0),
+            Self::Reconnect => ("all links are reconnected", 0, 0),
             Self::Operator => ("an operator comes", 0, 0),
         }
     }

@@ -34,32 +34,32 @@ impl World {
                     if self.random.chance(500) { left.push(id) } else { right.push(id) }
                 }
                 self.faults.hit(FaultKind::Split);
-                self.tell(|| format!("the network splits in {left:?} and {right:?}"));
+                self.explain(|| format!("the network splits in {left:?} and {right:?}"));
                 self.network.split(&left, &right);
             }
             16..24 => {
                 let others: Vec<NodeId> = ids.into_iter().filter(|id| *id != victim).collect();
                 self.faults.hit(FaultKind::Isolated);
-                self.tell(|| format!("n{victim} is cut off"));
+                self.explain(|| format!("n{victim} is cut off"));
                 self.network.split(&[victim], &others);
             }
             24..32 => {
                 let other = self.random.pick(&ids);
                 self.faults.hit(FaultKind::OneWay);
-                self.tell(|| format!("n{other} does not hear n{victim}"));
+                self.explain(|| format!("n{other} does not hear n{victim}"));
                 self.network.cut(victim, other);
             }
             32..38 => {
                 let other = self.random.pick(&ids);
                 let until = self.now + self.random.within(300..=15_000) * MILLISECOND;
                 self.faults.hit(FaultKind::Clogged);
-                self.tell(|| format!("the link from n{victim} to n{other} is clogged"));
+                self.explain(|| format!("the link from n{victim} to n{other} is clogged"));
                 self.network.clog(victim, other, until);
             }
             38..50 => {
                 let until = self.now + self.random.within(300..=20_000) * MILLISECOND;
                 self.faults.hit(FaultKind::StoreCut);
-                self.tell(|| format!("n{victim} cannot reach the store"));
+                self.explain(|| format!("n{victim} cannot reach the store"));
                 self.node_mut(victim).store_cut_until = until;
             }
             50..74 => {
@@ -77,7 +77,7 @@ impl World {
             81..93 => {
                 let until = self.now + self.random.within(100..=15_000) * MILLISECOND;
                 self.faults.hit(FaultKind::Paused);
-                self.tell(|| format!("n{victim} stands still"));
+                self.explain(|| format!("n{victim} stands still"));
                 self.node_mut(victim).paused_until = until;
             }
             93..97 => {
@@ -85,15 +85,17 @@ impl World {
                     ids.into_iter().filter(|id| !hosts.contains(id)).collect();
                 let until = self.now + self.random.within(1..=20) * SECOND;
                 self.faults.hit(FaultKind::PairIsolated);
-                self.tell(|| format!("{hosts:?} are cut off from the others and from the store"));
+                self.explain(|| {
+                    format!("{hosts:?} are cut off from the others and from the store")
+                });
                 self.network.split(&hosts, &others);
                 hosts.into_iter().for_each(|id| self.node_mut(id).store_cut_until = until);
             }
-            _ => self.mislead(victim)?,
+            _ => self.inject_wrong_liveness(victim)?,
         }
         // Most cuts do not last.
         let delay = self.random.within(1..=30 * SECOND);
-        self.schedule(delay, Event::Mend);
+        self.schedule(delay, Event::Reconnect);
         Ok(())
     }
 
@@ -124,19 +126,19 @@ impl World {
                 let others: Vec<NodeId> = self.ids().into_iter().filter(|it| *it != id).collect();
                 self.network.split(&[id], &others);
                 let delay = self.random.within(1..=8 * SECOND);
-                self.schedule(delay, Event::Mend);
+                self.schedule(delay, Event::Reconnect);
             }
         }
     }
 
     /// A node is told that another one is down, which is not.
-    fn mislead(&mut self, id: NodeId) -> Checked {
+    fn inject_wrong_liveness(&mut self, id: NodeId) -> Checked {
         let other = self.random.pick(&self.ids());
         if other == id || self.node(id).running.is_none() {
             return Ok(());
         }
         self.faults.hit(FaultKind::FalseDown);
-        self.tell(|| format!("n{id} takes n{other} for down"));
+        self.explain(|| format!("n{id} takes n{other} for down"));
         self.node_down(id, other)
     }
 
@@ -154,7 +156,7 @@ impl World {
             self.make(id, Cause::Upgrade { module })?;
         } else if member.primary().is_some_and(Primary::hand_over) {
             member.is_moving = true;
-            self.tell(|| format!("n{id} shall hand over"));
+            self.explain(|| format!("n{id} shall hand over"));
         }
         self.settle(id)
     }

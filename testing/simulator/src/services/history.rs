@@ -38,7 +38,7 @@ struct Ran {
 
 /// From one beginning of the service to the next.
 #[derive(Debug, Default)]
-struct Life {
+struct Incarnation {
     /// The furthest that anything released was caused by.
     released: Mark,
     has_released: bool,
@@ -57,7 +57,7 @@ struct Asked {
 pub(super) struct History {
     entries: ByMark<Ran>,
     digests: ByMark<Digest>,
-    lives: Vec<Life>,
+    lives: Vec<Incarnation>,
     asked: BTreeMap<u64, Asked>,
     drawn: BTreeSet<u64>,
     /// Answers that were looked at.
@@ -75,7 +75,7 @@ impl History {
                 format!("it begins from {from:?}, and {:?} was released", life.released)
             })?;
         }
-        self.lives.push(Life { released: from, has_released: false });
+        self.lives.push(Incarnation { released: from, has_released: false });
         Ok(self.lives.len() - 1)
     }
 
@@ -130,7 +130,7 @@ impl History {
         ensure(agrees, "what is released never contradicts itself", || {
             format!("{mark:?} after {former:?} in life {life}")
         })?;
-        self.lives[life] = Life { released: newer, has_released: true };
+        self.lives[life] = Incarnation { released: newer, has_released: true };
         Ok(mark)
     }
 

@@ -7,12 +7,14 @@ use std::{
 
 use bytes::Bytes;
 use onefold_pair::{
-    ApartError, Backup, Base, Cause, ChannelId, Finding, Outside, Position, Primary, Question,
-    Service, View, limits::SILENCE_MS,
+    Backup, Base, Cause, ChannelId, DivergenceError, Environment, Finding, Position, Primary,
+    Question, Service, View, limits::SILENCE_MS,
 };
 use onefold_types::NodeId;
 
-use super::{coverage::Branch, event::Asked, program::Shelf, sabotage::Sabotage, world::World};
+use super::{
+    coverage::Branch, event::Asked, program::TestModules, sabotage::Sabotage, world::World,
+};
 use crate::{
     clock::{MILLISECOND, Micros},
     violation::{Checked, Violation},
@@ -39,7 +41,7 @@ pub(super) struct Member {
     /// The life of the service that it knows.
     pub(super) life: usize,
     pub(super) role: Role,
-    pub(super) service: Service<Shelf>,
+    pub(super) service: Service<TestModules>,
     /// Makes the program go wrong once.
     pub(super) flaw: Arc<AtomicBool>,
     pub(super) queue: VecDeque<(NodeId, Asked)>,
@@ -71,7 +73,7 @@ struct Present {
     handled: Vec<u64>,
 }
 
-impl Outside for Present {
+impl Environment for Present {
     fn find(&mut self, _: &Question) -> Finding {
         Finding::Found(Bytes::copy_from_slice(&self.now.to_le_bytes()))
     }
@@ -81,7 +83,7 @@ impl Outside for Present {
     }
 }
 
-pub(super) fn apart(error: &ApartError) -> Violation {
+pub(super) fn apart(error: &DivergenceError) -> Violation {
     Violation { invariant: "what happened once can be repeated", detail: error.to_string() }
 }
 
@@ -123,7 +125,7 @@ impl World {
         id: NodeId,
         life: usize,
         role: Role,
-        service: Service<Shelf>,
+        service: Service<TestModules>,
         flaw: Arc<AtomicBool>,
         durable: Option<Position>,
     ) {
@@ -149,7 +151,7 @@ impl World {
             is_moving: false,
         };
         let running = self.running(id).expect("it runs");
-        running.keeper.forget_transfer();
+        running.supervisor.forget_transfer();
         running.member = Some(member);
     }
 

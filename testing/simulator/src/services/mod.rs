@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   clients ──▶ front ──▶ driver ── pair::{Primary, Backup}       × nodes
-//!                           │       pair::Service over Clerk
+//!                           │       pair::Service over TestProgram
 //!                           ▼
 //!                         Store: view, last snapshot, durable log, orders
 //! ```
@@ -23,20 +23,20 @@
 
 mod client;
 mod coverage;
-mod desk;
 mod driver;
 mod event;
 mod faults;
 mod history;
-mod keeper;
 mod member;
 mod node;
 mod plan;
 mod program;
 mod recovery;
+mod requests;
 mod run;
 mod sabotage;
 mod store;
+mod supervisor;
 mod world;
 
 use crate::{counted, network};

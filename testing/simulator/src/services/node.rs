@@ -6,7 +6,7 @@ use onefold_pair::View;
 use onefold_replica_core::liveness::Liveness;
 use onefold_types::NodeId;
 
-use super::{event::Process, keeper::Keeper, member::Member, store::Call};
+use super::{event::Process, member::Member, store::Call, supervisor::Supervisor};
 use crate::clock::{Clock, Micros};
 
 /// Ticks without a beat after which a node is down.
@@ -32,7 +32,7 @@ pub(super) struct Running {
     pub(super) front: u64,
     pub(super) channels: u64,
     pub(super) member: Option<Member>,
-    pub(super) keeper: Keeper,
+    pub(super) supervisor: Supervisor,
     questions: BTreeMap<u64, Question>,
     next_question: u64,
 }
@@ -59,7 +59,7 @@ pub(super) enum Then {
     /// A replica that had an order carried out.
     Order(u64, u64),
     /// Whoever looks after the services of the node.
-    Keeper,
+    Supervisor,
     /// The same, while it begins the service in this view.
     Begin(View),
 }
@@ -72,7 +72,7 @@ impl Running {
             front,
             channels: 0,
             member: None,
-            keeper: Keeper::default(),
+            supervisor: Supervisor::default(),
             questions: BTreeMap::new(),
             next_question: 0,
         }

@@ -126,7 +126,7 @@ struct Globals {
     ordered: BTreeMap<u64, Number>,
 }
 
-pub(super) struct Clerk {
+pub(super) struct TestProgram {
     memory: Memory,
     globals: Globals,
     chunks: Vec<Option<Arc<Chunk>>>,
@@ -137,7 +137,7 @@ pub(super) struct Clerk {
     sabotage: Option<Sabotage>,
 }
 
-impl Clerk {
+impl TestProgram {
     fn request(&mut self, from: Number, bytes: &[u8], host: &mut dyn Host) -> Result<(), Fault> {
         let request: Request = postcard::from_bytes(bytes).map_err(Fault::new)?;
         host.log(&request.op.to_string());
@@ -234,7 +234,7 @@ pub(super) fn encode(thing: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(thing).expect("plain data always serializes")
 }
 
-impl Program for Clerk {
+impl Program for TestProgram {
     fn handle(&mut self, event: Event<'_>, host: &mut dyn Host) -> Result<(), Fault> {
         self.is_fresh = false;
         match event {
@@ -298,12 +298,12 @@ impl Program for Clerk {
 }
 
 /// Makes programs. Two modules exist, which do the same.
-pub(super) struct Shelf {
+pub(super) struct TestModules {
     sabotage: Option<Sabotage>,
     flaw: Arc<AtomicBool>,
 }
 
-impl Shelf {
+impl TestModules {
     /// A shelf, and what makes its programs go wrong.
     pub(super) fn new(sabotage: Option<Sabotage>) -> (Self, Arc<AtomicBool>) {
         let flaw = Arc::<AtomicBool>::default();
@@ -313,12 +313,12 @@ impl Shelf {
 
 pub(super) const MODULES: [ModuleId; 2] = [ModuleId([1; 32]), ModuleId([2; 32])];
 
-impl Modules for Shelf {
+impl Modules for TestModules {
     fn make(&mut self, module: ModuleId) -> Result<Box<dyn Program + Send>, Fault> {
         if !MODULES.contains(&module) {
             return Err(Fault::new("there is no such module"));
         }
-        Ok(Box::new(Clerk {
+        Ok(Box::new(TestProgram {
             memory: Memory::default(),
             globals: Globals::default(),
             chunks: Vec::new(),

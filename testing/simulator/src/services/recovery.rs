@@ -42,7 +42,7 @@ impl World {
             let (process, delay) = (node.process, self.random.within(1..=SECOND));
             self.schedule(delay, Event::Start { node: id, process });
         }
-        self.tell(|| "everything is healed, and all nodes run".to_owned());
+        self.explain(|| "everything is healed, and all nodes run".to_owned());
         self.wake_clients();
         self.run_until(self.now + CALM)?;
         self.is_over = true;
@@ -118,7 +118,7 @@ impl World {
             0 => self.lose(view.primary)?,
             1 => self.lose(backup)?,
             _ => {
-                self.tell(|| format!("n{} shall hand over", view.primary));
+                self.explain(|| format!("n{} shall hand over", view.primary));
                 let primary = self.member(view.primary).and_then(Member::primary);
                 primary.expect("it serves").hand_over();
                 self.settle(view.primary)?;
@@ -159,7 +159,7 @@ impl World {
         let member = self.member_on(backup).expect("the service is whole");
         let damaged = member.number;
         member.flaw.store(true, Ordering::Relaxed);
-        self.tell(|| format!("the memory of n{backup} changes"));
+        self.explain(|| format!("the memory of n{backup} changes"));
         self.wake_clients();
         self.run_until(self.now + SECOND)?;
         self.is_over = true;

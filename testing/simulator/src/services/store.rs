@@ -47,7 +47,7 @@ pub(super) enum Call {
 
 /// What it answers.
 #[derive(Clone, Debug)]
-pub(super) enum Told {
+pub(super) enum StoreReply {
     View(View),
     Saved,
     Snapshot(Option<Box<Snapshot>>),
@@ -85,14 +85,14 @@ impl Store {
         }
     }
 
-    pub(super) fn handle(&mut self, call: Call) -> Told {
+    pub(super) fn handle(&mut self, call: Call) -> StoreReply {
         match call {
-            Call::View => Told::View(self.view),
+            Call::View => StoreReply::View(self.view),
             Call::Replace { from, to } => {
                 if self.view == from || self.sabotage == Some(Sabotage::TestSkipped) {
                     self.view = to;
                 }
-                Told::View(self.view)
+                StoreReply::View(self.view)
             }
             Call::Save { epoch, snapshot } => {
                 let position = snapshot.base.state.mark().position;
@@ -103,31 +103,31 @@ impl Store {
                 if is_current && is_newer {
                     self.log.forget(position);
                     self.snapshot = Some(snapshot);
-                    return Told::Saved;
+                    return StoreReply::Saved;
                 }
-                Told::Refused
+                StoreReply::Refused
             }
-            Call::Load => Told::Snapshot(self.snapshot.clone()),
+            Call::Load => StoreReply::Snapshot(self.snapshot.clone()),
             Call::Fence { epoch, held } => {
                 if self.sabotage != Some(Sabotage::Unfenced) {
                     if epoch < self.fence {
-                        return Told::Refused;
+                        return StoreReply::Refused;
                     }
                     self.fence = epoch;
                 }
                 let is_kept = held >= self.log.forgotten();
                 let entries = is_kept.then(|| self.log.behind(held).cloned().collect());
-                Told::Log(self.log.end(), entries)
+                StoreReply::Log(self.log.end(), entries)
             }
             Call::Append { epoch, after, entries } => {
                 if epoch < self.fence || after > self.log.end() {
-                    return Told::Refused;
+                    return StoreReply::Refused;
                 }
                 let known = (self.log.end().0 - after.0) as usize;
                 for entry in entries.into_iter().skip(known) {
                     self.log.append(entry);
                 }
-                Told::Appended(self.log.end())
+                StoreReply::Appended(self.log.end())
             }
             Call::Order { number } => {
                 let is_new = self.orders.last().is_none_or(|last| *last < number);
@@ -136,7 +136,7 @@ impl Store {
                 } else {
                     self.orders_repeated += 1;
                 }
-                Told::Ordered
+                StoreReply::Ordered
             }
         }
     }

@@ -29,7 +29,7 @@ pub(super) const TICK: Micros = 50 * MILLISECOND;
 /// Ticks between two beats.
 const BEAT_TICKS: u64 = 4;
 
-/// Ticks between two looks of a keeper.
+/// Ticks between two looks of a supervisor.
 const LOOK_TICKS: u64 = 10;
 
 /// After this a question to the store is asked again.
@@ -150,7 +150,7 @@ impl World {
     }
 
     /// Explains what happens.
-    pub(super) fn tell(&self, what: impl FnOnce() -> String) {
+    pub(super) fn explain(&self, what: impl FnOnce() -> String) {
         self.trace.show(|| format!("{:>16}{}", "", what()));
     }
 
@@ -193,22 +193,22 @@ impl World {
             Event::Deliver { from, to, packet } => self.receive(to, from, *packet),
             Event::Ask { node, process, question, call } => {
                 let before = self.store.view;
-                let told = Box::new(self.store.handle(*call));
+                let store_reply = Box::new(self.store.handle(*call));
                 if self.store.view != before {
-                    self.tell(|| format!("the store has {:?}", self.store.view));
+                    self.explain(|| format!("the store has {:?}", self.store.view));
                 }
                 if self.is_store_lost(node) {
                     self.faults.hit(FaultKind::AnswerLost);
                     return Ok(());
                 }
                 let delay = self.store_delay();
-                self.schedule(delay, Event::Told { node, process, question, told });
+                self.schedule(delay, Event::StoreReply { node, process, question, store_reply });
                 Ok(())
             }
-            Event::Told { node, question, told, .. } => {
+            Event::StoreReply { node, question, store_reply, .. } => {
                 let running = self.running(node).expect("it runs");
                 match running.answered(question) {
-                    Some(question) => self.told(node, &question, *told),
+                    Some(question) => self.store_answered(node, &question, *store_reply),
                     None => Ok(()),
                 }
             }
@@ -234,7 +234,7 @@ impl World {
                 self.schedule(delay, Event::Fault);
                 Ok(())
             }
-            Event::Mend if !self.is_healed => {
+            Event::Reconnect if !self.is_healed => {
                 self.network.heal();
                 Ok(())
             }
@@ -243,7 +243,7 @@ impl World {
                 self.schedule(delay, Event::Operator);
                 self.operate()
             }
-            Event::Ambush { .. } | Event::Fault | Event::Mend | Event::Operator => Ok(()),
+            Event::Ambush { .. } | Event::Fault | Event::Reconnect | Event::Operator => Ok(()),
         }
     }
 
@@ -265,7 +265,7 @@ impl World {
         if self.node_mut(id).running.take().is_none() {
             return;
         }
-        self.tell(|| format!("n{id} crashes"));
+        self.explain(|| format!("n{id} crashes"));
         // Some come back before anybody noticed.
         let is_quick = self.random.chance(400);
         let most = if is_quick { TICK } else { self.plan.down_max };
@@ -323,7 +323,7 @@ impl World {
                 Ok(())
             }
             Packet::Held(holds) => {
-                self.running(id).expect("it runs").keeper.heard(from, holds);
+                self.running(id).expect("it runs").supervisor.heard(from, holds);
                 Ok(())
             }
         }

@@ -217,8 +217,8 @@ pub(super) fn page<T>(rest: impl Iterator<Item = (String, T)>, request: &ListReq
         let rolled = delimiter.as_ref().filter(|text| !text.is_empty()).and_then(|delimiter| {
             Some(format!("{prefix}{}{delimiter}", name.split_once(delimiter)?.0))
         });
-        let is_told = rolled == *start_after || rolled.as_ref() == page.common_prefixes.last();
-        if rolled.is_some() && is_told {
+        let is_listed = rolled == *start_after || rolled.as_ref() == page.common_prefixes.last();
+        if rolled.is_some() && is_listed {
             continue;
         }
         if page.entries.len() + page.common_prefixes.len() == *limit {

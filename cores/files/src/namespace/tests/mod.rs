@@ -1,7 +1,7 @@
 //! The namespace against the flat model, and its own bookkeeping after every command.
 #![allow(clippy::unwrap_used)]
 
-mod books;
+mod accounting;
 mod flat;
 mod load;
 mod model;
@@ -207,7 +207,7 @@ fn replicas_come_and_go_only_at_the_version_they_were_meant_for() {
     let mut store = with_bucket();
     let chunk = store.allocate(&[1, 2]);
     store.seal(chunk, 50, &[1, 2]).unwrap();
-    assert_eq!(store.query().chunks_wanting(2, None, 10).unwrap(), vec![chunk]);
+    assert_eq!(store.query().under_replicated_chunks(2, None, 10).unwrap(), vec![chunk]);
     let add = |version, node| Command::AddReplica {
         chunk,
         version: ChunkVersion(version),
@@ -216,7 +216,7 @@ fn replicas_come_and_go_only_at_the_version_they_were_meant_for() {
     };
     assert!(matches!(store.run(add(1, 3)).unwrap(), Reply::Chunk { changed: false, .. }));
     assert!(matches!(store.run(add(2, 3)).unwrap(), Reply::Chunk { changed: true, .. }));
-    assert_eq!(store.query().chunks_wanting(2, None, 10).unwrap(), vec![]);
+    assert_eq!(store.query().under_replicated_chunks(2, None, 10).unwrap(), vec![]);
     assert_eq!(store.query().chunks_on(NodeId(3), None, 10).unwrap(), vec![chunk]);
     store.check();
     for node in [3, 2, 1] {

@@ -1,7 +1,7 @@
 //! The bytes of the log, which nodes of other versions read too.
 
 use super::*;
-use crate::leader::Duty;
+use crate::leader::LeaderCommand;
 use crate::store::Revoke;
 use crate::store::command::Retention;
 use crate::{AuthChange, CompactRequest, ImportStep, LeaseGrantRequest, LeaseId, Load, LoadStep};
@@ -14,15 +14,15 @@ fn every_command_keeps_its_bytes() {
         (DeleteRangeRequest::key("k").encode(), &[1, 1, 1, b'k', 0, 0]),
         (TxnRequest::default().encode(), &[1, 2, 0, 0, 0]),
         (CompactRequest { revision: Revision(7), physical: true }.encode(), &[1, 3, 7]),
-        (Duty::sweep(7).encode(), &[1, 4, 7]),
+        (LeaderCommand::sweep(7).encode(), &[1, 4, 7]),
         (LeaseGrantRequest { id, ttl_seconds: 3 }.encode(), &[1, 5, 2, 6]),
         (Revoke(id).encode(), &[1, 6, 2]),
-        (Duty::expire(id, term).encode(), &[1, 7, 2, 9]),
-        (Duty::lead(term).encode(), &[1, 8, 9]),
+        (LeaderCommand::expire(id, term).encode(), &[1, 7, 2, 9]),
+        (LeaderCommand::lead(term).encode(), &[1, 8, 9]),
         (ImportStep::Abort { entries_max: 7 }.encode(), &[1, 9, 4, 7]),
         (Command::SetQuota { quota_bytes: 7 }.encode(), &[1, 10, 7]),
         (Command::Retain(Retention::Revisions(7)).encode(), &[1, 11, 1, 7]),
-        (Duty::checkpoint(term, vec![(id, 3)]).encode(), &[1, 12, 9, 1, 2, 6]),
+        (LeaderCommand::checkpoint(term, vec![(id, 3)]).encode(), &[1, 12, 9, 1, 2, 6]),
         (AuthChange::Disable.prepared(None, [0; 32]).encode(), &[1, 13, 1]),
         (Load { epoch: 7, step: LoadStep::Open(9) }.encode(), &[1, 14, 7, 1, 9]),
         (Revoke(id).encode_for(&Caller::Anonymous), &[2, 1, 6, 2]),

@@ -9,23 +9,23 @@ use proptest::prelude::*;
 
 use super::Fixture;
 use crate::store::question::Page;
-use crate::store::{Asker, Question, Rest, Rests};
+use crate::store::{Asker, Question, RemainingKeys, RemainingKeysCache};
 use crate::{DeleteRangeRequest, PutRequest, RangeRequest, SortOrder};
 
 #[derive(Debug, Default)]
 struct Noted {
-    rests: Mutex<Vec<(Rest, u64)>>,
+    rests: Mutex<Vec<(RemainingKeys, u64)>>,
     found: AtomicUsize,
 }
 
-impl Rests for Noted {
-    fn count(&self, rest: &Rest) -> Option<u64> {
+impl RemainingKeysCache for Noted {
+    fn count(&self, rest: &RemainingKeys) -> Option<u64> {
         let count = self.rests.lock().unwrap().iter().find(|(noted, _)| noted == rest)?.1;
         self.found.fetch_add(1, Ordering::Relaxed);
         Some(count)
     }
 
-    fn note(&self, rest: Rest, count: u64) {
+    fn note(&self, rest: RemainingKeys, count: u64) {
         self.rests.lock().unwrap().push((rest, count));
     }
 }

@@ -1,7 +1,7 @@
 //! A store that is closed, and made the copy of another.
 
 use super::*;
-use crate::leader::Duty;
+use crate::leader::LeaderCommand;
 use crate::store::{LeaseChange, StoreImage};
 use crate::{
     Closure, LeaseGrantRequest, LeaseId, Load, LoadStep, Operation, StoreEntry, StoreHead,
@@ -137,7 +137,7 @@ fn a_closed_store_takes_steps_of_its_last_loader_and_nothing_else() {
     store.load(2, &closure(&[])).unwrap();
     assert_eq!(store.put(PutRequest::new("k", "v")), Err(closed.clone()));
     assert_eq!(
-        store.apply_encoded(&[Duty::expire(LeaseId(1), Term::ZERO).encode()]),
+        store.apply_encoded(&[LeaderCommand::expire(LeaseId(1), Term::ZERO).encode()]),
         [Err(closed)]
     );
     store.load(1, &LoadStep::Open(8)).unwrap_err();

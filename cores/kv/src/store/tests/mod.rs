@@ -11,7 +11,7 @@ mod load;
 mod model;
 mod operations;
 mod property;
-mod room;
+mod quota;
 mod transactions;
 
 use std::sync::{Arc, Mutex};

@@ -109,7 +109,7 @@ fn config(id: NodeId, settings: &[&str]) -> Result<Config, String> {
     let mut config = Config::new(id, GroupId::KV, 7);
     config.election_ticks = 10;
     // The pages are about the protocol: nobody times answers.
-    config.patience_doublings_max = 0;
+    config.timeout_doublings_max = 0;
     config.heartbeat_ticks = 2;
     for setting in settings {
         let (name, value) = setting.split_once('=').ok_or("a setting is name=value")?;

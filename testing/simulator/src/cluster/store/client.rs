@@ -12,7 +12,7 @@ use super::{
         sabotage::Sabotage,
         world::World,
     },
-    words::{self, Asking},
+    convert::{self, Asking},
 };
 use crate::violation::{Checked, Violation};
 
@@ -41,7 +41,7 @@ impl World {
         if let Action::Range { serializable: true, .. } = &action {
             freshness = Freshness::Local;
         }
-        let ask = match words::asking(&self.sabotaged(&action)) {
+        let ask = match convert::asking(&self.sabotaged(&action)) {
             Asking::Command(command) => Ask::Write {
                 tag: is_tagged.then_some(SessionTag {
                     session,
@@ -240,7 +240,7 @@ impl World {
         outcome: Outcome,
     ) -> Checked {
         let answered = match outcome {
-            Outcome::Written(answer) => words::answered(&answer),
+            Outcome::Written(answer) => convert::answered(&answer),
             Outcome::Answered(answered) => answered,
             other => {
                 let detail = format!("{op} got {other:?}");

@@ -4,17 +4,17 @@
 //! | --- | --- |
 //! | [`client`] | put, delete, transactions within transactions, read the past and the present, compact, grant, renew and revoke leases; with a session or without |
 //! | [`watch`] | watch from now or from the past, over any replica, and go on over another |
-//! | [`desk`] | what a leader does by itself: announce, end and note leases, sweep, keep within bounds |
-//! | [`words`] | requests and answers in the words of the checkers |
+//! | [`leader`] | what a leader does by itself: announce, end and note leases, sweep, keep within bounds |
+//! | [`convert`] | requests and answers in the words of the checkers |
 //! | [`record`] | what clients and watchers saw, and what the log made of it, for `onefold-checker` |
 //!
-//! The store, the hub of its watchers and the book of its leases are the real ones; who
+//! The store, the hub of its watchers and the lease table are the real ones; who
 //! waits for what is modelled.
 
-pub(super) mod attendant;
 pub(super) mod client;
-pub(super) mod desk;
+pub(super) mod convert;
+pub(super) mod leader;
+pub(super) mod observer;
 pub(super) mod plan;
 pub(super) mod record;
 pub(super) mod watch;
-pub(super) mod words;

@@ -18,8 +18,8 @@ use onefold_types::{NodeId, Revision};
 
 use super::{
     super::{clock::Micros, history::OpId},
-    attendant::Change,
-    words::{self, Answered},
+    convert::{self, Answered},
+    observer::Change,
 };
 use crate::violation::{Checked, Violation, ensure};
 
@@ -43,7 +43,7 @@ pub(in super::super) struct Account {
     begun: BTreeMap<OpId, Operation>,
     pub(in super::super) watches: Vec<Watch>,
     /// What each revision changed, as the first replica told that applied it.
-    chronicle: BTreeMap<Revision, Vec<Event>>,
+    event_log: BTreeMap<Revision, Vec<Event>>,
     compacted: Revision,
     /// What the store holds by that, for clients that know a lot.
     pub(in super::super) known: BTreeMap<String, Record>,
@@ -54,7 +54,7 @@ pub(in super::super) struct Account {
 impl Account {
     /// The newest revision.
     pub(in super::super) fn end(&self) -> Revision {
-        self.chronicle.last_key_value().map_or(REVISION_FIRST, |(revision, _)| *revision)
+        self.event_log.last_key_value().map_or(REVISION_FIRST, |(revision, _)| *revision)
     }
 
     pub(in super::super) fn begins(&mut self, op: OpId, action: Action, now: Micros) {
@@ -117,8 +117,8 @@ impl Account {
         changes: Vec<Change>,
     ) -> Checked {
         for (revision, events) in changes {
-            let events: Vec<Event> = events.iter().map(words::event).collect();
-            if let Some(known) = self.chronicle.get(&revision) {
+            let events: Vec<Event> = events.iter().map(convert::event).collect();
+            if let Some(known) = self.event_log.get(&revision) {
                 ensure(*known == events, "equal events at equal revisions", || {
                     format!("g{group} n{id} at {revision}: {events:?}, not {known:?}")
                 })?;
@@ -130,7 +130,7 @@ impl Account {
                     None => self.known.remove(&event.key),
                 };
             }
-            self.chronicle.insert(revision, events);
+            self.event_log.insert(revision, events);
         }
         Ok(())
     }
@@ -166,7 +166,7 @@ impl Account {
             }
         };
         let end = self.end();
-        let events = self.chronicle.values().flatten().cloned().collect();
+        let events = self.event_log.values().flatten().cloned().collect();
         let from = REVISION_FIRST.next();
         let mut readings = vec![Reading { node: NodeId(0), from, until: end, events }];
         let mut copies = Vec::new();
@@ -176,14 +176,14 @@ impl Account {
             let from = compacted.max(REVISION_FIRST).next();
             let history = question::History::all(everything().span(), from);
             let events = history.ask(view).map_err(failed(*id))?.events;
-            let events = events.iter().map(words::event).collect();
+            let events = events.iter().map(convert::event).collect();
             readings.push(Reading { node: *id, from, until: end, events });
             let all = everything().ask(view).map_err(failed(*id))?;
             let hashed = HashScope::History(Revision::ZERO).ask(view).map_err(failed(*id))?;
             copies.push(Copy {
                 node: *id,
                 revision,
-                records: all.kvs.iter().map(words::record).collect(),
+                records: all.kvs.iter().map(convert::record).collect(),
                 hash: Some((hashed.compacted, hashed.hash)),
             });
         }

@@ -4,7 +4,7 @@
 //! with the process at its other end.
 
 use onefold_checker::history::{Message, News, Span, Stream, Watch};
-use onefold_kv_core::{WatchRequest, watch::Watching};
+use onefold_kv_core::{WatchRequest, watch::WatchCursor};
 use onefold_types::{NodeId, Revision};
 
 use super::{
@@ -16,8 +16,8 @@ use super::{
         sabotage::Sabotage,
         world::World,
     },
+    convert,
     record::nanos,
-    words,
 };
 use crate::{
     random::Random,
@@ -38,7 +38,7 @@ pub(in super::super) struct Watcher {
     previous: bool,
     /// The first revision that was not told in full.
     next: Option<Revision>,
-    current: Option<Listening>,
+    current: Option<OpenStream>,
     /// Streams that were opened.
     opened: u64,
     turn: u64,
@@ -47,7 +47,7 @@ pub(in super::super) struct Watcher {
 
 /// The stream that a watcher has.
 #[derive(Debug)]
-struct Listening {
+struct OpenStream {
     node: NodeId,
     stream: Stream,
     /// The lowest bookmark that the replica may send: its start, or what it has sent.
@@ -61,7 +61,7 @@ struct Listening {
 }
 
 /// What a replica says on a stream; nothing when the stream is over.
-pub(in super::super) type Told = Option<(Revision, News)>;
+pub(in super::super) type WatchMessage = Option<(Revision, News)>;
 
 impl Watcher {
     pub(in super::super) fn new(group: usize, span: Span, previous: bool) -> Self {
@@ -181,7 +181,7 @@ impl World {
         if start.is_some() {
             self.coverage.hit(Branch::WatchResumed);
         }
-        state.current = Some(Listening {
+        state.current = Some(OpenStream {
             node,
             stream: Stream { node, start, fragment: false, messages: Vec::new() },
             floor: Revision(start.unwrap_or_default().get().saturating_sub(1)),
@@ -221,7 +221,7 @@ impl World {
             return Ok(());
         }
         let (group, previous) = (state.group, state.previous);
-        let (key, range_end) = words::ends(&state.span);
+        let (key, range_end) = convert::ends(&state.span);
         let mut from_revision = start.unwrap_or_default();
         if self.sabotage == Some(Sabotage::WatchResumesTooEarly) && from_revision.get() > 2 {
             from_revision = Revision(from_revision.get() - 2);
@@ -230,23 +230,23 @@ impl World {
             WatchRequest { key, range_end, from_revision, prev_kv: previous, ..Default::default() };
         let bytes_max = self.plan.store.batch_bytes;
         let Some(hosted) = self.hosted(id, group) else {
-            self.tell_watcher(watcher, stream, None);
+            self.send_to_watcher(watcher, stream, None);
             return Ok(());
         };
         if hosted.published.is_state_lost() {
-            self.tell_watcher(watcher, stream, None);
+            self.send_to_watcher(watcher, stream, None);
             return Ok(());
         }
         request.check().map_err(|error| Violation {
             invariant: "requests are well-formed",
             detail: format!("g{group} n{id}: {error}"),
         })?;
-        let hub = hosted.desk().attendant.clone();
-        let watching = Watching::new(hub, request, bytes_max);
+        let hub = hosted.driver().observer.clone();
+        let watching = WatchCursor::new(hub, request, bytes_max);
         let current = watching.current();
         hosted.watches.insert((watcher, stream), watching);
-        self.tell_watcher(watcher, stream, Some((current, News::Created)));
-        self.tell_news(id, group);
+        self.send_to_watcher(watcher, stream, Some((current, News::Created)));
+        self.send_update(id, group);
         Ok(())
     }
 
@@ -255,21 +255,21 @@ impl World {
         let group = self.watchers[watcher].group;
         let is_hasty = self.sabotage == Some(Sabotage::BookmarkAhead);
         if !is_hasty {
-            self.tell_all_news(id, group, watcher, stream);
+            self.send_all_updates(id, group, watcher, stream);
         }
         let Some(hosted) = self.hosted(id, group) else { return };
         let Some(watching) = hosted.watches.get(&(watcher, stream)) else { return };
-        let told = watching.next_revision().get().saturating_sub(1);
+        let delivered = watching.next_revision().get().saturating_sub(1);
         let current = watching.current();
-        let revision = if is_hasty { current } else { Revision(told.min(current.get())) };
+        let revision = if is_hasty { current } else { Revision(delivered.min(current.get())) };
         // Like the etcd port, a replica that lags behind the watcher does not answer.
         if self.watchers[watcher].current.as_ref().is_some_and(|it| revision >= it.floor) {
-            self.tell_watcher(watcher, stream, Some((revision, News::Progress)));
+            self.send_to_watcher(watcher, stream, Some((revision, News::Progress)));
         }
     }
 
     /// A replica has applied something: whoever watches it hears of it, now or soon.
-    pub(in super::super) fn tell_news(&mut self, id: NodeId, group: usize) {
+    pub(in super::super) fn send_update(&mut self, id: NodeId, group: usize) {
         let delay_max = self.plan.store.watch_delay_max;
         let life = self.node(id).life;
         let Some(hosted) = self.hosted(id, group) else { return };
@@ -282,19 +282,19 @@ impl World {
             self.schedule(delay, Event::Tell { node: id, life, group });
             return;
         }
-        self.tell_now(id, group);
+        self.send_update_now(id, group);
     }
 
-    pub(in super::super) fn tell_now(&mut self, id: NodeId, group: usize) {
+    pub(in super::super) fn send_update_now(&mut self, id: NodeId, group: usize) {
         let Some(hosted) = self.hosted(id, group) else { return };
         hosted.is_telling = false;
         let watches: Vec<(usize, u64)> = hosted.watches.keys().copied().collect();
         for (watcher, stream) in watches {
-            self.tell_all_news(id, group, watcher, stream);
+            self.send_all_updates(id, group, watcher, stream);
         }
     }
 
-    fn tell_all_news(&mut self, id: NodeId, group: usize, watcher: usize, stream: u64) {
+    fn send_all_updates(&mut self, id: NodeId, group: usize, watcher: usize, stream: u64) {
         loop {
             let Some(hosted) = self.hosted(id, group) else { return };
             let is_state_lost = hosted.published.is_state_lost();
@@ -305,12 +305,16 @@ impl World {
             match (heard, compacted) {
                 (Ok(events), None) if events.is_empty() => return,
                 (Ok(events), None) => {
-                    let events = events.iter().map(words::event).collect();
-                    self.tell_events(watcher, stream, current, events);
+                    let events = events.iter().map(convert::event).collect();
+                    self.send_events(watcher, stream, current, events);
                 }
                 (Ok(_), Some(oldest)) if !is_state_lost => {
                     self.coverage.hit(Branch::WatchCompacted);
-                    self.tell_watcher(watcher, stream, Some((current, News::Compacted { oldest })));
+                    self.send_to_watcher(
+                        watcher,
+                        stream,
+                        Some((current, News::Compacted { oldest })),
+                    );
                     return self.close_stream(id, group, watcher, stream);
                 }
                 _ => return self.close_stream(id, group, watcher, stream),
@@ -318,7 +322,7 @@ impl World {
         }
     }
 
-    fn tell_events(
+    fn send_events(
         &mut self,
         watcher: usize,
         stream: u64,
@@ -328,22 +332,22 @@ impl World {
         if self.sabotage == Some(Sabotage::WatchSplitsRevision) && events.len() > 1 {
             let rest = events.split_off(1);
             let news = News::Events { events, is_fragment: false };
-            self.tell_watcher(watcher, stream, Some((current, news)));
+            self.send_to_watcher(watcher, stream, Some((current, news)));
             events = rest;
         }
         let news = News::Events { events, is_fragment: false };
-        self.tell_watcher(watcher, stream, Some((current, news)));
+        self.send_to_watcher(watcher, stream, Some((current, news)));
     }
 
     fn close_stream(&mut self, id: NodeId, group: usize, watcher: usize, stream: u64) {
         if let Some(hosted) = self.hosted(id, group) {
             hosted.watches.remove(&(watcher, stream));
         }
-        self.tell_watcher(watcher, stream, None);
+        self.send_to_watcher(watcher, stream, None);
     }
 
     /// Sends something over a stream.
-    fn tell_watcher(&mut self, watcher: usize, stream: u64, told: Told) {
+    fn send_to_watcher(&mut self, watcher: usize, stream: u64, delivered: WatchMessage) {
         let delay = self.random.within(1..=5 * MILLISECOND);
         let overtakes = self.sabotage == Some(Sabotage::WatchOvertakes);
         let now = self.now;
@@ -352,12 +356,15 @@ impl World {
             return;
         }
         let Some(current) = state.current.as_mut() else { return };
-        if let Some((revision, News::Progress | News::Events { .. })) = &told {
+        if let Some((revision, News::Progress | News::Events { .. })) = &delivered {
             current.floor = current.floor.max(*revision);
         }
         let arrives = if overtakes { now + delay } else { (now + delay).max(current.arrives + 1) };
         current.arrives = current.arrives.max(arrives);
-        self.schedule_at(arrives, Event::Told { watcher, stream, told: Box::new(told) });
+        self.schedule_at(
+            arrives,
+            Event::WatchMessage { watcher, stream, delivered: Box::new(delivered) },
+        );
     }
 
     /// A process ended: the streams that it served break, and some lose what was under way.
@@ -374,12 +381,17 @@ impl World {
             }
             let stream = state.opened;
             self.faults.hit(FaultKind::StreamBroken);
-            self.tell_watcher(watcher, stream, None);
+            self.send_to_watcher(watcher, stream, None);
         }
     }
 
     /// Something arrives at a watcher.
-    pub(in super::super) fn told(&mut self, watcher: usize, stream: u64, told: Told) {
+    pub(in super::super) fn delivered(
+        &mut self,
+        watcher: usize,
+        stream: u64,
+        delivered: WatchMessage,
+    ) {
         let now = self.now;
         let state = &mut self.watchers[watcher];
         if state.opened != stream {
@@ -387,11 +399,11 @@ impl World {
         }
         let Some(current) = state.current.as_mut() else { return };
         let is_lost = current.breaks.is_some_and(|breaks| breaks <= now);
-        let Some((revision, news)) = told.filter(|_| !is_lost) else {
+        let Some((revision, news)) = delivered.filter(|_| !is_lost) else {
             return self.leave_stream(watcher);
         };
         if matches!(news, News::Events { .. }) {
-            self.coverage.hit(Branch::WatchTold);
+            self.coverage.hit(Branch::WatchDelivered);
         }
         let is_over = matches!(news, News::Compacted { .. } | News::Ended(_));
         let message = Message { at: nanos(now), revision, news };

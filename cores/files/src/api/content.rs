@@ -8,7 +8,7 @@ use bytes::Bytes;
 use onefold_types::ChunkId;
 use serde::{Deserialize, Serialize};
 
-use crate::api::limits::PIECE_BYTES_MAX;
+use super::limits::PIECE_BYTES_MAX;
 
 /// A run of bytes within a chunk, or, in the chunk 0, which never exists, of zeros.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,4 +1,4 @@
-//! The leader's book of leases: when each is over.
+//! The leader's lease table: when each lease expires.
 //!
 //! Times come in, counted by one clock that goes on while the process does not run.
 
@@ -13,10 +13,10 @@ use crate::store::stored::StoredLease;
 use crate::store::{LeaseChange, lease};
 use crate::{KvError, LeaseId};
 
-/// How often somebody looks at the book at least, as long as the process runs.
+/// How often somebody looks at the lease table at least, as long as the process runs.
 pub const TICK: Duration = Duration::from_millis(200);
 
-/// When nobody has looked at the book for this long, the process or its machine did not run. That
+/// When nobody has looked at the lease table for this long, the process or its machine did not run. That
 /// time does not count against leases: their keep-alives could not arrive.
 const STALL: Duration = Duration::from_millis(1200);
 
@@ -26,7 +26,7 @@ const GRACE: Duration = Duration::from_secs(15);
 
 /// When each lease is over. Kept by the leader alone, from the start of its term.
 #[derive(Default)]
-pub struct Book {
+pub struct LeaseTable {
     open: Option<Open>,
 }
 
@@ -76,10 +76,10 @@ impl LeaseClock {
     }
 }
 
-/// What the book says about a lease.
+/// What the lease table says about a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// This node does not keep the book of this term, or not yet.
+    /// This node does not keep the lease table of this term, or not yet.
     Closed,
     /// No such lease, or its time is over.
     Over,
@@ -92,12 +92,12 @@ pub enum Found {
     },
 }
 
-/// The leases that were there before a term. They may be many, so they are read without the book.
+/// The leases that were there before a term. They may be many, so they are read without the lease table.
 #[derive(Default)]
 pub struct Inherited(Vec<(LeaseId, StoredLease)>);
 
 impl Inherited {
-    /// Reads them, once the term is [announced](super::Duty::lead) in the log.
+    /// Reads them, once the term is [announced](super::LeaderCommand::lead) in the log.
     ///
     /// # Errors
     /// When the table fails.
@@ -106,8 +106,8 @@ impl Inherited {
     }
 }
 
-impl Book {
-    /// Begins a term's book: grants are entered from now on.
+impl LeaseTable {
+    /// Begins a term's lease table: grants are entered from now on.
     pub fn open(&mut self, term: Term, note_interval: Duration, now: Duration) {
         self.open = Some(Open {
             term,
@@ -126,7 +126,7 @@ impl Book {
         self.open.as_ref().map_or(0, |open| open.leases.len())
     }
 
-    /// Ends the book: another node leads.
+    /// Ends the lease table: another node leads.
     pub fn close(&mut self) {
         self.open = None;
     }
@@ -139,7 +139,7 @@ impl Book {
             for (id, lease) in leases.0 {
                 if !open.leases.contains_key(&id) && !open.ended.contains(&id) {
                     if lease.is_ending() {
-                        open.enter_over(id, now);
+                        open.enter_expired(id, now);
                         continue;
                     }
                     let ttl = seconds(lease.ttl_seconds);
@@ -176,14 +176,14 @@ impl Book {
     fn ending(&mut self, id: LeaseId, now: Duration) {
         if let Some(open) = &mut self.open {
             let now = open.clock.read(now);
-            open.enter_over(id, now);
+            open.enter_expired(id, now);
         }
     }
 
     /// Strikes a lease out.
     pub fn ended(&mut self, id: LeaseId) {
         if let Some(open) = &mut self.open {
-            open.strike(id);
+            open.remove(id);
             if !open.complete {
                 open.ended.insert(id);
             }
@@ -261,7 +261,7 @@ impl Book {
 
 impl Open {
     fn enter(&mut self, id: LeaseId, ttl: Duration, left: Duration, is_noted: bool, now: Duration) {
-        self.strike(id);
+        self.remove(id);
         let deadline = now + left;
         let note_at = self.note_at(now, left);
         self.leases.insert(id, Entry { ttl, deadline, note_at, is_noted });
@@ -270,11 +270,11 @@ impl Open {
     }
 
     /// Enters a lease that is due at once and cannot be renewed.
-    fn enter_over(&mut self, id: LeaseId, now: Duration) {
+    fn enter_expired(&mut self, id: LeaseId, now: Duration) {
         self.enter(id, Duration::ZERO, Duration::ZERO, false, now);
     }
 
-    fn strike(&mut self, id: LeaseId) {
+    fn remove(&mut self, id: LeaseId) {
         if let Some(entry) = self.leases.remove(&id) {
             self.by_deadline.remove(&(entry.deadline, id));
             if let Some(at) = entry.note_at {
@@ -314,18 +314,19 @@ mod tests {
     const ID: LeaseId = LeaseId(7);
     const NOTE_INTERVAL: Duration = Duration::from_secs(60);
 
-    /// A book, and a clock at which somebody looks all the time.
-    struct Desk {
-        book: Book,
+    /// A lease table, and a clock at which somebody looks all the time.
+    struct Fixture {
+        lease_table: LeaseTable,
         now: Duration,
     }
 
-    impl Desk {
+    impl Fixture {
         fn with(leases: Vec<(LeaseId, StoredLease)>) -> Self {
-            let mut desk = Self { book: Book::default(), now: Duration::from_secs(1000) };
-            desk.book.open(TERM, NOTE_INTERVAL, desk.now);
-            desk.book.complete(Inherited(leases), desk.now);
-            desk
+            let mut fixture =
+                Self { lease_table: LeaseTable::default(), now: Duration::from_secs(1000) };
+            fixture.lease_table.open(TERM, NOTE_INTERVAL, fixture.now);
+            fixture.lease_table.complete(Inherited(leases), fixture.now);
+            fixture
         }
 
         fn with_lease(ttl_seconds: i64) -> Self {
@@ -335,7 +336,7 @@ mod tests {
         fn pass(&mut self, time_seconds: u64) {
             for _ in 0..time_seconds {
                 self.now += Duration::from_secs(1);
-                assert_eq!(self.book.tick(self.now), Duration::ZERO);
+                assert_eq!(self.lease_table.tick(self.now), Duration::ZERO);
             }
         }
 
@@ -345,19 +346,19 @@ mod tests {
         }
 
         fn renew(&mut self) -> Found {
-            self.book.renew(TERM, ID, self.now)
+            self.lease_table.renew(TERM, ID, self.now)
         }
 
         fn left(&mut self) -> Found {
-            self.book.left(TERM, ID, self.now)
+            self.lease_table.left(TERM, ID, self.now)
         }
 
         fn due(&mut self) -> Vec<LeaseId> {
-            self.book.due(self.now, 9)
+            self.lease_table.due(self.now, 9)
         }
 
         fn take_notes(&mut self) -> Vec<(LeaseId, i64)> {
-            self.book.take_notes(self.now, 9)
+            self.lease_table.take_notes(self.now, 9)
         }
     }
 
@@ -371,127 +372,131 @@ mod tests {
 
     #[test]
     fn a_lease_is_over_after_its_time_unless_it_is_renewed() {
-        let mut desk = Desk::with_lease(10);
-        desk.pass(9);
-        assert_eq!(desk.due(), []);
-        assert_eq!(desk.renew(), alive(10));
-        desk.pass(9);
-        assert_eq!(desk.due(), []);
-        desk.pass(1);
-        assert_eq!(desk.due(), [ID]);
-        assert_eq!(desk.renew(), Found::Over);
+        let mut fixture = Fixture::with_lease(10);
+        fixture.pass(9);
+        assert_eq!(fixture.due(), []);
+        assert_eq!(fixture.renew(), alive(10));
+        fixture.pass(9);
+        assert_eq!(fixture.due(), []);
+        fixture.pass(1);
+        assert_eq!(fixture.due(), [ID]);
+        assert_eq!(fixture.renew(), Found::Over);
     }
 
     #[test]
     fn only_a_complete_book_of_the_term_answers() {
         let start = Duration::from_secs(1000);
-        let mut book = Book::default();
-        assert_eq!(book.renew(TERM, ID, start), Found::Closed);
-        book.open(TERM, NOTE_INTERVAL, start);
-        book.granted(ID, 10, start);
-        assert_eq!(book.renew(TERM, ID, start), Found::Closed);
-        book.complete(Inherited(Vec::new()), start);
-        assert_eq!(book.renew(TERM, ID, start), alive(10));
-        assert_eq!(book.renew(TERM.next(), ID, start), Found::Closed);
-        book.close();
-        assert_eq!(book.left(TERM, ID, start), Found::Closed);
+        let mut lease_table = LeaseTable::default();
+        assert_eq!(lease_table.renew(TERM, ID, start), Found::Closed);
+        lease_table.open(TERM, NOTE_INTERVAL, start);
+        lease_table.granted(ID, 10, start);
+        assert_eq!(lease_table.renew(TERM, ID, start), Found::Closed);
+        lease_table.complete(Inherited(Vec::new()), start);
+        assert_eq!(lease_table.renew(TERM, ID, start), alive(10));
+        assert_eq!(lease_table.renew(TERM.next(), ID, start), Found::Closed);
+        lease_table.close();
+        assert_eq!(lease_table.left(TERM, ID, start), Found::Closed);
     }
 
     #[test]
     fn a_grant_during_the_reading_of_old_leases_keeps_its_deadline() {
         let start = Duration::from_secs(1000);
         let later = start + Duration::from_secs(1);
-        let mut book = Book::default();
-        book.open(TERM, NOTE_INTERVAL, start);
-        book.granted(ID, 10, later);
-        book.complete(Inherited(vec![(ID, lease(10, 0))]), start);
-        assert_eq!(book.left(TERM, ID, later), alive(10));
+        let mut lease_table = LeaseTable::default();
+        lease_table.open(TERM, NOTE_INTERVAL, start);
+        lease_table.granted(ID, 10, later);
+        lease_table.complete(Inherited(vec![(ID, lease(10, 0))]), start);
+        assert_eq!(lease_table.left(TERM, ID, later), alive(10));
     }
 
     #[test]
     fn a_lease_that_ends_during_the_reading_of_old_leases_stays_ended() {
         let start = Duration::from_secs(1000);
-        let mut book = Book::default();
-        book.open(TERM, NOTE_INTERVAL, start);
-        book.ended(ID);
-        book.complete(Inherited(vec![(ID, lease(10, 0))]), start);
-        assert_eq!(book.renew(TERM, ID, start), Found::Over);
+        let mut lease_table = LeaseTable::default();
+        lease_table.open(TERM, NOTE_INTERVAL, start);
+        lease_table.ended(ID);
+        lease_table.complete(Inherited(vec![(ID, lease(10, 0))]), start);
+        assert_eq!(lease_table.renew(TERM, ID, start), Found::Over);
     }
 
     #[test]
     fn time_in_which_the_process_did_not_run_does_not_count() {
-        let mut desk = Desk::with_lease(10);
-        desk.pass(5);
-        desk.stall(1000);
-        assert_eq!(desk.due(), [], "nobody could renew meanwhile");
-        assert_eq!(desk.book.tick(desk.now), Duration::from_secs(1000) - TICK);
-        desk.pass(4);
-        assert_eq!(desk.due(), []);
-        desk.pass(1);
-        assert_eq!(desk.due(), [ID]);
+        let mut fixture = Fixture::with_lease(10);
+        fixture.pass(5);
+        fixture.stall(1000);
+        assert_eq!(fixture.due(), [], "nobody could renew meanwhile");
+        assert_eq!(fixture.lease_table.tick(fixture.now), Duration::from_secs(1000) - TICK);
+        fixture.pass(4);
+        assert_eq!(fixture.due(), []);
+        fixture.pass(1);
+        assert_eq!(fixture.due(), [ID]);
     }
 
     #[test]
     fn a_keep_alive_that_comes_first_after_a_stall_finds_the_lease() {
-        let mut desk = Desk::with_lease(10);
-        desk.stall(1000);
-        assert_eq!(desk.renew(), alive(10));
-        assert_eq!(desk.book.tick(desk.now), Duration::from_secs(1000) - TICK);
+        let mut fixture = Fixture::with_lease(10);
+        fixture.stall(1000);
+        assert_eq!(fixture.renew(), alive(10));
+        assert_eq!(fixture.lease_table.tick(fixture.now), Duration::from_secs(1000) - TICK);
     }
 
     #[test]
     fn a_lease_that_ends_is_due_at_once_and_cannot_be_renewed() {
-        let mut desk = Desk::with_lease(10);
-        desk.book.ending(ID, desk.now);
-        assert_eq!((desk.renew(), desk.due()), (Found::Over, vec![ID]));
-        let mut desk = Desk::with(vec![(ID, lease(10, 0).ending())]);
-        assert_eq!((desk.renew(), desk.due()), (Found::Over, vec![ID]), "after a change of leader");
+        let mut fixture = Fixture::with_lease(10);
+        fixture.lease_table.ending(ID, fixture.now);
+        assert_eq!((fixture.renew(), fixture.due()), (Found::Over, vec![ID]));
+        let mut fixture = Fixture::with(vec![(ID, lease(10, 0).ending())]);
+        assert_eq!(
+            (fixture.renew(), fixture.due()),
+            (Found::Over, vec![ID]),
+            "after a change of leader"
+        );
     }
 
     #[test]
     fn an_ended_lease_is_never_due() {
-        let mut desk = Desk::with_lease(10);
-        desk.book.ended(ID);
-        desk.pass(100);
-        assert_eq!((desk.due(), desk.take_notes()), (vec![], vec![]));
+        let mut fixture = Fixture::with_lease(10);
+        fixture.lease_table.ended(ID);
+        fixture.pass(100);
+        assert_eq!((fixture.due(), fixture.take_notes()), (vec![], vec![]));
     }
 
     #[test]
     fn the_time_of_a_long_lease_is_noted_now_and_then() {
-        let mut desk = Desk::with_lease(150);
-        desk.pass(59);
-        assert_eq!(desk.take_notes(), []);
-        desk.pass(1);
-        assert_eq!(desk.take_notes(), [(ID, 91)]);
-        assert_eq!(desk.take_notes(), []);
-        desk.pass(60);
-        assert_eq!(desk.take_notes(), [(ID, 31)]);
-        desk.pass(20);
-        assert_eq!(desk.take_notes(), [], "it is over before the next one");
+        let mut fixture = Fixture::with_lease(150);
+        fixture.pass(59);
+        assert_eq!(fixture.take_notes(), []);
+        fixture.pass(1);
+        assert_eq!(fixture.take_notes(), [(ID, 91)]);
+        assert_eq!(fixture.take_notes(), []);
+        fixture.pass(60);
+        assert_eq!(fixture.take_notes(), [(ID, 31)]);
+        fixture.pass(20);
+        assert_eq!(fixture.take_notes(), [], "it is over before the next one");
     }
 
     #[test]
     fn a_renewed_lease_says_that_less_was_noted_until_that_is_cleared() {
-        let mut desk = Desk::with_lease(150);
-        assert_eq!(desk.renew(), alive(150));
-        desk.pass(60);
-        assert_eq!(desk.take_notes().len(), 1);
+        let mut fixture = Fixture::with_lease(150);
+        assert_eq!(fixture.renew(), alive(150));
+        fixture.pass(60);
+        assert_eq!(fixture.take_notes().len(), 1);
         let noted = Found::Alive { left: Duration::from_secs(150), is_noted: true };
-        assert_eq!((desk.renew(), desk.renew()), (noted, noted));
-        desk.book.cleared(TERM, ID);
-        assert_eq!(desk.renew(), alive(150));
-        desk.pass(59);
-        assert_eq!(desk.take_notes(), [], "the time begins anew");
+        assert_eq!((fixture.renew(), fixture.renew()), (noted, noted));
+        fixture.lease_table.cleared(TERM, ID);
+        assert_eq!(fixture.renew(), alive(150));
+        fixture.pass(59);
+        assert_eq!(fixture.take_notes(), [], "the time begins anew");
     }
 
     #[test]
     fn a_new_leader_goes_on_from_what_was_noted_but_leaves_time_to_renew() {
         for (noted, left) in [(lease(1000, 300), 300), (lease(1000, 2), 15), (lease(8, 1), 8)] {
-            let mut desk = Desk::with(vec![(ID, noted)]);
+            let mut fixture = Fixture::with(vec![(ID, noted)]);
             let is_noted = true;
             let expected = Found::Alive { left: Duration::from_secs(left), is_noted };
-            assert_eq!(desk.left(), expected, "{noted:?}");
+            assert_eq!(fixture.left(), expected, "{noted:?}");
         }
-        assert_eq!(Desk::with_lease(1000).left(), alive(1000));
+        assert_eq!(Fixture::with_lease(1000).left(), alive(1000));
     }
 }

@@ -29,7 +29,7 @@ const RELAPSES_MAX: u32 = 4;
 
 /// What a server knows about how fast its group is.
 #[derive(Clone, Debug)]
-pub(crate) struct Patience {
+pub(crate) struct AdaptiveElectionTimeout {
     timeout: AdaptiveTimeout,
     /// How often delays came back after the timeouts were halved; each asks for twice the calm.
     relapses: u32,
@@ -50,7 +50,7 @@ pub(crate) struct Patience {
     given_up: Option<(NodeId, Term)>,
 }
 
-impl Patience {
+impl AdaptiveElectionTimeout {
     pub(crate) fn new(election_ticks: u32, doublings_max: u32) -> Self {
         Self {
             timeout: AdaptiveTimeout::new(election_ticks, doublings_max),
@@ -92,7 +92,7 @@ impl Patience {
         );
         if leads && self.given_up == Some((from, message.term)) {
             self.given_up = None;
-            self.was_hasty();
+            self.timed_out_early();
         }
     }
 
@@ -101,13 +101,13 @@ impl Patience {
         while self.doublings() < self.timeout.doublings_max()
             && self.timeout() < ticks.saturating_mul(2)
         {
-            self.was_hasty();
+            self.timed_out_early();
         }
         self.was_silent(ticks);
     }
 
     /// Whether the next round of heartbeats is to be timed.
-    pub(crate) fn wants_to_ask(&self) -> bool {
+    pub(crate) fn wants_round_trip_sample(&self) -> bool {
         self.timeout.doublings_max() > 0 && self.question.is_none()
     }
 
@@ -149,7 +149,7 @@ impl Patience {
         let steps_down = self.missed >= 1 << doublings;
         if steps_down {
             self.missed = 0;
-            self.was_hasty();
+            self.timed_out_early();
         }
         steps_down
     }
@@ -174,7 +174,7 @@ impl Patience {
             self.timeout.halve();
             self.has_halved = true;
         }
-        self.look_anew();
+        self.restart_observation();
     }
 
     /// A group that has nothing to do is not one that is late.
@@ -182,7 +182,7 @@ impl Patience {
         if self.is_calm() {
             self.timeout.halve();
         }
-        self.look_anew();
+        self.restart_observation();
     }
 
     /// Whether half the timeouts would do.
@@ -190,15 +190,15 @@ impl Patience {
         self.timeout.is_calm(self.silence_max.into())
     }
 
-    fn was_hasty(&mut self) {
+    fn timed_out_early(&mut self) {
         if core::mem::take(&mut self.has_halved) {
             self.relapses = (self.relapses + 1).min(RELAPSES_MAX);
         }
         self.timeout.double();
-        self.look_anew();
+        self.restart_observation();
     }
 
-    fn look_anew(&mut self) {
+    fn restart_observation(&mut self) {
         self.calm_ticks = 0;
         self.silence_max = 0;
     }

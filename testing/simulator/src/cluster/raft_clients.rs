@@ -25,7 +25,7 @@ const PAUSE_MAX: Micros = 100 * TICK;
 
 /// What is done to a bare group. Chances are per mille.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Prodding {
+pub(super) struct RaftWorkload {
     /// Nodes that wait to be told who is in the group.
     pub(super) spares: u64,
     /// Commands proposed at once.
@@ -41,9 +41,9 @@ pub(super) struct Prodding {
 }
 
 /// A state machine without data: a replica's state is how far it is, the members, and the host's hash.
-pub(super) struct Blank;
+pub(super) struct EmptyMachine;
 
-impl StateMachine for Blank {
+impl StateMachine for EmptyMachine {
     fn apply(&mut self, _: &mut Apply<'_, '_>, command: &Bytes) -> Result<Bytes, TableError> {
         Ok(command.slice(..8))
     }
@@ -54,8 +54,8 @@ impl StateMachine for Blank {
 }
 
 impl World {
-    pub(super) fn begin_prodding(&mut self, prodding: Prodding) -> Checked {
-        for _ in 0..prodding.spares {
+    pub(super) fn begin_raft_workload(&mut self, raft_workload: RaftWorkload) -> Checked {
+        for _ in 0..raft_workload.spares {
             let id = self.add_node(Membership::default());
             self.start(id)?;
         }
@@ -66,13 +66,13 @@ impl World {
         Ok(())
     }
 
-    fn prodding(&self) -> Prodding {
-        self.plan.prodding.expect("the group is a bare one")
+    fn raft_workload(&self) -> RaftWorkload {
+        self.plan.raft_workload.expect("the group is a bare one")
     }
 
     /// A client does something.
-    pub(super) fn prod(&mut self) -> Checked {
-        let Prodding { pauses, changes, .. } = self.prodding();
+    pub(super) fn raft_client_turn(&mut self) -> Checked {
+        let RaftWorkload { pauses, changes, .. } = self.raft_workload();
         let pause = if self.random.chance(pauses) { PAUSE_MAX } else { 0 };
         let delay = self.random.within(1..=2 * self.plan.think_time + pause);
         self.schedule(delay, Event::Prod);
@@ -120,8 +120,8 @@ impl World {
         if !self.is_listening(id) {
             return Ok(());
         }
-        let count = self.random.within(1..=self.prodding().batch_max);
-        self.tell(|| format!("{count} commands proposed to n{id}"));
+        let count = self.random.within(1..=self.raft_workload().batch_max);
+        self.explain(|| format!("{count} commands proposed to n{id}"));
         for _ in 0..count {
             let mut command = vec![0; self.random.within(8..=self.plan.value_bytes_max) as usize];
             command[..8].copy_from_slice(&self.random.any().to_le_bytes());
@@ -134,7 +134,7 @@ impl World {
 
     fn draw_change(&mut self) -> MembershipChange {
         let mut change = MembershipChange::default();
-        let may_leave = self.prodding().state_losses == 0;
+        let may_leave = self.raft_workload().state_losses == 0;
         let rate = self.random.pick(&[150, 300, 600]);
         for id in self.serving() {
             if self.random.chance(rate) {
@@ -160,7 +160,7 @@ impl World {
         if members.is_joint() || members.voters.len() < 2 || self.nodes.iter().any(is_lost) {
             return Ok(());
         }
-        self.tell(|| format!("n{id} loses its state"));
+        self.explain(|| format!("n{id} loses its state"));
         self.order(id, |consensus, world| consensus.give_state_up(world, group_id(GROUP)))
     }
 

@@ -8,18 +8,18 @@ const LEFT_BYTES: u64 = 256 << 20;
 /// What chunks may still take, as far as is known: what was free when somebody looked, less what they
 /// took since.
 #[derive(Debug)]
-pub(super) struct Room {
+pub(super) struct FreeSpace {
     free_bytes: u64,
 }
 
-impl Default for Room {
+impl Default for FreeSpace {
     /// All that anybody wants, until somebody has looked.
     fn default() -> Self {
         Self { free_bytes: u64::MAX }
     }
 }
 
-impl Room {
+impl FreeSpace {
     /// Notes what the disk has free.
     pub(super) fn seen(&mut self, free_bytes: u64) {
         self.free_bytes = free_bytes;
@@ -40,7 +40,7 @@ mod tests {
 
     #[test]
     fn chunks_leave_room_for_what_the_node_needs() {
-        let mut room = Room::default();
+        let mut room = FreeSpace::default();
         assert!(room.take(1 << 40), "nobody has looked yet");
         room.seen(LEFT_BYTES + 100);
         assert!(room.take(60) && room.take(40));

@@ -4,12 +4,12 @@ use core::time::Duration;
 
 /// Lets so many bytes a second through, each as soon as those before it have had their time.
 #[derive(Debug)]
-pub struct Pace {
+pub struct Throttle {
     bytes_per_second: u64,
     free_at: Duration,
 }
 
-impl Pace {
+impl Throttle {
     /// Zero bytes a second stand for no bound.
     pub fn new(bytes_per_second: u64) -> Self {
         Self { bytes_per_second, free_at: Duration::ZERO }
@@ -33,12 +33,12 @@ mod tests {
     #[test]
     fn bytes_wait_for_those_before_them_and_save_nothing_up() {
         let ms = Duration::from_millis;
-        let mut pace = Pace::new(1_000);
+        let mut pace = Throttle::new(1_000);
         assert_eq!(pace.take(ms(0), 500), ms(0));
         assert_eq!(pace.take(ms(0), 100), ms(500));
         assert_eq!(pace.take(ms(550), 100), ms(50));
         assert_eq!(pace.take(ms(9_000), 2_000), ms(0), "idle time is not made up for");
         assert_eq!(pace.take(ms(9_500), 1), ms(1_500));
-        assert_eq!(Pace::new(0).take(ms(1), u64::MAX), ms(0));
+        assert_eq!(Throttle::new(0).take(ms(1), u64::MAX), ms(0));
     }
 }

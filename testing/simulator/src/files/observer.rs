@@ -36,7 +36,7 @@ impl World {
     }
 
     /// A process has asked a chunkserver.
-    pub(super) fn watch_answer(
+    pub(super) fn observe_answer(
         &mut self,
         process: &Process,
         node: NodeId,
@@ -48,7 +48,7 @@ impl World {
             (Request::Append(..), Ok(_)) => self.coverage.hit(Branch::Appended),
             (Request::Append(..), Err(error)) => {
                 let reason = error.to_string();
-                self.tell(|| format!("n{} appended in vain: {reason}", process.id));
+                self.explain(|| format!("n{} appended in vain: {reason}", process.id));
                 self.coverage.hit(Branch::AppendedElsewhere);
                 self.hit_if(reason.contains("fenced"), Branch::FencedInTheMiddle);
                 self.hit_if(reason.contains("has not heard"), Branch::LeaseOver);
@@ -72,9 +72,9 @@ impl World {
     }
 
     /// A process proposes a command.
-    pub(super) fn watch_command(&mut self, process: &Process, command: &Command) {
+    pub(super) fn observe_command(&mut self, process: &Process, command: &Command) {
         match command {
-            Command::Decision { command, .. } => self.watch_command(process, command),
+            Command::Decision { command, .. } => self.observe_command(process, command),
             Command::Touch { .. } => self.coverage.hit(Branch::Touched),
             Command::AddReplica { chunk, node, .. } => {
                 let is_copy = self.seen(process).copied.remove(&(*chunk, *node));
@@ -94,7 +94,7 @@ impl World {
     }
 
     /// A process has asked a replica for a piece of a file.
-    pub(super) fn watch_read(
+    pub(super) fn observe_read(
         &mut self,
         process: &Process,
         node: NodeId,

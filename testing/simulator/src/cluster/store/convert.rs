@@ -17,7 +17,7 @@ pub(in super::super) enum Asking {
     Range(RangeRequest),
     /// For a view.
     Txn(TxnRequest),
-    /// For the leader's book.
+    /// For the leader's lease table.
     KeepAlive(LeaseId),
 }
 

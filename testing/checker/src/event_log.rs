@@ -15,13 +15,13 @@ pub(crate) type Events = BTreeMap<String, Event>;
 
 /// Every revision after `begin` up to `end`.
 #[derive(Debug)]
-pub(crate) struct Chronicle {
+pub(crate) struct EventLog {
     pub(crate) begin: Revision,
     pub(crate) end: Revision,
     revisions: BTreeMap<Revision, Events>,
 }
 
-impl Chronicle {
+impl EventLog {
     /// Puts the readings together, and finds where they contradict each other or themselves.
     ///
     /// # Errors
@@ -39,13 +39,13 @@ impl Chronicle {
         }
         let inside = |revision: &Revision| *revision > history.begin && *revision <= history.end;
         let revisions = told.into_iter().filter(|(revision, _)| inside(revision));
-        let mut chronicle = Self {
+        let mut event_log = Self {
             begin: history.begin,
             end: history.end,
             revisions: revisions.map(|(revision, (_, events))| (revision, events)).collect(),
         };
-        chronicle.check(State::new(&history.base), found);
-        Ok(chronicle)
+        event_log.check(State::new(&history.base), found);
+        Ok(event_log)
     }
 
     /// The events of a revision; none if nobody told any.
@@ -139,7 +139,7 @@ fn by_revision(reading: &Reading) -> BTreeMap<Revision, Events> {
 }
 
 /// What an event says, without what was before.
-fn said(events: &Events) -> Vec<(&str, Option<&Record>)> {
+fn without_previous(events: &Events) -> Vec<(&str, Option<&Record>)> {
     events.iter().map(|(key, event)| (key.as_str(), event.record.as_ref())).collect()
 }
 
@@ -152,7 +152,7 @@ fn compare(reading: &Reading, told: &BTreeMap<Revision, (NodeId, Events)>, found
     }
     for (revision, (node, events)) in told.range(reading.from..=reading.until) {
         let here = own.get(revision).unwrap_or(&none);
-        if said(here) != said(events) {
+        if without_previous(here) != without_previous(events) {
             found.add(
                 Violation::new(
                     Promise::NodesAgree,
@@ -161,8 +161,12 @@ fn compare(reading: &Reading, told: &BTreeMap<Revision, (NodeId, Events)>, found
                         reading.node
                     ),
                 )
-                .showing(format!("node {node}: {:?}", said(events)))
-                .showing(format!("node {}: {:?}", reading.node, said(here))),
+                .showing(format!("node {node}: {:?}", without_previous(events)))
+                .showing(format!(
+                    "node {}: {:?}",
+                    reading.node,
+                    without_previous(here)
+                )),
             );
         }
     }

@@ -15,13 +15,13 @@ const LEARN_EVERY: usize = 16;
 const USUAL_PERCENT: usize = 95;
 
 /// Before anything is learned.
-const PATIENCE_FIRST: Duration = Duration::from_millis(250);
+const DELAY_FIRST: Duration = Duration::from_millis(250);
 
 /// A disk that has to seek is not slow.
-const PATIENCE_MIN: Duration = Duration::from_millis(10);
+const DELAY_MIN: Duration = Duration::from_millis(10);
 
 /// Bounds what a time of slow reads teaches.
-const PATIENCE_MAX: Duration = Duration::from_secs(1);
+const DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// One more request is allowed for so many reads.
 const READS_FOR_ONE: u32 = 20;
@@ -31,7 +31,7 @@ const SAVED_MAX: u32 = 10;
 
 /// What is learned from reads of about the same size.
 #[derive(Debug)]
-pub(super) struct Patience {
+pub(super) struct HedgePolicy {
     recent: VecDeque<Duration>,
     unlearned: usize,
     usual: Duration,
@@ -39,15 +39,15 @@ pub(super) struct Patience {
     credit: u32,
 }
 
-impl Default for Patience {
+impl Default for HedgePolicy {
     fn default() -> Self {
         let recent = VecDeque::with_capacity(SAMPLES);
         let credit = SAVED_MAX * READS_FOR_ONE;
-        Self { recent, unlearned: 0, usual: PATIENCE_FIRST, credit }
+        Self { recent, unlearned: 0, usual: DELAY_FIRST, credit }
     }
 }
 
-impl Patience {
+impl HedgePolicy {
     /// A read begins: how long its first replica is waited for.
     pub(super) fn begin(&mut self) -> Duration {
         self.credit = (self.credit + 1).min(SAVED_MAX * READS_FOR_ONE);
@@ -56,7 +56,7 @@ impl Patience {
 
     /// Whether a further request may be made: they are few, so that a time in which all is slow does
     /// not double the load.
-    pub(super) fn may_ask_another(&mut self) -> bool {
+    pub(super) fn may_hedge(&mut self) -> bool {
         let may = self.credit >= READS_FOR_ONE;
         if may {
             self.credit -= READS_FOR_ONE;
@@ -76,7 +76,7 @@ impl Patience {
             let mut sorted: Vec<_> = self.recent.iter().copied().collect();
             sorted.sort_unstable();
             let usual = sorted[sorted.len() * USUAL_PERCENT / 100];
-            self.usual = usual.clamp(PATIENCE_MIN, PATIENCE_MAX);
+            self.usual = usual.clamp(DELAY_MIN, DELAY_MAX);
         }
     }
 }
@@ -86,34 +86,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patience_is_what_nearly_all_reads_take() {
+    fn the_delay_is_what_nearly_all_reads_take() {
         let ms = Duration::from_millis;
-        let mut patience = Patience::default();
-        assert_eq!(patience.begin(), PATIENCE_FIRST);
+        let mut hedge = HedgePolicy::default();
+        assert_eq!(hedge.begin(), DELAY_FIRST);
         // One read in 32 is slow.
-        (0..SAMPLES).for_each(|n| patience.learn(ms(if n % 32 == 0 { 900 } else { 30 })));
-        assert_eq!(patience.begin(), ms(30));
-        (0..SAMPLES).for_each(|_| patience.learn(ms(1)));
-        assert_eq!(patience.begin(), PATIENCE_MIN);
-        (0..SAMPLES).for_each(|_| patience.learn(ms(60_000)));
-        assert_eq!(patience.begin(), PATIENCE_MAX);
+        (0..SAMPLES).for_each(|n| hedge.learn(ms(if n % 32 == 0 { 900 } else { 30 })));
+        assert_eq!(hedge.begin(), ms(30));
+        (0..SAMPLES).for_each(|_| hedge.learn(ms(1)));
+        assert_eq!(hedge.begin(), DELAY_MIN);
+        (0..SAMPLES).for_each(|_| hedge.learn(ms(60_000)));
+        assert_eq!(hedge.begin(), DELAY_MAX);
     }
 
     #[test]
     fn one_read_in_twenty_may_ask_another_replica() {
-        let mut patience = Patience::default();
-        let at_once =
-            |patience: &mut Patience| (0..100).filter(|_| patience.may_ask_another()).count();
-        assert_eq!(at_once(&mut patience), SAVED_MAX as usize, "the first reads need not wait");
+        let mut hedge = HedgePolicy::default();
+        let at_once = |hedge: &mut HedgePolicy| (0..100).filter(|_| hedge.may_hedge()).count();
+        assert_eq!(at_once(&mut hedge), SAVED_MAX as usize, "the first reads need not wait");
         let mut asked = 0;
         for _ in 0..2_000 {
-            patience.begin();
-            asked += u32::from(patience.may_ask_another());
+            hedge.begin();
+            asked += u32::from(hedge.may_hedge());
         }
         assert_eq!(asked, 100);
         for _ in 0..2_000 {
-            patience.begin();
+            hedge.begin();
         }
-        assert_eq!(at_once(&mut patience), SAVED_MAX as usize, "not more are saved up");
+        assert_eq!(at_once(&mut hedge), SAVED_MAX as usize, "not more are saved up");
     }
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
 use onefold_checker::history::Answer;
 use onefold_kv_core::{
     DeleteRangeRequest, LeaseId,
-    leader::{AutoCompaction, Book, Duty, Found, Inherited},
+    leader::{AutoCompaction, Found, Inherited, LeaderCommand, LeaseTable},
     store::{
         Change, Question, Revoke,
         question::{Leases, Status},
@@ -22,8 +22,8 @@ use super::{
         sabotage::Sabotage,
         world::World,
     },
-    attendant::Attendant,
-    words::Answered,
+    convert::Answered,
+    observer::StoreObserver,
 };
 use crate::violation::{Checked, Violation, ensure};
 
@@ -41,8 +41,8 @@ const NOTES_MAX: usize = 3;
 pub(in super::super) const PAUSE_UNNOTICED_MAX: Micros = 1_300 * MILLISECOND;
 
 /// What one node knows of one store beside its state.
-pub(in super::super) struct Desk {
-    pub(in super::super) attendant: Attendant,
+pub(in super::super) struct StoreDriver {
+    pub(in super::super) observer: StoreObserver,
     /// The term in which this node leads, if it does.
     leads: Option<Term>,
     is_announced: bool,
@@ -50,7 +50,7 @@ pub(in super::super) struct Desk {
     noting: bool,
     clearing: u32,
     sweeping: bool,
-    tending: bool,
+    is_upkeep_pending: bool,
     ticks: u64,
     /// The time that each lease had left when it was entered or renewed here, and how long the process
     /// had run by then.
@@ -74,19 +74,19 @@ pub(in super::super) enum Own {
     Tend,
 }
 
-impl Desk {
+impl StoreDriver {
     pub(in super::super) fn new(ring_revisions_max: usize) -> Self {
-        let attendant = Attendant::default();
-        attendant.heard().hub.keep_at_most(ring_revisions_max);
+        let observer = StoreObserver::default();
+        observer.heard().hub.keep_at_most(ring_revisions_max);
         Self {
-            attendant,
+            observer,
             leads: None,
             is_announced: false,
             announcing: false,
             noting: false,
             clearing: 0,
             sweeping: false,
-            tending: false,
+            is_upkeep_pending: false,
             ticks: 0,
             counted: BTreeMap::new(),
         }
@@ -94,7 +94,7 @@ impl Desk {
 
     /// The time is this.
     pub(in super::super) fn show(&self, time: Micros) {
-        self.attendant.shown.store(time, Ordering::Relaxed);
+        self.observer.shown.store(time, Ordering::Relaxed);
     }
 }
 
@@ -102,8 +102,8 @@ impl World {
     /// Tells a node's desk what time it is.
     pub(in super::super) fn show_time(&mut self, id: NodeId, group: usize) {
         let time = self.node(id).clock.monotonic(self.now);
-        if let Some(desk) = self.hosted(id, group).and_then(|hosted| hosted.desk.as_ref()) {
-            desk.show(time);
+        if let Some(driver) = self.hosted(id, group).and_then(|hosted| hosted.driver.as_ref()) {
+            driver.show(time);
         }
     }
 
@@ -116,15 +116,15 @@ impl World {
     pub(in super::super) fn note_committed(&mut self, id: NodeId, group: usize) -> Checked {
         let (now, options) = (self.now, self.plan.store.options);
         let Some(hosted) = self.hosted(id, group) else { return Ok(()) };
-        let Some(desk) = hosted.desk.as_ref() else { return Ok(()) };
-        let changes = std::mem::take(&mut desk.attendant.heard().committed);
-        let compacted = desk.attendant.heard().position.compacted;
+        let Some(driver) = hosted.driver.as_ref() else { return Ok(()) };
+        let changes = std::mem::take(&mut driver.observer.heard().committed);
+        let compacted = driver.observer.heard().position.compacted;
         let account = &mut self.accounts[group];
         account.committed(group, id, changes)?;
         if options.auto_compaction != AutoCompaction::Off {
             account.compacted(compacted, now);
         }
-        self.tell_news(id, group);
+        self.send_update(id, group);
         Ok(())
     }
 
@@ -136,55 +136,62 @@ impl World {
         let forgets = self.sabotage == Some(Sabotage::WatchForgetsAtElection);
         let Some(hosted) = self.hosted(id, group) else { return };
         let leads = hosted.leads;
-        let Some(desk) = hosted.desk.as_mut() else { return };
-        if desk.leads == leads {
+        let Some(driver) = hosted.driver.as_mut() else { return };
+        if driver.leads == leads {
             return;
         }
-        desk.leads = leads;
-        let desk = hosted.desk();
-        desk.is_announced = false;
-        desk.announcing = false;
-        desk.noting = false;
-        desk.clearing = 0;
-        desk.sweeping = false;
-        desk.tending = false;
-        desk.counted.clear();
+        driver.leads = leads;
+        let driver = hosted.driver();
+        driver.is_announced = false;
+        driver.announcing = false;
+        driver.noting = false;
+        driver.clearing = 0;
+        driver.sweeping = false;
+        driver.is_upkeep_pending = false;
+        driver.counted.clear();
         if forgets {
             let view = hosted.state.view();
             for watching in hosted.watches.values_mut() {
                 let _ = watching.next(&view);
             }
         }
-        let desk = hosted.desk();
+        let driver = hosted.driver();
         match leads {
             Some(term) => {
-                desk.attendant.book(|book, now| book.open(term, note_interval, now));
+                driver
+                    .observer
+                    .lease_table(|lease_table, now| lease_table.open(term, note_interval, now));
                 self.schedule(1, Event::Attend { node: id, life, group, term });
             }
-            None => desk.attendant.heard().book.close(),
+            None => driver.observer.heard().lease_table.close(),
         }
     }
 
     /// The leader looks after its store.
-    pub(in super::super) fn attend(&mut self, id: NodeId, group: usize, term: Term) -> Checked {
+    pub(in super::super) fn leader_tick(
+        &mut self,
+        id: NodeId,
+        group: usize,
+        term: Term,
+    ) -> Checked {
         let Some(hosted) = self.hosted(id, group) else { return Ok(()) };
-        if hosted.desk.as_ref().is_none_or(|desk| desk.leads != Some(term)) {
+        if hosted.driver.as_ref().is_none_or(|driver| driver.leads != Some(term)) {
             return Ok(());
         }
         self.count_stall(id, group);
         self.show_time(id, group);
         let hosted = self.hosted(id, group).expect("it leads");
-        let desk = hosted.desk();
-        desk.ticks += 1;
-        desk.attendant.book(Book::tick);
-        if desk.is_announced {
+        let driver = hosted.driver();
+        driver.ticks += 1;
+        driver.observer.lease_table(LeaseTable::tick);
+        if driver.is_announced {
             self.count_leases(id, group, term)?;
             self.end_leases(id, group, term)?;
             self.note_leases(id, group, term);
-        } else if !std::mem::replace(&mut desk.announcing, true) {
-            self.propose_own(id, group, Duty::lead(term).encode(), Own::Lead(term));
+        } else if !std::mem::replace(&mut driver.announcing, true) {
+            self.propose_own(id, group, LeaderCommand::lead(term).encode(), Own::Lead(term));
         }
-        self.tend(id, group);
+        self.upkeep(id, group);
         let life = self.node(id).life;
         let delay = self.node(id).clock.truly(TICK);
         self.schedule(delay, Event::Attend { node: id, life, group, term });
@@ -197,12 +204,12 @@ impl World {
             return;
         }
         let now = self.node(id).clock.monotonic(self.now);
-        let desk = self.hosted(id, group).expect("it leads").desk();
-        let mut time = desk.attendant.shown.load(Ordering::Relaxed);
+        let driver = self.hosted(id, group).expect("it leads").driver();
+        let mut time = driver.observer.shown.load(Ordering::Relaxed);
         while time + SECOND < now {
             time += SECOND;
-            desk.show(time);
-            desk.attendant.book(Book::tick);
+            driver.show(time);
+            driver.observer.lease_table(LeaseTable::tick);
         }
     }
 
@@ -212,12 +219,12 @@ impl World {
         let hosted = self.hosted(id, group).expect("it leads");
         let view = hosted.state.view();
         let leases = Leases.ask(&view).map_err(|error| unreadable(id, group, error))?;
-        let desk = hosted.desk();
+        let driver = hosted.driver();
         for lease in leases.leases {
             if let Found::Alive { left, .. } =
-                desk.attendant.book(|book, now| book.left(term, lease, now))
+                driver.observer.lease_table(|lease_table, now| lease_table.left(term, lease, now))
             {
-                desk.counted.entry(lease).or_insert((ran, left.as_micros() as Micros));
+                driver.counted.entry(lease).or_insert((ran, left.as_micros() as Micros));
             }
         }
         Ok(())
@@ -225,11 +232,12 @@ impl World {
 
     fn end_leases(&mut self, id: NodeId, group: usize, term: Term) -> Checked {
         let ran = self.ran(id);
-        let desk = self.hosted(id, group).expect("it leads").desk();
-        let due = desk.attendant.book(|book, now| book.due(now, EXPIRIES_MAX));
+        let driver = self.hosted(id, group).expect("it leads").driver();
+        let due =
+            driver.observer.lease_table(|lease_table, now| lease_table.due(now, EXPIRIES_MAX));
         for lease in due {
-            let desk = self.hosted(id, group).expect("it leads").desk();
-            if let Some(&(since, left)) = desk.counted.get(&lease) {
+            let driver = self.hosted(id, group).expect("it leads").driver();
+            if let Some(&(since, left)) = driver.counted.get(&lease) {
                 // A clock whose rate changed during a pause makes the pause look shorter or longer.
                 let passed = ran - since + SECOND + left / 5;
                 ensure(passed >= left, "a stall ends no leases", || {
@@ -242,7 +250,7 @@ impl World {
             self.coverage.hit(Branch::LeaseExpired);
             let command = match self.sabotage {
                 Some(Sabotage::DeposedEndsLeases) => Revoke(lease).encode(),
-                _ => Duty::expire(lease, term).encode(),
+                _ => LeaderCommand::expire(lease, term).encode(),
             };
             if self.sabotage == Some(Sabotage::LeaseEndsInPieces) {
                 self.delete_one_of(id, group, lease);
@@ -264,35 +272,36 @@ impl World {
 
     fn note_leases(&mut self, id: NodeId, group: usize, term: Term) {
         let Some(hosted) = self.hosted(id, group) else { return };
-        let desk = hosted.desk();
-        if desk.noting || desk.clearing > 0 {
+        let driver = hosted.driver();
+        if driver.noting || driver.clearing > 0 {
             return;
         }
-        let left = desk.attendant.book(|book, now| book.take_notes(now, NOTES_MAX));
+        let left =
+            driver.observer.lease_table(|lease_table, now| lease_table.take_notes(now, NOTES_MAX));
         if left.is_empty() {
             return;
         }
-        desk.noting = true;
+        driver.noting = true;
         self.coverage.hit(Branch::LeaseNoted);
-        self.propose_own(id, group, Duty::checkpoint(term, left).encode(), Own::Note);
+        self.propose_own(id, group, LeaderCommand::checkpoint(term, left).encode(), Own::Note);
     }
 
-    fn tend(&mut self, id: NodeId, group: usize) {
+    fn upkeep(&mut self, id: NodeId, group: usize) {
         let (options, events) = (self.plan.store.options, self.plan.store.sweep_events);
         let Some(hosted) = self.hosted(id, group) else { return };
-        let desk = hosted.desk();
-        let position = desk.attendant.heard().position;
-        let is_sweeping = position.sweep_is_due && !std::mem::replace(&mut desk.sweeping, true);
-        let tick = desk.ticks / UPKEEP_TICKS;
-        let upkeep = if desk.ticks.is_multiple_of(UPKEEP_TICKS) && !desk.tending {
-            Duty::upkeep(&options, &position, tick).map(|duty| duty.encode())
+        let driver = hosted.driver();
+        let position = driver.observer.heard().position;
+        let is_sweeping = position.sweep_is_due && !std::mem::replace(&mut driver.sweeping, true);
+        let tick = driver.ticks / UPKEEP_TICKS;
+        let upkeep = if driver.ticks.is_multiple_of(UPKEEP_TICKS) && !driver.is_upkeep_pending {
+            LeaderCommand::upkeep(&options, &position, tick).map(|duty| duty.encode())
         } else {
             None
         };
-        desk.tending |= upkeep.is_some();
+        driver.is_upkeep_pending |= upkeep.is_some();
         if is_sweeping {
             self.coverage.hit(Branch::HistorySwept);
-            self.propose_own(id, group, Duty::sweep(events).encode(), Own::Sweep);
+            self.propose_own(id, group, LeaderCommand::sweep(events).encode(), Own::Sweep);
         }
         if let Some(command) = upkeep {
             self.propose_own(id, group, command, Own::Tend);
@@ -318,30 +327,33 @@ impl World {
         let is_trusting = self.sabotage == Some(Sabotage::NoteClearedElsewhere);
         let Some(hosted) = self.hosted(id, group) else { return };
         let view = hosted.state.view();
-        let desk = hosted.desk();
+        let driver = hosted.driver();
         match own {
             Own::Lead(term) => {
-                desk.announcing = false;
-                if is_done && desk.leads == Some(term) && !desk.is_announced {
-                    desk.is_announced = true;
+                driver.announcing = false;
+                if is_done && driver.leads == Some(term) && !driver.is_announced {
+                    driver.is_announced = true;
                     let leases =
                         if forgets { Ok(Inherited::default()) } else { Inherited::read(&view) };
-                    let completed =
-                        leases.map(|it| desk.attendant.book(|book, now| book.complete(it, now)));
+                    let completed = leases.map(|it| {
+                        driver
+                            .observer
+                            .lease_table(|lease_table, now| lease_table.complete(it, now))
+                    });
                     // A view that cannot be read is found by whoever reads it next.
-                    desk.is_announced = completed.is_ok();
+                    driver.is_announced = completed.is_ok();
                 }
             }
-            Own::Expire(lease) if is_done => desk.attendant.heard().book.ended(lease),
+            Own::Expire(lease) if is_done => driver.observer.heard().lease_table.ended(lease),
             Own::Expire(_) => {}
-            Own::Note => desk.noting = false,
-            Own::Sweep => desk.sweeping = false,
-            Own::Tend => desk.tending = false,
+            Own::Note => driver.noting = false,
+            Own::Sweep => driver.sweeping = false,
+            Own::Tend => driver.is_upkeep_pending = false,
             Own::Clear { op, lease, term, left } => {
-                desk.clearing = desk.clearing.saturating_sub(1);
-                let still_leads = desk.leads == Some(term) || is_trusting;
+                driver.clearing = driver.clearing.saturating_sub(1);
+                let still_leads = driver.leads == Some(term) || is_trusting;
                 if is_done && still_leads {
-                    desk.attendant.heard().book.cleared(term, lease);
+                    driver.observer.heard().lease_table.cleared(term, lease);
                     self.coverage.hit(Branch::NoteCleared);
                     self.answer_kept_alive(id, group, op, left);
                 } else {
@@ -364,27 +376,27 @@ impl World {
         self.show_time(id, group);
         let ran = self.ran(id);
         let hosted = self.hosted(id, group).expect("it runs");
-        let desk = hosted.desk();
-        if desk.leads != Some(term) {
+        let driver = hosted.driver();
+        if driver.leads != Some(term) {
             self.answer_client(op, Outcome::Refused);
             return;
         }
-        match desk.attendant.book(|book, now| book.renew(term, lease, now)) {
+        match driver.observer.lease_table(|lease_table, now| lease_table.renew(term, lease, now)) {
             Found::Closed => self.answer_client(op, Outcome::Refused),
             Found::Over => self.answer_kept_alive(id, group, op, Duration::ZERO),
             Found::Alive { left, is_noted } => {
-                desk.counted.insert(lease, (ran, left.as_micros() as Micros));
+                driver.counted.insert(lease, (ran, left.as_micros() as Micros));
                 if !is_noted {
                     self.answer_kept_alive(id, group, op, left);
                     return;
                 }
                 // While a note is on its way to the log, who clears one waits.
-                if desk.noting {
+                if driver.noting {
                     self.answer_client(op, Outcome::Refused);
                     return;
                 }
-                desk.clearing += 1;
-                let command = Duty::checkpoint(term, vec![(lease, 0)]).encode();
+                driver.clearing += 1;
+                let command = LeaderCommand::checkpoint(term, vec![(lease, 0)]).encode();
                 let own = Own::Clear { op, lease, term, left };
                 self.propose_own(id, group, command, own);
             }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use onefold_kv_core::{
     Event,
-    leader::Book,
+    leader::LeaseTable,
     store::{AuthState, KvStore, Observer, Position, Round},
     watch::{self, Hub, SharedHub},
 };
@@ -19,46 +19,49 @@ use parking_lot::{Mutex, MutexGuard};
 pub(in super::super) type Change = (Revision, Vec<Event>);
 
 /// A watch at a simulated node.
-pub(in super::super) type Watching = watch::Watching<Attendant>;
+pub(in super::super) type WatchCursor = watch::WatchCursor<StoreObserver>;
 
 /// The observer of a store. Clones share what they hear.
 #[derive(Clone, Default)]
-pub(in super::super) struct Attendant {
-    heard: Arc<Mutex<Heard>>,
+pub(in super::super) struct StoreObserver {
+    heard: Arc<Mutex<Observed>>,
     /// What the node's clock shows, in microseconds.
     pub(super) shown: Arc<AtomicU64>,
 }
 
 #[derive(Default)]
-pub(super) struct Heard {
+pub(super) struct Observed {
     pub(super) hub: Hub,
-    pub(super) book: Book,
+    pub(super) lease_table: LeaseTable,
     pub(super) position: Position,
     /// What the checkers have not taken yet.
     pub(super) committed: Vec<Change>,
 }
 
-impl Attendant {
+impl StoreObserver {
     /// The store that is attended.
     pub(in super::super) fn store(&self) -> KvStore {
         KvStore::new(self.clone())
     }
 
-    pub(super) fn heard(&self) -> MutexGuard<'_, Heard> {
+    pub(super) fn heard(&self) -> MutexGuard<'_, Observed> {
         // Watches are dropped after a panic, too.
         self.heard.lock()
     }
 
-    /// Looks at the book of leases, at the time that is shown.
-    pub(super) fn book<T>(&self, look: impl FnOnce(&mut Book, Duration) -> T) -> T {
-        look(&mut self.heard().book, Duration::from_micros(self.shown.load(Ordering::Relaxed)))
+    /// Looks at the lease table, at the time that is shown.
+    pub(super) fn lease_table<T>(&self, look: impl FnOnce(&mut LeaseTable, Duration) -> T) -> T {
+        look(
+            &mut self.heard().lease_table,
+            Duration::from_micros(self.shown.load(Ordering::Relaxed)),
+        )
     }
 }
 
-impl Observer for Attendant {
+impl Observer for StoreObserver {
     fn committed(&mut self, round: Round) {
         for change in round.leases {
-            self.book(|book, now| book.changed(change, now));
+            self.lease_table(|lease_table, now| lease_table.changed(change, now));
         }
         let mut heard = self.heard();
         heard.committed.extend(round.revisions.iter().map(|it| (it.revision, it.events.clone())));
@@ -73,7 +76,7 @@ impl Observer for Attendant {
     }
 }
 
-impl SharedHub for Attendant {
+impl SharedHub for StoreObserver {
     fn with<T>(&self, work: impl FnOnce(&mut Hub) -> T) -> T {
         work(&mut self.heard().hub)
     }

@@ -13,9 +13,9 @@ use super::{
     event::Packet,
     member::Role,
     node::{Question, Then},
-    program::{MODULES, Shelf},
+    program::{MODULES, TestModules},
     sabotage::Sabotage,
-    store::{Call, Snapshot, Told},
+    store::{Call, Snapshot, StoreReply},
     world::World,
 };
 use crate::{
@@ -28,7 +28,7 @@ const TRANSFER_PATIENCE_MS: u64 = 2_000;
 
 /// What a process knows of services that are not its own.
 #[derive(Default)]
-pub(super) struct Keeper {
+pub(super) struct Supervisor {
     view: Option<View>,
     /// Since when all members are silent.
     abandoned_at: Option<u64>,
@@ -50,12 +50,12 @@ struct Transfer {
 }
 
 struct Begun {
-    service: Service<Shelf>,
+    service: Service<TestModules>,
     flaw: Arc<AtomicBool>,
     log: Log,
 }
 
-impl Keeper {
+impl Supervisor {
     pub(super) const fn view(&self) -> Option<View> {
         self.view
     }
@@ -75,18 +75,18 @@ fn uninstallable(error: impl std::fmt::Display) -> Violation {
 }
 
 impl World {
-    fn keeper(&mut self, id: NodeId) -> &mut Keeper {
-        &mut self.running(id).expect("it runs").keeper
+    fn supervisor(&mut self, id: NodeId) -> &mut Supervisor {
+        &mut self.running(id).expect("it runs").supervisor
     }
 
     /// Looks whether something is to be done.
     pub(super) fn look(&mut self, id: NodeId) -> Checked {
         let now_ms = self.now_ms(id);
-        if !self.running(id).expect("it runs").is_asking(Then::Keeper) {
-            self.ask_store(id, Call::View, Then::Keeper);
+        if !self.running(id).expect("it runs").is_asking(Then::Supervisor) {
+            self.ask_store(id, Call::View, Then::Supervisor);
         }
         let is_over = |transfer: &mut Transfer| transfer.until_ms <= now_ms;
-        if self.keeper(id).transfer.take_if(is_over).is_some()
+        if self.supervisor(id).transfer.take_if(is_over).is_some()
             && let Some(primary) = self.member(id).and_then(|member| member.primary())
         {
             primary.promise(None);
@@ -96,7 +96,7 @@ impl World {
             .member(id)
             .and_then(|member| member.primary())
             .is_some_and(|primary| primary.wants_backup());
-        if wants_backup && self.keeper(id).transfer.is_none() {
+        if wants_backup && self.supervisor(id).transfer.is_none() {
             self.begin_transfer(id)?;
         }
         self.settle(id)
@@ -120,10 +120,10 @@ impl World {
         primary.promise(Some(base.state.mark().position));
         let time_ms = TRANSFER_PATIENCE_MS + 2 * self.plan.transfer_max / MILLISECOND;
         let until_ms = self.now_ms(id) + time_ms;
-        let keeper = self.keeper(id);
-        keeper.transfers += 1;
-        let transfer = keeper.transfers;
-        keeper.transfer = Some(Transfer { number: transfer, to, until_ms });
+        let supervisor = self.supervisor(id);
+        supervisor.transfers += 1;
+        let transfer = supervisor.transfers;
+        supervisor.transfer = Some(Transfer { number: transfer, to, until_ms });
         self.send(id, to, Packet::Install { transfer, view, life, base });
         self.ambush(id);
         Ok(())
@@ -141,8 +141,8 @@ impl World {
     ) -> Checked {
         let mark = base.state.mark();
         let gives_way = self.member(id).is_none_or(|member| match &member.role {
-            Role::Primary(primary) => primary.gives_way_to(view),
-            Role::Backup(backup) => backup.gives_way_to(view, mark),
+            Role::Primary(primary) => primary.may_be_replaced_by(view),
+            Role::Backup(backup) => backup.may_be_replaced_by(view, mark),
             Role::Changing => false,
         });
         if !gives_way {
@@ -151,7 +151,7 @@ impl World {
             return Ok(());
         }
         self.end_member(id, Some(from));
-        let (shelf, flaw) = Shelf::new(self.sabotage);
+        let (shelf, flaw) = TestModules::new(self.sabotage);
         let service = Service::install(shelf, base).map_err(uninstallable)?;
         let replica = ReplicaId(self.random.any());
         let backup = Backup::new(id, replica, self.plan.mode, view, Log::after(mark));
@@ -175,7 +175,7 @@ impl World {
     ) -> Checked {
         let now_ms = self.now_ms(id);
         let is_it = |it: &mut Transfer| it.number == number && it.to == from;
-        if self.keeper(id).transfer.take_if(is_it).is_none() {
+        if self.supervisor(id).transfer.take_if(is_it).is_none() {
             return Ok(());
         }
         let Some(primary) = self.member(id).and_then(|member| member.primary()) else {
@@ -189,24 +189,29 @@ impl World {
         self.settle(id)
     }
 
-    /// The store answered the keeper of a node.
-    pub(super) fn keeper_told(&mut self, id: NodeId, asked: &Question, told: Told) -> Checked {
-        match (asked.then, told) {
-            (Then::Keeper, Told::View(view)) => {
+    /// The store answered the supervisor of a node.
+    pub(super) fn supervisor_answered(
+        &mut self,
+        id: NodeId,
+        asked: &Question,
+        store_reply: StoreReply,
+    ) -> Checked {
+        match (asked.then, store_reply) {
+            (Then::Supervisor, StoreReply::View(view)) => {
                 self.consider(id, view);
                 Ok(())
             }
-            (Then::Begin(next), Told::View(view)) => {
+            (Then::Begin(next), StoreReply::View(view)) => {
                 if view == next && self.member(id).is_none() {
-                    self.keeper(id).begins_at = asked.asked_at;
+                    self.supervisor(id).begins_at = asked.asked_at;
                     self.ask_store(id, Call::Load, Then::Begin(next));
                 }
                 Ok(())
             }
-            (Then::Begin(next), Told::Snapshot(None)) => {
+            (Then::Begin(next), StoreReply::Snapshot(None)) => {
                 // What it is before its first entry has to outlive it, too.
                 let seed = self.random.any();
-                let (shelf, _) = Shelf::new(self.sabotage);
+                let (shelf, _) = TestModules::new(self.sabotage);
                 let seed: [u8; 32] = std::array::from_fn(|at| (seed >> (at % 8 * 8)) as u8);
                 let service = Service::new(shelf, MODULES[0], seed).map_err(uninstallable)?;
                 let snapshot = Box::new(Snapshot { base: service.base().clone(), life: 0 });
@@ -214,12 +219,14 @@ impl World {
                 self.ask_store(id, call, Then::Begin(next));
                 Ok(())
             }
-            (Then::Begin(next), Told::Saved) => {
+            (Then::Begin(next), StoreReply::Saved) => {
                 self.ask_store(id, Call::Load, Then::Begin(next));
                 Ok(())
             }
-            (Then::Begin(next), Told::Snapshot(Some(snapshot))) => self.begin(id, next, *snapshot),
-            (Then::Begin(next), Told::Log(_, Some(entries))) => {
+            (Then::Begin(next), StoreReply::Snapshot(Some(snapshot))) => {
+                self.begin(id, next, *snapshot)
+            }
+            (Then::Begin(next), StoreReply::Log(_, Some(entries))) => {
                 self.begin_from_log(id, next, &entries)
             }
             // Somebody else has begun it meanwhile, and written a later snapshot.
@@ -234,9 +241,9 @@ impl World {
         let next = view.succeeded_by(id, None);
         let running = self.running(id).expect("it runs");
         let is_busy = running.member.is_some() || running.is_beginning();
-        let keeper = &mut running.keeper;
-        if keeper.view.replace(view) != Some(view) {
-            (keeper.holds, keeper.abandoned_at) = (None, None);
+        let supervisor = &mut running.supervisor;
+        if supervisor.view.replace(view) != Some(view) {
+            (supervisor.holds, supervisor.abandoned_at) = (None, None);
         }
         if is_busy {
             return;
@@ -244,14 +251,14 @@ impl World {
         let is_down = |node: NodeId| node != id && running.liveness.is_down(node);
         let is_gone = (view.primary == id || is_down(view.primary))
             && view.backup.is_none_or(|backup| backup == id || is_down(backup));
-        let since = if is_gone { *keeper.abandoned_at.get_or_insert(now_ms) } else { now_ms };
+        let since = if is_gone { *supervisor.abandoned_at.get_or_insert(now_ms) } else { now_ms };
         if !is_gone {
-            keeper.abandoned_at = None;
+            supervisor.abandoned_at = None;
         }
         let is_abandoned = now_ms - since >= patience;
         // Who is named and has nothing needs no patience if the other one has nothing either.
         let is_lost = view.primary == id
-            && view.backup.is_none_or(|backup| keeper.holds == Some((backup, false)));
+            && view.backup.is_none_or(|backup| supervisor.holds == Some((backup, false)));
         if is_lost || is_abandoned {
             self.ask_store(id, Call::Replace { from: view, to: next }, Then::Begin(next));
             self.ambush(id);
@@ -264,11 +271,11 @@ impl World {
     fn begin(&mut self, id: NodeId, next: View, snapshot: Snapshot) -> Checked {
         let Snapshot { base, life } = snapshot;
         let mark = base.state.mark();
-        let (shelf, flaw) = Shelf::new(self.sabotage);
+        let (shelf, flaw) = TestModules::new(self.sabotage);
         let service = Service::install(shelf, base).map_err(uninstallable)?;
         let log = Log::after(mark);
         if self.plan.mode == Mode::Durable {
-            self.keeper(id).begun = Some(Begun { service, flaw, log });
+            self.supervisor(id).begun = Some(Begun { service, flaw, log });
             let call = Call::Fence { epoch: next.epoch, held: mark.position };
             self.ask_store(id, call, Then::Begin(next));
             return Ok(());
@@ -276,10 +283,10 @@ impl World {
         let is_first = self.history.lives() == 0;
         if !is_first {
             self.coverage.hit(Branch::BegunAnew);
-            self.tell(|| format!("n{id} begins anew from {mark:?} of life {life}"));
+            self.explain(|| format!("n{id} begins anew from {mark:?} of life {life}"));
         }
         let life = self.history.begin_life(mark)?;
-        let begins_at = self.keeper(id).begins_at;
+        let begins_at = self.supervisor(id).begins_at;
         let primary = Primary::new(id, Mode::Pair, next, log, mark.position, begins_at);
         self.host(id, life, Role::Primary(primary), service, flaw, None);
         self.install_forgetful(id);
@@ -294,7 +301,7 @@ impl World {
 
     /// Goes on where the durable log ends.
     fn begin_from_log(&mut self, id: NodeId, next: View, entries: &[bytes::Bytes]) -> Checked {
-        let Some(Begun { mut service, flaw, mut log }) = self.keeper(id).begun.take() else {
+        let Some(Begun { mut service, flaw, mut log }) = self.supervisor(id).begun.take() else {
             return Ok(());
         };
         for entry in entries {
@@ -313,7 +320,7 @@ impl World {
         };
         self.check_leader(next, life, mark)?;
         log.forget(service.base().state.mark().position);
-        let (end, begins_at) = (mark.position, self.keeper(id).begins_at);
+        let (end, begins_at) = (mark.position, self.supervisor(id).begins_at);
         let primary = Primary::new(id, Mode::Durable, next, log, end, begins_at);
         self.host(id, life, Role::Primary(primary), service, flaw, Some(end));
         self.note_others(id);

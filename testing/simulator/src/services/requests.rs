@@ -32,7 +32,8 @@ const WRITE_MAX: usize = 100;
 impl World {
     /// A client's message came to a node that may lead.
     pub(super) fn asked(&mut self, id: NodeId, front: NodeId, asked: Asked) -> Checked {
-        let hint = self.running(id).and_then(|running| running.keeper.view()).map(|it| it.primary);
+        let hint =
+            self.running(id).and_then(|running| running.supervisor.view()).map(|it| it.primary);
         let by = asked.by;
         let Some(member) = self.member(id) else {
             self.answer(id, front, by, Outcome::NotHere(hint));

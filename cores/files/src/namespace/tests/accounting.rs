@@ -77,7 +77,8 @@ impl Store {
 
     fn check_chunks(&self, found: Books) {
         let Books { mut expected, mut references, .. } = found;
-        let (mut garbage, mut replicas, mut open, mut wanting, mut hollow) = (0, 0, 0, 0, 0);
+        let (mut garbage, mut replicas, mut open, mut under_replicated, mut sparse) =
+            (0, 0, 0, 0, 0);
         for (key, chunk) in self.with_tag::<ChunkRecord>(b'C') {
             let id = keys::trailing_chunk(&key).unwrap();
             let counted = references.remove(&id).unwrap_or_default();
@@ -88,14 +89,14 @@ impl Store {
             expected.live_bytes += if sealed && live { chunk.length } else { 0 };
             expected.garbage_bytes += if sealed && !live { chunk.length } else { 0 };
             garbage += usize::from(sealed && !live);
-            hollow += usize::from(chunk.is_hollow());
+            sparse += usize::from(chunk.is_sparse());
             let in_garbage = self.table.get(&keys::garbage(chunk.unreferenced_since, id)).unwrap();
             assert!(in_garbage.is_some() || !sealed || live);
             open += usize::from(!sealed);
             assert_eq!(self.table.get(&keys::open_chunk(id)).unwrap().is_some(), !sealed);
             let wants = sealed && chunk.replicas.len() < 3;
-            wanting += usize::from(wants);
-            let listed = self.table.get(&keys::wanting(chunk.replicas.len(), id)).unwrap();
+            under_replicated += usize::from(wants);
+            let listed = self.table.get(&keys::under_replicated(chunk.replicas.len(), id)).unwrap();
             assert_eq!(listed.is_some(), wants);
             for node in &chunk.replicas {
                 replicas += 1;
@@ -104,7 +105,7 @@ impl Store {
         }
         assert!(references.is_empty(), "files refer to chunks without records: {references:?}");
         let counts = [b'G', b'R', b'O', b'W', b'H'].map(|tag| self.keys_of(tag).len());
-        assert_eq!(counts, [garbage, replicas, open, wanting, hollow]);
+        assert_eq!(counts, [garbage, replicas, open, under_replicated, sparse]);
         let counters = self.query().counters().unwrap();
         expected.last_id = counters.last_id;
         assert_eq!(counters, expected);
