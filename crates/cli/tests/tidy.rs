@@ -169,3 +169,105 @@ fn every_sync_goes_through_one_crate() {
     }
     assert!(broken.is_empty(), "{broken:?} must sync with onefold-disk");
 }
+
+/// The commands of a shell script whose failure `set -e` does not see: negations, and all but the last
+/// of an `&&` list that is neither a condition nor the script's end.
+fn lost_failures(script: &str) -> Vec<String> {
+    let (mut unquoted, mut quote) = (String::new(), None);
+    let lines = script.lines().filter(|line| !line.trim_start().starts_with('#'));
+    for character in lines.flat_map(|line| line.chars().chain(['\n'])) {
+        match quote {
+            Some(open) if open == character => quote = None,
+            Some(_) => {}
+            None if ['\'', '"'].contains(&character) => quote = Some(character),
+            None => unquoted.push(character),
+        }
+    }
+    let commands: Vec<&str> = unquoted.trim().split([';', '\n']).map(str::trim).collect();
+    let is_lost = |(at, command): &(usize, &&str)| {
+        let words = command.split_whitespace().map(|word| word.trim_start_matches(['(', '{']));
+        let words: Vec<_> =
+            words.skip_while(|it| ["", "do", "then", "else"].contains(it)).collect();
+        match words[..] {
+            ["if" | "elif" | "while" | "until", ..]
+            | [.., "&&", "return" | "break" | "continue"] => false,
+            ["!", next, ..] => !next.starts_with('-'),
+            _ => words.contains(&"&&") && !words.contains(&"||") && at + 1 < commands.len(),
+        }
+    };
+    commands.iter().enumerate().filter(is_lost).map(|(_, it)| (*it).to_owned()).collect()
+}
+
+/// The string literals of Rust source, but for those in the line after a comment `// Not a script.`
+fn string_literals(mut source: &str) -> Vec<String> {
+    let mut literals = Vec::new();
+    while let Some(first) = source.chars().next() {
+        if source.starts_with("//") {
+            let lines = if source.starts_with("// Not a script.") { 2 } else { 1 };
+            source = source.splitn(lines + 1, '\n').nth(lines).unwrap_or_default();
+        } else if let Some(rest) = source.strip_prefix("r#\"") {
+            let (literal, rest) = rest.split_once("\"#").expect("the literal ends");
+            literals.push(literal.to_owned());
+            source = rest;
+        } else if let Some(rest) = source.strip_prefix("'\"'") {
+            source = rest;
+        } else if let Some(rest) = source.strip_prefix('"') {
+            let (mut literal, mut characters) = (String::new(), rest.chars());
+            while let Some(character) = characters.next().filter(|it| *it != '"') {
+                match (character == '\\').then(|| characters.next()).flatten() {
+                    Some('\n') => {}
+                    Some('n') => literal.push('\n'),
+                    escaped => literal.push(escaped.unwrap_or(character)),
+                }
+            }
+            literals.push(literal);
+            source = characters.as_str();
+        } else {
+            source = &source[first.len_utf8()..];
+        }
+    }
+    literals
+}
+
+#[test]
+fn no_script_of_a_test_loses_a_failure() {
+    let sample =
+        r##"f("a; ! b\n c"); /* '"' */ g(r#"d && e; [ ! -e "; ! f" ]; g && h"#) // "! i""##;
+    let found: Vec<_> = string_literals(sample).iter().flat_map(|it| lost_failures(it)).collect();
+    assert_eq!(found, ["! b", "d && e"]);
+
+    let (mut programs, mut scripts, mut broken) = (Vec::new(), Vec::new(), Vec::new());
+    files_below(&root().join("crates/cli/tests/cluster"), "rs", &mut programs);
+    for folder in ["tests/packaging", "tests/released"] {
+        files_below(&root().join(folder), "sh", &mut scripts);
+    }
+    scripts.extend(fs::read_dir(root().join(".ci")).unwrap().map(|entry| entry.unwrap().path()));
+    for path in programs.iter().chain(&scripts).filter(|path| path.is_file()) {
+        let text = fs::read_to_string(path).expect("sources are UTF-8");
+        let mut lost = Vec::new();
+        if programs.contains(path) {
+            lost.extend(string_literals(&text).iter().flat_map(|it| lost_failures(it)));
+        } else if text.starts_with("#!/usr/bin/env bash") {
+            assert!(text.contains("\nset -euo pipefail\n"), "{path:?} lacks set -euo pipefail");
+            lost = lost_failures(&text);
+        }
+        broken.extend(lost.iter().map(|command| format!("{}: {command}", path.display())));
+    }
+    let remedy = "use `fails`, `absent` or `differ` for `!`, and `;` for `&&`";
+    assert!(broken.is_empty(), "{}\n{remedy}", broken.join("\n"));
+}
+
+#[test]
+fn tests_skip_only_through_the_crate_that_counts_last() {
+    let home = root().join("testing/untested");
+    for (path, text) in sources() {
+        let is_own_way = text.to_lowercase().contains(&["\"skip", "ped: "].concat());
+        assert!(
+            !is_own_way || path.starts_with(&home),
+            "{path:?} must call onefold_untested::skip"
+        );
+    }
+    let lock = fs::read_to_string(root().join("Cargo.lock")).expect("it exists");
+    let last = lock.lines().filter(|line| line.starts_with("name = \"onefold-")).max();
+    assert_eq!(last, Some("name = \"onefold-untested\""), "cargo runs the last name's tests last");
+}

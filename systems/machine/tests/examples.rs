@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::{env, fs};
 
@@ -25,49 +25,36 @@ fn sources() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../crates/service/examples")
 }
 
-/// Runs a tool. None, and a word about it, if it is missing.
-fn run(command: &mut Command) -> Option<Output> {
-    let output = match command.output() {
-        Ok(output) => output,
-        Err(error) => {
-            eprintln!("skipped: {:?}: {error}", command.get_program());
-            return None;
-        }
-    };
+/// Runs a tool that must succeed.
+fn run(command: &mut Command) {
+    let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    Some(output)
 }
 
 /// Builds all examples in Rust, and says where they are.
-fn build() -> Option<PathBuf> {
-    let libraries =
-        run(Command::new("rustc").args(["--print", "target-libdir", "--target", TARGET]))?;
-    if !Path::new(String::from_utf8(libraries.stdout).unwrap().trim()).exists() {
-        eprintln!("skipped: `rustup target add {TARGET}` has not been run");
-        return None;
-    }
+fn build() -> PathBuf {
     let test = env::current_exe().unwrap();
     let target = test.ancestors().nth(3).expect("tests lie in TARGET/PROFILE/deps");
     run(Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
         .args(["build", "--release", "--locked", "-p", "onefold-service", "--examples"])
         .args(["--target", TARGET, "--target-dir"])
         .arg(target)
-        .current_dir(sources()))?;
-    Some(target.join(TARGET).join("release/examples"))
+        .current_dir(sources()));
+    target.join(TARGET).join("release/examples")
 }
 
 /// The module of an example in Rust.
 fn example(name: &str) -> Option<Vec<u8>> {
-    static FOLDER: OnceLock<Option<PathBuf>> = OnceLock::new();
-    let folder = FOLDER.get_or_init(build).as_ref()?;
-    Some(fs::read(folder.join(format!("{name}.wasm"))).unwrap())
+    static FOLDER: OnceLock<PathBuf> = OnceLock::new();
+    onefold_untested::rust_target(TARGET)
+        .then(|| fs::read(FOLDER.get_or_init(build).join(format!("{name}.wasm"))).unwrap())
 }
 
 /// Modules by their hash.
 #[derive(Clone, Default)]
-struct Shelf(Arc<Mutex<BTreeMap<ModuleId, Module>>>);
+struct ModuleStore(Arc<Mutex<BTreeMap<ModuleId, Module>>>);
 
-impl Shelf {
+impl ModuleStore {
     fn add(&self, bytes: &[u8]) -> ModuleId {
         static ENGINE: OnceLock<Engine> = OnceLock::new();
         let engine = ENGINE.get_or_init(|| Engine::new(Limits::default()));
@@ -86,7 +73,7 @@ impl Shelf {
     }
 }
 
-impl Modules for Shelf {
+impl Modules for ModuleStore {
     fn make(&mut self, module: ModuleId) -> Result<Box<dyn Program + Send>, Fault> {
         self.0.lock().unwrap()[&module].program()
     }
@@ -110,9 +97,9 @@ impl Environment for Cluster {
 
 /// A service on two machines, and its clients.
 struct Pair {
-    shelf: Shelf,
-    primary: Service<Shelf>,
-    backup: Service<Shelf>,
+    modules: ModuleStore,
+    primary: Service<ModuleStore>,
+    backup: Service<ModuleStore>,
     entries: Vec<Bytes>,
     cluster: Cluster,
     now_ms: u64,
@@ -122,12 +109,12 @@ struct Pair {
 
 impl Pair {
     fn start(module: &[u8]) -> Self {
-        let shelf = Shelf::default();
-        let id = shelf.add(module);
-        let begin = || Service::new(shelf.clone(), id, [7; 32]).unwrap();
+        let modules = ModuleStore::default();
+        let id = modules.add(module);
+        let begin = || Service::new(modules.clone(), id, [7; 32]).unwrap();
         let (primary, backup) = (begin(), begin());
         let mut pair = Self {
-            shelf,
+            modules,
             primary,
             backup,
             entries: Vec::new(),
@@ -228,7 +215,7 @@ impl Pair {
         self.step(Cause::Checkpoint);
         self.step(Cause::Compare { digest: self.primary.base().digest });
         let taken = self.backup.base().clone();
-        let new = Service::install(self.shelf.clone(), taken).unwrap();
+        let new = Service::install(self.modules.clone(), taken).unwrap();
         self.primary = std::mem::replace(&mut self.backup, new);
         let missed = self.backup.mark().position.0 as usize;
         for entry in &self.entries[missed..] {
@@ -335,12 +322,14 @@ fn a_part_of_redis() {
 /// Builds an example in another language.
 fn foreign(name: &str, command: &mut Command) -> Option<Vec<u8>> {
     let module = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.wasm"));
-    run(command.arg("-o").arg(&module).arg(name).current_dir(sources()))?;
+    onefold_untested::program(command.get_program().to_str().unwrap())?;
+    run(command.arg("-o").arg(&module).arg(name).current_dir(sources()));
     Some(fs::read(module).unwrap())
 }
 
 #[test]
 fn votes_in_c() {
+    let Some(_linker) = onefold_untested::program("wasm-ld") else { return };
     let mut clang = Command::new("clang");
     clang.args(["--target=wasm32", "-O2", "-ffreestanding", "-nostdlib", "-Wl,--no-entry"]);
     let Some(module) = foreign("votes.c", &mut clang) else { return };

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::local_cluster::{LocalCluster, client_program};
+use crate::local_cluster::LocalCluster;
 
 struct Aws {
     program: String,
@@ -64,7 +64,7 @@ fn noise(bytes: usize) -> Vec<u8> {
 
 #[test]
 fn works_against_each_node() {
-    let Some(program) = client_program("/usr/bin/aws", "awscli") else { return };
+    let Some(program) = onefold_untested::program("/usr/bin/aws") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cluster = LocalCluster::start(folder.path(), 3);
     let aws: Vec<Aws> = cluster

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use onefold_client::Client;
 use onefold_files::{CreateOptions, FinishOptions};
 
-use crate::local_cluster::{LocalCluster, client_program};
+use crate::local_cluster::LocalCluster;
 use crate::planned::ask;
 
 /// Each round is one chance for a node to answer by what it knew a moment before.
@@ -34,7 +34,7 @@ fn signed(curl: &str, method: &str, url: &str, body: &str) -> String {
 
 #[test]
 fn the_next_request_at_any_node_heeds_a_setting() {
-    let Some(curl) = client_program("/usr/bin/curl", "curl") else { return };
+    let Some(curl) = onefold_untested::program("/usr/bin/curl") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cluster = LocalCluster::start(folder.path(), 3);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::{Value, json};
 
-use crate::local_cluster::{LocalCluster, PATIENCE};
+use crate::local_cluster::{LocalCluster, TIMEOUT};
 
 struct Answer {
     status: u16,
@@ -67,7 +67,7 @@ impl Browser {
         let mut request = format!("{method} {path} HTTP/1.0\r\ncontent-length: {}\r\n", body.len());
         request.extend(self.headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")));
         let mut stream = TcpStream::connect(&self.address).expect("the port is open");
-        stream.set_read_timeout(Some(PATIENCE)).expect("a socket");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a socket");
         stream.write_all(format!("{request}\r\n{body}").as_bytes()).expect("it is sent");
         let mut text = String::new();
         stream.read_to_string(&mut text).expect("an answer");

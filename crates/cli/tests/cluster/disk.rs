@@ -9,19 +9,16 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Mounts an empty disk at a folder; none where that is not allowed, with a line that says that the
-    /// test is skipped.
-    pub fn mount(image: &Path, folder: &Path) -> Option<Self> {
+    /// Mounts an empty disk at a folder, which takes root.
+    pub fn mount(image: &Path, folder: &Path) -> Self {
         let file = std::fs::File::create(image).expect("writable");
         file.set_len(1 << 30).expect("a sparse file");
         std::fs::create_dir_all(folder).expect("writable");
         let (image, at) = (image.to_str().expect("plain"), folder.to_str().expect("plain"));
-        if !run("mkfs.ext4", &["-q", "-F", image]) || !run("mount", &["-o", "loop", image, at]) {
-            eprintln!("skipped: mounting a disk takes root and mkfs.ext4");
-            return None;
-        }
+        assert!(run("mkfs.ext4", &["-q", "-F", image]), "mkfs.ext4 failed");
+        assert!(run("mount", &["-o", "loop", image, at]), "mounting takes root");
         std::fs::remove_dir(folder.join("lost+found")).expect("it was just made");
-        Some(Self { folder: folder.to_owned() })
+        Self { folder: folder.to_owned() }
     }
 
     /// From now on nothing is written, and whoever writes waits.

@@ -61,7 +61,7 @@ fn a_bundle_has_none_of_the_secrets_that_went_through_the_nodes() {
          echo planted-password | onefold kv user add ann
          onefold s3 key create --access-key backups --secret-key planted-secret-of-s3
          onefold fs mkdir /texts; echo planted-content | onefold fs put - /texts/in
-         ! onefold mr run --mapper 'echo planted-output >&2; exit 1' --input /texts/in --output /texts/out
+         fails onefold mr run --mapper 'echo planted-output >&2; exit 1' --input /texts/in --output /texts/out
          onefold user add olga --role operator >login-token
          onefold login --login olga.pem <login-token",
     );

@@ -1,7 +1,7 @@
 //! The client libraries of etcd's users, each driven by its script in `tests/clients`.
 //!
 //! What a script needs is fetched and built here, into the target folder. Where the language or the
-//! network is missing the test says that it is skipped; a script that does not compile fails.
+//! network is missing the test is skipped; a script that does not compile fails.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -24,14 +24,15 @@ fn cache(language: &str) -> PathBuf {
     folder
 }
 
-/// Whether a step of the preparation succeeds that needs programs or the network.
-fn prepared(step: &str, command: &mut Command) -> bool {
+/// Whether a preparation that needs programs or the network succeeds. If not, the test is skipped.
+fn prepared(needs: &str, command: &mut Command) -> bool {
     let why = match command.stdin(Stdio::null()).output() {
         Ok(output) if output.status.success() => return true,
         Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
         Err(error) => error.to_string(),
     };
-    eprintln!("SKIPPED: {step}: {why}");
+    eprintln!("{command:?}: {why}");
+    onefold_untested::skip(needs);
     false
 }
 
@@ -63,6 +64,7 @@ fn drive_over_tls(program: &str) {
 }
 
 #[test]
+#[ignore = "slow: fetches Maven's plugins and jetcd"]
 fn the_java_client_connects_over_tls() {
     let (scripts, paths) = (scripts("java"), cache("java").join("classpath"));
     let mut maven = Command::new("mvn");
@@ -73,7 +75,7 @@ fn the_java_client_connects_over_tls() {
             "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:build-classpath",
         ])
         .arg(format!("-Dmdep.outputFile={}", paths.display()));
-    if prepared("Maven or jetcd is missing", maven.current_dir(&scripts)) {
+    if prepared("Maven and its repository", maven.current_dir(&scripts)) {
         drive_over_tls(&format!("java -cp \"$(<{paths:?})\" {:?}", scripts.join("OverTls.java")));
     }
 }
@@ -94,7 +96,7 @@ fn the_go_client_finds_all_of_etcd() {
             .env("GOTOOLCHAIN", "local");
         command
     };
-    if !prepared("Go or its modules are missing", &mut go(&["mod", "download"])) {
+    if !prepared("Go and its module proxy", &mut go(&["mod", "download"])) {
         return;
     }
     let tests = cache.join("clients.test");
@@ -116,13 +118,13 @@ fn the_python_clients_find_all_of_etcd() {
     let requirements = scripts.join("requirements.txt");
     if !python.exists() {
         let mut venv = Command::new("python3");
-        if !prepared("Python or its venv is missing", venv.args(["-m", "venv"]).arg(&cache)) {
+        if !prepared("Python with venv", venv.args(["-m", "venv"]).arg(&cache)) {
             return;
         }
     }
     let mut install = Command::new(&python);
     install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r"]);
-    if !prepared("packages of Python are missing", install.arg(requirements)) {
+    if !prepared("packages from PyPI", install.arg(requirements)) {
         return;
     }
     drive_over_tls(&format!(
@@ -144,6 +146,7 @@ fn the_python_clients_find_all_of_etcd() {
 }
 
 #[test]
+#[ignore = "slow: builds a second gRPC stack"]
 fn the_rust_client_finds_all_of_etcd() {
     let (scripts, cache) = (scripts("rust"), cache("rust"));
     let cargo = |arguments: &[&str]| {
@@ -156,7 +159,7 @@ fn the_rust_client_finds_all_of_etcd() {
             .env("PROTOC", cache.join("debug/protoc"));
         command
     };
-    if !prepared("crates are missing", &mut cargo(&["fetch"])) {
+    if !prepared("crates from crates.io", &mut cargo(&["fetch"])) {
         return;
     }
     // The client's build script calls the other one.

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use crate::local_cluster::{PATIENCE, client_program};
+use crate::local_cluster::TIMEOUT;
 
 /// `etcdctl` with the servers that it asks.
 #[derive(Clone)]
@@ -16,9 +16,9 @@ pub struct Etcdctl {
 }
 
 impl Etcdctl {
-    /// The program; none, and a line that says so, where it is not installed.
+    /// The program; none, and the test counts as skipped, where it is not installed.
     pub fn find(endpoints: &str) -> Option<Self> {
-        let program = client_program("/usr/bin/etcdctl", "etcd-client")?;
+        let program = onefold_untested::program("/usr/bin/etcdctl")?;
         Some(Self { program, endpoints: endpoints.to_owned() })
     }
 
@@ -101,7 +101,7 @@ impl Etcdctl {
             printed.map_while(Result::ok).take(lines).all(|line| sender.send(line).is_ok())
         });
         let mut seen = Vec::new();
-        while let Ok(line) = receiver.recv_timeout(PATIENCE) {
+        while let Ok(line) = receiver.recv_timeout(TIMEOUT) {
             seen.push(line);
         }
         // In order, so that it gives up the locks and leases that it has.
@@ -129,7 +129,7 @@ impl Etcd {
     /// Starts a member in a folder, a new one or one that was restored for these ports; none where
     /// etcd is not installed.
     pub fn start(data_dir: &Path, base: u16) -> Option<Self> {
-        let server = client_program("/usr/bin/etcd", "etcd-server")?;
+        let server = onefold_untested::program("/usr/bin/etcd")?;
         let (client, peer) = (format!("127.0.0.1:{}", base + 1), format!("127.0.0.1:{base}"));
         let etcdctl = Etcdctl::find(&client)?;
         let process = Command::new(server)
@@ -145,7 +145,7 @@ impl Etcd {
             .spawn()
             .expect("etcd starts");
         let etcd = Self { process, etcdctl };
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         // A question that everybody may ask.
         while !etcd.etcdctl.run(&["member", "list"]).status.success() {
             assert!(Instant::now() < give_up, "etcd does not answer");

@@ -111,13 +111,14 @@ fn files_written_while_a_node_dies_are_whole_or_refused() {
 }
 
 #[test]
+#[ignore = "needs root, to mount a file system for each node"]
 fn a_leader_whose_disk_stands_still_is_replaced_and_named() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mount = |node: u64| {
         let data = folder.path().join(format!("data/node{node}"));
         Disk::mount(&folder.path().join(format!("disk{node}")), &data)
     };
-    let Some(disks) = (1..=3).map(mount).collect::<Option<Vec<_>>>() else { return };
+    let disks: Vec<_> = (1..=3).map(mount).collect();
     let mut cluster = LocalCluster::start(folder.path(), 3);
     cluster.must(&["kv", "put", "key", "before"]);
 
@@ -128,6 +129,7 @@ fn a_leader_whose_disk_stands_still_is_replaced_and_named() {
         cluster.run(&["kv", "put", "key", "after"]).status.success()
     });
     assert_ne!(cluster.leader(KV), leader);
+    // Not a script.
     let complaint = format!("! the disk of node {leader} has not finished a write");
     cluster.wait_for("the disk to be named", |cluster| {
         let status = cluster.run(&["status"]);

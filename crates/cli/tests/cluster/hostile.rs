@@ -13,7 +13,7 @@ use onefold_admin::GetNodeStatus;
 use onefold_transport::{CallError, Class, Identity, IdentityCell, Limits, Peers, Refusal};
 use onefold_types::{ClusterId, NodeId};
 
-use crate::local_cluster::{LocalCluster, Node, PATIENCE, free_base_port, onefold};
+use crate::local_cluster::{LocalCluster, Node, TIMEOUT, free_base_port, onefold};
 
 /// The group of the default keyspace.
 const KV: u64 = 2;
@@ -120,7 +120,7 @@ fn start(folder: &Path, messages: &Path) -> Child {
 
 /// Waits until a process ended by itself; its exit code and the line that says why.
 fn ending(mut child: Child, messages: &Path) -> (Option<i32>, String) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     let status = loop {
         if let Some(status) = child.try_wait().expect("a child can be asked") {
             break status;
@@ -188,7 +188,7 @@ fn garbage_at_the_peer_port_is_counted_said_once_and_harms_nobody() {
             Class::Call,
             &(),
             Bytes::new(),
-            PATIENCE,
+            TIMEOUT,
         );
         let error = call.await.expect_err("another cluster");
         let reason = Refusal::OtherCluster { dialler: ClusterId(1), listener: ClusterId(0) };

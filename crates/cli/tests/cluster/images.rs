@@ -17,12 +17,12 @@ use onefold_image::{
 };
 use onefold_types::Revision;
 
-use crate::local_cluster::{LocalCluster, client_program};
+use crate::local_cluster::LocalCluster;
 use crate::readme::{bash, must};
 
 /// `s3 METHOD PATH ARGUMENTS` is curl at a cluster's first node.
 pub fn s3(cluster: &LocalCluster) -> Option<String> {
-    let (curl, address) = (client_program("/usr/bin/curl", "curl")?, &cluster.nodes[0].s3);
+    let (curl, address) = (onefold_untested::program("/usr/bin/curl")?, &cluster.nodes[0].s3);
     Some(format!(
         r#"s3() {{ {curl} -sS --fail-with-body --aws-sigv4 aws:amz:us-east-1:s3 -u onefold:onefold-secret \
            -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -X $1 "http://{address}/$2" "${{@:3}}"; }};"#

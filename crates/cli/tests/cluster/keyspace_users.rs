@@ -5,7 +5,7 @@ use std::process::{Child, Command, Output, Stdio};
 
 use serde_json::Value;
 
-use crate::local_cluster::{LocalCluster, client_program};
+use crate::local_cluster::LocalCluster;
 
 /// `etcdctl` as one user at the ordinary port of one node.
 struct User<'a> {
@@ -19,7 +19,7 @@ impl User<'_> {
         let mut command = Command::new(self.program);
         command.env("ETCDCTL_API", "3").args(["--endpoints", &self.endpoint]);
         // Its own 2 and 5 s would make this a test of the machine.
-        command.args(["--dial-timeout", PATIENCE, "--command-timeout", PATIENCE]);
+        command.args(["--dial-timeout", TIMEOUT, "--command-timeout", TIMEOUT]);
         if !self.user.is_empty() {
             command.args(["--user", self.user]);
         }
@@ -62,13 +62,13 @@ impl Drop for Running {
 }
 
 /// How long `etcdctl` waits for an answer.
-const PATIENCE: &str = "60s";
+const TIMEOUT: &str = "60s";
 
 const WRONG: &str = "authentication failed, invalid user ID or password";
 
 #[test]
 fn a_user_chooses_the_keyspace_at_the_ordinary_port() {
-    let Some(program) = client_program("/usr/bin/etcdctl", "etcd-client") else { return };
+    let Some(program) = onefold_untested::program("/usr/bin/etcdctl") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cluster = LocalCluster::start(folder.path(), 3);
     let at = |node: usize, user| User {
@@ -118,7 +118,7 @@ fn a_user_chooses_the_keyspace_at_the_ordinary_port() {
 
 #[test]
 fn each_keyspace_has_its_own_quota_and_begins_anew_when_it_was_deleted() {
-    let Some(program) = client_program("/usr/bin/etcdctl", "etcd-client") else { return };
+    let Some(program) = onefold_untested::program("/usr/bin/etcdctl") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);
     let endpoint = cluster.nodes[0].etcd.clone();

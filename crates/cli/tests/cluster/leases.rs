@@ -10,7 +10,7 @@ use crate::local_cluster::{LocalCluster, onefold};
 /// The group of the default keyspace.
 const KV: u64 = 2;
 /// Seconds that a lease lives here without being renewed.
-const TTL: u64 = 30;
+const TTL: u64 = 20;
 
 /// Longer than a lease lives.
 fn outlive_a_lease() {

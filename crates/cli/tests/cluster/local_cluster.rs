@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 /// How long anything may take before the test gives up. Never a measure of speed.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// One node as `dev.json` lists it.
 #[derive(Clone, Debug, serde::Deserialize)]
@@ -157,7 +157,7 @@ impl LocalCluster {
 
     /// Waits until something holds.
     pub fn wait_for(&mut self, what: &str, mut holds: impl FnMut(&mut Self) -> bool) {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         while !holds(self) {
             assert!(Instant::now() < give_up, "waited in vain for {what}: {}", self.output());
             std::thread::sleep(Duration::from_millis(50));
@@ -216,13 +216,4 @@ pub fn free_base_port() -> u16 {
             return base;
         }
     }
-}
-
-/// The path of a real client, or none with a line that says that the test is skipped.
-pub fn client_program(path: &str, package: &str) -> Option<String> {
-    if Path::new(path).exists() {
-        return Some(path.to_owned());
-    }
-    eprintln!("SKIPPED: {path} is not installed (Debian package {package})");
-    None
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use onefold_kv::{PutRequest, RangeRequest};
 use serde_json::Value;
 
-use crate::local_cluster::{LocalCluster, PATIENCE, onefold};
+use crate::local_cluster::{LocalCluster, TIMEOUT, onefold};
 
 /// The groups that every cluster has.
 const GROUPS: usize = 3;
@@ -239,7 +239,7 @@ fn nodes_that_all_moved_find_each_other_once() {
         let listed = String::from_utf8(listed.expect("the program starts").stdout).expect("text");
         bases.iter().all(|base| listed.contains(&local(*base)))
     };
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !are_noted() {
         assert!(Instant::now() < give_up, "the new addresses are not noted");
         std::thread::sleep(Duration::from_millis(200));

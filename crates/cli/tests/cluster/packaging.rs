@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use crate::encrypted::site::Site;
-use crate::local_cluster::client_program;
 
 const PACKAGING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging");
 const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
@@ -28,7 +27,7 @@ fn nodes_run_on_the_sample_configuration_and_have_every_metric_that_is_watched()
         "--config all.toml --advertise $PEER2 --encryption-key-file key --token $(<token)",
     );
     site.until("[ $(onefold node list | grep -c active) = 2 ] && onefold node list | grep north");
-    site.must("! grep secret n1.log");
+    site.must("absent secret n1.log");
     let port = site.base_port + 60;
     site.must(&format!("onefold service deploy --name counter --port {port} '{COUNTER}'"));
     site.until("mkdir -p backups; onefold backup schedule set backups --every 1h");
@@ -55,13 +54,13 @@ fn every_verb_has_a_man_page_with_its_flags_and_variables() {
     );
     let page = site.must("cat a/man1/onefold-start.1");
     assert!(page.contains(r"\-\-data\-dir") && page.contains("ONEFOLD_DATA_DIR"), "{page}");
-    site.must("! grep -r planted a");
+    site.must("absent -r planted a");
     site.refuses("onefold man a/man1/onefold.1", "cannot write in");
 }
 
 #[test]
 fn nodes_with_one_key_form_an_encrypted_cluster_that_tokens_join_too() {
-    let Some(openssl) = client_program("/usr/bin/openssl", "openssl") else { return };
+    let Some(openssl) = onefold_untested::program("/usr/bin/openssl") else { return };
     let mut site = Site::new();
     site.must(&format!(
         "{openssl} genrsa -out key 2048; {openssl} rsa -in key -traditional -out bare

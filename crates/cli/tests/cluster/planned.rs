@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use crate::local_cluster::{LocalCluster, PATIENCE};
+use crate::local_cluster::{LocalCluster, TIMEOUT};
 
 /// Copies after which the others must have restarted long ago.
 const COPIES_MAX: usize = 500;
@@ -18,7 +18,7 @@ const KV: u64 = 2;
 /// One request over a connection of its own; the answer's first line and body.
 pub fn ask(address: &str, request: &str, body: &str) -> std::io::Result<(String, String)> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let length = body.len();
     write!(
         stream,

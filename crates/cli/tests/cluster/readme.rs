@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::local_cluster::{LocalCluster, client_program, onefold};
+use crate::local_cluster::{LocalCluster, onefold};
 
 /// The block of commands with this line.
 pub fn block<'a>(page: &'a str, line: &str) -> &'a str {
@@ -19,6 +19,13 @@ pub fn bash(cluster: &LocalCluster, folder: &Path, commands: &str) -> Output {
     shell(folder, &commands).env("ONEFOLD_ENDPOINT", &cluster.nodes[0].peer).output().expect("bash")
 }
 
+/// `set -e` ignores the status of `! COMMAND`, which also takes a missing file or program for a "no".
+/// Scripts use these instead: `fails COMMAND`, `absent ARGUMENTS_OF_GREP` and `differ FILE FILE`.
+/// `absent` tries again after an error, since a running node removes files while grep lists them.
+const NEGATIONS: &str = r#"exits() { local code=0; "${@:3}" || code=$?; [ $code -ge $1 -a $code -le $2 ] || { echo "exit code $code: ${*:3}" >&2; exit 1; }; }
+    search() { grep "$@" || { [ $? = 2 ] || return 1; grep "$@"; }; }
+    fails() { exits 1 125 "$@"; }; absent() { exits 1 1 search "$@"; }; differ() { exits 1 1 cmp "$@"; }"#;
+
 /// A shell that finds the program, and stops at the first command that fails.
 pub fn shell(folder: &Path, commands: &str) -> Command {
     let program = Path::new(env!("CARGO_BIN_EXE_onefold")).parent().expect("it is in a folder");
@@ -30,7 +37,8 @@ pub fn shell(folder: &Path, commands: &str) -> Command {
             None => bash.env_remove(name),
         };
     }
-    bash.args(["-euo", "pipefail", "-c", commands]).current_dir(folder).env("PATH", &path);
+    let script = format!("{NEGATIONS}\n{commands}");
+    bash.args(["-euo", "pipefail", "-c", &script]).current_dir(folder).env("PATH", &path);
     // Programs that a reader builds are where the page says.
     bash.env_remove("CARGO_TARGET_DIR");
     bash
@@ -62,10 +70,24 @@ fn the_readme_runs_as_it_stands() {
     };
     let said = run(block(&readme, "onefold kv put colour blue"));
     assert_eq!(said.matches("blue").count(), 2, "{said}");
-    let others = ["/usr/bin/etcdctl", "/usr/bin/aws"].map(|path| client_program(path, path));
+    let others = ["/usr/bin/etcdctl", "/usr/bin/aws"].map(onefold_untested::program);
     if others.iter().all(Option::is_some) {
         let said = run(block(&readme, "etcdctl"));
         assert!(said.contains("blue") && said.contains("operating.md"), "{said}");
     }
     cluster.stop();
+}
+
+#[test]
+fn a_negation_that_does_not_hold_ends_its_script() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let passes = |commands: &str| {
+        let script = format!("echo a >a; echo b >b; {commands}; true");
+        shell(folder.path(), &script).output().expect("bash").status.success()
+    };
+    assert!(passes("fails false; absent b a; differ a b"));
+    for wrong in ["fails true", "fails no-program", "absent a a", "absent a no-file", "differ a a"]
+    {
+        assert!(!passes(wrong), "{wrong}");
+    }
 }

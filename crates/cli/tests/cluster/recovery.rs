@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::encrypted::site::Site;
-use crate::local_cluster::PATIENCE;
+use crate::local_cluster::TIMEOUT;
 use crate::surface::try_send;
 
 const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
@@ -37,7 +37,7 @@ fn plain_three() -> Site {
 
 /// Waits until every replica has applied what its leader has committed, and kills all nodes.
 fn lose_all(site: &mut Site, prefix: &str) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let status = json_of(site, &format!("{prefix} onefold status --output json || true"));
         let nodes = status["nodes"].as_array().expect("a list").iter();
@@ -70,7 +70,7 @@ fn start_ready(site: &mut Site, node: u16, flags: &str) -> String {
 
 /// The body of the answer to a POST, once there is one.
 fn post(port: u16, path: &str, body: &str) -> String {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         match try_send(&format!("127.0.0.1:{port}"), "POST", path, body) {
             Ok((200, body)) => return body,
@@ -215,7 +215,7 @@ fn a_learner_says_what_it_lacks_and_the_other_folders_bring_that_back() {
     for words in ["node 1, 2, 3", "no replica of the keyspace team", "  /data/numbers"] {
         assert!(said.contains(words), "{words}: {said}");
     }
-    site.until(&at(4, "onefold kv keyspace list >listed; ! grep team listed"));
+    site.until(&at(4, "onefold kv keyspace list >listed; absent team listed"));
     site.must(&at(
         4,
         "onefold kv get late | grep yes; onefold backup restore part --path /data --to small

@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
-use crate::local_cluster::{client_program, free_base_port};
+use crate::local_cluster::free_base_port;
 
 fn check(script: &str) {
-    let Some(python) = client_program("/usr/bin/python3", "python3") else { return };
+    let Some(python) = onefold_untested::program("python3") else { return };
     let script = format!("{}/../../tests/released/{script}", env!("CARGO_MANIFEST_DIR"));
     let output = Command::new(python)
         .args(["-B", &script, env!("CARGO_BIN_EXE_onefold")])

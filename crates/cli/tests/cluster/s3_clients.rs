@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::local_cluster::{LocalCluster, client_program};
+use crate::local_cluster::LocalCluster;
 
 /// Runs a client that must succeed, and returns what it printed.
 fn must(mut command: Command) -> String {
@@ -29,7 +29,7 @@ pub fn python() -> Option<PathBuf> {
     if clients.join("installed.txt").exists() {
         return Some(clients.join("bin/python"));
     }
-    eprintln!("SKIPPED: S3's clients for Python are not installed (bash .ci/clients)");
+    onefold_untested::skip("S3's clients for Python (bash .ci/clients)");
     None
 }
 
@@ -96,7 +96,7 @@ fn tree(root: &Path, files: usize) {
 
 #[test]
 fn s3cmd_puts_gets_syncs_and_tells() {
-    let Some(program) = client_program("/usr/bin/s3cmd", "s3cmd") else { return };
+    let Some(program) = onefold_untested::program("/usr/bin/s3cmd") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cluster = LocalCluster::start(folder.path(), 3);
     let run = |node: usize, arguments: &[&str]| {
@@ -143,7 +143,7 @@ fn s3cmd_puts_gets_syncs_and_tells() {
 }
 
 fn rclone_syncs_and_checks(files: usize) {
-    let Some(program) = client_program("/usr/bin/rclone", "rclone") else { return };
+    let Some(program) = onefold_untested::program("/usr/bin/rclone") else { return };
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cluster = LocalCluster::start(folder.path(), 3);
     let run = |node: usize, arguments: &[&str]| {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::local_cluster::{LocalCluster, PATIENCE};
+use crate::local_cluster::{LocalCluster, TIMEOUT};
 
 pub const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
 const READER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/reader.wat");
@@ -43,7 +43,7 @@ impl<'a> Service<'a> {
 
     /// Asks at a node, as long as it takes; says what the service answered.
     fn ask(&self, node: u64, body: &str) -> String {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             let status = self.status();
             let mut endpoints = status["endpoints"].as_array().into_iter().flatten();
@@ -70,7 +70,7 @@ pub fn ask(address: &str, body: &str) -> String {
          connection: close\r\ncontent-length: {}\r\n\r\n{body}",
         body.len()
     );
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     loop {
         let mut answer = String::new();
         let asked = TcpStream::connect(address).and_then(|mut stream| {

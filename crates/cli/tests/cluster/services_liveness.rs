@@ -13,7 +13,7 @@ use std::{fs, thread};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::local_cluster::{PATIENCE, free_base_port, onefold};
+use crate::local_cluster::{TIMEOUT, free_base_port, onefold};
 use crate::services::{COUNTER, ask, node};
 
 /// Stands before a node's peer port. Once closed it swallows all that comes, as a firewall does; connections
@@ -128,7 +128,7 @@ impl Nodes {
     }
 
     pub fn until<T>(&self, what: &str, found: impl Fn() -> Option<T>) -> T {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         loop {
             if let Some(found) = found() {
                 return found;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::local_cluster::{LocalCluster, client_program};
+use crate::local_cluster::LocalCluster;
 use crate::readme::{bash, block, must};
 
 const COUNTER: &str = include_str!("modules/counter.wat");
@@ -33,7 +33,8 @@ fn build(cluster: &LocalCluster, folder: &Path, commands: &str) {
         let is_missing = wrong.contains("rustup: command not found")
             || OFFLINE.iter().any(|words| wrong.contains(words));
         assert!(is_missing, "{commands}\n{wrong}");
-        eprintln!("SKIPPED: building a service: {}", wrong.lines().last().unwrap_or_default());
+        eprintln!("{wrong}");
+        onefold_untested::skip("rustup and crates.io, to build a service");
         let built = folder.join(BUILT);
         std::fs::create_dir_all(built.parent().expect("it is in a folder")).expect("writable");
         std::fs::write(built, COUNTER).expect("writable");
@@ -42,7 +43,7 @@ fn build(cluster: &LocalCluster, folder: &Path, commands: &str) {
 
 #[test]
 fn ten_minutes_lead_to_a_service_that_survives() {
-    if client_program("/usr/bin/curl", "curl").is_none() {
+    if onefold_untested::program("curl").is_none() {
         return;
     }
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -92,6 +93,9 @@ fn counter(load: &str) -> String {
 
 #[test]
 fn a_service_keeps_its_state_through_upgrades_and_when_all_nodes_are_stopped() {
+    if onefold_untested::program("curl").is_none() {
+        return;
+    }
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);
     let base_port = cluster.base_port();
@@ -110,9 +114,6 @@ fn a_service_keeps_its_state_through_upgrades_and_when_all_nodes_are_stopped() {
     let ask = |cluster: &LocalCluster| {
         must(cluster, folder.path(), &format!("curl -s --retry 9 127.0.0.1:{port}"))
     };
-    if client_program("/usr/bin/curl", "curl").is_none() {
-        return;
-    }
 
     cluster.must(&["service", "deploy", &bad, "--name", "tally", "--port", &port]);
     assert_eq!(ask(&cluster), "1\n");

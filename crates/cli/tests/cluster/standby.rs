@@ -6,7 +6,7 @@ use onefold_client::kv::PutRequest;
 
 use crate::encrypted::site::Site;
 use crate::images::{client, content, fill, reach, refuses, s3};
-use crate::local_cluster::{LocalCluster, client_program};
+use crate::local_cluster::LocalCluster;
 use crate::readme::{bash, must};
 
 const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
@@ -46,7 +46,7 @@ async fn a_standby_is_switched_to_and_back_and_promoted() {
     let (mut first, mut second) =
         (LocalCluster::start(here, 1), LocalCluster::start(folders[1].path(), 3));
     fill(&first, here);
-    let has_curl = client_program("/usr/bin/curl", "curl").is_some();
+    let has_curl = onefold_untested::program("/usr/bin/curl").is_some();
     if has_curl {
         for (name, port) in [("pair", 60), ("durable", 70)] {
             let port = first.base_port() + port;
@@ -173,6 +173,6 @@ fn encrypted_sites_keep_their_own_administrators_and_share_the_other_users() {
     second.kill(1);
     first.must("onefold standby promote | grep 'may be missing'; onefold kv put colour green");
     first.must(
-        "grep standby.promote n1/audit/changes.jsonl; ! grep -r 'PRIVATE KEY' n1/audit n1.log",
+        "grep standby.promote n1/audit/changes.jsonl; absent -r 'PRIVATE KEY' n1/audit n1.log",
     );
 }

@@ -9,7 +9,7 @@ use std::time::Instant;
 use serde_json::{Value, json};
 
 use crate::etcd_programs::Etcdctl;
-use crate::local_cluster::{LocalCluster, PATIENCE, onefold};
+use crate::local_cluster::{LocalCluster, TIMEOUT, onefold};
 
 /// Sends one request and gives the status and the body.
 fn send(address: &str, method: &str, path: &str, body: &str) -> (u16, String) {
@@ -182,7 +182,7 @@ fn etcdctl_moves_the_leader_and_adds_promotes_and_removes_members() {
 }
 
 fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < give_up, "waited in vain for {what}");
         std::thread::sleep(std::time::Duration::from_millis(100));

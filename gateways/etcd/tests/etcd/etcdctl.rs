@@ -18,7 +18,7 @@ impl Etcdctl {
     async fn find(address: SocketAddr) -> Option<Self> {
         let version = Command::new("etcdctl").arg("version").env("ETCDCTL_API", "3").output().await;
         if !version.is_ok_and(|output| output.status.success()) {
-            eprintln!("skipped: etcdctl is not installed (Debian: etcd-client)");
+            onefold_untested::skip("etcdctl");
             return None;
         }
         Some(Self { address })

@@ -34,7 +34,7 @@ async fn save(node: &Node, path: &Path) -> Vec<u8> {
 }
 
 /// Revision, operation, key, value (none for a deletion).
-fn told(record: &VersionRecord) -> (u64, u32, String, Option<String>) {
+fn describe(record: &VersionRecord) -> (u64, u32, String, Option<String>) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let value = (!record.is_deletion).then(|| text(&record.kv.value));
     (record.kv.mod_revision.get(), record.sub, text(&record.kv.key), value)
@@ -77,10 +77,10 @@ async fn a_snapshot_has_what_stood_at_the_compaction_and_all_that_followed() {
         put(9, "a", "2"),
         deletion(10, "c"),
     ];
-    assert!(records.iter().map(told).eq(expected), "{records:?}");
+    assert!(records.iter().map(describe).eq(expected), "{records:?}");
     let leased = records.iter().find(|record| record.kv.lease == LeaseId(77));
     assert_eq!(leased.map(|record| record.kv.version), Some(1));
-    let second = records.iter().find(|record| told(record) == put(9, "a", "2"));
+    let second = records.iter().find(|record| describe(record) == put(9, "a", "2"));
     assert_eq!(
         second.map(|record| (record.kv.version, record.kv.create_revision.get())),
         Some((2, 4))
@@ -109,7 +109,7 @@ fn a_file_of_a_real_etcd_is_read() {
     assert_eq!((contents.users, contents.roles), (1, 1));
     let records: Vec<VersionRecord> =
         file.records().expect("keys").map(|record| record.expect("a good record")).collect();
-    let settled: Vec<_> = records.iter().take(5).map(told).collect();
+    let settled: Vec<_> = records.iter().take(5).map(describe).collect();
     let put = |revision, sub, key: &str, value: &str| {
         (revision, sub, key.to_owned(), Some(value.to_owned()))
     };
@@ -123,7 +123,7 @@ fn a_file_of_a_real_etcd_is_read() {
             put(9, 0, "b", "again"),
         ]
     );
-    assert_eq!(told(&records[5]), (10, 0, "b".to_owned(), None));
+    assert_eq!(describe(&records[5]), (10, 0, "b".to_owned(), None));
 }
 
 #[test]

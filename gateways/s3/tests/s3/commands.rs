@@ -58,10 +58,7 @@ impl Aws {
 async fn with_aws(session: fn(Aws)) {
     let home = tempfile::tempdir().unwrap();
     let Some(program) = aws_program(home.path()) else {
-        eprintln!(
-            "SKIPPED: the AWS CLI is not installed or does not start (Debian: apt-get install awscli)"
-        );
-        return;
+        return onefold_untested::skip("an AWS CLI that starts");
     };
     let server = Server::start().await;
     let endpoint = format!("http://{}", server.address);

@@ -1,7 +1,7 @@
 //! Every state that a power loss can leave of a table, across its creation, flushes and merges.
 //!
 //! fjall's own syncs cannot be seen here, so what its source says that it syncs is trusted.
-//! `tests/power_cut.rs` cuts the power under it.
+//! `tests/table/power_cut.rs` cuts the power under it.
 
 #![allow(clippy::unwrap_used)]
 

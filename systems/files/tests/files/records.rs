@@ -53,7 +53,7 @@ fn batch(writer: u64, number: u64) -> Vec<Bytes> {
     (0..1 + number % 3).map(record).collect()
 }
 
-struct Told {
+struct Acknowledged {
     writer: u64,
     number: u64,
     /// `None` when it is not known whether it was appended.
@@ -64,18 +64,18 @@ async fn write(
     files: RemoteFiles,
     writer: u64,
     stop: Arc<AtomicBool>,
-) -> (Vec<Told>, Vec<(u64, u64)>) {
+) -> (Vec<Acknowledged>, Vec<(u64, u64)>) {
     let (mut told, mut refused) = (Vec::new(), Vec::new());
     for number in 0.. {
         // However slow the machine is, each writer gets some appends through.
-        let acknowledged = told.iter().filter(|told: &&Told| told.appended.is_some());
+        let acknowledged = told.iter().filter(|told: &&Acknowledged| told.appended.is_some());
         if stop.load(Ordering::Relaxed) && acknowledged.count() >= 4 {
             break;
         }
         match append(&files, &batch(writer, number)).await {
-            Ok(appended) => told.push(Told { writer, number, appended: Some(appended) }),
+            Ok(appended) => told.push(Acknowledged { writer, number, appended: Some(appended) }),
             Err(error) if error.kind() == ErrorKind::Unknown => {
-                told.push(Told { writer, number, appended: None });
+                told.push(Acknowledged { writer, number, appended: None });
             }
             // It was certainly not appended, so it can be done again.
             Err(error) if error.is_retryable() => refused.push((writer, number)),
@@ -111,7 +111,7 @@ async fn each_record_is_there_once_whatever_dies() {
     for (writer, number) in told.iter().flat_map(|(_, refused)| refused) {
         assert!(!found.contains(&batch(*writer, *number)[0]), "{writer} {number} was refused");
     }
-    for Told { writer, number, appended } in told.iter().flat_map(|(told, _)| told) {
+    for Acknowledged { writer, number, appended } in told.iter().flat_map(|(told, _)| told) {
         let batch = batch(*writer, *number);
         let place = match appended {
             Some(appended) => Some(appended.first as usize),

@@ -213,7 +213,7 @@ pub(crate) async fn events(watcher: &mut Box<dyn Watcher>, count: usize) -> Vec<
 }
 
 /// Events in short: `put key=value` or `delete key`, with the revision in front.
-pub(crate) fn told(events: &[Event]) -> Vec<String> {
+pub(crate) fn describe(events: &[Event]) -> Vec<String> {
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     let tell = |event: &Event| {
         let (revision, key) = (event.kv.mod_revision, text(&event.kv.key));

@@ -3,7 +3,7 @@
 use onefold_kv::{Kv, PutRequest, RangeRequest, WatchRequest};
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, LONG, events, get, put, told};
+use crate::cluster::{Cluster, LONG, describe, events, get, put};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_write_is_executed_once_while_the_leader_changes() {
@@ -54,7 +54,7 @@ async fn a_clients_watch_survives_each_node_in_turn() {
         put(&kv, "before", &round.to_string()).await;
         cluster.stop(node).await;
         let revision = put(&kv, "after", &round.to_string()).await;
-        let heard = told(&events(&mut watcher, 2).await);
+        let heard = describe(&events(&mut watcher, 2).await);
         let before = revision.get() - 1;
         let wanted =
             [format!("{before} put before={round}"), format!("{revision} put after={round}")];
@@ -85,7 +85,7 @@ async fn a_node_without_a_replica_passes_on_what_clients_ask_while_nodes_are_los
         cluster.stop(node).await;
         let revision = put(&kv, "key", &round.to_string()).await;
         assert_eq!(get(&kv, "key").await.expect("it is there"), round.to_string());
-        let heard = told(&events(&mut watcher, 1).await);
+        let heard = describe(&events(&mut watcher, 1).await);
         assert_eq!(heard, [format!("{revision} put key={round}")]);
         cluster.restart(node).await;
         cluster.leader().await;

@@ -9,7 +9,7 @@ use onefold_kv::{
 use onefold_types::Revision;
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, LONG, events, put, told};
+use crate::cluster::{Cluster, LONG, describe, events, put};
 
 async fn watch(kv: &dyn Kv, request: WatchRequest) -> Box<dyn Watcher> {
     kv.watch(request).await.expect("it is watched")
@@ -27,7 +27,7 @@ async fn a_watch_hears_its_span_from_now_on_in_order() {
     put(&leader, "p/a", "1").await;
     put(&leader, "q", "2").await;
     leader.delete_range(DeleteRangeRequest::key("p/a")).await.expect("it is deleted");
-    let heard = told(&events(&mut watcher, 2).await);
+    let heard = describe(&events(&mut watcher, 2).await);
     assert_eq!(heard, ["3 put p/a=1", "5 delete p/a"]);
 }
 
@@ -40,9 +40,9 @@ async fn a_watch_from_the_past_tells_all_of_it_and_goes_on() {
     }
     let request = WatchRequest { from_revision: Revision(3), ..WatchRequest::prefix("") };
     let mut watcher = watch(&kv, request).await;
-    assert_eq!(told(&events(&mut watcher, 2).await), ["3 put a=2", "4 put a=3"]);
+    assert_eq!(describe(&events(&mut watcher, 2).await), ["3 put a=2", "4 put a=3"]);
     put(&kv, "a", "4").await;
-    assert_eq!(told(&events(&mut watcher, 1).await), ["5 put a=4"]);
+    assert_eq!(describe(&events(&mut watcher, 1).await), ["5 put a=4"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -79,8 +79,8 @@ async fn filters_leave_kinds_of_events_out() {
     put(&kv, "a", "1").await;
     kv.delete_range(DeleteRangeRequest::key("a")).await.expect("it is deleted");
     put(&kv, "a", "2").await;
-    assert_eq!(told(&events(&mut puts, 2).await), ["2 put a=1", "4 put a=2"]);
-    assert_eq!(told(&events(&mut deletes, 1).await), ["3 delete a"]);
+    assert_eq!(describe(&events(&mut puts, 2).await), ["2 put a=1", "4 put a=2"]);
+    assert_eq!(describe(&events(&mut deletes, 1).await), ["3 delete a"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -133,7 +133,7 @@ async fn a_watch_of_given_up_history_is_told_so() {
         let batch = watch(kv, from(2)).await.next().await.expect("it is told");
         assert_eq!((batch.events, batch.compacted), (Vec::new(), Some(Revision(3))));
         let mut readable = watch(kv, from(3)).await;
-        assert_eq!(told(&events(&mut readable, 2).await), ["3 put a=2", "4 put a=3"]);
+        assert_eq!(describe(&events(&mut readable, 2).await), ["3 put a=2", "4 put a=3"]);
     }
 }
 
@@ -171,9 +171,9 @@ async fn a_poll_answers_with_events_or_at_the_end_of_its_time() {
     put(&kv, "a", "2").await;
     put(&kv, "a", "3").await;
     let batch = waiting.await.expect("it ends").expect("it answers");
-    assert_eq!(told(&batch.events)[0], "3 put a=2");
+    assert_eq!(describe(&batch.events)[0], "3 put a=2");
     let small = kv.watch_poll(poll(2, LONG, 1)).await.expect("it answers");
-    assert_eq!(told(&small.events), ["2 put a=1"]);
+    assert_eq!(describe(&small.events), ["2 put a=1"]);
     assert_eq!(small.next_revision, Revision(3));
 }
 
@@ -188,7 +188,7 @@ async fn a_followers_watch_goes_on_over_a_change_of_leader() {
     cluster.stop(leader).await;
     cluster.leader().await;
     put(&kv, "a", "2").await;
-    assert_eq!(told(&events(&mut watcher, 2).await), ["2 put a=1", "3 put a=2"]);
+    assert_eq!(describe(&events(&mut watcher, 2).await), ["2 put a=1", "3 put a=2"]);
 }
 
 /// A follower answers what the leader says, and applies it a moment later.
@@ -206,7 +206,7 @@ async fn clients_find_at_a_node_what_they_did_there() {
         put(&follower, "own", "before").await;
         let mut watcher = watch(&follower, WatchRequest::prefix("own")).await;
         let next = put(&follower, "own", "after").await;
-        assert_eq!(told(&events(&mut watcher, 1).await), [format!("{next} put own=after")]);
+        assert_eq!(describe(&events(&mut watcher, 1).await), [format!("{next} put own=after")]);
 
         follower.compact(CompactRequest { revision: next, physical: false }).await.expect("done");
         let past = WatchRequest { from_revision: revision, ..WatchRequest::prefix("own") };

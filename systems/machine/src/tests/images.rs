@@ -1,7 +1,5 @@
 //! States are taken as they are, and given back bit for bit.
 
-use std::io::Write;
-
 use onefold_pair::limits::CHUNK_BYTES;
 use onefold_pair::{Event, Image, Number};
 use proptest::prelude::*;
@@ -37,13 +35,10 @@ fn memory(image: &Image) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs Linux 6.7 with userfaultfd"]
 fn the_kernel_lists_the_pages_that_changed() {
     assert!(untracked_engine().untracked().is_some());
-    if let Some(problem) = engine().untracked() {
-        // Past the test's own output, which nobody sees when it passes.
-        let line = format!("skipped: images look at all memory on this machine ({problem})\n");
-        std::io::stderr().write_all(line.as_bytes()).unwrap();
-    }
+    assert_eq!(engine().untracked(), None);
 }
 
 #[test]

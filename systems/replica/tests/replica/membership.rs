@@ -222,7 +222,7 @@ struct Loaded {
 }
 
 impl Loaded {
-    fn open_doors(&self, nodes: impl IntoIterator<Item = u64>) {
+    fn admit(&self, nodes: impl IntoIterator<Item = u64>) {
         let groups = nodes.into_iter().map(|node| self.cluster.group(NodeId(node)));
         *self.doors.lock().expect("nobody panics with it") = groups.collect();
     }
@@ -245,7 +245,7 @@ impl Loaded {
         let leader = leader(&self.cluster).await;
         let others: Vec<_> =
             self.cluster.running().into_iter().filter(|node| *node != leader).collect();
-        self.open_doors(others.iter().map(|node| node.get()));
+        self.admit(others.iter().map(|node| node.get()));
         let asking = self.cluster.group(others[0]);
         let changing = tokio::spawn(async move { asking.change_membership(change, LONG).await });
         tokio::task::yield_now().await;
@@ -272,14 +272,14 @@ async fn three_to_five_to_three_under_load_with_kills_of_the_leader() {
 
     loaded.change_with_a_kill(join([4, 5])).await;
     voters(&loaded.cluster.group(NodeId(5)), 1..=5).await;
-    loaded.open_doors(1..=5);
+    loaded.admit(1..=5);
     loaded.progress().await;
 
     let leader = loaded.cluster.leader().await.get();
     let leaving: Vec<_> = (1..=5).filter(|id| *id != leader).take(1).chain([leader]).collect();
     let staying: Vec<_> = (1..=5).filter(|id| !leaving.contains(id)).collect();
     loaded.change_with_a_kill(remove(leaving.clone())).await;
-    loaded.open_doors(staying.iter().copied());
+    loaded.admit(staying.iter().copied());
     voters(&loaded.cluster.group(NodeId(staying[0])), staying.iter().copied()).await;
     loaded.progress().await;
     for id in leaving {

@@ -52,8 +52,7 @@ async fn curl_repeats_a_request_until_it_is_answered_and_it_is_done_once() {
         .replace("node-1:7100/transfers", &format!("-s {}/add", port.address()))
         .replace("from=ann&to=bob&amount=30", "30")
         .replace("$(uuidgen)", "one");
-    if Command::new("curl").arg("--version").output().await.is_err() {
-        eprintln!("skipped: there is no curl");
+    if onefold_untested::program("curl").is_none() {
         return;
     }
     mock.fail_next([PassageError::Overloaded, PassageError::Broken]);

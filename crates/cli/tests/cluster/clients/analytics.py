@@ -4,7 +4,6 @@ s3fs (botocore), pyarrow (the AWS SDK for C++), DuckDB over s3fs, and Polars (ob
 read the same Parquet files. What is not installed is named on the last line.
 """
 
-import importlib.util
 import sys
 
 import pyarrow as pa
@@ -118,15 +117,10 @@ def main():
     mounts = [mount(endpoint) for endpoint in endpoints]
     files(mounts[0], mounts[1])
     parquet(mounts[1], endpoints[2])
-    absent = [name for name in ("duckdb", "polars") if importlib.util.find_spec(name) is None]
-    if "duckdb" not in absent:
-        duckdb(mounts[2])
-    if "polars" not in absent:
-        polars(endpoints[0])
+    duckdb(mounts[2])
+    polars(endpoints[0])
     mounts[2].rm(BUCKET, recursive=True)
     assert not mounts[0].exists(BUCKET)
-    if absent:
-        print("SKIPPED: not installed:", ", ".join(absent))
 
 
 main()

@@ -21,7 +21,7 @@ fn a_node_with_a_key_leaves_neither_data_nor_names_on_its_disk() {
          [ -z \"$(grep -rls TOPSECRET n1)\" ]; wait $!; onefold fs cat /data/out/part-r-00000 | grep 200000",
     );
     site.kill(1);
-    site.must("! grep -rE 'TOPSECRET|PRIVATE KEY|secret_key' n1");
+    site.must("absent -rE 'TOPSECRET|PRIVATE KEY|secret_key' n1");
     site.refuses(&start(""), "is encrypted");
     site.refuses(&start("--encryption-key-file two"), "does not open");
     site.must("echo damage >n1/data.key");
@@ -42,7 +42,7 @@ fn the_root_login_of_a_node_with_a_key_is_renewed_and_ends_with_the_process() {
     site.start(1, "--tls --encryption-key-file key --certificate-lifetime 30s");
     site.until("grep 'is ready' n1.log");
     site.must("onefold kv put a 1; cp n1/tls/admin.pem first");
-    site.until("! cmp first n1/tls/admin.pem");
+    site.until("differ first n1/tls/admin.pem");
     site.must("onefold kv put a 2; [ -e $(readlink n1/tls/admin.pem) ]");
     site.kill(1);
     site.must("[ ! -e $(readlink n1/tls/admin.pem) ]");
@@ -67,7 +67,7 @@ fn a_running_cluster_gets_encrypted_objects_and_an_encrypted_node() {
          seq -f 'TOPSECRET %g' 200000 >large; s3 all PUT data/a -T large; onefold fs put large /data/b
          onefold fs cat /data/a | cmp - large; s3 all GET data/b | cmp - large; onefold fs stat /data/b | grep SSE-S3
          onefold mr run wordcount --reducers 1 /data/ /data/out; onefold fs cat /data/out/part-r-00000 | grep TOPSECRET.400000
-         onefold kv put colour ultramarine; (umask 077; head -c 32 /dev/urandom >key); ! grep -r TOPSECRET n?/{{chunks,log,table}}"
+         onefold kv put colour ultramarine; (umask 077; head -c 32 /dev/urandom >key); absent -r TOPSECRET n?/{{chunks,log,table}}"
     ));
     site.refuses("echo more | onefold fs append /data/a", "as a whole");
     site.kill(3);
@@ -76,7 +76,7 @@ fn a_running_cluster_gets_encrypted_objects_and_an_encrypted_node() {
     site.must("rm -r n3/set-aside");
     site.start(3, "--encryption-key-file key");
     site.until("grep 'is ready' n3.log; onefold --endpoint $PEER3 --login n3/tls/admin.pem kv get colour | grep ultramarine");
-    site.must("! grep -rE 'ultramarine|PRIVATE KEY' n3");
+    site.must("absent -rE 'ultramarine|PRIVATE KEY' n3");
     // While the node's former self is a voter too, the other two are no majority without it.
     site.until("onefold node list --all | grep removed");
     // No login is left of it, so its key has to open the way to the others.

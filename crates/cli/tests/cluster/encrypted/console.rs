@@ -25,7 +25,7 @@ fn a_link_signs_its_maker_in_and_what_is_done_is_audited() {
     site.refuses(&shell("api call/node.scrub_files -d null"), "role member does not allow");
     site.until(
         r#"for action in console.link console.sign_in s3.CreateBucket keyspace.create; do grep $action n1/audit/changes.jsonl | grep '"user":"ann"'; done
-           grep node.scrub_files n1/audit/refusals.jsonl | grep ann; ! grep -rF -e "$(cut -d= -f2 link)" n1/audit n1.log"#,
+           grep node.scrub_files n1/audit/refusals.jsonl | grep ann; absent -rF -e "$(cut -d= -f2 link)" n1/audit n1.log"#,
     );
     site.refuses(&shell("onefold user remove ann; api session"), "has ended");
     site.must(&shell(

@@ -4,6 +4,7 @@ mod at_rest;
 mod bad_input;
 mod claim;
 mod console;
+mod https;
 mod owners;
 mod programs;
 mod rights;
@@ -11,7 +12,6 @@ mod sandbox;
 pub mod site;
 mod transfers;
 
-use crate::local_cluster::client_program;
 use site::Site;
 
 /// `ctl LOGIN ARGUMENTS` is etcdctl at node 2.
@@ -20,8 +20,9 @@ const CTL: &str = r#"ctl() { /usr/bin/etcdctl --endpoints https://$ETCD2 --cacer
 /// `s3 USER METHOD PATH ARGUMENTS` is curl at node 2, with the access key of that name.
 pub const S3: &str = r#"s3() { /usr/bin/curl -sS --fail-with-body --cacert n1/tls/ca.pem --aws-sigv4 aws:amz:us-east-1:s3 -u $1:$1-secret -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -X $2 "https://$S32/$3" "${@:4}"; };"#;
 
+/// Whether these programs are installed where Debian puts them. If not, the test counts as skipped.
 pub fn has(programs: &[&str]) -> bool {
-    programs.iter().all(|name| client_program(&format!("/usr/bin/{name}"), name).is_some())
+    programs.iter().all(|name| onefold_untested::program(&format!("/usr/bin/{name}")).is_some())
 }
 
 #[test]
@@ -53,7 +54,7 @@ fn a_token_lets_one_node_in_and_nobody_else() {
     site.until("onefold --login n3/tls/admin.pem kv get colour | grep blue");
     site.until("onefold node remove 3");
     site.until("[ ! -e n3/tls/authority.pem -a ! -e n3/tls/admin.pem ]");
-    site.must("! grep -rF -f token2 n?.log n1/audit");
+    site.must("absent -rF -f token2 n?.log n1/audit");
 }
 
 #[test]
@@ -135,7 +136,7 @@ fn every_port_serves_while_its_certificates_are_renewed() {
     site.must("/usr/bin/curl -s http://$S31/ | grep 'use https'");
     site.refuses("/usr/bin/curl -sS --cacert n1/tls/ca.pem https://$ETCD1/version", "");
     site.until("grep 'no client certificate' n1/audit/refusals.jsonl");
-    site.must("! grep -r tester-secret n?.log n?/audit");
+    site.must("absent -r tester-secret n?.log n?/audit");
 }
 
 #[test]

@@ -173,13 +173,13 @@ fn jobs_and_scheduled_backups_end_with_the_rights_of_their_owners() {
     add_user(&site, "ada", "admin");
     site.until("(onefold mr status job-000002 2>&1 || true) | grep 'its owner ada was removed'");
     site.until("(onefold mr status job-000003 2>&1 || true) | grep 'bob may not do s3:GetObject'");
-    site.must("onefold fs ls /results >left; ! grep bob left");
+    site.must("onefold fs ls /results >left; absent bob left");
     site.must("onefold fs cat /results/kept/part-r-00000 | grep -w 10000");
     site.until(r#"grep job.read n1/audit/refusals.jsonl | grep '"user":"bob"' | grep job-000003"#);
 
     site.until("onefold backup schedule show | grep 'its owner ada was removed'");
     site.must("onefold --login ada backup schedule set $PWD/backups --every 1s; onefold backup list backups >before");
-    site.until("onefold backup list backups >after; ! cmp before after");
+    site.until("onefold backup list backups >after; differ before after");
 
     site.must("onefold user remove bob");
     add_user(&site, "bob", "member");
@@ -218,7 +218,7 @@ fn what_was_revoked_at_the_second_site_stays_so_after_the_way_home() {
         first.refuses(&format!("onefold --login {removed} kv put a 1"), "may have been removed");
     }
     first.refuses("onefold --login bob kv put a 1", "permission denied");
-    first.must("onefold s3 key list >keys; ! grep old-key keys");
+    first.must("onefold s3 key list >keys; absent old-key keys");
     first.must("onefold --login late kv put a 1; onefold --login link kv put a 2");
     copies(&first, "home");
 }

@@ -1,18 +1,18 @@
 //! One set of rights at every port.
 
+use std::time::Instant;
+
 use onefold_client::files::{Content, FileInfo, Request};
 use onefold_client::{Client, Login};
+use rusty_s3::Method::{Delete, Get, Put};
 
-use super::{CTL, S3, Site, has};
+use super::{CTL, Site, has};
+use crate::local_cluster::TIMEOUT;
 
 #[test]
 fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
-    if !has(&["etcdctl", "curl"]) {
-        return;
-    }
     let site = Site::of_three("");
-    let shell =
-        |commands: &str| format!(r#"{CTL} {S3} as() {{ onefold --login "$@"; }}; {commands}"#);
+    let shell = |commands: &str| format!(r#"as() {{ onefold --login "$@"; }}; {commands}"#);
     site.must(&shell(
         r#"for user in ann bob 'rita --role reader'; do name=${user%% *}
              onefold user add $user | as $name login; onefold s3 key create --user $name --access-key $name --secret-key $name-secret
@@ -26,17 +26,41 @@ fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
            as ann kv keyspace create ann-keys; as ann kv --keyspace ann-keys put b 2
            as ann kv --keyspace ann-keys snapshot save saved; as ann kv keyspace create ann-copy; as ann kv --keyspace ann-copy snapshot restore saved
            as ann mr run wordcount /ann-data/ /ann-data/out; as ann mr list | grep wordcount; as ann s3 key create
-           as rita fs cat /ann-data/a | cmp - large; s3 rita GET ann-data/a | cmp - large; as rita kv --keyspace ann-keys get b
-           as bob fs mkdir -p /shared/b; as bob fs put large /shared/b/; s3 bob PUT homes/bob/a -T large; as bob fs cat /homes/bob/a | cmp - large
-           ctl bob get a | grep 1; as bob kv get a; as bob user list | grep team; s3 bob GET '' | grep homes
-           { as bob fs ls /; s3 bob GET ''; as bob kv keyspace list; as bob mr list; as bob s3 key list; } >seen; ! grep -E 'ann|wordcount' seen"#,
+           as rita fs cat /ann-data/a | cmp - large; as rita kv --keyspace ann-keys get b
+           as bob fs mkdir -p /shared/b; as bob fs put large /shared/b/; as bob kv get a; as bob user list | grep team
+           { as bob fs ls /; as bob kv keyspace list; as bob mr list; as bob s3 key list; } >seen; absent -E 'ann|wordcount' seen"#,
     ));
+    let large = site.must("cat large");
+    assert!(site.s3("rita", Get, "ann-data/a", "") == (200, large.clone()));
+    assert_eq!(site.s3("bob", Put, "homes/bob/a", &large).0, 200);
+    site.must(&shell("as bob fs cat /homes/bob/a | cmp - large"));
+    let (_, buckets) = site.s3("bob", Get, "", "");
+    assert!(buckets.contains("homes") && !buckets.contains("ann"), "{buckets}");
+    for (method, path, words) in [
+        (Get, "ann-data/a", "AccessDenied"),
+        (Put, "homes/ann/a", "AccessDenied"),
+        (Delete, "shared", "AccessDenied"),
+        (Get, "shared/in/hr/a", "denies"),
+    ] {
+        let (status, body) = site.s3("bob", method, path, "");
+        assert!(status == 403 && body.contains(words), "{method} {path}: {status} {body}");
+    }
+
+    // In base64, the key is `a` and its value `1`.
+    let (status, body) = site.etcd("bob", "kv/range", r#"{"key":"YQ=="}"#);
+    assert!(status == 200 && body.contains("MQ=="), "{status} {body}");
+    for (path, request) in [
+        ("kv/put", r#"{"key":"YQ=="}"#),
+        ("kv/txn", r#"{"success":[{"request_put":{"key":"YQ=="}}]}"#),
+        ("auth/authenticate", r#"{"name":"ann-keys/x","password":"x"}"#),
+        ("cluster/member/remove", r#"{"ID":"1"}"#),
+    ] {
+        let (status, body) = site.etcd("bob", path, request);
+        assert!(status == 403 && body.contains("permission denied"), "{path}: {status} {body}");
+    }
+
     for (command, words) in [
         ("as bob fs cat /ann-data/a", "bob may not do s3:"),
-        ("s3 bob GET ann-data/a", "AccessDenied"),
-        ("s3 bob PUT homes/ann/a -T large", "AccessDenied"),
-        ("s3 bob DELETE shared", "AccessDenied"),
-        ("s3 bob GET shared/in/hr/a", "denies"),
         ("as bob fs mv /shared/in /shared/out", "denies"),
         ("as bob fs snapshot /shared/in /shared/out", "denies"),
         ("as bob fs rm -r /shared/in", "denies"),
@@ -49,14 +73,6 @@ fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
         ("as bob kv --keyspace ann-keys get b", "read:keyspace/ann-keys"),
         ("as bob kv put a 2", "permission denied"),
         ("as bob kv snapshot save stolen", "permission denied"),
-        ("ctl bob put a 2", "permission denied"),
-        (r"printf '\nput a 2\n\n\n' | ctl bob txn", "permission denied"),
-        ("ctl bob --user ann-keys/x:x get b", "permission denied"),
-        ("ctl bob member remove 1", "permission denied"),
-        (
-            r#"/usr/bin/curl -s --fail-with-body --cacert bob.ca.pem --cert bob https://$ETCD2/v3/kv/put -d '{"key":"YQ=="}'"#,
-            "permission denied",
-        ),
         ("as bob service remove shop", "own:service/shop"),
         ("as bob user grant bob 'own:bucket/*'", "role member does not allow"),
         ("as bob s3 key create --access-key ann", "role member does not allow"),
@@ -78,17 +94,51 @@ fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
         assert!(stolen.read_bytes(0..9).await.unwrap_err().to_string().contains("does not allow"));
     });
 
+    site.must("onefold group leave team bob; onefold user remove ann");
+    let give_up = Instant::now() + TIMEOUT;
+    while !site.s3("ann", Get, "ann-data/a", "").1.contains("InvalidAccessKeyId")
+        || site.etcd("bob", "kv/range", r#"{"key":"YQ=="}"#).0 != 403
+    {
+        assert!(Instant::now() < give_up, "revoked rights still hold");
+    }
+    let eve = r#"{"name":"eve","password":"her-password"}"#;
+    assert_eq!(site.etcd("n1/tls/admin.pem", "auth/user/add", eve).0, 200);
+    site.until(
+        "cat n?/audit/refusals.jsonl >refused; grep etcd.Put refused | grep bob; grep s3.GetObject refused | grep bob
+         cat n?/audit/changes.jsonl | grep kv.import | grep ann-copy
+         grep etcd.UserAdd n2/audit/changes.jsonl | grep eve; absent -rE 'her-password|bob-secret' n?/audit n?.log",
+    );
+}
+
+#[test]
+fn grants_hold_for_grpc_calls_and_end_open_watches() {
+    if !has(&["etcdctl"]) {
+        return;
+    }
+    let site = Site::of_three("");
+    let shell = |commands: &str| format!("{CTL} {commands}");
+    site.must(
+        "onefold user add bob | onefold --login bob login; onefold group add team bob
+         onefold group grant team read:keyspace/default; onefold kv put a 1; onefold kv keyspace create other",
+    );
+    site.until(&shell("ctl bob get a | grep 1"));
+    for command in [
+        "ctl bob put a 2",
+        r"printf '\nput a 2\n\n\n' | ctl bob txn",
+        "ctl bob --user other/x:x get b",
+        "ctl bob member remove 1",
+    ] {
+        site.refuses(&shell(command), "permission denied");
+    }
     site.must(&shell(
         "(exec timeout 60 /usr/bin/etcdctl --endpoints https://$ETCD2 --cacert bob.ca.pem --cert bob --key bob watch a >watched 2>&1) &
          until grep before watched; do onefold kv put a before; kill -0 $!; sleep 0.2; done
          onefold group leave team bob; while ctl bob get a; do kill -0 $!; done
-         ctl n1/tls/admin.pem put a afterwards; ctl n1/tls/admin.pem user add eve:her-password; onefold user remove ann; sleep 1; kill $! || true
-         ! grep afterwards watched",
+         ctl n1/tls/admin.pem put a afterwards; ctl n1/tls/admin.pem user add eve:her-password; sleep 1; kill $! || true
+         absent afterwards watched",
     ));
-    site.until(&shell("(s3 ann GET ann-data/a || true) | grep InvalidAccessKeyId"));
     site.until(
-        "cat n?/audit/refusals.jsonl >refused; grep etcd.Put refused | grep bob; grep s3.GetObject refused | grep bob
-         cat n?/audit/changes.jsonl | grep kv.import | grep ann-copy
-         grep etcd.UserAdd n2/audit/changes.jsonl | grep eve; ! grep -rE 'her-password|bob-secret' n?/audit n?.log",
+        "grep etcd.Put n2/audit/refusals.jsonl | grep bob; grep etcd.UserAdd n2/audit/changes.jsonl | grep eve
+         absent -r her-password n?/audit n?.log",
     );
 }

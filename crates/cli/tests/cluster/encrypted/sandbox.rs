@@ -9,8 +9,7 @@ const JOB: &str = r#"job() { onefold mr run --mapper "$@" --reducers 0 -i /data/
 fn commands_see_no_data_no_network_and_no_more_than_their_limits() {
     let mut site = Site::new();
     if site.must("unshare -Urmpnf --mount-proc echo possible || true").is_empty() {
-        eprintln!("skipped: this user cannot make namespaces");
-        return;
+        return onefold_untested::skip("the right to create user namespaces");
     }
     site.must("mkdir -m 755 tools; echo shown >tools/a; chmod 666 tools/a; echo private >private");
     let shell = |commands: &str| format!("{JOB} {commands}");

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::local_cluster::{PATIENCE, free_base_port};
+use crate::local_cluster::{TIMEOUT, free_base_port};
 use crate::readme::shell;
 
 /// Node 1 has the folder `n1`, the log `n1.log`, and `$PEER1`, `$ETCD1`, `$S31` and `$HTTP1`.
@@ -69,6 +70,11 @@ impl Site {
         }
     }
 
+    /// A file in the folder where commands run.
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
     fn command(&self, commands: &str) -> Command {
         let mut command = shell(self.folder.path(), commands);
         command
@@ -107,7 +113,7 @@ impl Site {
 
     #[track_caller]
     pub fn until(&self, commands: &str) {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + TIMEOUT;
         while let Err(said) = self.run(commands) {
             assert!(Instant::now() < give_up, "{commands}: {said}");
             std::thread::sleep(Duration::from_millis(200));

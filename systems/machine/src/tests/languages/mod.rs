@@ -1,16 +1,15 @@
 //! Programs that were written for WASI run as they are: their compilers build them here, where those are.
 
-use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
 use onefold_pair::{Event, Number};
+use onefold_untested::{program, require, rust_target};
 
 use super::{TestHost, ask, engine};
 
-/// Says past the test's own output, which nobody sees when it passes, that something is not tested.
-fn skip(reason: &str) {
-    std::io::stderr().write_all(format!("skipped: {reason}\n").as_bytes()).unwrap();
+fn has_clang() -> bool {
+    ["clang", "wasm-ld"].into_iter().all(|name| program(name).is_some())
 }
 
 /// Builds one of the sources beside this file, and gives the module.
@@ -38,10 +37,9 @@ fn run(module: &[u8]) -> ([String; 3], Vec<String>) {
 
 #[test]
 fn c_with_its_library() {
-    if !Path::new("/usr/include/wasm32-wasi/stdio.h").exists() {
-        return skip(
-            "there is no C library for WebAssembly (Debian: wasi-libc, libclang-rt-14-dev-wasm32)",
-        );
+    let has_library = Path::new("/usr/include/wasm32-wasi/stdio.h").exists();
+    if !has_clang() || !require(has_library, "wasi-libc") {
+        return;
     }
     let options = ["--target=wasm32-wasi", "-mexec-model=reactor", "-O2"];
     let (answers, lines) = run(&build(Command::new("clang").args(options), "words.c"));
@@ -51,11 +49,8 @@ fn c_with_its_library() {
 
 #[test]
 fn rust_with_its_library() {
-    let mut find = Command::new("rustc");
-    let found =
-        find.args(["--print", "target-libdir", "--target", "wasm32-wasip1"]).output().unwrap();
-    if !Path::new(String::from_utf8_lossy(&found.stdout).trim()).exists() {
-        return skip("Rust has no library for WASI here (rustup target add wasm32-wasip1)");
+    if !rust_target("wasm32-wasip1") {
+        return;
     }
     let options = ["--target=wasm32-wasip1", "--crate-type=cdylib", "--edition=2024", "-O"];
     let module = build(Command::new("rustc").args(options), "words.rs");
@@ -77,6 +72,9 @@ fn rust_with_its_library() {
 /// The example of the documentation, built with the command that stands below it.
 #[test]
 fn c_without_a_library() {
+    if !has_clang() {
+        return;
+    }
     let page = include_str!("../../../../../docs/services/interface.md");
     let block = |language: &str| {
         let start = page.split_once(&format!("```{language}\n")).unwrap().1;
@@ -86,10 +84,7 @@ fn c_without_a_library() {
     std::fs::write(folder.path().join("tickets.c"), block("c")).unwrap();
     let mut words = block("sh").lines().next().unwrap().split(' ');
     let clang = Command::new(words.next().unwrap()).args(words).current_dir(&folder).output();
-    let Ok(built) = clang else { return skip("there is no clang") };
-    if String::from_utf8_lossy(&built.stderr).contains("wasm-ld") {
-        return skip("clang has no linker for WebAssembly (Debian: lld)");
-    }
+    let built = clang.unwrap();
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
 
     let module = std::fs::read(folder.path().join("tickets.wasm")).unwrap();

@@ -1,7 +1,6 @@
 //! Command lines, run by the real shells of this machine.
 
 use std::io::{Seek, Write};
-use std::path::Path;
 use std::process::{Command, Output};
 
 use proptest::prelude::*;
@@ -11,7 +10,7 @@ use super::{ExitCodes, Script, Verdict, reads_bytes};
 /// `/bin/sh`, and what it is on other systems.
 fn shells() -> impl Iterator<Item = &'static [&'static str]> {
     let shells: [&[&str]; 3] = [&["/bin/sh"], &["/bin/bash", "--posix"], &["/bin/busybox", "sh"]];
-    shells.into_iter().filter(|shell| Path::new(shell[0]).exists())
+    shells.into_iter().filter(|shell| onefold_untested::program(shell[0]).is_some())
 }
 
 fn run(shell: &[&str], text: &str) -> Output {

@@ -4,7 +4,6 @@
 //! behind the loop device is copied: the copy has what reached the disk, and nothing of the page cache.
 
 #![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -16,7 +15,7 @@ use bytes::Bytes;
 use onefold_table::{Batch, FjallTable, KeyRange, Order, Table, TableOptions, View};
 use rustix::process::{Pid, Signal, kill_process};
 
-const TEST: &str = "a_table_keeps_what_was_synced_through_power_cuts";
+const TEST: &str = "power_cut::a_table_keeps_what_was_synced_through_power_cuts";
 /// Makes the test's program the writer, in the folder that it names.
 const WRITER: &str = "ONEFOLD_TEST_WRITER";
 const CUTS: u64 = 40;

@@ -1,7 +1,5 @@
 //! Both tables do what a table must, and an overlay shows what a map would.
 
-#![allow(clippy::unwrap_used)]
-
 use std::collections::BTreeMap;
 use std::ops::Bound;
 

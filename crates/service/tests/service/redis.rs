@@ -3,8 +3,8 @@
 
 #![allow(clippy::unwrap_used)]
 
-#[path = "../examples/redis/lib.rs"]
-mod redis;
+#[path = "../../examples/redis/lib.rs"]
+mod example;
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 use std::{env, fs, process, thread};
 
 use onefold_service::{Client, Testing};
-use redis::Redis;
+
+use self::example::Redis;
 
 /// Random commands that both are given.
 const COMMANDS: usize = 20_000;
@@ -205,16 +206,13 @@ impl Drop for Running {
 #[test]
 fn replies_are_those_of_redis() {
     let socket = env::temp_dir().join(format!("onefold-redis-{}", process::id()));
-    let server = Command::new("redis-server")
+    let Some(program) = onefold_untested::program("redis-server") else { return };
+    let server = Command::new(program)
         .args(["--port", "0", "--save", "", "--unixsocket"])
         .arg(&socket)
         .stdout(Stdio::null())
         .spawn();
-    let Ok(server) = server else {
-        eprintln!("skipped: there is no redis-server");
-        return;
-    };
-    let _server = Running(server);
+    let _server = Running(server.unwrap());
     let deadline = Instant::now() + Duration::from_secs(60);
     let mut real = loop {
         match UnixStream::connect(&socket) {
@@ -286,11 +284,8 @@ fn talk(mut stream: TcpStream, service: &Mutex<Testing<Redis>>) {
 }
 
 fn run(program: &str, port: u16, args: &[&str]) -> Option<String> {
-    let output = Command::new(program).args(["-p", &port.to_string()]).args(args).output();
-    let Ok(output) = output else {
-        eprintln!("skipped: there is no {program}");
-        return None;
-    };
+    let mut command = Command::new(onefold_untested::program(program)?);
+    let output = command.args(["-p", &port.to_string()]).args(args).output().unwrap();
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(output.status.success(), "{text}");
     Some(text)

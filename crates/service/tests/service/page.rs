@@ -58,11 +58,11 @@ fn the_page_shows_programs_that_work() {
     let without_indents = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
     let sources = [
         include_str!("page.rs"),
-        include_str!("../examples/counter.rs"),
-        include_str!("../examples/bank.rs"),
+        include_str!("../../examples/counter.rs"),
+        include_str!("../../examples/bank.rs"),
     ]
     .map(without_indents);
-    let page = include_str!("../../../docs/services/programming.md");
+    let page = include_str!("../../../../docs/services/programming.md");
     let programs: Vec<_> = page.split("```rust\n").skip(1).collect();
     assert!(programs.len() > 3, "they are not where they are looked for");
     for program in programs {

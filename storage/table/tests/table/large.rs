@@ -1,7 +1,5 @@
 //! Large batches: whole for readers, and nobody else waits for their end.
 
-#![allow(clippy::unwrap_used)]
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

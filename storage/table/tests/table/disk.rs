@@ -1,9 +1,5 @@
 //! The table on disk: what is kept, and what damage does.
 
-#![allow(clippy::unwrap_used)]
-
-mod folder;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -25,7 +21,7 @@ const SMALL: TableOptions = TableOptions {
     open_files: 16,
 };
 
-use folder::{copy, files, used_bytes};
+use crate::folder::{copy, files, used_bytes};
 
 type Pairs = Vec<(Bytes, Bytes)>;
 

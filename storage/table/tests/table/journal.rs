@@ -1,16 +1,12 @@
 //! Tables as version 0.1.0 left them, with batches in fjall's journal.
 
-#![allow(clippy::unwrap_used)]
-
-mod folder;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use fjall::{Database, KeyspaceCreateOptions, PersistMode};
 use onefold_table::{Batch, FjallTable, KeyRange, Order, Table, TableError, TableOptions, View};
 
-use folder::{copy, files, used_bytes};
+use crate::folder::{copy, files, used_bytes};
 
 /// Keys as they are stored, and their values.
 type Stored = Vec<(Vec<u8>, Vec<u8>)>;

@@ -1,0 +1,10 @@
+//! The table through its public interface.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod conformance;
+mod disk;
+mod folder;
+mod journal;
+mod large;
+mod power_cut;
