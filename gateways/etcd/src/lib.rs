@@ -53,7 +53,6 @@ pub use choice::KEYSPACE_METADATA;
 pub use cluster::{Alarm, AlarmKind, ClusterView, Member, PeerView, StatusView};
 pub use control::{ClusterControl, ControlError};
 pub use keyspace::{Directory, Keyspace, NoOther};
-pub use metrics::page::process_metrics;
 pub use room::Room;
 pub use server::{Options, ServeError, serve, serve_keyspace, serve_with};
 pub use warden::{AuditEvent, Need, Warden};

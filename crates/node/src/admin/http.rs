@@ -246,10 +246,9 @@ async fn status(State(port): State<Port>) -> Response {
 }
 
 async fn metrics_page(State(port): State<Port>) -> Response {
-    let page =
-        port.ask(|node| metrics::render(&reading(node)) + &onefold_etcd::process_metrics()).await;
+    let page = port.ask(|node| metrics::render_with_process(&reading(node))).await;
     page.map_or_else(
         |refusal| refusal,
-        |page| ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], page).into_response(),
+        |page| ([(header::CONTENT_TYPE, onefold_metrics::CONTENT_TYPE)], page).into_response(),
     )
 }

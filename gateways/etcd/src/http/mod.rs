@@ -55,7 +55,7 @@ async fn tell_version() -> impl IntoResponse {
 }
 
 async fn tell_metrics(State(gateway): State<Gateway>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, page::CONTENT_TYPE)], page::render(&gateway))
+    ([(header::CONTENT_TYPE, onefold_metrics::CONTENT_TYPE)], page::render(&gateway))
 }
 
 /// Another method than GET on a path that only tells something.

@@ -4,7 +4,6 @@
 
 mod calls;
 pub(crate) mod page;
-mod process;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -58,7 +58,7 @@ pub(super) async fn fetch(node: &Arc<Node>, of: NodeId) -> Result<Dossier, Remot
         let log = Vec::from(RECENT.lock().clone());
         Dossier {
             settings: settings(&node),
-            metrics: metrics::render(&reading(&node)) + &onefold_etcd::process_metrics(),
+            metrics: metrics::render_with_process(&reading(&node)),
             log: String::from_utf8_lossy(&log).into_owned(),
         }
     };

@@ -1,49 +1,35 @@
-//! What the system says about this process, under the names that Prometheus' clients use.
+//! What the system reports on this process, under the names that Prometheus' own clients use.
 
 use std::fs;
-use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use super::page::Page;
+use crate::Scope;
 
-/// The unit of time in `/proc/self/stat`, which Linux keeps for the sake of its readers.
+/// The unit of time in `/proc/self/stat`, which Linux keeps fixed for programs that read it.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Adds what the system tells; elsewhere than on Linux it tells nothing.
-pub(super) fn add(page: &mut Page) {
+/// Adds the `process_` metrics. Without Linux's `/proc` there are none.
+pub fn collect(scope: &mut Scope) {
     let Some(stat) = stat() else { return };
-    let ticks = TICKS_PER_SECOND;
-    page.counter(
-        "process_cpu_seconds_total",
-        "Seconds of processor time, in user mode and in the kernel.",
-        stat.cpu_ticks as f64 / ticks,
-    );
+    let mut scope = scope.prefixed("process");
+    let cpu_seconds = stat.cpu_ticks as f64 / TICKS_PER_SECOND;
+    scope.counter("cpu_seconds_total", "User and system CPU time, in seconds.", cpu_seconds);
     if let Some(bytes) = memory("VmRSS:") {
-        page.gauge("process_resident_memory_bytes", "Bytes of memory that the process has.", bytes);
+        scope.gauge("resident_memory_bytes", "Resident memory, in bytes.", bytes);
     }
     if let Some(bytes) = memory("VmSize:") {
-        page.gauge("process_virtual_memory_bytes", "Bytes of address space reserved.", bytes);
+        scope.gauge("virtual_memory_bytes", "Reserved address space, in bytes.", bytes);
     }
     if let Some(booted) = boot_time() {
-        page.gauge(
-            "process_start_time_seconds",
-            "When the process started, in seconds since 1970.",
-            booted + stat.start_ticks as f64 / ticks,
-        );
+        let started = booted + stat.start_ticks as f64 / TICKS_PER_SECOND;
+        scope.gauge("start_time_seconds", "When the process started, as Unix time.", started);
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        page.gauge("process_open_fds", "Open file descriptors.", open.count() as f64);
+        scope.gauge("open_fds", "Open file descriptors.", open.count());
     }
-    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
-    if let Some(limit) = limit.current {
-        page.gauge("process_max_fds", "File descriptors that may be open.", limit as f64);
+    if let Some(limit) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
+        scope.gauge("max_fds", "The limit on open file descriptors.", limit);
     }
-}
-
-/// Bytes that the disk of a folder has left; 0 if that is not known.
-pub(super) fn free_bytes(folder: &Path) -> u64 {
-    let disk = rustix::fs::statvfs(folder);
-    disk.map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
 /// The numbers of `/proc/self/stat`, as in proc(5).
