@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
-use onefold_etcd::Room;
+use onefold_etcd::Capacity;
 use onefold_files::FilesNode;
 use onefold_kv::{Keyspaces, LocalKv};
 use onefold_log::Log;
@@ -79,7 +79,7 @@ pub(crate) struct Node {
     pub(crate) backups: crate::backups::Seen,
 
     /// What all keyspaces share when they serve etcd clients.
-    pub(crate) room: Room,
+    pub(crate) etcd_capacity: Capacity,
     pub(crate) served: ServedKeyspaces,
     pub(crate) ports: ShownPorts,
 }

@@ -10,7 +10,7 @@
 //! history    a node's last hours, for charts
 //! ```
 //!
-//! What this room must never do: decide who may do what (guard and gateway do, as for any command), let
+//! What this crate must never do: decide who may do what (guard and gateway do, as for any command), let
 //! a browser run what a user has stored, or keep the port from its probes.
 
 mod assets;

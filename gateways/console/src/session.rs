@@ -40,7 +40,7 @@ pub trait Door: Send + Sync {
     /// What holds for somebody now; nothing for a user who was removed.
     fn user(&self, subject: &Subject) -> Option<Standing>;
 
-    /// The same for an access key.
+    /// The access key of this name; nothing for one that was removed.
     async fn access_key(&self, name: &str) -> Result<Option<AccessKey>, RemoteError>;
 
     /// Notes for so long that a session is over.

@@ -1,7 +1,7 @@
 //! How much of one keyspace may be in work at once: what is beyond is refused at once instead of
 //! piling up.
 //!
-//! What all keyspaces of the node have together is bounded by a [`Room`]. Within the keyspace: while there is much room, everybody may use it. When half of it is taken, a client may have its share
+//! What all keyspaces of the node have together is bounded by a [`Capacity`]. Within the keyspace: while there is much room, everybody may use it. When half of it is taken, a client may have its share
 //! of the other half only, so that one that sends whatever it can does not stop the others.
 
 use std::collections::BTreeMap;
@@ -11,8 +11,8 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use tonic::Status;
 
+use crate::capacity::{Capacity, Share, Taken};
 use crate::errors;
-use crate::room::{Room, Share, Taken};
 
 /// Most bytes of a keyspace's requests in work, where each counts at least [`REQUEST_COST_BYTES_MIN`].
 const KEYSPACE_REQUEST_BYTES_MAX: usize = 256 << 20;
@@ -32,13 +32,13 @@ pub(crate) struct Admission {
 
 impl Admission {
     /// For one of the keyspaces that share the room.
-    pub(crate) fn new(room: &Room) -> Self {
-        let share = room.request_bytes.share();
+    pub(crate) fn new(capacity: &Capacity) -> Self {
+        let share = capacity.request_bytes.share();
         Self {
             requests: Arc::new(Budget::new(KEYSPACE_REQUEST_BYTES_MAX, share)),
-            watches: room.watches.share(),
-            snapshots: room.snapshots.share(),
-            range_streams: room.range_streams.share(),
+            watches: capacity.watches.share(),
+            snapshots: capacity.snapshots.share(),
+            range_streams: capacity.range_streams.share(),
         }
     }
 
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn requests_are_refused_once_too_many_bytes_are_in_work() {
-        let admission = Admission::new(&Room::default());
+        let admission = Admission::new(&Capacity::default());
         let large = KEYSPACE_REQUEST_BYTES_MAX - REQUEST_COST_BYTES_MIN;
         let permit = admission.request(client(1), large).expect("the first has all the room");
         let refused = admission.request(client(2), 0).err().expect("nothing is left");
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_greedy_client_leaves_room_for_polite_ones() {
-        let admission = Admission::new(&Room::default());
+        let admission = Admission::new(&Capacity::default());
         let greedy_permits = greedy(&admission, client(1));
         let half = KEYSPACE_REQUEST_BYTES_MAX / REQUEST_COST_BYTES_MIN / 2;
         assert_eq!(greedy_permits.len(), half, "alone it has half of the room");
@@ -179,8 +179,8 @@ mod tests {
 
     #[test]
     fn a_flooded_keyspace_is_refused_and_another_one_goes_on() {
-        let room = Room::default();
-        let (flooded, quiet) = (Admission::new(&room), Admission::new(&room));
+        let capacity = Capacity::default();
+        let (flooded, quiet) = (Admission::new(&capacity), Admission::new(&capacity));
         let floods: Vec<_> = (1..3000)
             .flat_map(|port| greedy(&flooded, client(port)).into_iter().take(20))
             .collect();
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn greedy_clients_share_what_is_left_evenly() {
-        let admission = Admission::new(&Room::default());
+        let admission = Admission::new(&Capacity::default());
         let first = greedy(&admission, client(1));
         let second = greedy(&admission, client(2));
         let third = greedy(&admission, client(3));

@@ -1,4 +1,4 @@
-//! What all services share.
+//! The state that all gRPC services of one keyspace share, and the admission of their calls.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use tonic::service::Routes;
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
 use crate::admission::{Admission, Permit};
+use crate::capacity::Capacity;
 use crate::convert::number;
 use crate::metrics::{CountCalls, Metrics};
 use crate::port::Client;
 use crate::proto::etcdserverpb::ResponseHeader;
-use crate::room::Room;
 use crate::warden::{Guarded, Need, Watched};
 use crate::{ClusterControl, ClusterView, Options, errors};
 
@@ -51,12 +51,12 @@ impl Gateway {
         kv: Arc<dyn Kv>,
         cluster: Arc<dyn ClusterView>,
         control: Arc<dyn ClusterControl>,
-        (options, room): (Options, &Room),
+        (options, capacity): (Options, &Capacity),
         shutdown: CancellationToken,
     ) -> Self {
         let own = kv.on_behalf_of(Caller::Trusted);
         let kv = kv.on_behalf_of(Caller::Anonymous);
-        let (admission, metrics) = (Admission::new(room), Arc::new(Metrics::new(room)));
+        let (admission, metrics) = (Admission::new(capacity), Arc::new(Metrics::new(capacity)));
         Self { kv, own, cluster, control, admission, metrics, options, shutdown }
     }
 
@@ -113,8 +113,8 @@ impl Gateway {
         self.count(&extensions, request, kv)
     }
 
-    /// The same for a call whose caller is still to be found out.
-    pub(crate) async fn admit_stranger<T: Message>(
+    /// Admits a call without identifying its caller, as a login needs.
+    pub(crate) async fn admit_unauthenticated<T: Message>(
         &self,
         request: Request<T>,
     ) -> Result<Admitted<T>, Status> {
@@ -249,14 +249,14 @@ pub(crate) struct AdmittedStream<T> {
 }
 
 /// Where a store stands as far as the nearest replica knows.
-pub(crate) async fn present(kv: &dyn Kv) -> Result<Header, KvError> {
+pub(crate) async fn current_header(kv: &dyn Kv) -> Result<Header, KvError> {
     header_at(kv, Revision::ZERO).await
 }
 
-/// The same, unless the history at `start` is given up.
-pub(crate) async fn present_with(kv: &dyn Kv, start: Revision) -> Result<Header, KvError> {
+/// As [`current_header`], but fails if the history at `start` is compacted.
+pub(crate) async fn current_header_from(kv: &dyn Kv, start: Revision) -> Result<Header, KvError> {
     match header_at(kv, start).await {
-        Err(KvError::FutureRevision { .. }) => present(kv).await,
+        Err(KvError::FutureRevision { .. }) => current_header(kv).await,
         result => result,
     }
 }

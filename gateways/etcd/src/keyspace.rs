@@ -1,4 +1,4 @@
-//! A keyspace as clients are served it.
+//! A keyspace with the services that answer its clients.
 
 use std::sync::{Arc, OnceLock};
 
@@ -6,9 +6,9 @@ use onefold_kv::Kv;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
+use crate::capacity::Capacity;
 use crate::gateway::Gateway;
 use crate::metrics::CountCalls;
-use crate::room::Room;
 use crate::server::services;
 use crate::warden::Guarded;
 use crate::{ClusterControl, ClusterView, Options, http};
@@ -23,7 +23,7 @@ pub struct Keyspace {
     cluster: Arc<dyn ClusterView>,
     control: Arc<dyn ClusterControl>,
     options: Options,
-    room: Room,
+    capacity: Capacity,
     shutdown: CancellationToken,
     served: OnceLock<Served>,
 }
@@ -36,7 +36,7 @@ pub(crate) struct Served {
 }
 
 impl Served {
-    /// The same, guarded and counted.
+    /// The routes behind authorization and metrics.
     pub(crate) fn service(&self) -> CountCalls<Guarded> {
         self.gateway.front(self.routes.clone())
     }
@@ -54,9 +54,9 @@ pub trait Directory: Send + Sync {
 }
 
 /// At a port of one keyspace alone.
-pub struct NoOther;
+pub struct EmptyDirectory;
 
-impl Directory for NoOther {
+impl Directory for EmptyDirectory {
     fn find(&self, _name: &str) -> Option<Arc<Keyspace>> {
         None
     }
@@ -70,11 +70,11 @@ impl Keyspace {
         kv: Arc<dyn Kv>,
         cluster: Arc<dyn ClusterView>,
         control: Arc<dyn ClusterControl>,
-        (options, room): (Options, Room),
+        (options, capacity): (Options, Capacity),
         shutdown: CancellationToken,
     ) -> Self {
         let served = OnceLock::new();
-        Self { name, kv, cluster, control, options, room, shutdown, served }
+        Self { name, kv, cluster, control, options, capacity, shutdown, served }
     }
 
     /// Ends the streams of its clients and serves nobody any more.
@@ -88,8 +88,8 @@ impl Keyspace {
     }
 
     /// What it shares with the other keyspaces of the node.
-    pub(crate) fn room(&self) -> &Room {
-        &self.room
+    pub(crate) fn capacity(&self) -> &Capacity {
+        &self.capacity
     }
 
     /// What answers its calls.
@@ -99,7 +99,7 @@ impl Keyspace {
                 Arc::clone(&self.kv),
                 Arc::clone(&self.cluster),
                 Arc::clone(&self.control),
-                (self.options.clone(), &self.room),
+                (self.options.clone(), &self.capacity),
                 self.shutdown.clone(),
             );
             let routes = http::with_paths(services(&gateway), &gateway).prepare();

@@ -5,10 +5,10 @@
 //! curl, probes, Prometheus ───────HTTP───────┴─► http ────┘
 //! proto       the published messages and services, compiled from proto/
 //! keyspace    what serves one keyspace, at however many ports
-//! choice      which keyspace a call is for, by its token or metadata
-//! room        what the keyspaces of a node share
+//! router      which keyspace a call is for, by its token or metadata
+//! capacity    the limits that the keyspaces of a node share
 //! server      the listener: what is served, shutdown
-//! port        connections, HTTP/1.1 and HTTP/2, and the short way of calls on keys
+//! port        connections, HTTP/1.1 and HTTP/2, and the fast path of calls on keys
 //! http        what plain HTTP clients get on the same port: JSON gateway, health, version, metrics
 //! metrics     what is counted, under etcd's names
 //! services    KV, Lease, Cluster, Maintenance, Auth, Health: one call in, one answer out
@@ -17,17 +17,16 @@
 //! concurrency the Lock and Election services
 //! convert     between the API's messages and the store's values
 //! errors      the store's errors as etcd's codes and texts; the only place that knows them
-//! bells       many pieces of work in one task: calls of a connection, watches of a stream
+//! wakers      polls many items in one task: calls of a connection, watches of a stream
 //! admission   how much may be in work at once
 //! ```
 //!
-//! This room translates. It keeps no data, takes no decision about it and knows no consensus; what
+//! This crate translates. It keeps no data, takes no decision about it and knows no consensus; what
 //! a request means is the store's business, who the members are and what happens to them is the
 //! node's ([`ClusterView`], [`ClusterControl`]).
 
 mod admission;
-mod bells;
-mod choice;
+mod capacity;
 mod cluster;
 mod codec;
 mod concurrency;
@@ -40,19 +39,20 @@ mod keyspace;
 mod metrics;
 mod port;
 pub mod proto;
-mod room;
+mod router;
 mod server;
 mod services;
 pub mod snapshot;
 mod truncation;
 mod version;
+mod wakers;
 mod warden;
 mod watch;
 
-pub use choice::KEYSPACE_METADATA;
+pub use capacity::Capacity;
 pub use cluster::{Alarm, AlarmKind, ClusterView, Member, PeerView, StatusView};
 pub use control::{ClusterControl, ControlError};
-pub use keyspace::{Directory, Keyspace, NoOther};
-pub use room::Room;
+pub use keyspace::{Directory, EmptyDirectory, Keyspace};
+pub use router::KEYSPACE_METADATA;
 pub use server::{Options, ServeError, serve, serve_keyspace, serve_with};
 pub use warden::{AuditEvent, Need, Warden};

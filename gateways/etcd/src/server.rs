@@ -17,9 +17,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tracing::warn;
 
-use crate::choice::Choice;
+use crate::capacity::Capacity;
 use crate::gateway::Gateway;
-use crate::keyspace::{Directory, Keyspace, NoOther};
+use crate::keyspace::{Directory, EmptyDirectory, Keyspace};
 use crate::port::{self, Visit};
 use crate::proto::etcdserverpb::auth_server::AuthServer;
 use crate::proto::etcdserverpb::cluster_server::ClusterServer;
@@ -29,7 +29,7 @@ use crate::proto::etcdserverpb::maintenance_server::MaintenanceServer;
 use crate::proto::health::health_server::HealthServer;
 use crate::proto::v3electionpb::election_server::ElectionServer;
 use crate::proto::v3lockpb::lock_server::LockServer;
-use crate::room::Room;
+use crate::router::KeyspaceRouter;
 use crate::truncation::refuse_truncated;
 use crate::watch::WatchServer;
 use crate::{ClusterControl, ClusterView};
@@ -123,9 +123,9 @@ pub async fn serve_with(
     options: Options,
     shutdown: CancellationToken,
 ) -> Result<(), ServeError> {
-    let (name, bounds) = ("default".to_owned(), (options, Room::default()));
+    let (name, bounds) = ("default".to_owned(), (options, Capacity::default()));
     let keyspace = Keyspace::new(name, kv, cluster, control, bounds, shutdown.clone());
-    serve_keyspace(listener, Arc::new(keyspace), Arc::new(NoOther), shutdown).await
+    serve_keyspace(listener, Arc::new(keyspace), Arc::new(EmptyDirectory), shutdown).await
 }
 
 /// Serves a keyspace on `listener` until `shutdown`, to gRPC and to plain HTTP clients, and those of
@@ -143,16 +143,16 @@ pub async fn serve_keyspace(
     let listener = listener.into();
     let address = listener.socket().local_addr()?;
     let metrics = Arc::clone(&keyspace.served().gateway.metrics);
-    let room = Arc::clone(&keyspace.room().connections);
-    let choice = Choice::new(keyspace, others);
+    let capacity = Arc::clone(&keyspace.capacity().connections);
+    let router = KeyspaceRouter::new(keyspace, others);
     // Dropping it ends them.
     let mut connections = JoinSet::new();
     while let Some((socket, client)) =
-        shutdown.run_until_cancelled(port::accept(&listener, &room, &metrics)).await
+        shutdown.run_until_cancelled(port::accept(&listener, &capacity, &metrics)).await
     {
         while connections.try_join_next().is_some() {}
         // A token of its own, or all connections would share one lock.
-        let (visit, shutdown) = (Visit { client, choice: choice.clone() }, shutdown.child_token());
+        let (visit, shutdown) = (Visit { client, router: router.clone() }, shutdown.child_token());
         connections.spawn(port::serve(socket, visit, shutdown));
     }
     drop(listener);

@@ -14,7 +14,7 @@ use tonic::Status;
 
 use crate::codec::PREFIX_BYTES;
 
-/// The same request with a body that fails if it is truncated.
+/// Wraps a request's body so that it fails if it is truncated.
 pub(crate) async fn refuse_truncated(request: Request) -> Request {
     request.map(|body| Body::new(Checked { body, position: Position::default() }))
 }

@@ -1,4 +1,4 @@
-//! Which etcd this is to its clients.
+//! The version of etcd that clients are shown.
 
 use tonic::Status;
 

@@ -57,7 +57,7 @@ impl Algorithm {
         Self::XxHash3,
         Self::XxHash128,
     ];
-    /// Those for which the library beneath has no field.
+    /// Those for which `s3s` has no field.
     pub(crate) const CARRIED: [Self; 5] =
         [Self::Sha512, Self::Md5, Self::XxHash64, Self::XxHash3, Self::XxHash128];
 
@@ -288,7 +288,7 @@ impl Hasher {
         }
     }
 
-    /// The same for a large piece: what is slow runs on a blocking thread.
+    /// Adds a large piece; slow algorithms run on a blocking thread.
     pub(crate) async fn update_large(mut self, bytes: Bytes) -> S3Result<Self> {
         let is_slow =
             matches!(self, Self::Sha1(_) | Self::Sha256(_) | Self::Sha512(_) | Self::Md5(_));

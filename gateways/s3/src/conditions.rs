@@ -97,7 +97,7 @@ impl ReadConditions {
         Verdict::Proceed
     }
 
-    /// The same for a source of a copy, where nothing can be answered "not modified".
+    /// Checks the conditions on the source of a copy, where nothing can be answered "not modified".
     pub(crate) fn require(&self, info: &FileInfo) -> S3Result<()> {
         match self.judge(info) {
             Verdict::Proceed => Ok(()),

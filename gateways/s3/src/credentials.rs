@@ -39,20 +39,20 @@ impl Secret {
         }
     }
 
-    /// The same for a key that may do only what a policy allows it, one that
+    /// Limits the key to what a policy allows, one that
     /// [`check_key_policy`](crate::check_key_policy) takes.
     #[must_use]
     pub fn with_policy(self, policy: Option<String>) -> Self {
         Self { policy, ..self }
     }
 
-    /// The same for a key of another account than the first.
+    /// Makes the key one of this account instead of the first.
     #[must_use]
     pub fn with_account(self, account: Account) -> Self {
         Self { account, ..self }
     }
 
-    /// The same for a key that may do no more than its user.
+    /// Limits the key to what its user may do.
     #[must_use]
     pub fn with_user(self, user: User) -> Self {
         Self { user: Some(user), ..self }
@@ -142,7 +142,7 @@ impl Peer {
         Self { address, is_encrypted: false }
     }
 
-    /// That of the URLs that it is told.
+    /// The scheme of the URLs that this client is given.
     pub(crate) fn scheme(&self) -> &'static str {
         if self.is_encrypted { "https" } else { "http" }
     }

@@ -4,7 +4,7 @@ use hyper::StatusCode;
 use onefold_files::{ErrorKind, FilesError};
 use s3s::{S3Error, S3ErrorCode, s3_error};
 
-/// An error whose code the library beneath has no name for.
+/// An error whose code `s3s` has no name for.
 pub(crate) fn custom(
     code: &'static str,
     status: StatusCode,

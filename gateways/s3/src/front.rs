@@ -22,15 +22,15 @@ use crate::REGION;
 use crate::access::{check_expiry, names_subresource, query};
 use crate::addressing::Addressing;
 use crate::admission::{Admission, Place, TRANSFER_BYTES};
-use crate::answer::{Amendment, with_references};
 use crate::body::{BodyChecks, FaultCell, Framing, RequestBody, SIGNED_CHUNK_BYTES_MAX};
 use crate::config::Config;
 use crate::cors::Rules;
 use crate::credentials::ConnectionAuth;
 use crate::forms::{Forms, is_form};
 use crate::relaxed::join_repeated;
+use crate::response_patch::{ResponsePatch, with_references};
 use crate::traffic::Traffic;
-use crate::{carried, errors, settings};
+use crate::{errors, extra_checksums, settings};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
@@ -80,8 +80,8 @@ impl Front {
             Ok((response, place)) => (response, Some(place)),
             Err(error) => (error_response(error), None),
         };
-        Amendment::carry_out(&mut response);
-        carried::unpack(&mut response);
+        ResponsePatch::apply(&mut response);
+        extra_checksums::unpack(&mut response);
         if let Some(page) = page.filter(|_| method != Method::OPTIONS)
             && let Some(headers) = self.cors_headers(&page, method.as_str()).await
         {
@@ -249,7 +249,7 @@ fn streaming(headers: &HeaderMap) -> Option<Streaming> {
     }
 }
 
-/// The library beneath takes any region of lower-case letters, digits and hyphens, and has no answer
+/// `s3s` takes any region of lower-case letters, digits and hyphens, and has no answer
 /// from which a client could learn a better one; s3cmd, whose default is `US`, asks for that.
 fn refuse_region(headers: &HeaderMap) -> S3Result<()> {
     let authorization = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
@@ -275,7 +275,7 @@ fn error_response(error: S3Error) -> Response<Body> {
     })
 }
 
-/// Adds to an error's document what the library beneath does not know: words for every code, the
+/// Adds to an error's document what `s3s` does not know: words for every code, the
 /// resource and the request's id. Answers the code.
 fn complete_error(response: &mut Response<Body>, resource: &Resource, id: &str) -> Option<String> {
     if response.status() == StatusCode::NOT_MODIFIED {

@@ -3,7 +3,7 @@
 //! ```text
 //! serve          listener, connections, time limits                     server, stall
 //!   front        admission, what is refused unread, error pages, CORS   front, admission, body, cors
-//!                forms, what the library's answers lack                forms, answer, carried
+//!                forms, what the library's answers lack                forms, response_patch, extra_checksums
 //!     s3s        parsing, SigV4, XML                                    (a crate, behind us)
 //!       relaxed  what S3 takes and the library does not                 relaxed
 //!       access   who may do what, headers we must not ignore            access, policy, acl, credentials
@@ -11,7 +11,7 @@
 //! expire         removes what a bucket's rules say has expired          lifecycle
 //! ```
 //!
-//! What this room must never do: keep state of its own (any node serves any request), hold more of
+//! What this crate must never do: keep state of its own (any node serves any request), hold more of
 //! a body in memory than [`Config`] allows, make an object visible whose length, signature or
 //! checksum was not verified, or silently ignore a header on which somebody's safety rests.
 //!
@@ -22,16 +22,15 @@ mod access;
 mod acl;
 mod addressing;
 mod admission;
-mod answer;
 mod attributes;
 mod body;
-mod carried;
 mod checksums;
 mod conditions;
 mod config;
 mod cors;
 mod credentials;
 mod errors;
+mod extra_checksums;
 mod forms;
 mod front;
 mod gateway;
@@ -40,6 +39,7 @@ mod lifecycle;
 mod parts;
 mod policy;
 mod relaxed;
+mod response_patch;
 mod server;
 mod settings;
 mod tags;
@@ -58,6 +58,6 @@ pub use traffic::Traffic;
 /// The region that buckets report. Requests may be signed for any.
 pub const REGION: &str = "us-east-1";
 
-/// The directive for `tracing_subscriber::EnvFilter` that silences the library beneath, which logs
+/// The directive for `tracing_subscriber::EnvFilter` that silences `s3s`, which logs
 /// what clients do wrong (a HEAD of an absent object) at level `error`.
 pub const TRACING_DIRECTIVE: &str = "s3s=off";

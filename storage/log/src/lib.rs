@@ -14,7 +14,7 @@
 //! What a slow or idle group still needs is carried forward into the active segment, so that it
 //! never pins old ones.
 //!
-//! This room never loses what it acknowledged without saying so: a torn tail that was never
+//! This crate never loses what it acknowledged without saying so: a torn tail that was never
 //! acknowledged is cut when the log is opened, everything else that can't be read is an error. It
 //! never retries a sync that failed. It knows nothing of Raft's rules but that entries of a group
 //! are contiguous.

@@ -88,7 +88,7 @@ impl Log {
         Self::open_in(Vault::default(), path, options)
     }
 
-    /// The same for a log whose entries are kept in a vault.
+    /// Opens a log whose entries are encrypted by a vault.
     ///
     /// # Errors
     /// As [`open`](Self::open).

@@ -25,7 +25,7 @@ pub(crate) struct Manifest {
 }
 
 impl Manifest {
-    /// That of a log without segments.
+    /// The manifest of a log without segments.
     pub(crate) const fn empty(owner: u64) -> Self {
         Self { owner, oldest: 1, newest: 0 }
     }
@@ -49,7 +49,7 @@ impl Manifest {
         Ok(Some(manifest))
     }
 
-    /// The same, whoever owns the log.
+    /// Reads the manifest without checking who owns the log.
     pub(crate) fn read_any(folder: &Path) -> Result<Option<Self>, LogError> {
         let path = Self::path(folder);
         let mut bytes = Vec::new();

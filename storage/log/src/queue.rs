@@ -80,20 +80,20 @@ impl Queue {
     }
 
     /// Takes what waits, at most what one write should hold. Waits for something, at most for
-    /// `patience` if there is any: then it may be nothing. None once the queue is closed and empty.
-    pub(crate) fn take(&self, patience: Option<Duration>) -> Option<Vec<Pending>> {
+    /// `timeout` if there is any: then it may be nothing. None once the queue is closed and empty.
+    pub(crate) fn take(&self, timeout: Option<Duration>) -> Option<Vec<Pending>> {
         let mut state = self.lock();
-        if patience != Some(Duration::ZERO) {
+        if timeout != Some(Duration::ZERO) {
             let idle = |state: &mut State| {
                 state.is_idle = state.waiting.is_empty() && !state.is_closed;
                 state.is_idle
             };
-            state = match patience {
+            state = match timeout {
                 None => {
                     self.has_work.wait_while(state, idle).unwrap_or_else(PoisonError::into_inner)
                 }
-                Some(patience) => {
-                    let woken = self.has_work.wait_timeout_while(state, patience, idle);
+                Some(timeout) => {
+                    let woken = self.has_work.wait_timeout_while(state, timeout, idle);
                     woken.unwrap_or_else(PoisonError::into_inner).0
                 }
             };

@@ -53,7 +53,7 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
-    /// Those of a log that was just read.
+    /// The counters of a log that was just read.
     pub(crate) fn of(found: &Found) -> Self {
         let torn = found.tail.as_ref().map_or(0, |tail| tail.torn.end - tail.torn.start);
         Self { torn_bytes: AtomicU64::new(torn), ..Self::default() }

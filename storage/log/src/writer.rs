@@ -121,7 +121,7 @@ impl Writer {
     /// Serves the queue until it is closed, or until a write fails.
     pub(crate) fn run(mut self) {
         let _guard = PanicGuard(self.queue.clone());
-        while let Some(group) = self.queue.take(self.patience()) {
+        while let Some(group) = self.queue.take(self.idle_timeout()) {
             let is_quiet = group.is_empty() && self.cleaning.is_none();
             let served = if is_quiet { self.sync_confirmation() } else { self.serve(group) };
             if let Err(error) = served {
@@ -136,7 +136,7 @@ impl Writer {
     }
 
     /// How long to wait for appends before something else is to be done.
-    fn patience(&self) -> Option<Duration> {
+    fn idle_timeout(&self) -> Option<Duration> {
         match (self.cleaning.is_some(), self.is_sync_due) {
             (true, _) => Some(Duration::ZERO),
             (false, true) => Some(CONFIRMATION_SYNC_AFTER),

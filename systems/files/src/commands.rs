@@ -54,12 +54,12 @@ impl Commands {
         &self.inner.sessions
     }
 
-    /// The same for one command that has a name already.
+    /// A handle for one command, which is executed once under this name.
     pub(crate) fn named(&self, once: Once) -> Self {
         Self { once: Some(once), ..self.clone() }
     }
 
-    /// The same for commands that have none.
+    /// A handle whose commands each get a fresh name.
     pub(crate) fn unnamed(&self) -> Self {
         Self { once: None, ..self.clone() }
     }
@@ -82,7 +82,7 @@ impl Commands {
         self.run_tagged(command, once.tag()).await
     }
 
-    /// The same for a name in the form that the group knows.
+    /// As [`Self::run_once`], with the name as the group's sessions know it.
     pub(crate) async fn run_tagged(
         &self,
         command: &Command,

@@ -19,7 +19,7 @@
 //!
 //! Concepts are in `docs/files/concepts.md`, the format of chunk files in `docs/formats/chunk.md`.
 //!
-//! What this room must never do: show a file before all its bytes are durable on every in-sync
+//! What this crate must never do: show a file before all its bytes are durable on every in-sync
 //! replica, change a byte that was acknowledged, or hand out a byte whose checksum it has not
 //! verified.
 

@@ -104,17 +104,34 @@ pub trait Auth: Send + Sync {
     async fn identify(&self, token: &str) -> Result<Caller, KvError>;
 }
 
-/// Hears of events, at least one, and of where the store stands.
-pub type Tell<'a> = dyn FnMut(Header, &mut dyn Iterator<Item = EventRef<'_>>) + 'a;
+/// Receives the store's header and at least one event.
+pub type EventSink<'a> = dyn FnMut(Header, &mut dyn Iterator<Item = EventRef<'_>>) + 'a;
 
-/// What a watcher has found in memory.
+/// What [`Watcher::poll_buffered`] found in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Buffered {
+    /// Events, which went to the sink. The context is woken as soon as there are more.
+    Delivered,
+    /// The watcher has to [catch up](Watcher::catch_up) from history.
+    Behind,
+    /// The watcher buffers nothing, as its store is on another node: call [`Watcher::next`].
+    Unsupported,
+}
+
+/// The former name of [`EventSink`].
+#[deprecated(since = "0.3.0", note = "use `EventSink`")]
+pub type Tell<'a> = EventSink<'a>;
+
+/// The former form of [`Buffered`].
+#[deprecated(since = "0.3.0", note = "use `Buffered`")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AtHand {
-    /// Events, which were told. The context is woken as soon as there are more.
+    /// See [`Buffered::Delivered`].
     Told,
-    /// That it has to [catch up](Watcher::catch_up) from history.
+    /// See [`Buffered::Behind`].
     Behind,
-    /// Its store is elsewhere: only [`Watcher::next`] can tell.
+    /// See [`Buffered::Unsupported`].
     Never,
 }
 
@@ -131,16 +148,31 @@ pub trait Watcher: Send {
     /// [`next_revision`](Self::next_revision).
     async fn next(&mut self) -> Result<WatchBatch, KvError>;
 
-    /// As [`next`](Self::next) without a future and without copies, for who follows thousands of watchers.
-    fn poll_at_hand(
+    /// As [`next`](Self::next) without a future and without copies, for a caller that follows thousands of watchers.
+    fn poll_buffered(
         &mut self,
         _: &mut Context<'_>,
-        _: &mut Tell<'_>,
-    ) -> Poll<Result<AtHand, KvError>> {
-        Poll::Ready(Ok(AtHand::Never))
+        _: &mut EventSink<'_>,
+    ) -> Poll<Result<Buffered, KvError>> {
+        Poll::Ready(Ok(Buffered::Unsupported))
     }
 
-    /// As [`next`](Self::next) for one that is [behind](AtHand::Behind), or whose bookmark is to move on. It does
+    /// The former form of [`poll_buffered`](Self::poll_buffered).
+    #[deprecated(since = "0.3.0", note = "use `poll_buffered`")]
+    #[expect(deprecated)]
+    fn poll_at_hand(
+        &mut self,
+        context: &mut Context<'_>,
+        sink: &mut EventSink<'_>,
+    ) -> Poll<Result<AtHand, KvError>> {
+        self.poll_buffered(context, sink).map_ok(|found| match found {
+            Buffered::Delivered => AtHand::Told,
+            Buffered::Behind => AtHand::Behind,
+            Buffered::Unsupported => AtHand::Never,
+        })
+    }
+
+    /// As [`next`](Self::next) for one that is [behind](Buffered::Behind), or whose bookmark is to move on. It does
     /// not wait for new events, and so may answer none.
     async fn catch_up(&mut self) -> Result<WatchBatch, KvError> {
         self.next().await

@@ -92,7 +92,7 @@ pub(crate) struct Cost {
     length: i32,
 }
 
-/// The same whatever is passed.
+/// The cost of a call that does not depend on its arguments.
 pub(crate) const CALL: Cost = Cost { flat: FUEL_PER_CALL, length: 0 };
 const QUESTION: Cost = Cost { flat: FUEL_PER_QUESTION, length: 0 };
 

@@ -15,7 +15,7 @@
 //! Hadoop Streaming's conventions. A user's guide is `docs/mapreduce.md`; map output on disk and on
 //! the wire is described in `docs/formats/shuffle.md`.
 //!
-//! What this room must never do: show output that is not complete under a final name, count an
+//! What this crate must never do: show output that is not complete under a final name, count an
 //! input record twice or not at all because something was executed again, or hold more in memory
 //! than its stated bounds.
 

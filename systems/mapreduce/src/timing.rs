@@ -1,4 +1,4 @@
-//! How often things happen. Tests use a faster clockwork.
+//! Intervals and timeouts. Tests use shorter ones.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -22,7 +22,7 @@ pub(crate) struct Timing {
     /// Between two records of a job's progress.
     pub(crate) status: Duration,
     /// How long a reducer tries to get at a map output.
-    pub(crate) fetch_patience: Duration,
+    pub(crate) fetch_timeout: Duration,
 }
 
 impl Default for Timing {
@@ -34,7 +34,7 @@ impl Default for Timing {
             lease_seconds: 3,
             hold: Duration::from_secs(1),
             status: Duration::from_secs(1),
-            fetch_patience: Duration::from_secs(4),
+            fetch_timeout: Duration::from_secs(4),
         }
     }
 }

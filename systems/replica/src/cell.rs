@@ -1,4 +1,4 @@
-//! What the threads and the handles of one group share.
+//! The state that the threads and the handles of one group share.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
@@ -92,7 +92,7 @@ impl GroupCell {
     }
 
     /// Hands work to the thread that applies its entries, once there is one.
-    pub(crate) fn tell_applier(&self, work: Work) {
+    pub(crate) fn send_to_applier(&self, work: Work) {
         if let Some(last) = self.applier.get().and_then(|applier| applier.push(work)) {
             self.gathered_up_to(last);
         }
@@ -111,7 +111,7 @@ impl GroupCell {
     pub(crate) fn follow_applied(&self) -> watch::Receiver<LogIndex> {
         let updates = self.applied.subscribe();
         // What comes after this finds the subscription.
-        self.tell_applier(Work::Hurry { group: self.id });
+        self.send_to_applier(Work::Hurry { group: self.id });
         updates
     }
 

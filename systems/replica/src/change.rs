@@ -30,7 +30,7 @@ const PAUSE_MAX: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// See [`ChangeError`].
-pub(crate) async fn anywhere(
+pub(crate) async fn via_leader(
     shared: &Shared,
     cell: &GroupCell,
     change: MembershipChange,
@@ -49,9 +49,9 @@ pub(crate) async fn anywhere(
             (why, _) => why.into(),
         })?;
         let outcome = if leader == cell.node {
-            here(shared, cell, &change, until).await
+            as_leader(shared, cell, &change, until).await
         } else {
-            there(shared, cell, &change, leader, until).await
+            forward(shared, cell, &change, leader, until).await
         };
         match outcome {
             Err(ChangeError::NotLeader { leader: hint, .. }) => {
@@ -83,7 +83,7 @@ fn check(cell: &GroupCell, change: &MembershipChange) -> Result<(), ChangeError>
 ///
 /// # Errors
 /// See [`ChangeError`]; [`ChangeError::NotLeader`] when another node must be asked.
-pub(crate) async fn here(
+pub(crate) async fn as_leader(
     shared: &Shared,
     cell: &GroupCell,
     change: &MembershipChange,
@@ -136,7 +136,7 @@ async fn ask(
     }
 }
 
-async fn there(
+async fn forward(
     shared: &Shared,
     cell: &GroupCell,
     change: &MembershipChange,

@@ -12,7 +12,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::cell::GroupCell;
-use crate::host::Life;
+use crate::host::ShutdownGuard;
 use crate::inbox::Event;
 use crate::shared::{Shared, Unanswered};
 use crate::{
@@ -51,7 +51,7 @@ pub enum Consistency {
 }
 
 /// How long a transfer of leadership may take before it is asked for again.
-const TRANSFER_PATIENCE: Duration = Duration::from_secs(1);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A group on this node. Works the same on every node that hosts the group, leader or not. Cheap to
 /// clone.
@@ -60,11 +60,11 @@ pub struct Group {
     shared: Arc<Shared>,
     cell: Arc<GroupCell>,
     /// The host runs for as long as anybody may use it.
-    _life: Arc<Life>,
+    _life: Arc<ShutdownGuard>,
 }
 
 impl Group {
-    pub(crate) fn new(shared: Arc<Shared>, cell: Arc<GroupCell>, life: Arc<Life>) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, cell: Arc<GroupCell>, life: Arc<ShutdownGuard>) -> Self {
         Self { shared, cell, _life: life }
     }
 
@@ -104,7 +104,7 @@ impl Group {
         deadline: Duration,
     ) -> Result<Bytes, ProposeError> {
         let command = Command { bytes: command, session, answer };
-        propose::anywhere(&self.shared, &self.cell, command, deadline).await
+        propose::via_leader(&self.shared, &self.cell, command, deadline).await
     }
 
     /// A view of the group's state that is as fresh as `consistency` says. It does not change
@@ -191,7 +191,7 @@ impl Group {
             }
             // The core gives up after an election timeout, for instance when the one message that
             // matters is lost.
-            let again = (Instant::now() + TRANSFER_PATIENCE).min(until);
+            let again = (Instant::now() + TRANSFER_TIMEOUT).min(until);
             let has_taken_over = leadership.wait_for(|now| now.leader == Some(to));
             if let Ok(Ok(_)) = timeout_at(again, has_taken_over).await {
                 return Ok(());
@@ -216,7 +216,7 @@ impl Group {
         change: MembershipChange,
         deadline: Duration,
     ) -> Result<(), ChangeError> {
-        change::anywhere(&self.shared, &self.cell, change, deadline).await
+        change::via_leader(&self.shared, &self.cell, change, deadline).await
     }
 
     async fn ask_to_transfer(

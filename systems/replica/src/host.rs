@@ -64,16 +64,16 @@ pub enum Formation {
 #[derive(Clone)]
 pub struct Host {
     shared: Arc<Shared>,
-    life: Arc<Life>,
+    life: Arc<ShutdownGuard>,
 }
 
 /// Ends the host when it is dropped. The host's own threads and handlers do not hold it.
-pub(crate) struct Life {
+pub(crate) struct ShutdownGuard {
     shared: Arc<Shared>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
-impl Drop for Life {
+impl Drop for ShutdownGuard {
     fn drop(&mut self) {
         self.shared.close();
     }
@@ -98,7 +98,7 @@ impl Host {
         groups: Vec<GroupSpec>,
     ) -> Result<Self, HostError> {
         let Started { shared, threads } = start(config, log, recovered, table, peers, groups)?;
-        let life = Arc::new(Life { shared: shared.clone(), threads: Mutex::new(threads) });
+        let life = Arc::new(ShutdownGuard { shared: shared.clone(), threads: Mutex::new(threads) });
         Ok(Self { shared, life })
     }
 
@@ -150,7 +150,7 @@ impl Host {
                 let cell =
                     shared.group(group).ok_or_else(|| ChangeError::NotHosted { group }.remote())?;
                 let until = Instant::now() + Duration::from_millis(request.deadline_ms);
-                change::here(&shared, &cell, &request.change, until)
+                change::as_leader(&shared, &cell, &request.change, until)
                     .await
                     .map_err(Refusal::remote)?;
                 Ok::<_, RemoteError>(((), Bytes::new()))

@@ -1,4 +1,4 @@
-//! What waits for the consensus thread.
+//! The input queues of the consensus thread.
 //!
 //! One lock and one condition variable over bounded queues of different kinds: what others ask for
 //! is refused when a queue is full; what the host's own threads report is never dropped and never
@@ -70,7 +70,7 @@ struct Waiting {
     round: Round,
     /// Proposals that were taken already and came back; they are no reason for a round.
     put_back: Vec<Proposal>,
-    /// Whether an event is more than a mention.
+    /// Whether an event was reported that wakes the thread.
     has_reports: bool,
     frame_bytes: usize,
     proposal_bytes: usize,
@@ -80,7 +80,7 @@ struct Waiting {
     /// Whether the consensus thread waits, and nobody has woken it yet.
     is_sleeping: bool,
     /// Whether another thread does a round in its place.
-    has_stand_in: bool,
+    is_round_claimed: bool,
     /// Until when it sleeps.
     due: Option<Instant>,
     /// Why the inbox was closed.
@@ -161,8 +161,8 @@ impl Inbox {
         }
     }
 
-    /// The same for what can wait until the next round, a tick away at most, and so wakes nobody.
-    pub(crate) fn mention(&self, report: Report) {
+    /// As [`Self::report`] for what can wait until the next round, a tick away at most, and so wakes nobody.
+    pub(crate) fn report_lazily(&self, report: Report) {
         let mut waiting = self.lock();
         if waiting.closed.is_none() {
             waiting.round.events.push(report.into());
@@ -278,7 +278,7 @@ impl Inbox {
     /// Waits until something waits, or the next round is due.
     pub(crate) fn sleep(&self) {
         let mut waiting = self.lock();
-        while waiting.has_stand_in || waiting.is_empty() {
+        while waiting.is_round_claimed || waiting.is_empty() {
             let now = Instant::now();
             let Some(due) = waiting.due.filter(|due| *due > now) else { break };
             waiting.is_sleeping = true;
@@ -290,16 +290,16 @@ impl Inbox {
 
     /// True if the consensus thread sleeps and nothing waits. Nothing wakes it then until the caller
     /// [ends a round](Self::end_round).
-    pub(crate) fn stand_in(&self) -> bool {
+    pub(crate) fn claim_round(&self) -> bool {
         let mut waiting = self.lock();
-        waiting.has_stand_in = waiting.is_sleeping && waiting.is_empty();
-        waiting.has_stand_in
+        waiting.is_round_claimed = waiting.is_sleeping && waiting.is_empty();
+        waiting.is_round_claimed
     }
 
     /// A round is over, and says when the next one is due at the latest.
     pub(crate) fn end_round(&self, due: Instant) {
         let mut waiting = self.lock();
-        waiting.has_stand_in = false;
+        waiting.is_round_claimed = false;
         let is_sooner = waiting.due.replace(due).is_none_or(|before| due < before);
         if is_sooner || !waiting.is_empty() {
             self.wake(waiting);
@@ -323,7 +323,7 @@ impl Inbox {
 
     /// Waking is a system call, and one who is woken under the lock sleeps again at once.
     fn wake(&self, mut waiting: MutexGuard<'_, Waiting>) {
-        if !waiting.has_stand_in && std::mem::take(&mut waiting.is_sleeping) {
+        if !waiting.is_round_claimed && std::mem::take(&mut waiting.is_sleeping) {
             drop(waiting);
             self.arrived.notify_one();
         }
@@ -353,7 +353,7 @@ mod tests {
         let inbox = inbox();
         inbox.propose(proposal(7)).expect("there is room");
         inbox.put_back(inbox.take().arrived.proposals);
-        inbox.mention(Report::Persisted(Vec::new()));
+        inbox.report_lazily(Report::Persisted(Vec::new()));
         assert!(inbox.lock().is_empty());
         inbox.propose(proposal(3)).expect("there is room");
         assert!(inbox.propose(proposal(5)).is_err(), "what was put back counts");
@@ -367,11 +367,11 @@ mod tests {
         let far = Instant::now() + std::time::Duration::from_hours(1);
         for leaves_something in [true, false] {
             let inbox = inbox();
-            assert!(!inbox.stand_in(), "nobody sleeps");
+            assert!(!inbox.claim_round(), "nobody sleeps");
             inbox.end_round(far);
             std::thread::scope(|scope| {
                 scope.spawn(|| inbox.sleep());
-                while !inbox.stand_in() {
+                while !inbox.claim_round() {
                     std::thread::yield_now();
                 }
                 inbox.propose(proposal(1)).expect("there is room");

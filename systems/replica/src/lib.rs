@@ -14,13 +14,12 @@
 //! What is decided here is decided in `onefold-replica-core`; this crate gives it threads, clocks, the
 //! log and the network.
 //!
-//! This room must never acknowledge what a majority does not hold durably, apply an entry that its
+//! This crate must never acknowledge what a majority does not hold durably, apply an entry that its
 //! own log does not hold durably, or go on after its log or table failed: then the host stops.
 
 mod apply;
 mod cell;
 mod change;
-mod chores;
 mod clock;
 mod driver;
 mod error;
@@ -31,6 +30,7 @@ mod host;
 mod inbox;
 mod leader;
 mod lifecycle;
+mod maintenance;
 mod pause;
 mod persist;
 mod propose;

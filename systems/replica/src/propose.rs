@@ -19,7 +19,7 @@ use crate::shared::Shared;
 ///
 /// # Errors
 /// See [`ProposeError`].
-pub(crate) async fn anywhere(
+pub(crate) async fn via_leader(
     shared: &Arc<Shared>,
     cell: &Arc<GroupCell>,
     command: Command,
@@ -34,7 +34,7 @@ pub(crate) async fn anywhere(
     loop {
         let leader = search.next().await.map_err(|why| doubt.take().unwrap_or(why.into()))?;
         let outcome = if leader == cell.node {
-            here(shared, cell, &command, until).await
+            as_leader(shared, cell, &command, until).await
         } else if has_session {
             // The one that was asked may be gone; with a session it does no harm to ask another.
             let answer = forward(shared, cell, leader, &command, until);
@@ -62,7 +62,7 @@ pub(crate) async fn anywhere(
 ///
 /// # Errors
 /// See [`ProposeError`]; [`ProposeError::NotLeader`] when another node must be asked.
-async fn here(
+async fn as_leader(
     shared: &Shared,
     cell: &GroupCell,
     command: &Command,

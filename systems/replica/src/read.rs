@@ -36,7 +36,7 @@ pub(crate) async fn read(
         return Err(ReadError::NotHosted { group: cell.id });
     }
     loop {
-        let losses = trustworthy(cell, until).await?;
+        let losses = await_intact_state(cell, until).await?;
         let is_fresh_enough = match consistency {
             Consistency::Local => true,
             // What a confirmed read saw was all there was when it began.
@@ -58,7 +58,7 @@ pub(crate) async fn read(
 }
 
 /// Waits while this replica has lost its state. Answers how often that happened so far.
-async fn trustworthy(cell: &GroupCell, until: Instant) -> Result<u64, ReadError> {
+async fn await_intact_state(cell: &GroupCell, until: Instant) -> Result<u64, ReadError> {
     loop {
         if let Some(losses) = cell.published.losses() {
             return Ok(losses);

@@ -13,11 +13,11 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::cell::GroupCell;
-use crate::chores::Chores;
 use crate::driver::Driver;
 use crate::groups::Groups;
 use crate::inbox::Inbox;
 use crate::liveness::LivenessMap;
+use crate::maintenance::Maintenance;
 use crate::replicated_time::Clocks;
 use crate::snapshot::Transfers;
 use crate::{HostConfig, HostError};
@@ -35,7 +35,7 @@ pub(crate) struct Shared {
     pub(crate) lifecycle: Mutex<()>,
     pub(crate) table: Arc<dyn Table>,
     pub(crate) peers: Peers,
-    pub(crate) chores: Chores,
+    pub(crate) maintenance: Maintenance,
     pub(crate) transfers: Transfers,
     pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) failure: watch::Sender<Option<HostError>>,
@@ -86,7 +86,7 @@ impl Shared {
     /// Stops the host: it serves nothing any more. The first failure is the one that is shown.
     pub(crate) fn fail(&self, error: HostError) {
         self.inbox.close(&error.to_string());
-        self.chores.close();
+        self.maintenance.close();
         self.failure.send_if_modified(|failure| {
             let is_first = failure.is_none();
             if is_first {
@@ -100,7 +100,7 @@ impl Shared {
     /// Stops the host because that was asked for.
     pub(crate) fn close(&self) {
         self.inbox.close("the node is shutting down");
-        self.chores.close();
+        self.maintenance.close();
     }
 }
 

@@ -1,4 +1,4 @@
-//! From a log and a table to running threads.
+//! Starts a host: restores its groups from the log and the table, and spawns its threads.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -16,10 +16,10 @@ use tokio::sync::watch;
 
 use crate::apply::{self, Appliers, Taker};
 use crate::cell::GroupCell;
-use crate::chores::{self, Chores};
 use crate::driver::{self, Wiring};
 use crate::groups::Groups;
 use crate::inbox::Inbox;
+use crate::maintenance::{self, Maintenance};
 use crate::persist::stored;
 use crate::shared::Shared;
 use crate::snapshot::{self, Transfers};
@@ -83,7 +83,7 @@ pub(crate) fn start(
         lifecycle: Mutex::default(),
         table: table.clone(),
         peers,
-        chores: Chores::default(),
+        maintenance: Maintenance::default(),
         transfers: Transfers::default(),
         runtime,
         failure: watch::Sender::new(None),
@@ -110,7 +110,7 @@ fn forget_destroyed(
 ) -> Result<(), HostError> {
     let removals: Vec<_> = destroyed.iter().map(|&group| Write::RemoveGroup { group }).collect();
     for group in destroyed {
-        shared.chores.reclaim(*group);
+        shared.maintenance.reclaim(*group);
     }
     if removals.is_empty() {
         return Ok(());
@@ -193,7 +193,7 @@ fn start_threads(
         threads.push(spawn(shared, format!("apply-{number}"), run)?);
     }
     let host = shared.clone();
-    threads.push(spawn(shared, "chores".to_owned(), move || chores::run(&host))?);
+    threads.push(spawn(shared, "maintenance".to_owned(), move || maintenance::run(&host))?);
     let (host, out) = (shared.clone(), Wiring::new(shared.clone(), log, appliers));
     let run = move || driver::run(&host, out, groups, process());
     threads.push(spawn(shared, "consensus".to_owned(), run)?);

@@ -98,7 +98,7 @@ impl Sandbox {
             return job.uncontained("this node has --job-sandbox off");
         }
         let plan = Plan::new(&self.config, self.mode, job)?;
-        match self.lack.get_or_init(|| self.try_out(&plan)) {
+        match self.lack.get_or_init(|| self.probe(&plan)) {
             None => system::prepare(plan, job.line, job.environment),
             Some(lack) if self.mode == Mode::Relaxed => job.uncontained(lack),
             Some(lack) => Err(format!(
@@ -107,7 +107,7 @@ impl Sandbox {
         }
     }
 
-    fn try_out(&self, plan: &Plan) -> Option<String> {
+    fn probe(&self, plan: &Plan) -> Option<String> {
         let plan = Plan { limits: self.config.limits, network: false, ..plan.clone() };
         let tried = system::prepare(plan, ":", &[])
             .and_then(|(mut command, _cgroup)| command.output().map_err(|it| it.to_string()));

@@ -1,4 +1,4 @@
-//! What people ask about services, answered by any node.
+//! Administrative calls on services, which any node answers.
 
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ use crate::bucket;
 use crate::catalog::Known;
 use crate::context::wall_ms;
 use crate::host::forget_orders;
-use crate::library::ModuleFile;
 use crate::methods::{HandOver, Lines, Replace, Report};
+use crate::modules::ModuleFile;
 use crate::node::ServicesNode;
 use crate::owner;
 use crate::placement::choose;
@@ -73,7 +73,7 @@ impl ServicesNode {
         });
         self.route::<ListServices, _>(router, async |node, (), _| Ok(node.list().await));
         self.route::<GetCompilation, _>(router, async |node, name, _| {
-            let all = node.keeper.context.library.compilations().await;
+            let all = node.supervisor.context.modules.compilations().await;
             Ok(all.into_iter().find(|compilation| compilation.service == name))
         });
         self.route::<GetServiceLog, _>(router, async |node, name, _| node.log(&name).await);
@@ -92,8 +92,8 @@ impl ServicesNode {
     }
 
     /// A node that has just started waits until it knows which services there are.
-    pub(crate) async fn informed(&self) -> Outcome<()> {
-        match self.keeper.catalog.is_read_within(INFORMED_TIMEOUT).await {
+    pub(crate) async fn await_catalog(&self) -> Outcome<()> {
+        match self.supervisor.catalog.is_read_within(INFORMED_TIMEOUT).await {
             true => Ok(()),
             false => Err(unanswered("this node does not know them yet; try again")),
         }
@@ -110,7 +110,7 @@ impl ServicesNode {
         router.call::<M, _, _>(move |_, request, body| {
             let (node, answer) = (node.clone(), answer(node.clone(), request, body));
             async move {
-                node.informed().await?;
+                node.await_catalog().await?;
                 Ok((answer.await?, NOTHING))
             }
         });
@@ -118,13 +118,13 @@ impl ServicesNode {
 
     /// Checks and compiles the module of a deployment.
     async fn compile(&self, deployment: &Deployment, module: Bytes) -> Outcome<()> {
-        let checked = self.keeper.context.library.check(deployment, module).await;
+        let checked = self.supervisor.context.modules.check(deployment, module).await;
         checked.map_err(|reason| refuse(RemoteCode::Invalid, reason))
     }
 
     /// Puts it where all nodes find it.
-    async fn keep_module(&self, deployment: &Deployment, module: Bytes) -> Outcome<()> {
-        let kept = self.keeper.context.library.keep(deployment, module).await;
+    async fn publish_module(&self, deployment: &Deployment, module: Bytes) -> Outcome<()> {
+        let kept = self.supervisor.context.modules.publish(deployment, module).await;
         kept.map_err(|error| unanswered(format_args!("its module is not stored: {error}")))
     }
 
@@ -154,13 +154,13 @@ impl ServicesNode {
         if self.is_entered(&new).await? {
             return self.until_begun(&new.name).await;
         }
-        self.keep_module(&deployment, module).await?;
-        let context = &self.keeper.context;
-        let neighbourhood = self.keeper.neighbourhood.lock().clone();
-        let absent = self.keeper.absent();
-        let primary = choose(&neighbourhood, &absent, &self.keeper.catalog.get(), None)
+        self.publish_module(&deployment, module).await?;
+        let context = &self.supervisor.context;
+        let topology = self.supervisor.topology.lock().clone();
+        let absent = self.supervisor.absent();
+        let primary = choose(&topology, &absent, &self.supervisor.catalog.get(), None)
             .unwrap_or(context.node);
-        context.library.prepare(primary, &ModuleFile::of(&deployment, deployment.module)).await;
+        context.modules.prepare(primary, &ModuleFile::of(&deployment, deployment.module)).await;
         let view = View { epoch: Epoch(0), primary, backup: None };
         if !context.store.create(&deployment, view, owner).await.map_err(unanswered)? {
             return taken(format!("there is a service {:?} already", new.name));
@@ -177,7 +177,7 @@ impl ServicesNode {
 
     /// Whether this very service is there already, since its client asks again. Refuses one that has no place.
     async fn is_entered(&self, new: &NewService) -> Outcome<bool> {
-        let services = self.keeper.catalog.get();
+        let services = self.supervisor.catalog.get();
         if let Some(known) = services.get(&new.name) {
             if known.deployment.token == new.token {
                 return Ok(true);
@@ -218,7 +218,7 @@ impl ServicesNode {
 
     /// Waits until a service is as wished.
     async fn until(&self, name: &str, is_wished: impl Fn(&Known) -> bool) -> Outcome<()> {
-        let mut news = self.keeper.catalog.subscribe();
+        let mut news = self.supervisor.catalog.subscribe();
         let deadline = Instant::now() + BEGIN_TIMEOUT;
         loop {
             let services = std::sync::Arc::clone(&news.borrow_and_update());
@@ -243,7 +243,7 @@ impl ServicesNode {
     /// Waits until the primary says that it serves, and the nodes have tried to open their ports: a moment
     /// after the view says who that is.
     async fn until_running(&self, name: &str) -> Outcome<ServiceInfo> {
-        let (began, nodes) = (Instant::now(), self.keeper.neighbourhood.lock().nodes.len());
+        let (began, nodes) = (Instant::now(), self.supervisor.topology.lock().nodes.len());
         loop {
             let info = self.info(name).await?;
             let (waited, has_ports) = (began.elapsed(), info.endpoints.len() >= nodes);
@@ -267,7 +267,7 @@ impl ServicesNode {
     }
 
     pub(crate) fn known(&self, name: &str) -> Outcome<Known> {
-        self.keeper.catalog.get().get(name).cloned().ok_or_else(|| no_such(name))
+        self.supervisor.catalog.get().get(name).cloned().ok_or_else(|| no_such(name))
     }
 
     /// Calls the primary of a service.
@@ -279,8 +279,13 @@ impl ServicesNode {
     ) -> Outcome<M::Response> {
         let primary = self.known(service)?.view.primary;
         // A node reaches itself as it reaches others.
-        let calling =
-            self.keeper.context.peers.call::<M>(primary, Class::Call, request, NOTHING, timeout);
+        let calling = self.supervisor.context.peers.call::<M>(
+            primary,
+            Class::Call,
+            request,
+            NOTHING,
+            timeout,
+        );
         calling.await.map(|(answer, _)| answer).map_err(|error| {
             let reason =
                 format!("node {primary}, which serves {service:?}, does not answer: {error}");
@@ -294,7 +299,7 @@ impl ServicesNode {
         let (name, timeout) = (service.to_owned(), REPORT_TIMEOUT * 5);
         let mut lines = self.ask_primary::<Lines>(service, &name, timeout).await?;
         if let Some(backup) = backup {
-            let peers = &self.keeper.context.peers;
+            let peers = &self.supervisor.context.peers;
             let call = peers.call::<Lines>(backup, Class::Call, &name, NOTHING, REPORT_TIMEOUT);
             lines.extend(call.await.map(|(others, _)| others).unwrap_or_default());
             lines.sort_by_key(|line| line.time);
@@ -313,10 +318,10 @@ impl ServicesNode {
         let is_new = id != deployment.module;
         let upgraded = Deployment { module: id, problem: None, ..deployment };
         self.compile(&upgraded, module.clone()).await?;
-        self.keep_module(&upgraded, module).await?;
+        self.publish_module(&upgraded, module).await?;
         // Or the service would stand still while its members get the code.
-        let (library, file) = (&self.keeper.context.library, ModuleFile::of(&upgraded, id));
-        join_all(self.known(service)?.view.members().map(|node| library.prepare(node, &file)))
+        let (modules, file) = (&self.supervisor.context.modules, ModuleFile::of(&upgraded, id));
+        join_all(self.known(service)?.view.members().map(|node| modules.prepare(node, &file)))
             .await;
         // Compiling may have taken minutes, and a new service of the name has another owner.
         if self.known(service)?.deployment.token != upgraded.token {
@@ -324,7 +329,7 @@ impl ServicesNode {
             return Err(refuse(RemoteCode::Conflict, reason));
         }
         // Before the module can run; but the one that runs already changes hands only if the upgrade succeeds.
-        owner::record(&self.keeper.context, &upgraded, id, owner.filter(|_| is_new)).await?;
+        owner::record(&self.supervisor.context, &upgraded, id, owner.filter(|_| is_new)).await?;
         let request = (service.to_owned(), id);
         if let Some(reason) =
             self.ask_primary::<Replace>(service, &request, UPGRADE_TIMEOUT).await?
@@ -332,8 +337,8 @@ impl ServicesNode {
             let reason = format!("{service:?} goes on with its old module: {reason}");
             return Err(refuse(RemoteCode::Conflict, reason));
         }
-        owner::record(&self.keeper.context, &upgraded, id, owner.filter(|_| !is_new)).await?;
-        self.keeper.context.store.update(&upgraded).await.map_err(unanswered)?;
+        owner::record(&self.supervisor.context, &upgraded, id, owner.filter(|_| !is_new)).await?;
+        self.supervisor.context.store.update(&upgraded).await.map_err(unanswered)?;
         self.info(service).await
     }
 
@@ -352,7 +357,7 @@ impl ServicesNode {
     }
 
     async fn remove(&self, deployment: &Deployment) -> Outcome<()> {
-        let (context, service) = (&self.keeper.context, deployment.name.as_str());
+        let (context, service) = (&self.supervisor.context, deployment.name.as_str());
         if !context.store.remove(service).await.map_err(unanswered)? {
             return Err(no_such(service));
         }
@@ -361,7 +366,7 @@ impl ServicesNode {
         {
             tracing::warn!(service, "files of a removed service stay: {error}");
         }
-        let journal = self.keeper.journal(deployment).await;
+        let journal = self.supervisor.journal(deployment).await;
         if let Ok(Some(journal)) = journal
             && let Err(error) = journal.remove().await
         {

@@ -87,10 +87,10 @@ impl Catalog {
     }
 
     /// Waits until the services are known. False if that takes too long.
-    pub(crate) async fn is_read_within(&self, patience: Duration) -> bool {
+    pub(crate) async fn is_read_within(&self, timeout: Duration) -> bool {
         let mut is_read = self.is_read.subscribe();
         let reading = is_read.wait_for(|is_read| *is_read);
-        matches!(tokio::time::timeout(patience, reading).await, Ok(Ok(_)))
+        matches!(tokio::time::timeout(timeout, reading).await, Ok(Ok(_)))
     }
 
     pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<Services>> {

@@ -1,4 +1,4 @@
-//! What everything of a node's services shares.
+//! The handles that all parts of this crate share on one node.
 
 use std::sync::Arc;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -10,7 +10,7 @@ use onefold_transport::Peers;
 use onefold_types::NodeId;
 use tokio::runtime::Handle;
 
-use crate::library::Library;
+use crate::modules::ModuleStore;
 use crate::store::Store;
 
 /// What members of pairs work with.
@@ -24,7 +24,7 @@ pub(crate) struct Context {
     pub(crate) files: Arc<dyn FileSystem>,
     /// None on a plain cluster.
     pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
-    pub(crate) library: Arc<Library>,
+    pub(crate) modules: Arc<ModuleStore>,
     pub(crate) runtime: Handle,
     started: Instant,
 }
@@ -37,10 +37,10 @@ impl Context {
         kv: Arc<dyn Kv>,
         files: Arc<dyn FileSystem>,
         authorizer: Option<Arc<dyn Authorizer>>,
-        library: Arc<Library>,
+        modules: Arc<ModuleStore>,
     ) -> Self {
         let (runtime, started) = (Handle::current(), Instant::now());
-        Self { node, peers, store, kv, files, authorizer, library, runtime, started }
+        Self { node, peers, store, kv, files, authorizer, modules, runtime, started }
     }
 
     /// Milliseconds on a clock that never goes back: what the cores are stepped with.

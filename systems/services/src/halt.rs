@@ -8,16 +8,16 @@ use onefold_pair::Mode;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use parking_lot::Mutex;
 
-use crate::keeper::Keeper;
 use crate::methods::Halt;
 use crate::node::ServicesNode;
 use crate::store::{Deployment, ENTRIES, decode};
+use crate::supervisor::Supervisor;
 
 /// How long a service stays halted that nobody ends or lets go on.
 const HALT_TIME: Duration = Duration::from_secs(300);
 
 /// How long its snapshot may take.
-const SAVE_PATIENCE: Duration = Duration::from_secs(60);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 const ASK_PAUSE: Duration = Duration::from_millis(100);
@@ -53,9 +53,9 @@ impl Halted {
     }
 }
 
-pub(crate) fn register(keeper: &Arc<Keeper>, router: &mut Router) {
-    router.answer_node(Halt, keeper, async |keeper, _, (service, halts)| {
-        let member = keeper.member(&service).filter(|member| member.leads());
+pub(crate) fn register(supervisor: &Arc<Supervisor>, router: &mut Router) {
+    router.answer_node(Halt, supervisor, async |supervisor, _, (service, halts)| {
+        let member = supervisor.member(&service).filter(|member| member.leads());
         let member =
             member.ok_or_else(|| RemoteError::new(RemoteCode::Unavailable, "nobody runs it"))?;
         member.halted.set(halts);
@@ -71,7 +71,7 @@ impl ServicesNode {
     /// When one is not served, or cannot write its snapshot.
     pub async fn halt(&self, halts: bool) -> Result<(), String> {
         let (records, _) =
-            self.keeper.context.store.all().await.map_err(|error| error.to_string())?;
+            self.supervisor.context.store.all().await.map_err(|error| error.to_string())?;
         let entries = records.iter().filter(|(key, _)| key.starts_with(ENTRIES.as_bytes()));
         let deployed = entries.filter_map(|(_, value)| decode::<Deployment>(value));
         let halting: Vec<_> = deployed
@@ -85,7 +85,7 @@ impl ServicesNode {
     }
 
     async fn halt_one(&self, service: String, halts: bool) -> Result<(), String> {
-        let (context, give_up) = (&self.keeper.context, Instant::now() + SAVE_PATIENCE);
+        let (context, give_up) = (&self.supervisor.context, Instant::now() + SAVE_TIMEOUT);
         let failed = |reason: &dyn std::fmt::Display| {
             format!("the service {service:?} is not saved: {reason}")
         };

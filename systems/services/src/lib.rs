@@ -1,20 +1,20 @@
 //! Services: programs that survive their machine.
 //!
 //! ```text
-//! front      a service's port on every node: HTTP and plain connections become channels
-//! road       from any node to the present primary
-//! host       a replica: its core (`onefold-pair`), its clients, the thread that runs its program
-//! keeper     keeps the replicas on a node as the views say, and each service served by somebody
-//! state      a state outside the replicas: transfers, snapshots, the durable log
-//! catalog, store   which services there are and who serves them, in the system keyspace
-//! owner      whose rights a service has
-//! upkeep     what is done at leisure: snapshots, tidying up
-//! ports, admin, status   a node's ports, what people ask, and how services are
-//! library, bucket   their modules and machine code, and where modules and snapshots are
+//! front        a service's port on every node: HTTP and plain connections become channels
+//! router       finds the current primary from any node; a front sees it as an `upstream`
+//! host         a replica: its core (`onefold-pair`), its clients, the thread that runs its program
+//! supervisor   starts and ends this node's replicas as the views say, and gives each primary a backup
+//! state        state outside the replicas: transfers, snapshots, saved states, the durable log
+//! catalog, store   which services exist and who serves them, in the system keyspace
+//! owner        whose rights a service has
+//! maintenance  background work: snapshots and garbage collection
+//! ports, admin, status   a node's ports, administrative calls, and the status of services
+//! modules, bucket   modules and their machine code, and where modules and snapshots are stored
 //! ```
 //!
-//! The protocol between the members of a pair is `onefold-pair`; this room feeds it. What runs modules
-//! comes from outside ([`Engine`]), so that nothing here waits for a compiler of WebAssembly.
+//! The protocol between the members of a pair is `onefold-pair`; this crate drives it. The caller supplies
+//! the [`Engine`] that runs modules, so this crate does not depend on a WebAssembly compiler.
 
 mod admin;
 mod bucket;
@@ -23,26 +23,26 @@ mod context;
 pub mod front;
 mod halt;
 mod host;
-mod keeper;
-mod library;
+mod maintenance;
 mod methods;
+mod modules;
 mod node;
 mod owner;
-mod passage;
 mod placement;
 mod ports;
-mod road;
+mod router;
 mod state;
 mod status;
 mod store;
+mod supervisor;
 #[cfg(test)]
 mod testing;
-mod upkeep;
+mod upstream;
 
-pub use keeper::{Journals, SystemLeader};
-pub use library::{Compiled, Engine};
+pub use modules::{Compiled, Engine};
 pub use node::{Parts, ServicesNode};
-pub use passage::{Passage, PassageError};
-pub use placement::Neighbourhood;
+pub use placement::Topology;
 pub use ports::Listening;
 pub use state::journal::LogKeyspace;
+pub use supervisor::{Journals, SystemLeader};
+pub use upstream::{Upstream, UpstreamError};

@@ -6,7 +6,7 @@ use onefold_pair::{ChannelId, ChannelKind, Installed, ModuleId, Reply, View};
 use onefold_transport::methods;
 use serde::{Deserialize, Serialize};
 
-use crate::library::{CodeState, ModuleFile};
+use crate::modules::{CodeState, ModuleFile};
 use crate::store::Deployment;
 
 methods! {

@@ -19,22 +19,22 @@ use tokio_util::task::TaskTracker;
 use crate::catalog::Known;
 use crate::context::Context;
 use crate::front::Front;
-use crate::host::{Letter, MESSAGES};
-use crate::keeper::{Journals, Keeper, SystemLeader};
-use crate::library::{Cache, Engine, Library};
+use crate::host::{Envelope, MESSAGES};
+use crate::maintenance;
 use crate::methods::{
     CloseChannel, Exchange, ExchangeRequest, GetFront, HandOver, Holds, Install, Lines, Piece,
     Replace,
 };
-use crate::placement::Neighbourhood;
+use crate::modules::{Cache, Engine, ModuleStore};
+use crate::placement::Topology;
 use crate::ports::{Listening, Ports};
-use crate::road::to_remote;
-use crate::state::kept::States;
-use crate::state::transfer::{Arrivals, NOTHING};
+use crate::router::to_remote;
+use crate::state::saved::SavedStates;
+use crate::state::transfer::{IncomingTransfers, NOTHING};
 use crate::store::Store;
-use crate::upkeep;
+use crate::supervisor::{Journals, Supervisor, SystemLeader};
 
-/// Wishes of replicas that wait for the keeper: a few of each service that there can be.
+/// Requests of replicas that wait for the supervisor: a few of each service that there can be.
 const WISHES_MAX: usize = 4_096;
 
 /// What a node's part is made of.
@@ -68,8 +68,8 @@ pub struct Parts {
 /// A node's part in services. Cheap to clone.
 #[derive(Clone)]
 pub struct ServicesNode {
-    pub(crate) keeper: Arc<Keeper>,
-    arrivals: Arc<Arrivals>,
+    pub(crate) supervisor: Arc<Supervisor>,
+    transfers: Arc<IncomingTransfers>,
     pub(crate) ports: Arc<OnceLock<Arc<Ports>>>,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -94,61 +94,61 @@ impl ServicesNode {
             vault,
         } = parts;
         let cache = Cache::new(vault.clone(), folder.join("compiled"));
-        let library = Library::new(node, peers.clone(), engine, Arc::clone(&files), cache);
+        let modules = ModuleStore::new(node, peers.clone(), engine, Arc::clone(&files), cache);
         let store = Store::new(system);
         let context =
-            Arc::new(Context::new(node, peers, store.clone(), kv, files, authorizer, library));
-        let (wishes, wished) = mpsc::channel(WISHES_MAX);
-        let keeper = Keeper::new(
+            Arc::new(Context::new(node, peers, store.clone(), kv, files, authorizer, modules));
+        let (requests, wished) = mpsc::channel(WISHES_MAX);
+        let supervisor = Supervisor::new(
             context,
-            wishes,
+            requests,
             leader,
             journals,
-            States::new(vault, folder.join("states")),
+            SavedStates::new(vault, folder.join("states")),
         );
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        tasks.spawn(Arc::clone(&keeper).run(wished, lives, stop.clone()));
-        let (upkeeping, token) = (upkeep::run(Arc::clone(&keeper)), stop.clone());
+        tasks.spawn(Arc::clone(&supervisor).run(wished, lives, stop.clone()));
+        let (upkeeping, token) = (maintenance::run(Arc::clone(&supervisor)), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(upkeeping).await });
-        let (prefetching, token) = (upkeep::prefetch(Arc::clone(&keeper)), stop.clone());
+        let (prefetching, token) = (maintenance::prefetch(Arc::clone(&supervisor)), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(prefetching).await });
-        let (prober, token) = (Arc::clone(&keeper), stop.clone());
+        let (prober, token) = (Arc::clone(&supervisor), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(prober.probe()).await });
-        let (catalog, token) = (keeper.catalog.clone(), stop.clone());
+        let (catalog, token) = (supervisor.catalog.clone(), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(catalog.follow(&store)).await });
-        Self { keeper, arrivals: Arc::default(), ports: Arc::default(), tasks, stop }
+        Self { supervisor, transfers: Arc::default(), ports: Arc::default(), tasks, stop }
     }
 
     /// Learns which nodes there are.
-    pub fn set_neighbourhood(&self, neighbourhood: Neighbourhood) {
-        *self.keeper.neighbourhood.lock() = neighbourhood;
+    pub fn set_topology(&self, topology: Topology) {
+        *self.supervisor.topology.lock() = topology;
     }
 
     /// Answers the calls and messages of other nodes.
     pub fn register(&self, router: &mut Router) {
-        let keeper = Arc::clone(&self.keeper);
-        router.one_way(MESSAGES, move |from, letter| {
-            let Ok(Letter { service, token, message }) = postcard::from_bytes(&letter) else {
+        let supervisor = Arc::clone(&self.supervisor);
+        router.one_way(MESSAGES, move |from, envelope| {
+            let Ok(Envelope { service, token, message }) = postcard::from_bytes(&envelope) else {
                 tracing::debug!(%from, "a message about a service does not decode");
                 return;
             };
-            let member = keeper.member(&service).filter(|it| it.deployment.token == token);
+            let member = supervisor.member(&service).filter(|it| it.deployment.token == token);
             match (member, message.declined()) {
                 (Some(member), _) => member.receive(from, message),
                 (None, Some(message)) => {
-                    let letter = Letter { service, token, message }.encode();
-                    keeper.context.peers.send_by(from, Class::Call, MESSAGES, letter);
+                    let envelope = Envelope { service, token, message }.encode();
+                    supervisor.context.peers.send_by(from, Class::Call, MESSAGES, envelope);
                 }
                 (None, None) => {}
             }
         });
-        let keeper = Arc::clone(&self.keeper);
+        let supervisor = Arc::clone(&self.supervisor);
         router.node_call::<Exchange, _, _>(move |_, request, bytes| {
-            let keeper = Arc::clone(&keeper);
+            let supervisor = Arc::clone(&supervisor);
             async move {
                 let ExchangeRequest { service, channel, kind, sequence, received, key, wait_ms } =
                     request;
-                let member = keeper.member(&service).ok_or_else(not_here)?;
+                let member = supervisor.member(&service).ok_or_else(not_here)?;
                 let inbound = Inbound { channel, kind, sequence, received, key, bytes };
                 Ok((
                     member.ask(inbound, Duration::from_millis(wait_ms)).await.map_err(to_remote)?,
@@ -156,62 +156,62 @@ impl ServicesNode {
                 ))
             }
         });
-        let keeper = Arc::clone(&self.keeper);
+        let supervisor = Arc::clone(&self.supervisor);
         router.node_call::<CloseChannel, _, _>(move |_, (service, channel), _| {
-            let member = keeper.member(&service).filter(|member| member.leads());
+            let member = supervisor.member(&service).filter(|member| member.leads());
             async move {
                 member.ok_or_else(not_here)?.close(channel);
                 Ok(((), NOTHING))
             }
         });
-        let (keeper, arrivals) = (Arc::clone(&self.keeper), Arc::clone(&self.arrivals));
+        let (supervisor, transfers) = (Arc::clone(&self.supervisor), Arc::clone(&self.transfers));
         router.node_call::<Install, _, _>(move |_, piece, body| {
-            let (keeper, arrivals) = (Arc::clone(&keeper), Arc::clone(&arrivals));
+            let (supervisor, transfers) = (Arc::clone(&supervisor), Arc::clone(&transfers));
             async move {
-                let Some(base) = arrivals.take(&piece, &body)? else { return Ok((None, NOTHING)) };
+                let Some(base) = transfers.take(&piece, &body)? else { return Ok((None, NOTHING)) };
                 let Piece { deployment, view, .. } = piece;
-                let installed = keeper.become_backup(deployment, view, base).await;
+                let installed = supervisor.become_backup(deployment, view, base).await;
                 let refuse = |reason| RemoteError::new(RemoteCode::Internal, reason);
                 Ok((installed.map_err(refuse)?, NOTHING))
             }
         });
         self.register_questions(router);
         self.register_admin(router);
-        self.keeper.context.library.register(router);
-        crate::halt::register(&self.keeper, router);
+        self.supervisor.context.modules.register(router);
+        crate::halt::register(&self.supervisor, router);
     }
 
     /// Serves the clients of all services until `stop`, and then those whose requests are open.
     pub async fn serve(&self, listening: Listening, front: Front, stop: CancellationToken) {
-        let ports = Ports::new(Arc::clone(&self.keeper), listening, front);
+        let ports = Ports::new(Arc::clone(&self.supervisor), listening, front);
         // Nobody else sets it.
         let _ = self.ports.set(Arc::clone(&ports));
         ports.run(stop).await;
     }
 
     fn register_questions(&self, router: &mut Router) {
-        let keeper = Arc::clone(&self.keeper);
+        let supervisor = Arc::clone(&self.supervisor);
         router.node_call::<Holds, _, _>(move |asker, service, _| {
             // A primary asks this only when it has no replica any more.
-            if let Some(member) = keeper.member(&service)
+            if let Some(member) = supervisor.member(&service)
                 && member.view().is_some_and(|view| view.primary == asker)
             {
                 member.node_down(asker);
             }
-            let keeper = Arc::clone(&keeper);
+            let supervisor = Arc::clone(&supervisor);
             async move {
                 let unknown = |reason| RemoteError::new(RemoteCode::Unavailable, reason);
-                Ok((keeper.holds(&service).await.map_err(unknown)?, NOTHING))
+                Ok((supervisor.holds(&service).await.map_err(unknown)?, NOTHING))
             }
         });
-        let keeper = Arc::clone(&self.keeper);
+        let supervisor = Arc::clone(&self.supervisor);
         router.node_call::<Lines, _, _>(move |_, service, _| {
-            let member = keeper.member(&service);
+            let member = supervisor.member(&service);
             async move { Ok((member.ok_or_else(not_here)?.lines(), NOTHING)) }
         });
-        let keeper = Arc::clone(&self.keeper);
+        let supervisor = Arc::clone(&self.supervisor);
         router.node_call::<Replace, _, _>(move |_, (service, module), _| {
-            let member = keeper.member(&service).filter(|member| member.leads());
+            let member = supervisor.member(&service).filter(|member| member.leads());
             async move {
                 let upgraded = member.ok_or_else(not_here)?.upgrade(module).await;
                 let unknown =
@@ -227,9 +227,9 @@ impl ServicesNode {
             let front = ports.get().map(|ports| ports.front());
             async move { Ok((front.ok_or_else(not_here)?, NOTHING)) }
         });
-        let keeper = Arc::clone(&self.keeper);
+        let supervisor = Arc::clone(&self.supervisor);
         router.node_call::<HandOver, _, _>(move |_, service, _| {
-            let member = keeper.member(&service).filter(|member| member.leads());
+            let member = supervisor.member(&service).filter(|member| member.leads());
             async move {
                 member.ok_or_else(not_here)?.hand_over();
                 Ok(((), NOTHING))
@@ -239,24 +239,25 @@ impl ServicesNode {
 
     /// How many modules this process has compiled.
     pub fn compilations_total(&self) -> u64 {
-        self.keeper.context.library.compilations_total()
+        self.supervisor.context.modules.compilations_total()
     }
 
     /// Whether a node runs, and is the primary of a service that has its state in memory only.
     pub fn needs(&self, node: NodeId) -> bool {
         let leads =
             |known: &Known| known.deployment.mode == Mode::Pair && known.view.primary == node;
-        self.keeper.catalog.get().values().any(leads) && !self.keeper.absent().contains(&node)
+        self.supervisor.catalog.get().values().any(leads)
+            && !self.supervisor.absent().contains(&node)
     }
 
     /// Bytes of states that [`Self::shutdown`] would write to disk now.
     pub fn state_bytes(&self) -> u64 {
-        self.keeper.state_bytes()
+        self.supervisor.state_bytes()
     }
 
     /// Hands services over to their backups, and ends the replicas.
     pub async fn shutdown(&self) {
-        self.keeper.leave().await;
+        self.supervisor.leave().await;
         self.stop.cancel();
         self.tasks.close();
         self.tasks.wait().await;

@@ -112,7 +112,7 @@ impl ServicesNode {
         new: NewService,
         module: Bytes,
     ) -> Result<ServiceInfo, RemoteError> {
-        self.informed().await?;
+        self.await_catalog().await?;
         self.deploy(new, module, Some(owner)).await
     }
 
@@ -126,7 +126,7 @@ impl ServicesNode {
         service: &str,
         module: Bytes,
     ) -> Result<ServiceInfo, RemoteError> {
-        self.informed().await?;
+        self.await_catalog().await?;
         self.upgrade(service, module, Some(owner)).await
     }
 
@@ -135,9 +135,9 @@ impl ServicesNode {
     /// # Errors
     /// When there is no such service, or the cluster does not answer.
     pub async fn take_over(&self, owner: &Principal, service: &str) -> Result<(), RemoteError> {
-        self.informed().await?;
+        self.await_catalog().await?;
         let (known, running) = (self.known(service)?, self.info(service).await?.module);
-        record(&self.keeper.context, &known.deployment, running, Some(owner)).await
+        record(&self.supervisor.context, &known.deployment, running, Some(owner)).await
     }
 
     /// Each service with its owner, as this node's replica has them.
@@ -145,9 +145,9 @@ impl ServicesNode {
     /// # Errors
     /// When that cannot be read.
     pub async fn owners(&self) -> Result<Vec<(String, Option<Principal>)>, KvError> {
-        let (running, services) = (self.list().await, self.keeper.catalog.get());
+        let (running, services) = (self.list().await, self.supervisor.catalog.get());
         let request = RangeRequest { serializable: true, ..RangeRequest::prefix(OWNERS) };
-        let found = self.keeper.context.store.kv().range(request).await?.kvs;
+        let found = self.supervisor.context.store.kv().range(request).await?.kvs;
         let stored: BTreeMap<_, _> = found.iter().map(|it| (&it.key[..], &it.value)).collect();
         let owner = |info: ServiceInfo| {
             let deployment = &services.get(&info.name)?.deployment;

@@ -8,7 +8,7 @@ use crate::catalog::Services;
 
 /// The nodes as far as this one knows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Neighbourhood {
+pub struct Topology {
     /// All that belong to the cluster.
     pub nodes: BTreeSet<NodeId>,
     /// Those that take nothing new.
@@ -17,7 +17,7 @@ pub struct Neighbourhood {
     pub locations: Locations,
 }
 
-impl Neighbourhood {
+impl Topology {
     /// Whether a node has left the cluster for good.
     pub(crate) fn is_removed(&self, node: NodeId) -> bool {
         self.leaving.contains(&node) && !self.nodes.contains(&node)
@@ -26,7 +26,7 @@ impl Neighbourhood {
 
 /// The best node for a member whose other one is on `other`, among those that are not `excluded`.
 pub(crate) fn choose(
-    neighbourhood: &Neighbourhood,
+    topology: &Topology,
     excluded: &BTreeSet<NodeId>,
     services: &Services,
     other: Option<NodeId>,
@@ -38,12 +38,12 @@ pub(crate) fn choose(
         }
     }
     let is_free = |node: &NodeId| {
-        !neighbourhood.leaving.contains(node) && !excluded.contains(node) && Some(*node) != other
+        !topology.leaving.contains(node) && !excluded.contains(node) && Some(*node) != other
     };
-    let mut candidates: Vec<NodeId> = neighbourhood.nodes.iter().copied().filter(is_free).collect();
+    let mut candidates: Vec<NodeId> = topology.nodes.iter().copied().filter(is_free).collect();
     candidates.sort_by_key(|node| (load.get(node).copied().unwrap_or(0), *node));
     let beside: Vec<NodeId> = other.into_iter().collect();
-    neighbourhood.locations.choose(&beside, &candidates, 1).pop()
+    topology.locations.choose(&beside, &candidates, 1).pop()
 }
 
 #[cfg(test)]
@@ -58,9 +58,9 @@ mod tests {
         numbers.iter().copied().map(NodeId).collect()
     }
 
-    fn neighbourhood(places: &[&str], leaving: &[u64]) -> Neighbourhood {
+    fn topology(places: &[&str], leaving: &[u64]) -> Topology {
         let all = (1..=places.len() as u64).map(NodeId).collect();
-        Neighbourhood { nodes: all, leaving: nodes(leaving), locations: Locations::of(places) }
+        Topology { nodes: all, leaving: nodes(leaving), locations: Locations::of(places) }
     }
 
     fn service(name: &str, primary: u64, backup: u64) -> (String, Known) {
@@ -71,7 +71,7 @@ mod tests {
     #[test]
     fn members_stand_apart_first_and_then_where_there_is_little_to_do() {
         let services = Services::from([service("a", 2, 3), service("b", 3, 4)]);
-        let zones = neighbourhood(&["a", "a", "b", "b"], &[]);
+        let zones = topology(&["a", "a", "b", "b"], &[]);
         let none = nodes(&[]);
         assert_eq!(choose(&zones, &none, &services, None), Some(NodeId(1)));
         assert_eq!(choose(&zones, &none, &services, Some(NodeId(1))), Some(NodeId(4)));
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn nodes_that_leave_get_nothing() {
-        let two = neighbourhood(&["", ""], &[2]);
+        let two = topology(&["", ""], &[2]);
         assert_eq!(choose(&two, &nodes(&[]), &Services::new(), Some(NodeId(1))), None);
     }
 }

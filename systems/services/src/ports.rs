@@ -13,8 +13,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::catalog::{Known, Services};
 use crate::front::Front;
-use crate::keeper::Keeper;
-use crate::road::Road;
+use crate::router::Router;
+use crate::supervisor::Supervisor;
 
 /// Where a node listens for the clients of services.
 #[derive(Clone, Debug)]
@@ -42,20 +42,24 @@ enum Port {
 
 /// The ports by service.
 pub(crate) struct Ports {
-    keeper: Arc<Keeper>,
+    supervisor: Arc<Supervisor>,
     listening: Listening,
     front: Front,
     ports: Mutex<BTreeMap<String, Port>>,
 }
 
 impl Ports {
-    pub(crate) fn new(keeper: Arc<Keeper>, listening: Listening, front: Front) -> Arc<Self> {
-        Arc::new(Self { keeper, listening, front, ports: Mutex::default() })
+    pub(crate) fn new(
+        supervisor: Arc<Supervisor>,
+        listening: Listening,
+        front: Front,
+    ) -> Arc<Self> {
+        Arc::new(Self { supervisor, listening, front, ports: Mutex::default() })
     }
 
     /// Opens and closes ports as services come and go, until it shall stop; then open requests end first.
     pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let mut news = self.keeper.catalog.subscribe();
+        let mut news = self.supervisor.catalog.subscribe();
         let mut looks = tokio::time::interval(std::time::Duration::from_secs(1));
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -111,10 +115,10 @@ impl Ports {
     }
 
     fn serve(&self, name: &str, known: &Known, listener: TcpListener) -> Port {
-        let road = Road { keeper: Arc::clone(&self.keeper), service: name.to_owned() };
+        let router = Router { supervisor: Arc::clone(&self.supervisor), service: name.to_owned() };
         let (stop, protocol) = (CancellationToken::new(), known.deployment.protocol);
         let listener = Listener::new(listener, self.listening.acceptor.clone());
-        let serving = self.front.clone().serve(listener, Arc::new(road), protocol, stop.clone());
+        let serving = self.front.clone().serve(listener, Arc::new(router), protocol, stop.clone());
         Port::Open { token: known.deployment.token, stop, serving: tokio::spawn(serving) }
     }
 

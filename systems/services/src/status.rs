@@ -1,4 +1,4 @@
-//! How the services are, from what every node says.
+//! The status of services, assembled from the reports of all nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,14 +31,14 @@ type Reports = BTreeMap<NodeId, Vec<MemberReport>>;
 impl ServicesNode {
     /// How all services are.
     pub async fn list(&self) -> Vec<ServiceInfo> {
-        let context = &self.keeper.context;
-        let nodes = self.keeper.neighbourhood.lock().nodes.clone();
+        let context = &self.supervisor.context;
+        let nodes = self.supervisor.topology.lock().nodes.clone();
         let asking = nodes.iter().filter(|node| **node != context.node).map(|node| async move {
             Some((*node, context.peers.ask::<Report>(*node, &(), REPORT_TIMEOUT).await.ok()?))
         });
         let mut reports: Reports = join_all(asking).await.into_iter().flatten().collect();
         reports.insert(context.node, self.reports());
-        let services = self.keeper.catalog.get();
+        let services = self.supervisor.catalog.get();
         // A primary that reaches no majority is there, and answers nobody.
         let (has_store, has_log) = match reports.len() < nodes.len() {
             true => tokio::join!(self.has_store(&services), self.has_log(&services)),
@@ -60,7 +60,7 @@ impl ServicesNode {
     /// Says of services that do not run which ones wait for a compiler.
     async fn name_compilations(&self, infos: &mut [ServiceInfo]) {
         for Compilation { service, node, elapsed_s, .. } in
-            self.keeper.context.library.compilations().await
+            self.supervisor.context.modules.compilations().await
         {
             if let Some(info) =
                 infos.iter_mut().find(|it| it.name == service && it.running.is_none())
@@ -74,7 +74,10 @@ impl ServicesNode {
     /// Whether the system keyspace answers, if any service needs it.
     async fn has_store(&self, services: &Services) -> bool {
         let Some(name) = services.keys().next() else { return true };
-        matches!(timeout(MAJORITY_TIMEOUT, self.keeper.context.store.view(name)).await, Ok(Ok(_)))
+        matches!(
+            timeout(MAJORITY_TIMEOUT, self.supervisor.context.store.view(name)).await,
+            Ok(Ok(_))
+        )
     }
 
     /// Whether the keyspace of durable logs answers, if any service needs it.
@@ -83,7 +86,7 @@ impl ServicesNode {
             return true;
         };
         let asking = async {
-            let journal = self.keeper.journal(&known.deployment).await;
+            let journal = self.supervisor.journal(&known.deployment).await;
             let Ok(Some(journal)) = journal else { return false };
             journal.is_available().await
         };
@@ -92,21 +95,22 @@ impl ServicesNode {
 
     /// The services that this node is the primary of.
     pub fn running(&self) -> Vec<(String, ServiceReport)> {
-        let leading = self.keeper.all().into_iter().filter(|member| member.leads());
+        let leading = self.supervisor.all().into_iter().filter(|member| member.leads());
         leading.map(|member| (member.deployment.name.clone(), member.report())).collect()
     }
 
     /// What this node's replicas and ports say.
     pub(crate) fn reports(&self) -> Vec<MemberReport> {
-        let services = self.keeper.catalog.get();
+        let services = self.supervisor.catalog.get();
         let report = |(name, known): (&String, &Known)| {
-            let member = self.keeper.member(name).filter(|member| member.leads());
+            let member = self.supervisor.member(name).filter(|member| member.leads());
             let ports = self.ports.get();
             MemberReport {
                 service: name.clone(),
                 module: member.as_ref().and_then(|member| member.module()),
                 running: member.map(|member| member.report()),
-                endpoint: ports.and_then(|it| it.endpoint(self.keeper.context.node, name, known)),
+                endpoint: ports
+                    .and_then(|it| it.endpoint(self.supervisor.context.node, name, known)),
             }
         };
         services.iter().map(report).collect()

@@ -1,4 +1,4 @@
-//! A state to test with.
+//! Fixtures for unit tests.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;

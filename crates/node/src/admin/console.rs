@@ -91,7 +91,7 @@ pub(crate) async fn sample(node: Arc<Node>) {
 fn note(node: &Node) {
     let (log, s3) = (node.log.status(), &node.charted.s3);
     let counts = Counts {
-        etcd: node.room.durations().buckets,
+        etcd: node.etcd_capacity.durations().buckets,
         s3: s3.durations.counts().buckets,
         syncs: log.fsync_durations.buckets,
         commands: node.host.metrics().groups.values().map(|it| it.proposals_accepted_total).sum(),

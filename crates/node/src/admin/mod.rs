@@ -101,7 +101,7 @@ fn usage(node: &Node) -> Vec<KeyspaceUsage> {
             leases: kv.leases_here() as u64,
         })
     };
-    node.stores.all_here().iter().filter_map(usage).collect()
+    node.stores.all_local().iter().filter_map(usage).collect()
 }
 
 fn keyspace_names(node: &Node) -> BTreeMap<GroupId, String> {

@@ -52,7 +52,7 @@ pub(crate) fn keyspace(
             warden: node.security.etcd_warden(name),
             ..node.config.etcd.clone()
         },
-        node.room.clone(),
+        node.etcd_capacity.clone(),
     );
     Arc::new(Keyspace::new(name.to_owned(), kv, view, control, bounds, until))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use onefold_admin::ClientPort;
-use onefold_etcd::{Keyspace, NoOther};
+use onefold_etcd::{EmptyDirectory, Keyspace};
 use onefold_tls::{Acceptor, Listener};
 use onefold_types::GroupId;
 use parking_lot::RwLock;
@@ -61,7 +61,12 @@ impl Ports {
                     let listener = Listener::new(listener, self.acceptor.clone());
                     let keyspace = Arc::clone(&wanted.keyspace);
                     open(group, wanted, |stop| {
-                        onefold_etcd::serve_keyspace(listener, keyspace, Arc::new(NoOther), stop)
+                        onefold_etcd::serve_keyspace(
+                            listener,
+                            keyspace,
+                            Arc::new(EmptyDirectory),
+                            stop,
+                        )
                     })
                 }
                 Err(error) => {

@@ -46,7 +46,7 @@ struct Serving {
 
 /// Keeps the node in line with the catalog until it shall stop, and then lets open requests end.
 pub(crate) async fn obey(node: Arc<Node>, stop: CancellationToken) {
-    let stored = node.stores.all_here().into_iter().filter(|kv| kv.group().is_keyspace());
+    let stored = node.stores.all_local().into_iter().filter(|kv| kv.group().is_keyspace());
     let hosting = Hosting {
         replicas: stored.map(|kv| (kv.group(), kv)).collect(),
         there: BTreeMap::new(),
@@ -126,7 +126,7 @@ impl Hosting {
         let interval = self.node.config.kv.lease_checkpoint_interval;
         let kv = LocalKv::start_unconfigured(group, feed, self.node.peers.clone(), interval);
         self.there.remove(&kv.group());
-        self.node.stores.here(kv.clone());
+        self.node.stores.set_local(kv.clone());
         self.replicas.insert(kv.group(), kv);
     }
 
@@ -166,7 +166,7 @@ impl Hosting {
         }
         for (group, nodes) in &elsewhere {
             if self.there.get(group) != Some(nodes) {
-                self.node.stores.there(*group, nodes.iter().copied().collect());
+                self.node.stores.set_remote(*group, nodes.iter().copied().collect());
             }
         }
         self.there = elsewhere;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use onefold_admin::NodeState;
 use onefold_node_core::registry::{Formed, Registry, change};
-use onefold_services::Neighbourhood;
+use onefold_services::Topology;
 use onefold_transport::{CallError, Refusal, Router, methods};
 use onefold_types::{NodeId, Revision};
 
@@ -92,7 +92,7 @@ fn tell_systems(node: &Node, registry: &Registry) {
     node.files.set_locations(locations.clone());
     if let Some(services) = &node.services {
         let nodes = registry.members().map(|member| member.id).collect();
-        services.set_neighbourhood(Neighbourhood { nodes, leaving, locations });
+        services.set_topology(Topology { nodes, leaving, locations });
     }
 }
 

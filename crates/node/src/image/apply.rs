@@ -30,7 +30,7 @@ pub(super) fn register(node: &Arc<Node>, router: &mut Router) {
     router
         .answer(Apply, node, async |node, (epoch, tag, step)| apply(&node, epoch, tag, step).await);
     router.answer_node(LoadHere, node, async |node, _, (group, load, tag)| {
-        let here = node.stores.all_here().into_iter().find(|kv| kv.group() == group);
+        let here = node.stores.all_local().into_iter().find(|kv| kv.group() == group);
         here.ok_or_else(|| unavailable("the keyspace is not here yet"))?
             .load(load, tag)
             .await

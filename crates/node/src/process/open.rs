@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onefold_cipher::Vault;
-use onefold_etcd::Room;
+use onefold_etcd::Capacity;
 use onefold_files::{FilesConfig, FilesNode, Namespace};
 use onefold_kv::{
     AutoCompaction, Feed, Keyspaces, KvOptions, KvStore, LEASE_CHECKPOINT_INTERVAL_DEFAULT,
@@ -85,7 +85,7 @@ impl Node {
             keys: S3Keys::new(Arc::new(system.clone())),
             registry: Followed::new(Arc::new(system.clone()), Registry::of_folder(&formed)),
             catalog,
-            room: Room::new(open_files.etcd),
+            etcd_capacity: Capacity::new(open_files.etcd),
             open_files,
             started,
             formed,
@@ -207,12 +207,12 @@ fn start_stores(
     };
     let (system, kv) = (start(GroupId::SYSTEM, SYSTEM_OPTIONS), start(GroupId::KV, config.kv));
     let stores = Keyspaces::default();
-    stores.here(system.clone());
-    stores.here(kv.clone());
+    stores.set_local(system.clone());
+    stores.set_local(kv.clone());
     for (group, feed) in feeds.into_iter().filter(|(group, _)| group.is_keyspace()) {
         // What was chosen for it is known once the catalog is.
         let (group, interval) = (hosted(host, group), config.kv.lease_checkpoint_interval);
-        stores.here(LocalKv::start_unconfigured(group, feed, peers.clone(), interval));
+        stores.set_local(LocalKv::start_unconfigured(group, feed, peers.clone(), interval));
     }
     (system, kv, stores)
 }

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, async_trait};
 
-use super::place::{Place, Taken, first, if_since, lease, row};
+use super::waiter::{Enqueued, Waiter, first, if_since, lease, queue_span};
 use crate::convert::{key_value, number, revision};
 use crate::errors::{self, status};
 use crate::gateway::{Gateway, Reply};
@@ -30,18 +30,18 @@ impl Election for Gateway {
         let call = self.admit(request).await?;
         let CampaignRequest { name, lease: id, value } = call.request.clone();
         let lease = lease(&*call.kv, id).await?;
-        let taken = Place::take(call.kv.clone(), name.clone(), lease, value.clone()).await?;
+        let taken = Waiter::enqueue(call.kv.clone(), name.clone(), lease, value.clone()).await?;
         let is_first = taken.is_first();
-        let Taken { mut place, mut header, found, .. } = taken;
-        place.give_up();
+        let Enqueued { mut waiter, mut header, found, .. } = taken;
+        waiter.give_up();
         if found.is_some_and(|found| found.value != value) {
-            header = place.proclaim(value, lease).await?;
+            header = waiter.proclaim(value, lease).await?;
         }
         if !is_first {
-            self.wait(call, place.turn()).await?;
+            self.wait(call, waiter.await_turn()).await?;
         }
-        let rev = number(place.since.get());
-        let leader = LeaderKey { name, key: place.keep(), rev, lease: lease.0 };
+        let rev = number(waiter.since.get());
+        let leader = LeaderKey { name, key: waiter.keep(), rev, lease: lease.0 };
         let header = self.header(header);
         Ok(Response::new(CampaignResponse { header, leader: Some(leader) }))
     }
@@ -127,14 +127,14 @@ impl Observer {
                 continue;
             };
             let key = leader.key.clone();
-            self.tell(response.header, leader).await?;
-            self.reign(key, next).await?;
+            self.send(response.header, leader).await?;
+            self.follow_leader(key, next).await?;
         }
     }
 
     /// Waits for somebody to be a candidate.
     async fn candidate(&self, from_revision: Revision) -> Result<(), Status> {
-        let (key, range_end) = row(&self.name);
+        let (key, range_end) = queue_span(&self.name);
         let filters = WatchFilters { no_delete: true, ..WatchFilters::default() };
         let request =
             WatchRequest { key, range_end, from_revision, filters, ..WatchRequest::default() };
@@ -148,7 +148,7 @@ impl Observer {
     }
 
     /// Tells what a leader proclaims until it is gone.
-    async fn reign(&self, key: Bytes, from_revision: Revision) -> Result<(), Status> {
+    async fn follow_leader(&self, key: Bytes, from_revision: Revision) -> Result<(), Status> {
         let request = WatchRequest { key, from_revision, ..WatchRequest::default() };
         let mut watcher = match self.kv.watch(request).await {
             Err(KvError::Compacted { .. }) => return Ok(()),
@@ -160,7 +160,7 @@ impl Observer {
                 if event.kind == EventKind::Delete {
                     return Ok(());
                 }
-                self.tell(batch.header, event.kv).await?;
+                self.send(batch.header, event.kv).await?;
             }
             if batch.compacted.is_some() {
                 return Ok(());
@@ -168,7 +168,7 @@ impl Observer {
         }
     }
 
-    async fn tell(&self, header: Header, leader: KeyValue) -> Result<(), Status> {
+    async fn send(&self, header: Header, leader: KeyValue) -> Result<(), Status> {
         let answer = self.gateway.leader_response(header, leader);
         // Who is gone ends this task anyhow.
         let _ = self.answers.send(Ok(answer)).await;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use onefold_kv::DeleteRangeRequest;
 use tonic::{Request, Response, Status, async_trait};
 
-use super::place::{Place, lease};
+use super::waiter::{Waiter, lease};
 use crate::errors::{self, status};
 use crate::gateway::{Gateway, Reply};
 use crate::proto::v3lockpb::lock_server::Lock;
@@ -16,17 +16,17 @@ impl Lock for Gateway {
         let call = self.admit(request).await?;
         let LockRequest { name, lease: id } = call.request.clone();
         let lease = lease(&*call.kv, id).await?;
-        let taken = Place::take(call.kv.clone(), name, lease, Bytes::new()).await?;
-        let (place, header) = if taken.is_first() {
-            (taken.place, taken.header)
+        let taken = Waiter::enqueue(call.kv.clone(), name, lease, Bytes::new()).await?;
+        let (waiter, header) = if taken.is_first() {
+            (taken.waiter, taken.header)
         } else {
-            let mut place = taken.place;
+            let mut waiter = taken.waiter;
             // As in etcd, a wait in vain gives up the lease's place whoever took it.
-            place.give_up();
-            let header = self.wait(call, place.turn()).await?;
-            (place, header)
+            waiter.give_up();
+            let header = self.wait(call, waiter.await_turn()).await?;
+            (waiter, header)
         };
-        Ok(Response::new(LockResponse { header: self.header(header), key: place.keep() }))
+        Ok(Response::new(LockResponse { header: self.header(header), key: waiter.keep() }))
     }
 
     async fn unlock(&self, request: Request<UnlockRequest>) -> Reply<UnlockResponse> {

@@ -7,9 +7,9 @@
 //!
 //! ```text
 //! lock, election     the services
-//! place              a key in the row of a name
+//! place              a key in the queue of a name
 //! ```
 
 mod election;
 mod lock;
-mod place;
+mod waiter;

@@ -32,8 +32,8 @@ use crate::version;
 pub(crate) fn with_paths(grpc: Routes, gateway: &Gateway) -> Routes {
     let counted = gateway.front(grpc.clone().prepare());
     let plain = Router::new()
-        .route("/version", get(tell_version).fallback(only_get))
-        .route("/metrics", get(tell_metrics).fallback(only_get))
+        .route("/version", get(serve_version).fallback(only_get))
+        .route("/metrics", get(serve_metrics).fallback(only_get))
         .with_state(gateway.clone());
     let router = grpc
         .into_axum_router()
@@ -44,7 +44,7 @@ pub(crate) fn with_paths(grpc: Routes, gateway: &Gateway) -> Routes {
     Routes::from(router)
 }
 
-async fn tell_version() -> impl IntoResponse {
+async fn serve_version() -> impl IntoResponse {
     let text = format!(
         r#"{{"etcdserver":"{}","etcdcluster":"{}","storage":"{}"}}"#,
         version::SERVER,
@@ -54,7 +54,7 @@ async fn tell_version() -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "application/json")], text)
 }
 
-async fn tell_metrics(State(gateway): State<Gateway>) -> impl IntoResponse {
+async fn serve_metrics(State(gateway): State<Gateway>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, onefold_metrics::CONTENT_TYPE)], page::render(&gateway))
 }
 

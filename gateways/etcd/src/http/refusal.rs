@@ -10,7 +10,7 @@ pub(crate) fn answer(status: &Status) -> Response {
     refuse(http_code(status.code()), status)
 }
 
-/// The same under another HTTP status.
+/// The JSON of a gRPC status, under the given HTTP status.
 pub(crate) fn refuse(http: StatusCode, status: &Status) -> Response {
     let body = body(status).to_string();
     (http, [(header::CONTENT_TYPE, "application/json")], body).into_response()

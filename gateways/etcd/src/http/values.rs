@@ -11,14 +11,14 @@ use crate::errors;
 pub(crate) struct Values {
     body: Body,
     read: BytesMut,
-    cutter: Cutter,
+    splitter: Splitter,
     object_bytes_max: usize,
 }
 
 impl Values {
     /// The objects of `body`, none of them longer than so many bytes.
     pub(crate) fn new(body: Body, object_bytes_max: usize) -> Self {
-        Self { body, read: BytesMut::new(), cutter: Cutter::default(), object_bytes_max }
+        Self { body, read: BytesMut::new(), splitter: Splitter::default(), object_bytes_max }
     }
 
     /// The text of the next object; nothing at the end of the body. What is no object is given as
@@ -28,8 +28,8 @@ impl Values {
     /// When the body breaks off, or an object is too long.
     pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Status> {
         loop {
-            if let Some(end) = self.cutter.end(&self.read) {
-                self.cutter = Cutter::default();
+            if let Some(end) = self.splitter.end(&self.read) {
+                self.splitter = Splitter::default();
                 return Ok(Some(self.read.split_to(end).freeze()));
             }
             if self.read.len() > self.object_bytes_max {
@@ -54,14 +54,14 @@ impl Values {
 
 /// Finds the end of an object without understanding it. Looks at each byte once.
 #[derive(Default)]
-struct Cutter {
+struct Splitter {
     at: usize,
     depth: usize,
     is_in_text: bool,
     is_escaped: bool,
 }
 
-impl Cutter {
+impl Splitter {
     /// Where the first object of `read` ends. `read` is what it was before, and more.
     fn end(&mut self, read: &[u8]) -> Option<usize> {
         while let Some(&byte) = read.get(self.at) {

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use onefold_types::DurationHistogram;
 
-use crate::room::Room;
+use crate::capacity::Capacity;
 
 pub(crate) use calls::{Call, CallCounters, CountCalls, Counting};
 
@@ -33,8 +33,8 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    pub(crate) fn new(room: &Room) -> Self {
-        Self { durations_of_node: Arc::clone(&room.durations), ..Self::default() }
+    pub(crate) fn new(capacity: &Capacity) -> Self {
+        Self { durations_of_node: Arc::clone(&capacity.durations), ..Self::default() }
     }
 
     /// Notes an answer of `/health`.

@@ -20,12 +20,12 @@ static FULL: Seldom = Seldom::new();
 /// The next connection that comes in on `listener`. Those without `room` are closed as soon as they are made.
 pub(crate) async fn accept(
     listener: &Listener,
-    room: &Arc<Semaphore>,
+    permits: &Arc<Semaphore>,
     metrics: &Arc<Metrics>,
 ) -> (Socket, Client) {
     loop {
         let (stream, address) = listener.accept().await;
-        let Ok(permit) = Arc::clone(room).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(permits).try_acquire_owned() else {
             metrics.refused_connections.add(1);
             if FULL.is_due() {
                 warn!(
@@ -122,13 +122,13 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let listener = listener.into();
-        let (room, metrics) = (Arc::new(Semaphore::new(1)), Arc::new(Metrics::default()));
+        let (permits, metrics) = (Arc::new(Semaphore::new(1)), Arc::new(Metrics::default()));
         let mut first = TcpStream::connect(address).await.unwrap();
-        let served = accept(&listener, &room, &metrics).await;
+        let served = accept(&listener, &permits, &metrics).await;
 
         let mut second = TcpStream::connect(address).await.unwrap();
         let third = TcpStream::connect(address);
-        let accepted = accept(&listener, &room, &metrics);
+        let accepted = accept(&listener, &permits, &metrics);
         let closed = async {
             // Its end comes from the node, which accepts nobody else before.
             assert_eq!(second.read(&mut [0; 1]).await.unwrap(), 0);

@@ -20,7 +20,7 @@ pub(super) fn answer(
 ) -> impl Future<Output = Response<Body>> + use<> {
     let time = request.headers().get(TIMEOUT).and_then(|value| time_of(value.as_bytes()));
     request.extensions_mut().insert(visit.client.clone());
-    let answer = visit.choice.call(request);
+    let answer = visit.router.call(request);
     async move {
         match within(time, pin!(answer)).await {
             Ok(Ok(response)) => response,

@@ -25,10 +25,10 @@ use tonic::body::Body;
 
 use super::accept::Socket;
 use super::encoded::Encoded;
-use super::inflow::{Inflow, Taken};
+use super::request_body::{BodySender, Taken};
 use super::unary::{Gathered, Method};
 use super::{Visit, call};
-use crate::bells::{Bell, Bells};
+use crate::wakers::{ItemWaker, WakerSet};
 
 const LIMITS: Limits = Limits {
     // A client waits with further calls.
@@ -48,7 +48,7 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the last bytes may take to leave.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Room for a read, and for the one after a read that filled its room.
+/// Capacity for a read, and for the one after a read that filled its room.
 const READ_BYTES: usize = 4 << 10;
 const READ_BYTES_MAX: usize = 64 << 10;
 
@@ -77,7 +77,7 @@ pub(super) async fn serve(
         connection: Connection::new(LIMITS),
         visit: Arc::new(visit),
         open: BTreeMap::new(),
-        bells: Bells::new(),
+        wakers: WakerSet::new(),
         taken,
         released,
     };
@@ -90,7 +90,7 @@ pub(super) async fn serve(
             is_leaving = true;
             calls.connection.leave();
         }
-        wire.turn(&mut calls, context)
+        wire.poll_once(&mut calls, context)
     });
     // A turn bounds its work itself. The runtime's budget would end it after a few dozen calls.
     let served = tokio::task::unconstrained(serving).await;
@@ -116,7 +116,7 @@ struct Wire {
 
 impl Wire {
     /// One read, the work that can be done, one write. Ready when the connection is over.
-    fn turn(&mut self, calls: &mut Calls, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_once(&mut self, calls: &mut Calls, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         calls.receive(&mut self.input).map_err(io::Error::other)?;
         let mut has_more = false;
         if calls.connection.wants_input() {
@@ -204,15 +204,15 @@ struct Calls {
     connection: Connection,
     visit: Arc<Visit>,
     open: BTreeMap<StreamId, Call>,
-    bells: Bells<StreamId>,
+    wakers: WakerSet<StreamId>,
     taken: Taken,
     released: UnboundedReceiver<(StreamId, usize)>,
 }
 
 /// A call whose answer is not whole yet. Dropping it ends its work.
 struct Call {
-    bell: Bell<StreamId>,
-    inflow: Option<Inflow>,
+    waker: ItemWaker<StreamId>,
+    sender: Option<BodySender>,
     work: Work,
 }
 
@@ -256,11 +256,11 @@ impl Calls {
 
     fn data(&mut self, stream: StreamId, bytes: &[u8], is_end: bool) {
         let call = self.open.get_mut(&stream);
-        if let Some(inflow) = call.as_ref().and_then(|call| call.inflow.as_ref()) {
-            return inflow.add(bytes, is_end);
+        if let Some(sender) = call.as_ref().and_then(|call| call.sender.as_ref()) {
+            return sender.add(bytes, is_end);
         }
         self.connection.release(stream, bytes.len());
-        let Some(Call { work, bell, .. }) = call else { return };
+        let Some(Call { work, waker, .. }) = call else { return };
         let Work::Gathering(method, head, body) = work else { return };
         body.extend_from_slice(bytes);
         match Gathered::of(body, is_end) {
@@ -276,36 +276,36 @@ impl Calls {
                 let (fields, body) = (mem::take(&mut head.fields), mem::take(body).into());
                 let answer = method.answer(self.visit.clone(), fields, body);
                 *work = Work::Answering(answer.map(Step::Answered).boxed());
-                self.bells.ring(bell);
+                self.wakers.schedule(waker);
             }
         }
     }
 
     /// Hands a call to the services, with what has come of its body.
     fn begin(&mut self, stream: StreamId, head: Head, bytes: Vec<u8>, is_end: bool) {
-        let (inflow, body) = Inflow::new(stream, bytes, self.taken.clone());
-        inflow.add(&[], is_end);
+        let (sender, body) = BodySender::new(stream, bytes, self.taken.clone());
+        sender.add(&[], is_end);
         let Some(request) = call::request(head, body) else {
             return self.connection.reset(stream, Reason::Protocol);
         };
         let answer = call::answer(&self.visit, request).map(Step::Begun).boxed();
-        self.enter(stream, Some(inflow), Work::Answering(answer));
+        self.enter(stream, Some(sender), Work::Answering(answer));
     }
 
-    fn enter(&mut self, stream: StreamId, inflow: Option<Inflow>, work: Work) {
-        let bell = self.bells.bell(stream);
-        self.bells.ring(&bell);
-        self.open.insert(stream, Call { bell, inflow, work });
+    fn enter(&mut self, stream: StreamId, sender: Option<BodySender>, work: Work) {
+        let waker = self.wakers.waker(stream);
+        self.wakers.schedule(&waker);
+        self.open.insert(stream, Call { waker, sender, work });
     }
 
     /// Lets calls work until none can. True if there is more to do.
     fn work(&mut self, context: &mut Context<'_>) -> bool {
         let mut steps = 0;
         while steps < STEPS_MAX
-            && let Some(stream) = self.bells.next().or_else(|| {
+            && let Some(stream) = self.wakers.next().or_else(|| {
                 self.advance();
-                self.bells.begin_pass(context);
-                self.bells.next()
+                self.wakers.begin_pass(context);
+                self.wakers.next()
             })
         {
             // Those that were reset do not count, or a client could reset them faster than they are passed.
@@ -327,17 +327,17 @@ impl Calls {
         while let Some(stream) = self.connection.advance() {
             self.sent(stream, true);
         }
-        self.bells.has_more()
+        self.wakers.has_more()
     }
 
     /// A part of a stream's answer is in the output, or waits for room there.
     fn sent(&mut self, stream: StreamId, is_out: bool) {
-        if let Some(Call { bell, work: Work::Sending { is_held, .. }, .. }) =
+        if let Some(Call { waker, work: Work::Sending { is_held, .. }, .. }) =
             self.open.get_mut(&stream)
         {
             *is_held = !is_out;
             if is_out {
-                self.bells.ring(bell);
+                self.wakers.schedule(waker);
             }
         }
     }
@@ -392,7 +392,7 @@ impl Calls {
 
 impl Call {
     fn poll(&mut self) -> Poll<Step> {
-        let context = &mut self.bell.answer();
+        let context = &mut self.waker.poll_context();
         match &mut self.work {
             Work::Answering(answer) => answer.poll_unpin(context),
             Work::Sending { rest, is_held: false } => {

@@ -12,7 +12,7 @@ mod accept;
 mod call;
 mod encoded;
 mod http2;
-mod inflow;
+mod request_body;
 mod unary;
 
 use std::convert::Infallible;
@@ -33,7 +33,7 @@ use tonic::body::Body;
 
 use self::accept::Socket;
 pub(crate) use self::accept::{Client, accept};
-use crate::choice::Choice;
+use crate::router::KeyspaceRouter;
 
 /// How long a new connection may take to show which protocol it speaks.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(60);
 /// Who calls, and at which port.
 pub(crate) struct Visit {
     pub(crate) client: Client,
-    pub(crate) choice: Choice,
+    pub(crate) router: KeyspaceRouter,
 }
 
 /// Serves a connection until it ends. After `shutdown` it does so as soon as its calls are answered.

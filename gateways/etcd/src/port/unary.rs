@@ -98,7 +98,7 @@ impl Method {
         let metadata = fields.into_iter().filter(|it| !ROUTINE.iter().any(|name| it.name == name));
         let mut metadata = call::headers(metadata)
             .ok_or_else(|| Status::internal("the call has metadata that is malformed"))?;
-        let keyspace = visit.choice.keyspace(&mut metadata)?;
+        let keyspace = visit.router.keyspace(&mut metadata)?;
         let gateway = &keyspace.served().gateway;
         let mut counted = Call::begin(&gateway.metrics, self.0);
         let warden = gateway.options.warden.as_ref();

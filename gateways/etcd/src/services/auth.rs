@@ -8,7 +8,6 @@ use onefold_kv::{
 use prost::Message;
 use tonic::{Request, Response, Status, async_trait};
 
-use crate::choice::Choice;
 use crate::errors::status;
 use crate::gateway::{Gateway, Reply};
 use crate::proto::authpb;
@@ -25,6 +24,7 @@ use crate::proto::etcdserverpb::{
     AuthUserListRequest, AuthUserListResponse, AuthUserRevokeRoleRequest,
     AuthUserRevokeRoleResponse, AuthenticateRequest, AuthenticateResponse, ResponseHeader,
 };
+use crate::router::KeyspaceRouter;
 
 #[async_trait]
 impl Auth for Gateway {
@@ -54,11 +54,11 @@ impl Auth for Gateway {
         &self,
         request: Request<AuthenticateRequest>,
     ) -> Reply<AuthenticateResponse> {
-        let choice = request.extensions().get::<Choice>().cloned();
-        let call = self.admit_stranger(request).await?;
+        let router = request.extensions().get::<KeyspaceRouter>().cloned();
+        let call = self.admit_unauthenticated(request).await?;
         let AuthenticateRequest { name, password } = call.request;
-        let (answer, keyspace) = match choice {
-            Some(choice) => choice.authenticate(self, name, password).await?,
+        let (answer, keyspace) = match router {
+            Some(router) => router.authenticate(self, name, password).await?,
             None => (self.authenticate(name, password).await.map_err(status)?, self.clone()),
         };
         let header = keyspace.header(answer.header);
@@ -131,7 +131,7 @@ impl Auth for Gateway {
 
     async fn role_get(&self, request: Request<AuthRoleGetRequest>) -> Reply<AuthRoleGetResponse> {
         let (answer, header) = self.ask(request, |request| AuthQuery::Role(request.role)).await?;
-        let perm = answer.permissions.into_iter().map(told).collect();
+        let perm = answer.permissions.into_iter().map(permission_to_proto).collect();
         Ok(Response::new(AuthRoleGetResponse { header, perm }))
     }
 
@@ -231,12 +231,14 @@ fn hashed(encoded: &str) -> Result<Password, AuthError> {
 pub(crate) fn role_grant_permission(
     request: AuthRoleGrantPermissionRequest,
 ) -> Result<AuthChange, AuthError> {
-    let permission = asked(request.perm.ok_or(AuthError::PermissionNotGiven)?)?;
+    let permission = permission_from_proto(request.perm.ok_or(AuthError::PermissionNotGiven)?)?;
     Ok(AuthChange::RoleGrantPermission { role: request.name, permission })
 }
 
 /// A permission as the store has it.
-pub(crate) fn asked(permission: authpb::Permission) -> Result<Permission, AuthError> {
+pub(crate) fn permission_from_proto(
+    permission: authpb::Permission,
+) -> Result<Permission, AuthError> {
     let kind = match authpb::permission::Type::try_from(permission.perm_type) {
         Ok(authpb::permission::Type::Read) => PermissionKind::Read,
         Ok(authpb::permission::Type::Write) => PermissionKind::Write,
@@ -248,7 +250,7 @@ pub(crate) fn asked(permission: authpb::Permission) -> Result<Permission, AuthEr
 }
 
 /// A permission as the API has it.
-pub(crate) fn told(permission: Permission) -> authpb::Permission {
+pub(crate) fn permission_to_proto(permission: Permission) -> authpb::Permission {
     let kind = match permission.kind {
         PermissionKind::Read => authpb::permission::Type::Read,
         PermissionKind::Write => authpb::permission::Type::Write,

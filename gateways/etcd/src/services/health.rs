@@ -26,10 +26,10 @@ impl Health for Gateway {
     async fn watch(&self, request: Request<HealthCheckRequest>) -> Reply<Self::WatchStream> {
         known(&request.into_inner())?;
         let shutdown = self.shutdown.clone();
-        let changes = stream::unfold((self.clone(), None), |(gateway, told)| async move {
+        let changes = stream::unfold((self.clone(), None), |(gateway, last_sent)| async move {
             let serving = loop {
                 let serving = gateway.serving();
-                if told != Some(serving) {
+                if last_sent != Some(serving) {
                     break serving;
                 }
                 time::sleep(CHECK_INTERVAL).await;

@@ -60,7 +60,7 @@ impl Lease for Gateway {
             .map(move |request| keep_alive(gateway.clone(), kv.clone(), request))
             .buffered(KEEP_ALIVES_IN_WORK_MAX)
             .take_until(shutdown.clone().cancelled_owned())
-            .chain(farewell(shutdown));
+            .chain(shutdown_error(shutdown));
         Ok(Response::new(answers.boxed()))
     }
 
@@ -112,7 +112,7 @@ async fn keep_alive(
 }
 
 /// The last word of a stream that the shutdown ended; none where the client ended it.
-pub(super) fn farewell<T: Send + 'static>(
+pub(super) fn shutdown_error<T: Send + 'static>(
     shutdown: CancellationToken,
 ) -> BoxStream<'static, Result<T, Status>> {
     stream::once(async move { shutdown.is_cancelled() })

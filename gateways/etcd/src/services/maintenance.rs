@@ -9,7 +9,7 @@ use super::snapshot;
 use crate::Need;
 use crate::convert::{number, revision};
 use crate::errors::{self, control, status};
-use crate::gateway::{Gateway, Reply, identified, present, require};
+use crate::gateway::{Gateway, Reply, current_header, identified, require};
 use crate::proto::etcdserverpb::alarm_request::AlarmAction;
 use crate::proto::etcdserverpb::downgrade_request::DowngradeAction;
 use crate::proto::etcdserverpb::maintenance_server::Maintenance;
@@ -179,7 +179,7 @@ impl Gateway {
 
     /// A header even when the store does not answer, and then what is wrong.
     async fn status_header(&self, kv: &dyn Kv) -> (Option<ResponseHeader>, Vec<String>) {
-        match present(kv).await {
+        match current_header(kv).await {
             Ok(header) => (self.header(header), Vec::new()),
             Err(error) => {
                 debug!(%error, "the store's revision is unknown");

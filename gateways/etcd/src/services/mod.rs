@@ -12,5 +12,6 @@ mod range_stream;
 mod snapshot;
 
 pub(crate) use auth::{
-    asked as permission, role_grant_permission, told, user_add, user_change_password,
+    permission_from_proto, permission_to_proto, role_grant_permission, user_add,
+    user_change_password,
 };

@@ -6,12 +6,12 @@ use futures::stream::{self, BoxStream, StreamExt};
 use onefold_kv::{Header, Kv, RangePartRequest, RangeRequest, SortOrder, SortTarget};
 use tonic::Status;
 
+use crate::capacity::Taken;
 use crate::convert::{key_value, number};
 use crate::errors::status;
 use crate::gateway::Gateway;
 use crate::proto::etcdserverpb::{RangeResponse, RangeStreamResponse};
-use crate::room::Taken;
-use crate::services::lease::farewell;
+use crate::services::lease::shutdown_error;
 
 /// Bytes of keys and values in a part, beyond which it ends. Every open stream holds one part.
 const PART_BYTES: u64 = 1 << 20;
@@ -87,7 +87,7 @@ pub(super) fn range_stream(
         reading.next().await.map(Some)
     });
     let parts = parts.take_until(shutdown.clone().cancelled_owned());
-    Ok(parts.chain(farewell(shutdown)).boxed())
+    Ok(parts.chain(shutdown_error(shutdown)).boxed())
 }
 
 impl Reading {

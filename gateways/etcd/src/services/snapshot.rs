@@ -14,10 +14,10 @@ use sha2::{Digest, Sha256};
 use tokio::task::spawn_blocking;
 use tonic::Status;
 
+use crate::capacity::Taken;
 use crate::errors::{self, status};
 use crate::gateway::Gateway;
 use crate::proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
-use crate::room::Taken;
 use crate::snapshot::{WriteError, write};
 use crate::version;
 

@@ -91,7 +91,7 @@ fn catch_up(file: EtcdFile, folder: &Path) -> Result<Found, SnapshotError> {
     for change in std::iter::once(first).chain(changes) {
         let (user, change) = change?;
         requests += 1;
-        make(&mut store, user, change)?;
+        replay_change(&mut store, user, change)?;
     }
     let export = store.export().map_err(SnapshotError::Scratch)?;
     let written = write(&Default::default(), &export, wal.last(), scratch.path()).map_err(
@@ -106,7 +106,7 @@ fn catch_up(file: EtcdFile, folder: &Path) -> Result<Found, SnapshotError> {
 }
 
 /// Makes a change once more. What the store refuses, etcd had refused, too.
-fn make(
+fn replay_change(
     store: &mut ScratchStore,
     user: Option<String>,
     change: LoggedChange,

@@ -1,4 +1,4 @@
-//! What an entry of an etcd's log asks of its store.
+//! Decodes the entries of an etcd's WAL into changes of the store.
 
 use bytes::Bytes;
 use onefold_kv::{AuthChange, LeaseGrantRequest, LeaseId, LoggedChange};

@@ -103,7 +103,7 @@ pub(super) fn decode_record(value: Bytes) -> Option<KeyValue> {
     })
 }
 
-/// The same in bytes; of a deletion only the key.
+/// A record as etcd stores it; a deletion has only its key.
 pub(super) fn encode_record(kv: KeyValue, is_deletion: bool) -> Vec<u8> {
     let record = if is_deletion {
         mvccpb::KeyValue { key: kv.key, ..Default::default() }

@@ -11,7 +11,7 @@ use super::read::{EtcdFile, SnapshotError};
 use super::schema;
 use super::write::WriteError;
 use crate::proto::authpb;
-use crate::services::{permission, told};
+use crate::services::{permission_from_proto, permission_to_proto};
 
 impl EtcdFile {
     /// Reads the users and roles.
@@ -53,7 +53,8 @@ fn text(bytes: Bytes) -> Option<String> {
 
 fn decode_role(record: Bytes) -> Option<(String, Vec<Permission>)> {
     let authpb::Role { name, key_permission } = authpb::Role::decode(record).ok()?;
-    let permissions = key_permission.into_iter().map(permission).collect::<Result<_, _>>();
+    let permissions =
+        key_permission.into_iter().map(permission_from_proto).collect::<Result<_, _>>();
     Some((text(name)?, permissions.ok()?))
 }
 
@@ -75,7 +76,7 @@ pub(super) fn write<W: Write + Seek>(
     auth.finish()?;
     let mut roles = writer.bucket(schema::ROLES);
     for (name, permissions) in accounts.roles {
-        let key_permission = permissions.into_iter().map(told).collect();
+        let key_permission = permissions.into_iter().map(permission_to_proto).collect();
         let record = authpb::Role { name: name.clone().into(), key_permission };
         roles.put(name.as_bytes(), &record.encode_to_vec())?;
     }

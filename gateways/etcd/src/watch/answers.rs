@@ -17,7 +17,7 @@ use crate::proto::etcdserverpb::{ResponseHeader, WatchResponse};
 /// The id in answers about no watch.
 pub(super) const NO_WATCH: i64 = -1;
 
-/// Room with which answers of events begin, and their bytes beyond which no further ones are made.
+/// Capacity with which answers of events begin, and their bytes beyond which no further ones are made.
 const WAITING_BYTES_EXPECTED: usize = 4 << 10;
 const WAITING_BYTES_FULL: usize = 32 << 10;
 
@@ -75,7 +75,7 @@ impl Answers {
         self.at(self.latest, watch_id)
     }
 
-    /// The same for another place.
+    /// An answer about a watch that carries only this header.
     pub(super) fn at(&self, header: Header, watch_id: i64) -> WatchResponse {
         let (revision, raft_term) = (number(header.revision.get()), header.raft_term.get());
         let header = Some(ResponseHeader { revision, raft_term, ..self.member });

@@ -1,7 +1,7 @@
 //! The watches of one stream, and which of them have news.
 //!
 //! An event may be for all of ten thousand watches. So a watch rests without a future, and its watcher is asked
-//! when it has rung; only reading history, or a store on another node, takes one.
+//! when it was woken; only reading history, or a store on another node, takes one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use onefold_kv::{AtHand, Event, EventRef, Header, KvError, WatchBatch, Watcher};
+use onefold_kv::{Buffered, Event, EventRef, Header, KvError, WatchBatch, Watcher};
 use onefold_types::Revision;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::sleep;
 
-use crate::bells::{Bell, Bells};
+use crate::wakers::{ItemWaker, WakerSet};
 
 /// Watches of a stream that read history at once, or hold what they have read.
 const CATCHING_UP_MAX: usize = 2;
@@ -26,9 +26,9 @@ const LAG_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// What a watch has to say.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum News {
+pub(super) enum Update {
     /// Its events were told.
-    Told,
+    Delivered,
     /// What it wants is compacted: history begins with this revision.
     Compacted(Revision),
     /// It was awaited, and has told every event up to the target revision.
@@ -38,13 +38,13 @@ pub(super) enum News {
 }
 
 /// Hears of where the store stands and of the events of one watch, perhaps none.
-pub(super) type Tell<'a, W> =
+pub(super) type EventSink<'a, W> =
     dyn FnMut(i64, &mut W, Header, &mut dyn Iterator<Item = EventRef<'_>>) + 'a;
 
 /// Watchers by the id of their watch, each with what the stream knows of that: `W`.
-pub(super) struct Following<W> {
+pub(super) struct Watchers<W> {
     watches: BTreeMap<i64, Slot<W>>,
-    bells: Bells<i64>,
+    wakers: WakerSet<i64>,
     catching_up: Arc<Semaphore>,
     target: Target,
     /// How many watches have yet to reach the target.
@@ -61,19 +61,19 @@ struct Target {
 
 struct Slot<W> {
     watch: W,
-    bell: Bell<i64>,
+    waker: ItemWaker<i64>,
     /// One of the two has the watcher.
     resting: Option<Box<dyn Watcher>>,
-    waiting: Option<BoxFuture<'static, (Box<dyn Watcher>, Heard)>>,
+    waiting: Option<BoxFuture<'static, (Box<dyn Watcher>, WaitResult)>>,
     /// Dropping it ends a wait for new events, which may last for ever.
     interrupt: Option<oneshot::Sender<()>>,
     /// Taken from the watcher and not told yet, such as the part of a batch beyond a barrier.
-    untold: Option<Box<WatchBatch>>,
+    undelivered: Option<Box<WatchBatch>>,
     is_awaited: bool,
 }
 
 /// What a wait has brought; nothing if it was interrupted.
-type Heard = Option<Result<WatchBatch, KvError>>;
+type WaitResult = Option<Result<WatchBatch, KvError>>;
 
 /// What a watcher has to wait for.
 enum Wait {
@@ -86,17 +86,17 @@ enum Wait {
 }
 
 /// The outcome of one turn of a watch.
-struct Turn {
-    news: News,
-    /// The watcher rings when there is more; otherwise the watch needs another turn.
-    will_ring: bool,
+struct Step {
+    update: Update,
+    /// The watcher wakes the task when there is more; otherwise the watch needs another turn.
+    will_wake: bool,
 }
 
-impl<W> Following<W> {
+impl<W> Watchers<W> {
     pub(super) fn new() -> Self {
         Self {
             watches: BTreeMap::new(),
-            bells: Bells::new(),
+            wakers: WakerSet::new(),
             catching_up: Arc::new(Semaphore::new(CATCHING_UP_MAX)),
             target: Target::default(),
             awaited: 0,
@@ -106,11 +106,18 @@ impl<W> Following<W> {
     /// Follows a watcher, which may have to reach the present target like the others.
     pub(super) fn add(&mut self, id: i64, watch: W, watcher: Box<dyn Watcher>, is_awaited: bool) {
         debug_assert!(!self.target.is_barrier, "a new watch may begin beyond the barrier");
-        let (bell, resting) = (self.bells.bell(id), Some(watcher));
-        self.bells.ring(&bell);
+        let (waker, resting) = (self.wakers.waker(id), Some(watcher));
+        self.wakers.schedule(&waker);
         self.awaited += usize::from(is_awaited);
-        let slot =
-            Slot { watch, bell, resting, waiting: None, interrupt: None, untold: None, is_awaited };
+        let slot = Slot {
+            watch,
+            waker,
+            resting,
+            waiting: None,
+            interrupt: None,
+            undelivered: None,
+            is_awaited,
+        };
         self.watches.insert(id, slot);
     }
 
@@ -146,7 +153,7 @@ impl<W> Following<W> {
             if choose(&mut slot.watch) {
                 (slot.is_awaited, slot.interrupt) = (true, None);
                 self.awaited += 1;
-                self.bells.ring(&slot.bell);
+                self.wakers.schedule(&slot.waker);
             }
         }
     }
@@ -162,7 +169,7 @@ impl<W> Following<W> {
         (self.target.is_barrier, self.awaited) = (false, 0);
         for slot in self.watches.values_mut() {
             slot.is_awaited = false;
-            self.bells.ring(&slot.bell);
+            self.wakers.schedule(&slot.waker);
         }
     }
 
@@ -170,26 +177,26 @@ impl<W> Following<W> {
     pub(super) fn poll(
         &mut self,
         context: &Context<'_>,
-        tell: &mut Tell<'_, W>,
-    ) -> Poll<(i64, News)> {
-        if let Poll::Ready(news) = self.poll_due(tell) {
-            return Poll::Ready(news);
+        sink: &mut EventSink<'_, W>,
+    ) -> Poll<(i64, Update)> {
+        if let Poll::Ready(update) = self.poll_due(sink) {
+            return Poll::Ready(update);
         }
-        self.bells.begin_pass(context);
-        self.poll_due(tell)
+        self.wakers.begin_pass(context);
+        self.poll_due(sink)
     }
 
-    fn poll_due(&mut self, tell: &mut Tell<'_, W>) -> Poll<(i64, News)> {
-        while let Some(id) = self.bells.next() {
+    fn poll_due(&mut self, sink: &mut EventSink<'_, W>) -> Poll<(i64, Update)> {
+        while let Some(id) = self.wakers.next() {
             let Some(slot) = self.watches.get_mut(&id) else { continue };
-            let Poll::Ready(turn) = slot.poll(id, self.target, &self.catching_up, tell) else {
+            let Poll::Ready(turn) = slot.poll(id, self.target, &self.catching_up, sink) else {
                 continue;
             };
-            if !turn.will_ring {
-                self.bells.ring(&slot.bell);
+            if !turn.will_wake {
+                self.wakers.schedule(&slot.waker);
             }
-            self.awaited -= usize::from(matches!(turn.news, News::Reached));
-            return Poll::Ready((id, turn.news));
+            self.awaited -= usize::from(matches!(turn.update, Update::Reached));
+            return Poll::Ready((id, turn.update));
         }
         Poll::Pending
     }
@@ -201,52 +208,56 @@ impl<W> Slot<W> {
         id: i64,
         target: Target,
         turns: &Arc<Semaphore>,
-        tell: &mut Tell<'_, W>,
-    ) -> Poll<Turn> {
-        let again = |news| Poll::Ready(Turn { news, will_ring: false });
-        let context = &mut self.bell.answer();
+        sink: &mut EventSink<'_, W>,
+    ) -> Poll<Step> {
+        let again = |update| Poll::Ready(Step { update, will_wake: false });
+        let context = &mut self.waker.poll_context();
         loop {
             if let Some(waiting) = &mut self.waiting {
                 let (watcher, heard) = ready!(waiting.poll_unpin(context));
                 (self.resting, self.waiting, self.interrupt) = (Some(watcher), None, None);
                 match heard.transpose() {
-                    Ok(batch) => self.untold = batch.map(Box::new),
-                    Err(error) => return again(News::Failed(error)),
+                    Ok(batch) => self.undelivered = batch.map(Box::new),
+                    Err(error) => return again(Update::Failed(error)),
                 }
             }
-            if let Some(batch) = take_tellable(&mut self.untold, target) {
-                tell(id, &mut self.watch, batch.header, &mut batch.events.iter().map(Into::into));
-                return again(batch.compacted.map_or(News::Told, News::Compacted));
+            if let Some(batch) = take_deliverable(&mut self.undelivered, target) {
+                sink(id, &mut self.watch, batch.header, &mut batch.events.iter().map(Into::into));
+                return again(batch.compacted.map_or(Update::Delivered, Update::Compacted));
             }
             let watcher = self.resting.as_mut().expect("a watcher that does not wait rests");
             if self.is_awaited {
                 // What is still untold lies beyond the barrier.
-                if self.untold.is_some() || watcher.next_revision() > target.revision {
+                if self.undelivered.is_some() || watcher.next_revision() > target.revision {
                     self.is_awaited = false;
-                    return again(News::Reached);
+                    return again(Update::Reached);
                 }
             } else if target.is_barrier {
                 return Poll::Pending;
             }
-            let (watch, untold) = (&mut self.watch, &mut self.untold);
-            let found = watcher.poll_at_hand(context, &mut |header, events| {
+            let (watch, undelivered) = (&mut self.watch, &mut self.undelivered);
+            let found = watcher.poll_buffered(context, &mut |header, events| {
                 if target.is_barrier {
                     let events = events.map(Event::from).collect();
-                    *untold = Some(Box::new(WatchBatch { header, events, ..Default::default() }));
+                    *undelivered =
+                        Some(Box::new(WatchBatch { header, events, ..Default::default() }));
                 } else {
-                    tell(id, watch, header, events);
+                    sink(id, watch, header, events);
                 }
             });
             let wait = match found {
-                Poll::Ready(Ok(AtHand::Told)) if target.is_barrier => continue,
-                Poll::Ready(Ok(AtHand::Told)) => {
-                    return Poll::Ready(Turn { news: News::Told, will_ring: !self.is_awaited });
+                Poll::Ready(Ok(Buffered::Delivered)) if target.is_barrier => continue,
+                Poll::Ready(Ok(Buffered::Delivered)) => {
+                    return Poll::Ready(Step {
+                        update: Update::Delivered,
+                        will_wake: !self.is_awaited,
+                    });
                 }
-                Poll::Ready(Err(error)) => return again(News::Failed(error)),
-                Poll::Ready(Ok(AtHand::Behind)) => Wait::History(turns.clone()),
+                Poll::Ready(Err(error)) => return again(Update::Failed(error)),
+                Poll::Ready(Ok(Buffered::Behind)) => Wait::History(turns.clone()),
                 _ if self.is_awaited => Wait::Revision(target.revision),
                 Poll::Pending => return Poll::Pending,
-                Poll::Ready(Ok(AtHand::Never)) => {
+                Poll::Ready(Ok(_)) => {
                     let (interrupt, interrupted) = oneshot::channel();
                     self.interrupt = Some(interrupt);
                     Wait::Events(interrupted)
@@ -258,26 +269,29 @@ impl<W> Slot<W> {
 }
 
 /// Takes what may be told of a batch, if that is anything, and leaves the events beyond a barrier.
-fn take_tellable(untold: &mut Option<Box<WatchBatch>>, target: Target) -> Option<WatchBatch> {
-    let mut batch = *untold.take()?;
+fn take_deliverable(
+    undelivered: &mut Option<Box<WatchBatch>>,
+    target: Target,
+) -> Option<WatchBatch> {
+    let mut batch = *undelivered.take()?;
     if target.is_barrier {
         let before = batch.events.partition_point(|event| event.kv.mod_revision <= target.revision);
         if before < batch.events.len() {
             let (events, compacted) = (batch.events.split_off(before), batch.compacted.take());
-            *untold = Some(Box::new(WatchBatch { events, compacted, ..batch }));
+            *undelivered = Some(Box::new(WatchBatch { events, compacted, ..batch }));
         }
         batch.header.revision = batch.header.revision.min(target.revision);
     }
-    has_news(&batch).then_some(batch)
+    has_update(&batch).then_some(batch)
 }
 
-fn has_news(batch: &WatchBatch) -> bool {
+fn has_update(batch: &WatchBatch) -> bool {
     !batch.events.is_empty() || batch.compacted.is_some()
 }
 
 impl Wait {
     /// Waits, and gives the watcher back.
-    async fn run(self, mut watcher: Box<dyn Watcher>) -> (Box<dyn Watcher>, Heard) {
+    async fn run(self, mut watcher: Box<dyn Watcher>) -> (Box<dyn Watcher>, WaitResult) {
         let heard = match self {
             Self::History(turns) => {
                 let _turn = turns.acquire().await;
@@ -302,7 +316,7 @@ async fn advance(watcher: &mut dyn Watcher, revision: Revision) -> Result<WatchB
         let from = watcher.next_revision();
         let batch = watcher.catch_up().await?;
         let next = watcher.next_revision();
-        if has_news(&batch) || next > revision {
+        if has_update(&batch) || next > revision {
             return Ok(batch);
         }
         if next == from {
@@ -354,18 +368,22 @@ mod tests {
             Ok(self.take(revisions))
         }
 
-        fn poll_at_hand(
+        fn poll_buffered(
             &mut self,
             context: &mut Context<'_>,
-            tell: &mut onefold_kv::Tell<'_>,
-        ) -> Poll<Result<AtHand, KvError>> {
+            sink: &mut onefold_kv::EventSink<'_>,
+        ) -> Poll<Result<Buffered, KvError>> {
             if self.is_at_hand {
                 let revisions = ready!(self.batches.poll_recv(context));
                 let batch = self.take(revisions);
-                tell(batch.header, &mut batch.events.iter().map(Into::into));
+                sink(batch.header, &mut batch.events.iter().map(Into::into));
                 context.waker().wake_by_ref();
             }
-            Poll::Ready(Ok(if self.is_at_hand { AtHand::Told } else { AtHand::Never }))
+            Poll::Ready(Ok(if self.is_at_hand {
+                Buffered::Delivered
+            } else {
+                Buffered::Unsupported
+            }))
         }
 
         fn next_revision(&self) -> Revision {
@@ -379,79 +397,79 @@ mod tests {
 
     type Feeder = mpsc::UnboundedSender<Vec<u64>>;
 
-    fn add(following: &mut Following<()>, id: i64, is_at_hand: bool) -> Feeder {
+    fn add(watchers: &mut Watchers<()>, id: i64, is_at_hand: bool) -> Feeder {
         let (sender, batches) = mpsc::unbounded_channel();
-        following.add(id, (), Box::new(Fed { batches, is_at_hand, next: Revision(1) }), false);
+        watchers.add(id, (), Box::new(Fed { batches, is_at_hand, next: Revision(1) }), false);
         sender
     }
 
     /// Ids with the revisions of their events, until no watch has more.
-    fn all_news(following: &mut Following<()>) -> Vec<(i64, u64)> {
+    fn all_news(watchers: &mut Watchers<()>) -> Vec<(i64, u64)> {
         let (context, mut all) = (Context::from_waker(Waker::noop()), Vec::new());
         loop {
-            let news = following.poll(&context, &mut |id, (), header, events| {
+            let update = watchers.poll(&context, &mut |id, (), header, events| {
                 all.extend(events.map(|event| (id, event.kv.mod_revision.get())));
                 assert_eq!(all.last(), Some(&(id, header.revision.get())));
             });
-            match news {
+            match update {
                 Poll::Pending => return all,
-                Poll::Ready((id, News::Reached)) => all.push((id, REACHED)),
-                Poll::Ready((_, news)) => assert_eq!(news, News::Told),
+                Poll::Ready((id, Update::Reached)) => all.push((id, REACHED)),
+                Poll::Ready((_, update)) => assert_eq!(update, Update::Delivered),
             }
         }
     }
 
     #[test]
     fn watches_take_turns_and_reach_a_revision_once_after_its_events() {
-        let mut following = Following::new();
-        let feeders = [add(&mut following, 1, true), add(&mut following, 2, false)];
-        assert_eq!(all_news(&mut following), []);
+        let mut watchers = Watchers::new();
+        let feeders = [add(&mut watchers, 1, true), add(&mut watchers, 2, false)];
+        assert_eq!(all_news(&mut watchers), []);
         for revision in [7, 8] {
             feeders.iter().for_each(|feeder| feeder.send(vec![revision]).unwrap());
         }
-        following.await_revision(Revision(8), |()| true);
+        watchers.await_revision(Revision(8), |()| true);
         let wanted = [(1, 7), (2, 7), (1, 8), (2, 8), (1, REACHED), (2, REACHED)];
-        assert_eq!(all_news(&mut following), wanted);
-        assert!(following.has_reached());
+        assert_eq!(all_news(&mut watchers), wanted);
+        assert!(watchers.has_reached());
     }
 
     #[test]
     fn a_barrier_holds_later_events_back_and_loses_none() {
         for is_at_hand in [true, false] {
-            let mut following = Following::new();
-            let feeders = [1, 2].map(|id| add(&mut following, id, is_at_hand));
-            following.hold_at(Revision(8));
+            let mut watchers = Watchers::new();
+            let feeders = [1, 2].map(|id| add(&mut watchers, id, is_at_hand));
+            watchers.hold_at(Revision(8));
             feeders[0].send(vec![7, 8, 8, 9]).unwrap();
             feeders[0].send(vec![10]).unwrap();
-            assert_eq!(all_news(&mut following), [(1, 7), (1, 8), (1, 8), (1, REACHED)]);
-            assert!(!following.has_reached());
+            assert_eq!(all_news(&mut watchers), [(1, 7), (1, 8), (1, 8), (1, REACHED)]);
+            assert!(!watchers.has_reached());
             feeders[1].send(vec![9]).unwrap();
-            assert_eq!(all_news(&mut following), [(2, REACHED)]);
-            assert!(following.has_reached());
-            following.release();
-            assert_eq!(all_news(&mut following), [(1, 9), (2, 9), (1, 10)]);
+            assert_eq!(all_news(&mut watchers), [(2, REACHED)]);
+            assert!(watchers.has_reached());
+            watchers.release();
+            assert_eq!(all_news(&mut watchers), [(1, 9), (2, 9), (1, 10)]);
         }
     }
 
     #[test]
     fn a_watch_that_is_gone_is_not_awaited() {
-        let mut following = Following::new();
-        let _feeder = add(&mut following, 1, true);
-        following.await_revision(Revision(8), |()| true);
-        assert!(!following.has_reached());
-        following.remove(1);
-        assert!(following.has_reached());
+        let mut watchers = Watchers::new();
+        let _feeder = add(&mut watchers, 1, true);
+        watchers.await_revision(Revision(8), |()| true);
+        assert!(!watchers.has_reached());
+        watchers.remove(1);
+        assert!(watchers.has_reached());
     }
 
     #[test]
     fn a_new_watch_with_an_old_id_hears_nothing_of_the_old_one() {
-        let mut following = Following::new();
-        let old = add(&mut following, 1, true);
+        let mut watchers = Watchers::new();
+        let old = add(&mut watchers, 1, true);
         old.send(vec![7]).unwrap();
-        following.remove(1);
+        watchers.remove(1);
         assert!(old.is_closed());
-        let new = add(&mut following, 1, true);
+        let new = add(&mut watchers, 1, true);
         new.send(vec![9]).unwrap();
-        assert_eq!(all_news(&mut following), [(1, 9)]);
+        assert_eq!(all_news(&mut watchers), [(1, 9)]);
     }
 }

@@ -26,9 +26,9 @@ use onefold_types::Revision;
 use tokio::time::{self, Instant, Interval, MissedTickBehavior, Sleep};
 
 use super::answers::{Answers, NO_WATCH};
-use super::follow::Following;
+use super::follow::Watchers;
 use super::state::{Activity, Watch};
-use crate::gateway::present;
+use crate::gateway::current_header;
 
 /// Longest time for which a barrier holds events back.
 const HOLD_TIME_MAX: Duration = Duration::from_secs(1);
@@ -136,7 +136,7 @@ impl Progress {
     pub(super) fn handle(
         &mut self,
         input: Input,
-        watches: &mut Following<Watch>,
+        watches: &mut Watchers<Watch>,
         answers: &mut Answers,
     ) {
         match input {
@@ -164,7 +164,7 @@ impl Progress {
     pub(super) fn reached(
         &mut self,
         id: i64,
-        watches: &mut Following<Watch>,
+        watches: &mut Watchers<Watch>,
         answers: &mut Answers,
     ) {
         if let Phase::Approaching { target, .. } = self.phase
@@ -181,7 +181,7 @@ impl Progress {
     }
 
     /// Goes on with the round as far as it waits for no watch.
-    pub(super) fn settle(&mut self, watches: &mut Following<Watch>, answers: &mut Answers) {
+    pub(super) fn settle(&mut self, watches: &mut Watchers<Watch>, answers: &mut Answers) {
         while watches.has_reached() {
             let latest = answers.latest();
             match self.phase {
@@ -211,11 +211,11 @@ impl Progress {
             Phase::Idle
         } else {
             let kv = self.kv.clone();
-            Phase::Asking(async move { present(&*kv).await }.boxed())
+            Phase::Asking(async move { current_header(&*kv).await }.boxed())
         };
     }
 
-    fn approach(&mut self, target: Header, watches: &mut Following<Watch>) {
+    fn approach(&mut self, target: Header, watches: &mut Watchers<Watch>) {
         let Purpose { request, notifications } = mem::take(&mut self.wanted);
         watches.await_revision(target.revision, |watch| {
             if notifications && watch.progress_notify {

@@ -1,4 +1,4 @@
-//! What serves one stream of watches.
+//! The state machine that serves one stream of watches.
 
 use std::future::{self, Future};
 use std::mem;
@@ -16,18 +16,18 @@ use tonic::{Status, Streaming};
 
 use super::answers::{Answers, NO_WATCH};
 use super::create::Create;
-use super::follow::{Following, News};
+use super::follow::{Update, Watchers};
 use super::leader::LeaderCheck;
 use super::progress::{Input, Progress};
 use super::state::{Activity, Watch};
-use crate::bells::{Bell, Bells};
 use crate::codec::trailers;
 use crate::convert::number;
 use crate::errors;
-use crate::gateway::{AdmittedStream, Gateway, present, present_with};
+use crate::gateway::{AdmittedStream, Gateway, current_header, current_header_from};
 use crate::metrics::Counted;
 use crate::proto::etcdserverpb::watch_request::RequestUnion;
 use crate::proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use crate::wakers::{ItemWaker, WakerSet};
 
 /// The state of one stream.
 pub(crate) struct Session {
@@ -37,10 +37,10 @@ pub(crate) struct Session {
     /// Until the client has nothing more to ask; it may still listen then.
     requests: Option<Streaming<WatchRequest>>,
     answers: Answers,
-    following: Following<Watch>,
-    /// One bell for all that is not an event, which comes far less often.
-    bells: Bells<()>,
-    bell: Bell<()>,
+    watchers: Watchers<Watch>,
+    /// One waker for all that is not an event, which comes far less often.
+    wakers: WakerSet<()>,
+    waker: ItemWaker<()>,
     /// Clients take the answers to their creations in the order of these, so that there is one at
     /// a time, and no further request is read meanwhile.
     creating: Option<BoxFuture<'static, Creation>>,
@@ -67,7 +67,7 @@ enum End {
     /// The client is done.
     Quiet,
     /// The client is told.
-    Told(Status),
+    Delivered(Status),
     /// The trailers are out.
     Over,
 }
@@ -91,7 +91,7 @@ impl Body for Session {
             None => return Poll::Pending,
             Some(End::Over) => return Poll::Ready(None),
             Some(End::Quiet) => Status::ok(""),
-            Some(End::Told(status)) => status,
+            Some(End::Delivered(status)) => status,
         };
         Poll::Ready(Some(Ok(trailers(&status))))
     }
@@ -100,16 +100,16 @@ impl Body for Session {
 impl Session {
     pub(crate) fn new(gateway: Gateway, stream: AdmittedStream<WatchRequest>) -> Self {
         let progress = Progress::new(stream.kv.clone(), gateway.options.progress_interval);
-        let mut bells = Bells::new();
-        let bell = bells.bell(());
-        bells.ring(&bell);
+        let mut wakers = WakerSet::new();
+        let waker = wakers.waker(());
+        wakers.schedule(&waker);
         Self {
             kv: stream.kv,
             requests: Some(stream.requests),
             answers: Answers::new(&gateway),
-            following: Following::new(),
-            bells,
-            bell,
+            watchers: Watchers::new(),
+            wakers,
+            waker,
             creating: None,
             id_next: 0,
             progress,
@@ -124,17 +124,17 @@ impl Session {
 
     /// Deals with one thing beside events, and with the news of watches until there is enough to send.
     fn poll_step(&mut self, context: &Context<'_>) -> Poll<Result<(), End>> {
-        self.bells.begin_pass(context);
-        if self.bells.next().is_some() {
-            let waker = self.bell.answer().waker().clone();
+        self.wakers.begin_pass(context);
+        if self.wakers.next().is_some() {
+            let waker = self.waker.poll_context().waker().clone();
             let served = pin!(self.serve()).poll(&mut Context::from_waker(&waker))?;
             if served.is_ready() {
-                self.bells.ring(&self.bell);
+                self.wakers.schedule(&self.waker);
             }
         }
         while !self.answers.is_full() {
             let (answers, mut added) = (&mut self.answers, Ok(()));
-            let news = self.following.poll(context, &mut |id, watch, header, events| {
+            let update = self.watchers.poll(context, &mut |id, watch, header, events| {
                 answers.note(header);
                 let mut events = events.peekable();
                 if events.peek().is_some() {
@@ -142,13 +142,13 @@ impl Session {
                     added = answers.add_events(id, watch.fragment, events);
                 }
             });
-            match news {
+            match update {
                 Poll::Ready((id, _)) if added.is_err() => {
                     self.cancel(id, errors::REVISION_TOO_LARGE.to_owned());
-                    self.bells.ring(&self.bell);
+                    self.wakers.schedule(&self.waker);
                 }
-                Poll::Ready((id, news)) => self.news(id, news)?,
-                Poll::Pending if self.bells.has_more() => break,
+                Poll::Ready((id, update)) => self.update(id, update)?,
+                Poll::Pending if self.wakers.has_more() => break,
                 Poll::Pending => return Poll::Pending,
             }
         }
@@ -159,7 +159,7 @@ impl Session {
     async fn serve(&mut self) -> Result<(), End> {
         let is_creating = self.creating.is_some();
         let has_work =
-            is_creating || !self.progress.is_idle() || self.following.iter().next().is_some();
+            is_creating || !self.progress.is_idle() || self.watchers.iter().next().is_some();
         if self.requests.is_none() && !has_work {
             return Err(End::Quiet);
         }
@@ -171,18 +171,18 @@ impl Session {
             }
         };
         tokio::select! {
-            () = &mut self.stopping => return Err(End::Told(errors::stopped())),
+            () = &mut self.stopping => return Err(End::Delivered(errors::stopped())),
             () = self.leader.lost(&*self.gateway.cluster) => {
-                return Err(End::Told(errors::no_leader()));
+                return Err(End::Delivered(errors::no_leader()));
             }
-            request = request => match request.map_err(|error| End::Told(errors::unreadable(error)))? {
+            request = request => match request.map_err(|error| End::Delivered(errors::unreadable(error)))? {
                 Some(request) => self.request(request),
                 None => self.requests = None,
             },
             creation = finished(&mut self.creating), if may_create => self.created(creation)?,
             input = self.progress.input() => {
                 let input = input.map_err(interrupted)?;
-                self.progress.handle(input, &mut self.following, &mut self.answers);
+                self.progress.handle(input, &mut self.watchers, &mut self.answers);
             }
         }
         Ok(())
@@ -195,27 +195,27 @@ impl Session {
                 self.cancel(request.watch_id, String::new())
             }
             Some(RequestUnion::ProgressRequest(_)) => {
-                self.progress.handle(Input::Request, &mut self.following, &mut self.answers);
+                self.progress.handle(Input::Request, &mut self.watchers, &mut self.answers);
             }
             // Etcd ignores what it does not know.
             None => {}
         }
     }
 
-    fn news(&mut self, id: i64, news: News) -> Result<(), End> {
-        match news {
-            News::Told => return Ok(()),
-            News::Reached => self.progress.reached(id, &mut self.following, &mut self.answers),
-            News::Compacted(compacted) | News::Failed(KvError::Compacted { compacted, .. }) => {
+    fn update(&mut self, id: i64, update: Update) -> Result<(), End> {
+        match update {
+            Update::Delivered => return Ok(()),
+            Update::Reached => self.progress.reached(id, &mut self.watchers, &mut self.answers),
+            Update::Compacted(compacted) | Update::Failed(KvError::Compacted { compacted, .. }) => {
                 self.close(&compacted_response(self.answers.about(id), compacted));
             }
-            News::Failed(error @ KvError::Auth(_)) => {
+            Update::Failed(error @ KvError::Auth(_)) => {
                 self.cancel(id, errors::status(error).message().to_owned());
             }
-            News::Failed(error) => return Err(interrupted(error)),
+            Update::Failed(error) => return Err(interrupted(error)),
         }
         // That may have been the last watch, or have moved a round of progress on.
-        self.bells.ring(&self.bell);
+        self.wakers.schedule(&self.waker);
         Ok(())
     }
 }
@@ -227,26 +227,26 @@ impl Session {
             return self.refuse(errors::COMPACTED);
         }
         let create = Create::parse(request);
-        if create.id != 0 && self.following.get_mut(create.id).is_some() {
+        if create.id != 0 && self.watchers.get_mut(create.id).is_some() {
             return self.refuse(errors::DUPLICATE_WATCH_ID);
         }
-        let (kv, is_uninformed) = (self.kv.clone(), self.is_uninformed());
+        let (kv, lacks_header) = (self.kv.clone(), self.lacks_header());
         let creating = async move {
             let watching = async {
                 // The store may still have events of compacted history at hand, but etcd's clients
                 // count on being told.
-                let present = present_with(&*kv, create.request.from_revision).await?;
-                Ok((present, kv.watch(create.request.clone()).await?))
+                let header = current_header_from(&*kv, create.request.from_revision).await?;
+                Ok((header, kv.watch(create.request.clone()).await?))
             };
             match watching.await {
-                Ok((present, watcher)) => Creation::Open(create, present, watcher),
+                Ok((header, watcher)) => Creation::Open(create, header, watcher),
                 Err(KvError::Compacted { compacted, .. }) => {
-                    let present = present_with(&*kv, Revision::ZERO).await.ok();
-                    Creation::TooLate(create.id, compacted, present)
+                    let header = current_header_from(&*kv, Revision::ZERO).await.ok();
+                    Creation::TooLate(create.id, compacted, header)
                 }
                 Err(error) if interrupts(&error) => Creation::Interrupted(error),
                 Err(error) => {
-                    refusal(errors::status(error).message().to_owned(), kv, is_uninformed).await
+                    refusal(errors::status(error).message().to_owned(), kv, lacks_header).await
                 }
             }
         };
@@ -254,25 +254,25 @@ impl Session {
     }
 
     fn refuse(&mut self, reason: &str) {
-        let refusal = refusal(reason.to_owned(), self.kv.clone(), self.is_uninformed());
+        let refusal = refusal(reason.to_owned(), self.kv.clone(), self.lacks_header());
         self.creating = Some(refusal.boxed());
     }
 
-    fn is_uninformed(&self) -> bool {
+    fn lacks_header(&self) -> bool {
         self.answers.latest() == Header::default()
     }
 
     fn created(&mut self, creation: Creation) -> Result<(), End> {
         match creation {
-            Creation::Open(create, present, watcher) => self.open(&create, present, watcher),
-            Creation::TooLate(wish, compacted, present) => {
-                self.answers.note(present.unwrap_or_default());
-                let id = self.assign(wish);
+            Creation::Open(create, header, watcher) => self.open(&create, header, watcher),
+            Creation::TooLate(requested_id, compacted, header) => {
+                self.answers.note(header.unwrap_or_default());
+                let id = self.assign(requested_id);
                 self.answers.add(&WatchResponse { created: true, ..self.answers.about(id) });
                 self.answers.add(&compacted_response(self.answers.about(id), compacted));
             }
-            Creation::Refused(cancel_reason, present) => {
-                self.answers.note(present.unwrap_or_default());
+            Creation::Refused(cancel_reason, header) => {
+                self.answers.note(header.unwrap_or_default());
                 let about = self.answers.about(NO_WATCH);
                 self.answers.add(&WatchResponse {
                     created: true,
@@ -286,12 +286,12 @@ impl Session {
         Ok(())
     }
 
-    fn open(&mut self, create: &Create, present: Header, watcher: Box<dyn Watcher>) {
+    fn open(&mut self, create: &Create, header: Header, watcher: Box<dyn Watcher>) {
         let Some(permit) = self.gateway.admission.watch() else {
             return self.refuse(errors::too_many_requests().message());
         };
         let id = self.assign(create.id);
-        self.answers.note(present);
+        self.answers.note(header);
         let (mut header, mut start) = (self.answers.latest(), create.request.from_revision);
         if start == Revision::ZERO {
             // A client resumes after this revision when it has to: it must be where this watch
@@ -310,16 +310,16 @@ impl Session {
             activity: Activity::Quiet,
             _permit: permit,
         };
-        self.following.add(id, watch, watcher, self.progress.awaits_all());
+        self.watchers.add(id, watch, watcher, self.progress.awaits_all());
         self.answers.add(&WatchResponse { created: true, ..self.answers.at(header, id) });
     }
 
     /// The wished id, or the next one that is free.
-    fn assign(&mut self, wish: i64) -> i64 {
-        if wish != 0 {
-            return wish;
+    fn assign(&mut self, requested_id: i64) -> i64 {
+        if requested_id != 0 {
+            return requested_id;
         }
-        while self.following.get_mut(self.id_next).is_some() {
+        while self.watchers.get_mut(self.id_next).is_some() {
             self.id_next += 1;
         }
         self.id_next += 1;
@@ -332,18 +332,18 @@ impl Session {
 
     /// Ends a watch with its last answer; one that the stream does not have is ignored, as in etcd.
     fn close(&mut self, last: &WatchResponse) {
-        if !self.following.remove(last.watch_id) {
+        if !self.watchers.remove(last.watch_id) {
             return;
         }
         self.answers.add(last);
-        self.progress.settle(&mut self.following, &mut self.answers);
+        self.progress.settle(&mut self.watchers, &mut self.answers);
     }
 }
 
 /// A stream that knows nothing of the store yet asks for the header.
-async fn refusal(reason: String, kv: Arc<dyn Kv>, is_uninformed: bool) -> Creation {
-    let present = if is_uninformed { present(&*kv).await.ok() } else { None };
-    Creation::Refused(reason, present)
+async fn refusal(reason: String, kv: Arc<dyn Kv>, lacks_header: bool) -> Creation {
+    let header = if lacks_header { current_header(&*kv).await.ok() } else { None };
+    Creation::Refused(reason, header)
 }
 
 fn compacted_response(response: WatchResponse, compacted: Revision) -> WatchResponse {
@@ -373,7 +373,7 @@ fn interrupts(error: &KvError) -> bool {
 
 /// Ends the stream such that clients resume their watches, at this node or another.
 fn interrupted(error: KvError) -> End {
-    End::Told(match error {
+    End::Delivered(match error {
         KvError::Unavailable { .. } => errors::leader_failed(),
         error => Status::unavailable(errors::status(error).message()),
     })

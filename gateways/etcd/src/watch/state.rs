@@ -2,7 +2,7 @@
 
 use onefold_types::Revision;
 
-use crate::room::Taken;
+use crate::capacity::Taken;
 
 /// One open watch.
 pub(super) struct Watch {

@@ -1,4 +1,4 @@
-//! Objects that were opened to see what their lists say.
+//! Objects that were opened to read their ACLs; the operation then reads the same version.
 
 use hyper::http::Extensions;
 use onefold_files::{FileReader, FilesError, Version, VersionedFiles};

@@ -1,4 +1,4 @@
-//! The query of a request, as the library beneath reads it.
+//! The query of a request, as `s3s` reads it.
 
 use hyper::Uri;
 

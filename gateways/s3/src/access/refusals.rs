@@ -8,7 +8,7 @@ use super::query;
 use crate::credentials::Peer;
 use crate::errors::not_implemented;
 
-/// Subresources of S3. The library beneath takes those that it does not know with a method for the bucket
+/// Subresources of S3. `s3s` takes those that it does not know with a method for the bucket
 /// or object itself, which `DELETE /bucket?logging` is not to delete.
 const SUBRESOURCES: [&str; 40] = [
     "abac",

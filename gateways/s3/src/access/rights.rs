@@ -93,7 +93,9 @@ impl Rights {
         let exists = kept.is_some();
         let encrypts = kept.as_mut().and_then(Vec::pop).flatten().is_some();
         let (ownership, policy) = match kept {
-            None => (Ownership::of_nothing(requester.account.clone().unwrap_or_default()), None),
+            None => {
+                (Ownership::of_absent_bucket(requester.account.clone().unwrap_or_default()), None)
+            }
             Some(mut kept) => {
                 let policy = kept.pop().flatten();
                 (Ownership::read(bucket, &kept)?, policy)
@@ -154,7 +156,7 @@ impl Rights {
     /// # Errors
     /// `AccessDenied`, with who does not allow it.
     pub(super) fn require_below(&self, action: Action, resource: &Resource<'_>) -> S3Result<()> {
-        let judged = self.weigh(action, &self.0.ownership.owner, |policy, facts| {
+        let judged = self.combine_verdicts(action, &self.0.ownership.owner, |policy, facts| {
             policy.judge_below(action, resource, facts)
         });
         let key = format!("{}*", resource.key.unwrap_or_default());
@@ -176,7 +178,7 @@ impl Rights {
         let Some(expected) = expected.map(|value| value.to_str().unwrap_or("?").trim()) else {
             return Ok(());
         };
-        match self.ownership().owner.is_called(expected) {
+        match self.ownership().owner.has_name_or_id(expected) {
             true => Ok(()),
             false => Err(s3_error!(AccessDenied, "{name}: the bucket is not owned by {expected}")),
         }
@@ -188,7 +190,7 @@ impl Rights {
     }
 
     /// An error as whoever may not list the bucket gets it: he does not learn what is not in it.
-    pub(crate) fn veil(&self, error: S3Error, bucket: &str) -> S3Error {
+    pub(crate) fn hide_absence(&self, error: S3Error, bucket: &str) -> S3Error {
         let is_absence = *error.code() == S3ErrorCode::NoSuchKey;
         if !is_absence || self.may(Action::LIST_BUCKET, &Resource { bucket, key: None }) {
             return error;
@@ -261,7 +263,7 @@ impl Rights {
                 if is_absence(&error) && !self.may(Action::LIST_BUCKET, &of_bucket) {
                     self.require(action, &resource)?;
                 }
-                return Err(self.veil(from_read(&error, needed.version), resource.bucket));
+                return Err(self.hide_absence(from_read(&error, needed.version), resource.bucket));
             }
         };
         let attributes = &found.info().attributes;
@@ -280,11 +282,11 @@ impl Rights {
         resource: &Resource<'_>,
         owner: &Account,
     ) -> Result<(), Refusal> {
-        self.weigh(action, owner, |policy, facts| policy.judge(action, resource, facts))
+        self.combine_verdicts(action, owner, |policy, facts| policy.judge(action, resource, facts))
     }
 
     /// Puts together what each policy `says`.
-    fn weigh(
+    fn combine_verdicts(
         &self,
         action: Action,
         owner: &Account,

@@ -1,4 +1,4 @@
-//! Accounts: whose buckets, objects and access keys are.
+//! Accounts, which own buckets, objects and access keys.
 
 use s3s::dto::Owner;
 use sha2::{Digest as _, Sha256};
@@ -53,7 +53,7 @@ impl Account {
     }
 
     /// Whether a request that says `text` means this account.
-    pub(crate) fn is_called(&self, text: &str) -> bool {
+    pub(crate) fn has_name_or_id(&self, text: &str) -> bool {
         text == self.0 || text.len() == ID_CHARS && text == self.canonical_id()
     }
 
@@ -79,7 +79,9 @@ mod tests {
         let anna = Account::named("anna").unwrap();
         let id = anna.canonical_id();
         assert!(id.len() == 64 && id.bytes().all(|byte| byte.is_ascii_hexdigit()), "{id}");
-        assert!(anna.is_called("anna") && anna.is_called(&id) && !anna.is_called("otto"));
+        assert!(
+            anna.has_name_or_id("anna") && anna.has_name_or_id(&id) && !anna.has_name_or_id("otto")
+        );
         assert_eq!(Account::default().canonical_id(), "onefold");
         for name in ["ab", "a b c", "anna:root", "ännchen", &"x".repeat(64)] {
             assert!(Account::named(name).is_err(), "{name}");

@@ -102,7 +102,7 @@ impl Grants {
         Self(vec![(Grantee::Account(owner.clone()), Permission::FullControl)])
     }
 
-    /// The same with more grants.
+    /// Adds a grant of each permission to a grantee.
     pub(super) fn and(mut self, grantee: Grantee, permissions: &[Permission]) -> Self {
         self.0.extend(permissions.iter().map(|permission| (grantee.clone(), *permission)));
         self

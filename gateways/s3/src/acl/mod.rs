@@ -4,7 +4,7 @@
 //! ```text
 //! account     whose buckets, objects and access keys are
 //! grants      a list, and what it allows
-//! asked       the list that a request asks for: canned, as headers or as a document
+//! requested   the list that a request asks for: canned, as headers or as a document
 //! ownership   how a bucket treats lists, and what follows for it and its objects
 //! ```
 //!
@@ -13,12 +13,12 @@
 //! and renames.
 
 mod account;
-mod asked;
 mod grants;
 mod ownership;
+mod requested;
 
 pub use account::{Account, InvalidAccount};
-pub(crate) use asked::{Asked, Directory, document};
 pub(crate) use grants::{Grants, Permission};
 pub(crate) use ownership::{GRANTS_HEADER, HEADERS, OWNER_HEADER, Ownership, owner_of};
 pub use ownership::{InvalidObjectOwnership, ObjectOwnership};
+pub(crate) use requested::{Directory, RequestedAcl, document};

@@ -1,4 +1,4 @@
-//! Whose a bucket and its objects are, and what their lists say.
+//! The owners of a bucket and its objects, and their ACLs.
 
 use bytes::Bytes;
 use onefold_files::{Attributes, Setting};
@@ -76,7 +76,7 @@ impl Ownership {
         [Setting::Owner, Setting::Ownership, Setting::Grants, Setting::PublicAccess];
 
     /// A bucket that is not there, which whoever asks could create.
-    pub(crate) fn of_nothing(owner: Account) -> Self {
+    pub(crate) fn of_absent_bucket(owner: Account) -> Self {
         let objects = Some(ObjectOwnership::BucketOwnerEnforced);
         Self { owner, objects, grants: None, public: PublicAccess::default() }
     }

@@ -1,6 +1,6 @@
 //! The framing of `aws-chunked` bodies, kept within bounds of memory.
 //!
-//! The library beneath decodes chunks and verifies their signatures, and holds each chunk as a whole
+//! `s3s` decodes chunks and verifies their signatures, and holds each chunk as a whole
 //! meanwhile; clients may send a body of 5 GiB as one. So unsigned chunks are cut into smaller ones
 //! here, which changes nothing about the bytes, and oversized signed ones are refused.
 

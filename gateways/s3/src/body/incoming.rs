@@ -35,7 +35,7 @@ pub(crate) struct RequestBody {
     ready: VecDeque<Bytes>,
     received: u64,
     traffic: Arc<Traffic>,
-    patience: Patience,
+    idle_timer: IdleTimer,
     /// The client sends nothing before it has seen that we read.
     expects_continue: bool,
 }
@@ -57,7 +57,7 @@ impl RequestBody {
             ready: VecDeque::new(),
             received: 0,
             traffic: Arc::clone(&config.traffic),
-            patience: Patience::new(config),
+            idle_timer: IdleTimer::new(config),
             expects_continue,
         }
     }
@@ -107,7 +107,7 @@ impl Body for RequestBody {
                 Poll::Ready(frame) => frame,
                 Poll::Pending => {
                     let received = self.received;
-                    if self.patience.poll_lost(received, context).is_pending() {
+                    if self.idle_timer.poll_lost(received, context).is_pending() {
                         return Poll::Pending;
                     }
                     return self.fail(Fault::new(
@@ -116,7 +116,7 @@ impl Body for RequestBody {
                     ));
                 }
             };
-            self.patience.stop();
+            self.idle_timer.stop();
             let outcome = match frame {
                 None => self.finish().map(|()| true),
                 Some(Ok(frame)) => match frame.into_data() {
@@ -171,7 +171,7 @@ async fn drain(mut body: Incoming) {
 }
 
 /// How long a client may still let us wait.
-struct Patience {
+struct IdleTimer {
     idle: Duration,
     grace: Duration,
     bytes_per_second_min: u64,
@@ -180,7 +180,7 @@ struct Patience {
     waiting: Option<(Instant, Pin<Box<Sleep>>)>,
 }
 
-impl Patience {
+impl IdleTimer {
     fn new(config: &Config) -> Self {
         Self {
             idle: config.body_idle_timeout,

@@ -46,7 +46,7 @@ const HEADERS: [&str; 6] = [
     "content-type",
     "expires",
 ];
-/// The same for fields that begin so. Others that begin with `x-amz-` are refused.
+/// Prefixes of further fields that become headers. Others that begin with `x-amz-` are refused.
 const HEADER_PREFIXES: [&str; 7] = [
     "x-amz-acl",
     "x-amz-checksum-",

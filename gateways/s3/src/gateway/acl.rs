@@ -10,11 +10,11 @@ use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::versions::{asked, from_read};
+use super::versions::{from_read, parse_version_id};
 use crate::access::{Opened, Rights};
 use crate::acl::{
-    Account, Asked, Directory, GRANTS_HEADER, Grants, OWNER_HEADER, ObjectOwnership, Ownership,
-    document,
+    Account, Directory, GRANTS_HEADER, Grants, OWNER_HEADER, ObjectOwnership, Ownership,
+    RequestedAcl, document,
 };
 use crate::errors::{custom, from_files};
 use crate::settings;
@@ -54,7 +54,7 @@ impl Gateway {
     /// The list that is asked for, for something of an account in a bucket.
     async fn grants(
         &self,
-        asked: Asked,
+        asked: RequestedAcl,
         owner: &Account,
         ownership: &Ownership,
     ) -> S3Result<Grants> {
@@ -83,7 +83,7 @@ impl Gateway {
     ) -> S3Result<BTreeMap<String, String>> {
         let rights = Rights::of(extensions)?;
         let mut kept = BTreeMap::new();
-        let Some(asked) = Asked::from_headers(headers)? else {
+        let Some(asked) = RequestedAcl::from_headers(headers)? else {
             let writer = rights.account().filter(|_| rights.ownership().has_lists());
             let writer = writer.filter(|writer| **writer != rights.ownership().owner);
             kept.extend(writer.map(|writer| (OWNER_HEADER.to_owned(), writer.name().to_owned())));
@@ -91,7 +91,7 @@ impl Gateway {
         };
         let ownership = self.ownership(bucket).await?;
         if !ownership.has_lists() {
-            return asked.says_nothing(&ownership.owner).then_some(kept).ok_or_else(not_supported);
+            return asked.is_owner_only(&ownership.owner).then_some(kept).ok_or_else(not_supported);
         }
         if asked.is_for_buckets() {
             return Err(s3_error!(InvalidArgument, "objects cannot have this ACL"));
@@ -119,7 +119,7 @@ impl Gateway {
         headers: &HeaderMap,
     ) -> S3Result<Vec<(Setting, Bytes)>> {
         let owner = Rights::of(extensions)?.account().cloned().unwrap_or_default();
-        let mut ownership = Ownership::of_nothing(owner);
+        let mut ownership = Ownership::of_absent_bucket(owner);
         ownership.objects = Some(match headers.get(OWNERSHIP_HEADER) {
             Some(name) => ObjectOwnership::named(name.to_str().unwrap_or("?"))
                 .map_err(|error| s3_error!(InvalidArgument, "{error}"))?,
@@ -138,8 +138,8 @@ impl Gateway {
                 serde_json::to_vec(&ownership.objects).map_err(S3Error::internal_error)?;
             settings.push((Setting::Ownership, objects.into()));
         }
-        if let Some(asked) = Asked::from_headers(headers)? {
-            if !ownership.has_lists() && !asked.says_nothing(owner) {
+        if let Some(asked) = RequestedAcl::from_headers(headers)? {
+            if !ownership.has_lists() && !asked.is_owner_only(owner) {
                 return Err(not_with_enforced());
             }
             let grants = self.grants(asked, owner, &ownership).await?;
@@ -152,15 +152,15 @@ impl Gateway {
 }
 
 /// The list in the headers or in the body of a request that sets one.
-fn asked_list(
+fn requested_acl(
     headers: &HeaderMap,
     policy: Option<AccessControlPolicy>,
-) -> S3Result<(Asked, Option<String>)> {
-    match (Asked::from_headers(headers)?, policy) {
+) -> S3Result<(RequestedAcl, Option<String>)> {
+    match (RequestedAcl::from_headers(headers)?, policy) {
         (Some(asked), None) => Ok((asked, None)),
         (None, Some(mut policy)) => {
             let owner = policy.owner.take().and_then(|owner| owner.id);
-            Ok((Asked::from_document(policy)?, owner))
+            Ok((RequestedAcl::from_document(policy)?, owner))
         }
         (Some(_), Some(_)) => {
             Err(s3_error!(UnexpectedContent, "an ACL is either in the headers or in the body"))
@@ -175,7 +175,7 @@ fn asked_list(
 /// Nobody gives his things away by a list.
 fn check_owner(named: Option<&str>, owner: &Account) -> S3Result<()> {
     match named {
-        Some(named) if !owner.is_called(named) => {
+        Some(named) if !owner.has_name_or_id(named) => {
             Err(s3_error!(AccessDenied, "the owner is {}, and stays so", owner.name()))
         }
         _ => Ok(()),
@@ -199,10 +199,10 @@ pub(super) async fn put_bucket_acl(
 ) -> S3Result<S3Response<PutBucketAclOutput>> {
     let S3Request { input, headers, .. } = request;
     let ownership = gateway.ownership(&input.bucket).await?;
-    let (asked, named_owner) = asked_list(&headers, input.access_control_policy)?;
+    let (asked, named_owner) = requested_acl(&headers, input.access_control_policy)?;
     let owner = &ownership.owner;
     if !ownership.has_lists() {
-        let allowed = asked.says_nothing(owner).then(PutBucketAclOutput::default);
+        let allowed = asked.is_owner_only(owner).then(PutBucketAclOutput::default);
         return allowed.map(S3Response::new).ok_or_else(not_supported);
     }
     check_owner(named_owner.as_deref(), owner)?;
@@ -218,7 +218,7 @@ pub(super) async fn get_object_acl(
     request: S3Request<GetObjectAclInput>,
 ) -> S3Result<S3Response<GetObjectAclOutput>> {
     let S3Request { input, extensions, .. } = request;
-    let version = asked(input.version_id.as_deref())?;
+    let version = parse_version_id(input.version_id.as_deref())?;
     let path = (input.bucket.as_str(), input.key.as_str());
     let found = Opened::open(&extensions, &*gateway.files, path, version).await;
     let found = found.map_err(|error| from_read(&error, version))?;
@@ -236,14 +236,14 @@ pub(super) async fn put_object_acl(
     request: S3Request<PutObjectAclInput>,
 ) -> S3Result<S3Response<PutObjectAclOutput>> {
     let S3Request { input, headers, extensions, .. } = request;
-    let version = asked(input.version_id.as_deref())?;
+    let version = parse_version_id(input.version_id.as_deref())?;
     let (bucket, key) = (input.bucket.as_str(), input.key.as_str());
     let found = Opened::open(&extensions, &*gateway.files, (bucket, key), version).await;
     let found = found.map_err(|error| from_read(&error, version))?;
     let ownership = gateway.ownership(bucket).await?;
-    let (asked, named_owner) = asked_list(&headers, input.access_control_policy)?;
+    let (asked, named_owner) = requested_acl(&headers, input.access_control_policy)?;
     if !ownership.has_lists() {
-        let allowed = asked.says_nothing(&ownership.owner).then(PutObjectAclOutput::default);
+        let allowed = asked.is_owner_only(&ownership.owner).then(PutObjectAclOutput::default);
         return allowed.map(S3Response::new).ok_or_else(not_supported);
     }
     if asked.is_for_buckets() {

@@ -17,7 +17,7 @@ pub(crate) fn timestamp(time: Time) -> Timestamp {
     Timestamp::from(UNIX_EPOCH + Duration::from_millis(time.get()))
 }
 
-/// The same as HTTP headers show it: in whole seconds.
+/// A time as HTTP headers show it: in whole seconds.
 pub(crate) fn http_date(time: Time) -> Timestamp {
     Timestamp::from(UNIX_EPOCH + Duration::from_secs(time.get() / 1000))
 }
@@ -84,7 +84,7 @@ macro_rules! set_checksum {
             Some((Algorithm::Sha1, value)) => $output.checksum_sha1 = Some(value),
             Some((Algorithm::Sha256, value)) => $output.checksum_sha256 = Some(value),
             Some((other, value)) => {
-                $output.checksum_sha256 = Some($crate::carried::value(other, &value));
+                $output.checksum_sha256 = Some($crate::extra_checksums::value(other, &value));
             }
             None => {}
         }

@@ -14,10 +14,12 @@ use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
 use super::convert::{etag, part_number, set_checksum, timestamp};
-use super::encryption::{self, OF_OBJECT, Wish, encrypting, key_of, telling, unlock};
+use super::encryption::{
+    self, EncryptionMode, OF_OBJECT, encrypting, key_of, unlock, with_encryption_headers,
+};
 use super::listing::checksum_type;
-use super::lock::Asked;
-use super::versions::{asked, from_read, told};
+use super::lock::RequestedLock;
+use super::versions::{from_read, parse_version_id, version_id};
 use crate::access::Opened;
 use crate::acl;
 use crate::attributes::{self, headers_of_bytes};
@@ -47,8 +49,9 @@ pub(super) async fn copy_object(
     let replaces_tags = is_replace(directive)?;
     let tags = if replaces_tags { attributes::tags(&headers)? } else { None };
     let names_class = headers.contains_key("x-amz-storage-class");
-    let wish = gateway.encryption(&headers, &extensions).await?;
-    let names_key = !matches!(wish, Wish::Plain) || headers.contains_key(encryption::OF_SOURCE[1]);
+    let encryption_mode = gateway.encryption(&headers, &extensions).await?;
+    let names_key = !matches!(encryption_mode, EncryptionMode::Plain)
+        || headers.contains_key(encryption::OF_SOURCE[1]);
     if from == to && version.is_none() && !(replaces || replaces_tags || names_class || names_key) {
         return Err(s3_error!(
             InvalidRequest,
@@ -60,7 +63,7 @@ pub(super) async fn copy_object(
     } else {
         None
     };
-    let asked_lock = Asked {
+    let asked_lock = RequestedLock {
         mode: input.object_lock_mode,
         until: input.object_lock_retain_until_date,
         hold: input.object_lock_legal_hold_status,
@@ -94,16 +97,16 @@ pub(super) async fn copy_object(
             attributes.headers.retain(|name, _| !is_own(name));
             attributes.headers.extend(lock_headers.clone());
             attributes.headers.extend(ownership.clone());
-            if !wish.can_share(&source.attributes) {
+            if !encryption_mode.can_share(&source.attributes) {
                 let options = CreateOptions { attributes, condition: options.condition };
                 break (
-                    rewrite(gateway, &reader.with_key(key), &to, options, &wish).await?,
+                    rewrite(gateway, &reader.with_key(key), &to, options, &encryption_mode).await?,
                     source,
                 );
             }
             // The namespace takes a key along by itself. A wrapped one fits only these bytes, as their ETag does.
             attributes.forget_encryption();
-            if let (Some(key), Some(customer)) = (key, wish.customer()) {
+            if let (Some(key), Some(customer)) = (key, encryption_mode.customer()) {
                 attributes.headers.extend(source.attributes.encryption());
                 key.keep(&mut attributes, Some(customer));
             }
@@ -135,11 +138,11 @@ pub(super) async fn copy_object(
     let output = CopyObjectOutput {
         copy_object_result: Some(result),
         expiration,
-        copy_source_version_id: told(&source),
-        version_id: told(&info),
+        copy_source_version_id: version_id(&source),
+        version_id: version_id(&info),
         ..CopyObjectOutput::default()
     };
-    Ok(telling(S3Response::new(output), &info.attributes, &headers))
+    Ok(with_encryption_headers(S3Response::new(output), &info.attributes, &headers))
 }
 
 /// Makes a copy with bytes of its own.
@@ -148,7 +151,7 @@ async fn rewrite(
     source: &FileReader,
     to: &FilePath,
     mut options: CreateOptions,
-    wish: &Wish,
+    encryption_mode: &EncryptionMode,
 ) -> S3Result<FileInfo> {
     let bytes = part_range(None, source.info().size)
         .map_err(|_| too_large("copy with another encryption", PART_BYTES_MAX))?;
@@ -156,13 +159,13 @@ async fn rewrite(
     let former = headers_of_bytes(&options.attributes);
     options.attributes.headers.retain(|name, _| !former.contains_key(name));
     options.attributes.headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
-    let key = wish.apply(&mut options.attributes);
+    let key = encryption_mode.apply(&mut options.attributes);
     let writer = gateway
         .files
         .create(to.bucket(), to.key(), options)
         .await
         .map_err(|error| from_files(&error))?;
-    let algorithm = wish.customer().is_none().then_some(Announced::DEFAULT.algorithm);
+    let algorithm = encryption_mode.customer().is_none().then_some(Announced::DEFAULT.algorithm);
     let copied = copy_bytes(source, bytes, encrypting(key, writer, WHOLE), algorithm).await;
     copied.map(|(info, _)| info).map_err(|error| from_files(&error))
 }
@@ -218,10 +221,10 @@ pub(super) async fn upload_part_copy(
     set_checksum!(result, checksum);
     let output = UploadPartCopyOutput {
         copy_part_result: Some(result),
-        copy_source_version_id: told(reader.info()),
+        copy_source_version_id: version_id(reader.info()),
         ..UploadPartCopyOutput::default()
     };
-    Ok(telling(S3Response::new(output), &upload, &headers))
+    Ok(with_encryption_headers(S3Response::new(output), &upload, &headers))
 }
 
 async fn copy_bytes(
@@ -279,7 +282,7 @@ fn from_source(error: &FilesError, asked: Option<Version>) -> S3Error {
 fn source(source: CopySource) -> S3Result<(FilePath, Option<Version>)> {
     match source {
         CopySource::Bucket { bucket, key, version_id } => {
-            Ok((path(bucket.into(), key.into())?, asked(version_id.as_deref())?))
+            Ok((path(bucket.into(), key.into())?, parse_version_id(version_id.as_deref())?))
         }
         _ => Err(not_implemented("a source that is an access point")),
     }

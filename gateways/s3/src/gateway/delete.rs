@@ -7,11 +7,11 @@ use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
 use super::convert::epoch_seconds;
-use super::versions::asked;
+use super::versions::parse_version_id;
 use crate::access::Rights;
-use crate::answer::Amendment;
 use crate::errors::{custom, from_files};
 use crate::policy::{Action, Needed, Resource};
+use crate::response_patch::ResponsePatch;
 
 /// It is no error if there is no such object, unless something was said about it.
 pub(super) async fn delete_object(
@@ -22,7 +22,7 @@ pub(super) async fn delete_object(
     let rights = Rights::of(&extensions)?;
     let resource = Resource { bucket: &input.bucket, key: Some(&input.key) };
     let target = RemoveTarget {
-        version: asked(input.version_id.as_deref())?,
+        version: parse_version_id(input.version_id.as_deref())?,
         condition: RemoveCondition {
             etag: input.if_match.as_ref().map(|condition| match condition {
                 ETagCondition::Any => "*".to_owned(),
@@ -100,7 +100,7 @@ pub(super) async fn delete_objects(
         errors: (!errors.is_empty()).then_some(errors),
         ..DeleteObjectsOutput::default()
     };
-    Ok(Amendment::Keys.of(output))
+    Ok(ResponsePatch::Keys.of(output))
 }
 
 async fn target(
@@ -117,7 +117,7 @@ async fn target(
         let status = hyper::StatusCode::BAD_REQUEST;
         return Err(custom("UserKeyMustBeSpecified", status, "the key is empty"));
     }
-    let version = asked(object.version_id.as_deref())?;
+    let version = parse_version_id(object.version_id.as_deref())?;
     let action = if version.is_some() { Action::DELETE_VERSION } else { Action::DELETE_OBJECT };
     let resource = Resource { bucket, key: Some(&object.key) };
     rights.admit(&*gateway.files, &Needed::on(action, &resource)).await?;

@@ -7,19 +7,19 @@ use super::Gateway;
 use super::convert::{page_limit, set_checksum, size, timestamp};
 use super::encryption::{OF_OBJECT, key_of};
 use super::listing::checksum_type;
-use super::versions::{asked, from_read, told};
+use super::versions::{from_read, parse_version_id, version_id};
 use crate::access::Opened;
-use crate::answer::Amendment;
 use crate::attributes;
 use crate::checksums::Algorithm;
 use crate::parts::{PartChecksums, PartSizes};
+use crate::response_patch::ResponsePatch;
 
 pub(super) async fn get_object_attributes(
     gateway: &Gateway,
     request: S3Request<GetObjectAttributesInput>,
 ) -> S3Result<S3Response<GetObjectAttributesOutput>> {
     let S3Request { input, headers, extensions, .. } = request;
-    let version = asked(input.version_id.as_deref())?;
+    let version = parse_version_id(input.version_id.as_deref())?;
     let path = (input.bucket.as_str(), input.key.as_str());
     let found = Opened::open(&extensions, &*gateway.files, path, version).await;
     let found = found.map_err(|error| from_read(&error, version))?;
@@ -30,7 +30,7 @@ pub(super) async fn get_object_attributes(
     }
     let mut output = GetObjectAttributesOutput {
         last_modified: Some(timestamp(info.modified)),
-        version_id: told(info),
+        version_id: version_id(info),
         ..GetObjectAttributesOutput::default()
     };
     // One header may hold several names.
@@ -53,7 +53,7 @@ pub(super) async fn get_object_attributes(
             _ => return Err(s3_error!(InvalidArgument, "invalid attribute name specified")),
         }
     }
-    Ok(Amendment::PlainTag.of(output))
+    Ok(ResponsePatch::PlainTag.of(output))
 }
 
 fn checksum(info: &onefold_files::FileInfo) -> Option<Checksum> {

@@ -25,7 +25,7 @@ pub(super) const OF_OBJECT: [&str; 3] = [
     "x-amz-server-side-encryption-customer-key",
     "x-amz-server-side-encryption-customer-key-md5",
 ];
-/// The same for the source of a copy.
+/// The headers with the customer's key for the source of a copy.
 pub(super) const OF_SOURCE: [&str; 3] = [
     "x-amz-copy-source-server-side-encryption-customer-algorithm",
     "x-amz-copy-source-server-side-encryption-customer-key",
@@ -33,13 +33,13 @@ pub(super) const OF_SOURCE: [&str; 3] = [
 ];
 
 /// How a new object is to be stored.
-pub(super) enum Wish {
+pub(super) enum EncryptionMode {
     Plain,
     Managed,
     Customer(Box<Key>),
 }
 
-impl Wish {
+impl EncryptionMode {
     pub(super) fn customer(&self) -> Option<&Key> {
         if let Self::Customer(key) = self { Some(key) } else { None }
     }
@@ -66,22 +66,21 @@ impl Gateway {
         &self,
         headers: &HeaderMap,
         extensions: &Extensions,
-    ) -> S3Result<Wish> {
-        let wish = match (headers.get(MANAGED), customer_key(headers, OF_OBJECT)?) {
+    ) -> S3Result<EncryptionMode> {
+        let encryption_mode = match (headers.get(MANAGED), customer_key(headers, OF_OBJECT)?) {
             (Some(_), Some(_)) => {
                 return Err(s3_error!(
                     InvalidArgument,
                     "{MANAGED} and a key of the client exclude each other"
                 ));
             }
-            (Some(name), None) => {
-                check_algorithm(name.to_str().unwrap_or_default()).map(|()| Wish::Managed)?
-            }
-            (None, Some(key)) => Wish::Customer(key.into()),
-            (None, None) if Rights::of(extensions)?.encrypts() => Wish::Managed,
-            (None, None) => return Ok(Wish::Plain),
+            (Some(name), None) => check_algorithm(name.to_str().unwrap_or_default())
+                .map(|()| EncryptionMode::Managed)?,
+            (None, Some(key)) => EncryptionMode::Customer(key.into()),
+            (None, None) if Rights::of(extensions)?.encrypts() => EncryptionMode::Managed,
+            (None, None) => return Ok(EncryptionMode::Plain),
         };
-        self.check_encryption(wish.customer().is_none()).await.map(|()| wish)
+        self.check_encryption(encryption_mode.customer().is_none()).await.map(|()| encryption_mode)
     }
 
     async fn check_encryption(&self, is_managed: bool) -> S3Result<()> {
@@ -161,7 +160,7 @@ pub(super) fn encrypting(
 }
 
 /// An answer that says how its object is encrypted.
-pub(super) fn telling<T>(
+pub(super) fn with_encryption_headers<T>(
     mut response: S3Response<T>,
     attributes: &Attributes,
     asked: &HeaderMap,

@@ -9,7 +9,7 @@ use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
 use super::convert::{now, percent_encode, timestamp};
-use crate::lifecycle::rules::{Candidate, Foretold, Rules};
+use crate::lifecycle::rules::{Candidate, Rules, ScheduledAction};
 use crate::settings;
 use crate::tags::{self, Tags};
 
@@ -40,7 +40,7 @@ impl Gateway {
             noncurrent: None,
             is_alone: false,
         };
-        let Foretold { at_ms, rule } = rules.expiry(&candidate)?;
+        let ScheduledAction { at_ms, rule } = rules.expiry(&candidate)?;
         let mut date = Vec::new();
         timestamp(Time(at_ms)).format(TimestampFormat::HttpDate, &mut date).ok()?;
         let rule = percent_encode(&rule).replace('/', "%2F");
@@ -49,7 +49,8 @@ impl Gateway {
 
     /// When an upload that is begun now ends by itself, and by which rule.
     pub(super) async fn upload_end(&self, bucket: &str, key: &str) -> Option<(Timestamp, String)> {
-        let Foretold { at_ms, rule } = self.recent_rules(bucket).await?.end(key, now().get())?;
+        let ScheduledAction { at_ms, rule } =
+            self.recent_rules(bucket).await?.end(key, now().get())?;
         Some((timestamp(Time(at_ms)), rule))
     }
 }

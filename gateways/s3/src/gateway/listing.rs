@@ -8,10 +8,10 @@ use super::Gateway;
 use super::convert::{KeyEncoding, cursor, etag, page_limit, size, timestamp, token};
 use crate::access::Rights;
 use crate::acl::Ownership;
-use crate::answer::Amendment;
 use crate::attributes;
 use crate::checksums::TYPE_HEADER;
 use crate::errors::from_files;
+use crate::response_patch::ResponsePatch;
 
 pub(super) async fn list_objects_v2(
     gateway: &Gateway,
@@ -32,7 +32,7 @@ pub(super) async fn list_objects_v2(
     let count = page.entries.len() + page.common_prefixes.len();
     let (contents, common_prefixes) =
         entries(page.entries, page.common_prefixes, encoding, ownership);
-    Ok(Amendment::Keys.of(ListObjectsV2Output {
+    Ok(ResponsePatch::Keys.of(ListObjectsV2Output {
         name: Some(input.bucket),
         prefix: Some(encoding.apply(input.prefix.unwrap_or_default())),
         max_keys: i32::try_from(limit).ok(),
@@ -63,7 +63,7 @@ pub(super) async fn list_objects(
     let page = page(gateway, &input.bucket, prefix, delimiter, after, limit).await?;
     let (contents, common_prefixes) =
         entries(page.entries, page.common_prefixes, encoding, Some(ownership));
-    Ok(Amendment::Keys.of(ListObjectsOutput {
+    Ok(ResponsePatch::Keys.of(ListObjectsOutput {
         name: Some(input.bucket),
         prefix: Some(encoding.apply(input.prefix.unwrap_or_default())),
         marker: Some(encoding.apply(input.marker.unwrap_or_default())),

@@ -14,7 +14,7 @@ use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
 use super::convert::{epoch_seconds, now};
-use super::versions::{asked, from_read};
+use super::versions::{from_read, parse_version_id};
 use crate::access::Rights;
 use crate::errors::from_files;
 use crate::policy::{Action, Resource};
@@ -59,15 +59,15 @@ fn future_seconds(date: &Timestamp) -> S3Result<u64> {
 }
 
 /// Retention and hold as the headers of an answer show them.
-pub(super) struct Shown {
+pub(super) struct LockStatus {
     pub(super) mode: Option<ObjectLockMode>,
     pub(super) until: Option<Timestamp>,
     pub(super) hold: Option<ObjectLockLegalHoldStatus>,
 }
 
-pub(super) fn shown(attributes: &Attributes) -> Shown {
+pub(super) fn lock_status(attributes: &Attributes) -> LockStatus {
     let header = |name: &str| attributes.headers.get(name).cloned();
-    Shown {
+    LockStatus {
         mode: header(MODE_HEADER).map(ObjectLockMode::from),
         until: header(UNTIL_HEADER).and_then(|text| text.parse().ok()).map(date),
         hold: header(HOLD_HEADER).map(ObjectLockLegalHoldStatus::from),
@@ -75,15 +75,15 @@ pub(super) fn shown(attributes: &Attributes) -> Shown {
 }
 
 /// What a request that makes a version asks for.
-pub(super) struct Asked {
+pub(super) struct RequestedLock {
     pub(super) mode: Option<ObjectLockMode>,
     pub(super) until: Option<Timestamp>,
     pub(super) hold: Option<ObjectLockLegalHoldStatus>,
 }
 
-impl Asked {
+impl RequestedLock {
     /// Whether the request says anything of locks.
-    pub(super) fn is_anything(&self) -> bool {
+    pub(super) fn is_given(&self) -> bool {
         self.mode.is_some() || self.until.is_some() || self.hold.is_some()
     }
 }
@@ -93,10 +93,10 @@ impl Gateway {
     pub(super) async fn lock_headers(
         &self,
         bucket: &str,
-        asked: Asked,
+        asked: RequestedLock,
     ) -> S3Result<BTreeMap<String, String>> {
-        let asks = asked.is_anything();
-        let Asked { mode, until, hold } = asked;
+        let asks = asked.is_given();
+        let RequestedLock { mode, until, hold } = asked;
         let setting: Option<BucketLock> =
             settings::load(&*self.files, bucket, Setting::ObjectLock).await?;
         let Some(setting) = setting else {
@@ -151,7 +151,7 @@ impl Gateway {
         if !self.is_lockable(bucket).await? {
             return Err(missing_configuration());
         }
-        let version = asked(version)?;
+        let version = parse_version_id(version)?;
         let mut attempts = 1;
         loop {
             let found = self.files.open_version(bucket, key, version).await;
@@ -266,14 +266,14 @@ pub(super) async fn get_object_legal_hold(
 async fn find(
     gateway: &Gateway,
     (bucket, key, version): (&str, &str, Option<&str>),
-) -> S3Result<Shown> {
+) -> S3Result<LockStatus> {
     if !gateway.is_lockable(bucket).await? {
         return Err(missing_configuration());
     }
-    let version = asked(version)?;
+    let version = parse_version_id(version)?;
     let found = gateway.files.open_version(bucket, key, version).await;
     let found = found.map_err(|error| from_read(&error, version))?;
-    Ok(shown(&found.info().attributes))
+    Ok(lock_status(&found.info().attributes))
 }
 
 fn no_lock() -> S3Error {

@@ -11,21 +11,21 @@ use super::Gateway;
 use super::convert::{
     KeyEncoding, etag, initiator, page_limit, part_number, set_checksum, size, timestamp,
 };
-use super::encryption::telling;
+use super::encryption::with_encryption_headers;
 use super::listing::common_prefixes;
-use super::lock::Asked;
-use super::versions::told;
+use super::lock::RequestedLock;
+use super::versions::version_id;
 use crate::access::Rights;
-use crate::answer::Amendment;
 use crate::attributes;
-use crate::carried;
 use crate::checksums::{
     ALGORITHM_HEADER, Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, bad_digest, combine,
 };
 use crate::conditions::write_condition;
 use crate::credentials::Peer;
 use crate::errors::from_files;
+use crate::extra_checksums;
 use crate::parts::{PartChecksums, PartSizes};
+use crate::response_patch::ResponsePatch;
 use crate::tags;
 
 /// Most bytes of the header with an object's checksum.
@@ -42,17 +42,17 @@ pub(super) async fn create_multipart_upload(
     }
     let ownership = gateway.ownership_headers(&extensions, &input.bucket, &headers).await?;
     attributes.headers.extend(ownership);
-    let asked = Asked {
+    let asked = RequestedLock {
         mode: input.object_lock_mode,
         until: input.object_lock_retain_until_date,
         hold: input.object_lock_legal_hold_status,
     };
     attributes.headers.extend(gateway.lock_headers(&input.bucket, asked).await?);
-    let checksum = Wanted::from_request(
+    let checksum = UploadChecksum::from_request(
         input.checksum_algorithm.as_ref().map(ChecksumAlgorithm::as_str),
         input.checksum_type.as_ref().map(ChecksumType::as_str),
     )?;
-    let wanted = checksum.clone().unwrap_or_else(Wanted::unasked);
+    let wanted = checksum.clone().unwrap_or_else(UploadChecksum::fallback);
     let algorithm = wanted.algorithm.name().to_owned();
     attributes.headers.insert(ALGORITHM_HEADER.to_owned(), algorithm);
     attributes.headers.insert(TYPE_HEADER.to_owned(), wanted.kind);
@@ -74,19 +74,19 @@ pub(super) async fn create_multipart_upload(
         checksum_type: checksum.map(|wanted| ChecksumType::from(wanted.kind)),
         ..CreateMultipartUploadOutput::default()
     };
-    Ok(telling(Amendment::Keys.of(output), &attributes, &headers))
+    Ok(with_encryption_headers(ResponsePatch::Keys.of(output), &attributes, &headers))
 }
 
 /// The checksum that an upload's object is to have.
 #[derive(Clone)]
-struct Wanted {
+struct UploadChecksum {
     algorithm: Algorithm,
     kind: String,
 }
 
-impl Wanted {
+impl UploadChecksum {
     /// What an object gets of which nobody said anything.
-    fn unasked() -> Self {
+    fn fallback() -> Self {
         Self { algorithm: Announced::DEFAULT.algorithm, kind: FULL_OBJECT.to_owned() }
     }
 
@@ -138,7 +138,7 @@ pub(super) async fn complete_multipart_upload(
             let chosen = chosen_parts(&named, &parts, &uploaded)?;
             check_size(input.mpu_object_size, &chosen)?;
             let announced = Announced::of_parts(&headers)?;
-            let wanted = Wanted::from_upload(&options);
+            let wanted = UploadChecksum::from_upload(&options);
             check_type(input.checksum_type.as_ref(), wanted.as_ref())?;
             let checksum = object_checksum(wanted.as_ref(), announced.as_ref(), &chosen)?;
             let layout = options
@@ -150,7 +150,7 @@ pub(super) async fn complete_multipart_upload(
             options.attributes.headers.extend(layout.clone());
             (
                 checksum,
-                kept_of_parts(wanted.as_ref(), &chosen, &options.attributes)
+                part_headers(wanted.as_ref(), &chosen, &options.attributes)
                     .into_iter()
                     .chain(layout),
             )
@@ -174,8 +174,8 @@ pub(super) async fn complete_multipart_upload(
 }
 
 /// The headers that tell of the parts later. Their checksums are left out where there is no room.
-fn kept_of_parts(
-    wanted: Option<&Wanted>,
+fn part_headers(
+    wanted: Option<&UploadChecksum>,
     parts: &[&PartInfo],
     attributes: &Attributes,
 ) -> Vec<(String, String)> {
@@ -212,7 +212,7 @@ async fn completed_output(
         e_tag: Some(etag(&info.etag)),
         location: Some(target.location.clone()),
         expiration: gateway.expiration(target.bucket, target.key, info).await,
-        version_id: told(info),
+        version_id: version_id(info),
         ..CompleteMultipartUploadOutput::default()
     };
     if checksum.is_some() {
@@ -220,7 +220,7 @@ async fn completed_output(
         output.checksum_type = kind.map(ChecksumType::from);
     }
     set_checksum!(output, checksum);
-    telling(S3Response::new(output), &info.attributes, &Default::default())
+    with_encryption_headers(S3Response::new(output), &info.attributes, &Default::default())
 }
 
 /// A completion whose answer was lost is sent again, and finds its upload gone. If the object is the
@@ -291,13 +291,15 @@ fn has_checksums(named: &CompletedPart, part: &PartInfo) -> bool {
         (Algorithm::Sha1, named.checksum_sha1.as_deref()),
     ];
     let given = given.into_iter().filter_map(|(algorithm, given)| Some((algorithm, given?)));
-    given.chain(named.checksum_sha256.as_deref().map(carried::read)).all(|(algorithm, given)| {
-        let kept = part.headers.get(algorithm.header());
-        kept.is_none_or(|kept| kept == given)
-    })
+    given.chain(named.checksum_sha256.as_deref().map(extra_checksums::read)).all(
+        |(algorithm, given)| {
+            let kept = part.headers.get(algorithm.header());
+            kept.is_none_or(|kept| kept == given)
+        },
+    )
 }
 
-fn check_type(given: Option<&ChecksumType>, wanted: Option<&Wanted>) -> S3Result<()> {
+fn check_type(given: Option<&ChecksumType>, wanted: Option<&UploadChecksum>) -> S3Result<()> {
     match (given, wanted) {
         (Some(given), Some(wanted)) if given.as_str() != wanted.kind => Err(s3_error!(
             InvalidRequest,
@@ -324,7 +326,7 @@ fn check_size(expected: Option<MpuObjectSize>, parts: &[&PartInfo]) -> S3Result<
 /// Without the algorithm announced at the upload's creation, or with a part that came without, the
 /// object has none; but an announced value that cannot be verified is refused.
 fn object_checksum(
-    wanted: Option<&Wanted>,
+    wanted: Option<&UploadChecksum>,
     announced: Option<&(Algorithm, String)>,
     parts: &[&PartInfo],
 ) -> S3Result<Option<(Algorithm, String)>> {
@@ -365,8 +367,9 @@ impl Gateway {
             .list_parts(bucket, key, upload, 0, 1)
             .await
             .map_err(|error| from_files(&error))?;
-        let algorithm =
-            Wanted::from_upload(&page.options).unwrap_or_else(Wanted::unasked).algorithm;
+        let algorithm = UploadChecksum::from_upload(&page.options)
+            .unwrap_or_else(UploadChecksum::fallback)
+            .algorithm;
         Ok((page.options.attributes, algorithm))
     }
 
@@ -412,7 +415,7 @@ pub(super) async fn list_parts(
         .list_parts(&input.bucket, &input.key, &input.upload_id, after, limit.max(1))
         .await
         .map_err(|error| from_files(&error))?;
-    let wanted = Wanted::from_upload(&page.options);
+    let wanted = UploadChecksum::from_upload(&page.options);
     let owner = ownership.owner_of(&page.options.attributes).owner();
     let mut parts = page.parts;
     parts.truncate(limit);
@@ -432,7 +435,7 @@ pub(super) async fn list_parts(
         part
     });
     let next = page.next.filter(|_| limit > 0);
-    Ok(Amendment::Keys.of(ListPartsOutput {
+    Ok(ResponsePatch::Keys.of(ListPartsOutput {
         bucket: Some(input.bucket),
         key: Some(input.key),
         upload_id: Some(input.upload_id),
@@ -473,7 +476,7 @@ pub(super) async fn list_multipart_uploads(
         upload
     });
     let (next_key, next_id) = listing.next.unzip();
-    Ok(Amendment::Keys.of(ListMultipartUploadsOutput {
+    Ok(ResponsePatch::Keys.of(ListMultipartUploadsOutput {
         bucket: Some(input.bucket),
         uploads: Some(uploads.collect()),
         common_prefixes: Some(common_prefixes(listing.prefixes, encoding)),

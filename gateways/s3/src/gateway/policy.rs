@@ -61,7 +61,7 @@ pub(super) async fn put_bucket_policy(
     let first = Account::default();
     let is_known = |name: &str| {
         let mut known = accounts.iter().chain([&first]);
-        known.any(|account| account.is_called(name))
+        known.any(|account| account.has_name_or_id(name))
     };
     if let Some(unknown) = policy.accounts().find(|name| !is_known(name)) {
         return Err(s3_error!(

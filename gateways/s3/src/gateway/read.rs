@@ -13,19 +13,19 @@ use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 use super::Gateway;
 use super::convert::{etag, http_date, part_number, set_checksum, size};
 use super::download::Download;
-use super::encryption::{OF_OBJECT, telling, unlock};
+use super::encryption::{OF_OBJECT, unlock, with_encryption_headers};
 use super::listing::checksum_type;
-use super::versions::{asked, from_read, told};
+use super::versions::{from_read, parse_version_id, version_id};
 use super::{lock, tagging};
 use crate::access::{Opened, Rights};
-use crate::answer::Amendment;
 use crate::attributes::{self, DEFAULT_CONTENT_TYPE};
 use crate::checksums::Algorithm;
 use crate::conditions::{ReadConditions, Verdict};
 use crate::errors::{custom, from_files};
 use crate::parts::{PartChecksums, PartSizes};
+use crate::response_patch::ResponsePatch;
 
-/// For which the library beneath has a field in GetObject alone.
+/// For which `s3s` has a field in GetObject alone.
 const TAG_COUNT: HeaderName = HeaderName::from_static("x-amz-tagging-count");
 
 /// The part of an object that an answer is about.
@@ -35,7 +35,7 @@ struct Selection {
     header: Option<String>,
     /// Of how many parts the object was made, when one of them was asked for.
     parts: Option<i32>,
-    /// That of these bytes, if it is known.
+    /// The checksum of these bytes, if it is known.
     checksum: Option<(Algorithm, String)>,
 }
 
@@ -45,18 +45,19 @@ macro_rules! describe {
     ($output:ident, $gateway:ident, $request:expr) => {{
         let S3Request { input, headers, extensions, .. } = $request;
         let rights = Rights::of(extensions)?;
-        let version = asked(input.version_id.as_deref())?;
+        let version = parse_version_id(input.version_id.as_deref())?;
         let path = (input.bucket.as_str(), input.key.as_str());
         let reader = Opened::open(extensions, &*$gateway.files, path, version).await;
-        let veil = |error: FilesError| rights.veil(from_read(&error, version), &input.bucket);
-        let reader = unlock(reader.map_err(veil)?, headers, OF_OBJECT)?;
+        let hide_absence =
+            |error: FilesError| rights.hide_absence(from_read(&error, version), &input.bucket);
+        let reader = unlock(reader.map_err(hide_absence)?, headers, OF_OBJECT)?;
         let info = reader.info();
         check(&ReadConditions::from_headers(headers, ""), info)?;
         let range = input.range.filter(|_| ReadConditions::allow_range(headers, info));
         let selection = select(range, input.part_number, info)?;
         let header = |name: &str| info.attributes.headers.get(name).cloned();
         let content_type = info.attributes.content_type.clone();
-        let locked = lock::shown(&info.attributes);
+        let locked = lock::lock_status(&info.attributes);
         let metadata: Metadata = info.attributes.metadata.clone().into_iter().collect();
         let mut output = $output {
             accept_ranges: Some("bytes".to_owned()),
@@ -74,7 +75,7 @@ macro_rules! describe {
             object_lock_mode: locked.mode,
             object_lock_retain_until_date: locked.until,
             parts_count: selection.parts,
-            version_id: told(info),
+            version_id: version_id(info),
             ..$output::default()
         };
         let with_checksums = is_enabled(input.checksum_mode.as_ref());
@@ -105,7 +106,7 @@ pub(super) async fn get_object(
     if input.response_expires.is_none() {
         response.headers.extend(expires(info));
     }
-    Ok(telling(response, &info.attributes, &request.headers))
+    Ok(with_encryption_headers(response, &info.attributes, &request.headers))
 }
 
 pub(super) async fn head_object(
@@ -114,7 +115,7 @@ pub(super) async fn head_object(
 ) -> S3Result<S3Response<HeadObjectOutput>> {
     let (reader, _, mut output) = describe!(HeadObjectOutput, gateway, &request);
     let (input, info) = (request.input, reader.info());
-    // For GetObject the library beneath does this, and gives a part of an object its status.
+    // For GetObject `s3s` does this, and gives a part of an object its status.
     output.cache_control = input.response_cache_control.or(output.cache_control);
     output.content_disposition = input.response_content_disposition.or(output.content_disposition);
     output.content_encoding = input.response_content_encoding.or(output.content_encoding);
@@ -124,11 +125,11 @@ pub(super) async fn head_object(
     output.expires = input.response_expires;
     let is_part = output.content_range.is_some();
     let status = if is_part { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK };
-    let mut response = Amendment::Status(status).of(output);
+    let mut response = ResponsePatch::Status(status).of(output);
     response.headers.extend(expires);
     let tags = tagging::count(info).map(HeaderValue::from);
     response.headers.extend(tags.map(|tags| (TAG_COUNT, tags)));
-    Ok(telling(response, &info.attributes, &request.headers))
+    Ok(with_encryption_headers(response, &info.attributes, &request.headers))
 }
 
 /// When an object expires, as whoever stored it said it. Not everything that is said there is a date.

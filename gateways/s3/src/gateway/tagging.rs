@@ -7,9 +7,9 @@ use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::versions::{asked, from_read, told};
-use crate::answer::Amendment;
+use super::versions::{from_read, parse_version_id, version_id};
 use crate::errors::{custom, from_files};
+use crate::response_patch::ResponsePatch;
 use crate::tags::{BUCKET_TAGS_MAX, HEADER, OBJECT_TAGS_MAX, Tags};
 
 /// How many tags an object has, for the header that tells it.
@@ -23,14 +23,14 @@ pub(super) async fn get_object_tagging(
     request: S3Request<GetObjectTaggingInput>,
 ) -> S3Result<S3Response<GetObjectTaggingOutput>> {
     let input = request.input;
-    let version = asked(input.version_id.as_deref())?;
+    let version = parse_version_id(input.version_id.as_deref())?;
     let found = gateway.files.open_version(&input.bucket, &input.key, version).await;
     let found = found.map_err(|error| from_read(&error, version))?;
     let header = found.info().attributes.headers.get(HEADER);
     let tags = header.map(|text| Tags::from_header(text)).transpose()?.unwrap_or_default();
     Ok(S3Response::new(GetObjectTaggingOutput {
         tag_set: tags.into_set(),
-        version_id: told(found.info()),
+        version_id: version_id(found.info()),
     }))
 }
 
@@ -64,10 +64,10 @@ async fn change(
     version: Option<&str>,
     tags: Option<String>,
 ) -> S3Result<Option<String>> {
-    let version = asked(version)?;
+    let version = parse_version_id(version)?;
     let changes = vec![(HEADER.to_owned(), tags)];
     let changed = gateway.files.change_headers(bucket, key, version, Vec::new(), changes).await;
-    Ok(told(&changed.map_err(|error| from_read(&error, version))?))
+    Ok(version_id(&changed.map_err(|error| from_read(&error, version))?))
 }
 
 pub(super) async fn get_bucket_tagging(
@@ -103,5 +103,5 @@ pub(super) async fn put_bucket_tagging(
     let tags = bucket_tags(input.tagging.tag_set)?;
     let set = gateway.files.set_setting(&input.bucket, Setting::Tagging, Some(tags));
     set.await.map_err(|error| from_files(&error))?;
-    Ok(Amendment::Status(StatusCode::NO_CONTENT).of(PutBucketTaggingOutput::default()))
+    Ok(ResponsePatch::Status(StatusCode::NO_CONTENT).of(PutBucketTaggingOutput::default()))
 }

@@ -11,9 +11,9 @@ use s3s::{S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
 
 use super::Gateway;
 use super::convert::{etag, part_number, set_checksum};
-use super::encryption::{OF_OBJECT, encrypting, key_of, telling};
-use super::lock::Asked;
-use super::versions::told;
+use super::encryption::{OF_OBJECT, encrypting, key_of, with_encryption_headers};
+use super::lock::RequestedLock;
+use super::versions::version_id;
 use crate::attributes;
 use crate::checksums::{Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, content_md5};
 use crate::conditions::write_condition;
@@ -42,13 +42,13 @@ pub(super) async fn put_object(
     }
     let ownership = gateway.ownership_headers(&extensions, &input.bucket, &headers).await?;
     attributes.headers.extend(ownership);
-    let asked = Asked {
+    let asked = RequestedLock {
         mode: input.object_lock_mode,
         until: input.object_lock_retain_until_date,
         hold: input.object_lock_legal_hold_status,
     };
-    let wish = gateway.encryption(&headers, &extensions).await?;
-    let key = wish.apply(&mut attributes);
+    let encryption_mode = gateway.encryption(&headers, &extensions).await?;
+    let key = encryption_mode.apply(&mut attributes);
     let options = CreateOptions { attributes, condition: write_condition(&headers)? };
     let offset = write_offset(&headers)?;
     let writer = match offset {
@@ -61,7 +61,7 @@ pub(super) async fn put_object(
     let writer = encrypting(key, writer.map_err(|error| from_files(&error))?, WHOLE);
     let lock = async {
         // Who asks for nothing gets the bucket's retention from the namespace, without a question.
-        let is_asked = asked.is_anything();
+        let is_asked = asked.is_given();
         if is_asked {
             gateway.lock_headers(&input.bucket, asked).await
         } else {
@@ -71,7 +71,7 @@ pub(super) async fn put_object(
     let ((writer, checksum), lock) = tokio::try_join!(ingest.store(writer), lock)?;
     let mut kept = lock;
     // A checksum would give a short object away to whoever lacks its key.
-    if wish.customer().is_none() {
+    if encryption_mode.customer().is_none() {
         kept.extend(checksum_header(&checksum));
         kept.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
     }
@@ -79,7 +79,7 @@ pub(super) async fn put_object(
     let info = writer.finish(finish).await.map_err(|error| from_files(&error))?;
     let mut output =
         PutObjectOutput { e_tag: Some(etag(&info.etag)), ..PutObjectOutput::default() };
-    output.version_id = told(&info);
+    output.version_id = version_id(&info);
     output.expiration = gateway.expiration(&input.bucket, &input.key, &info).await;
     match offset {
         None => {
@@ -88,7 +88,7 @@ pub(super) async fn put_object(
         Some(_) => output.size = i64::try_from(info.size).ok(),
     }
     set_checksum!(output, Some(checksum));
-    Ok(telling(S3Response::new(output), &info.attributes, &headers))
+    Ok(with_encryption_headers(S3Response::new(output), &info.attributes, &headers))
 }
 
 pub(super) async fn upload_part(
@@ -117,7 +117,7 @@ pub(super) async fn upload_part(
     let mut output =
         UploadPartOutput { e_tag: Some(etag(&info.etag)), ..UploadPartOutput::default() };
     set_checksum!(output, Some(checksum));
-    Ok(telling(S3Response::new(output), &upload, &headers))
+    Ok(with_encryption_headers(S3Response::new(output), &upload, &headers))
 }
 
 /// Where the body is appended, if it is to be no object of its own.

@@ -14,8 +14,8 @@ use super::convert::{KeyEncoding, etag, http_date, page_limit, size, timestamp};
 use super::listing::{checksum_algorithm, checksum_type, common_prefixes};
 use crate::access::Rights;
 use crate::acl::Ownership;
-use crate::answer::Amendment;
 use crate::errors::{from_files, not_implemented};
+use crate::response_patch::ResponsePatch;
 
 /// Of all documents of S3.
 const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
@@ -24,14 +24,14 @@ const NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
 ///
 /// # Errors
 /// `InvalidArgument` for what is no version id of ours.
-pub(crate) fn asked(version: Option<&str>) -> S3Result<Option<Version>> {
+pub(crate) fn parse_version_id(version: Option<&str>) -> S3Result<Option<Version>> {
     let Some(text) = version.filter(|text| !text.is_empty()) else { return Ok(None) };
     let version = Version::parse(text);
     version.map(Some).ok_or_else(|| s3_error!(InvalidArgument, "invalid version id specified"))
 }
 
 /// The version id of an answer about a file; none in a bucket that never had versions.
-pub(crate) fn told(info: &FileInfo) -> Option<String> {
+pub(crate) fn version_id(info: &FileInfo) -> Option<String> {
     info.attributes.headers.get(VERSION_HEADER).cloned()
 }
 
@@ -115,7 +115,7 @@ pub(super) async fn list_object_versions(
     let ownership = Rights::of(&extensions)?.ownership();
     let encoding = KeyEncoding::parse(input.encoding_type.as_ref())?;
     let limit = page_limit(input.max_keys, "max-keys")?;
-    let version = asked(input.version_id_marker.as_deref())?;
+    let version = parse_version_id(input.version_id_marker.as_deref())?;
     let key = input.key_marker.clone().filter(|key| !key.is_empty());
     if key.is_none() && version.is_some() {
         return Err(s3_error!(
@@ -149,7 +149,7 @@ pub(super) async fn list_object_versions(
     };
     let document = document(&output, page.entries, encoding, ownership);
     let document = document.map_err(S3Error::internal_error)?;
-    Ok(Amendment::Document(document.into()).of(ListObjectVersionsOutput::default()))
+    Ok(ResponsePatch::Document(document.into()).of(ListObjectVersionsOutput::default()))
 }
 
 /// The listing with versions and delete markers in one order, which the output has in a list each.

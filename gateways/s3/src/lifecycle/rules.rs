@@ -59,7 +59,7 @@ pub(crate) struct Candidate<'a> {
 
 /// What a rule will do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Foretold {
+pub(crate) struct ScheduledAction {
     /// Milliseconds since the epoch.
     pub(crate) at_ms: u64,
     /// The rule's name.
@@ -138,23 +138,23 @@ impl Rules {
     }
 
     /// When the first rule removes the latest version of a key, and which.
-    pub(crate) fn expiry(&self, candidate: &Candidate<'_>) -> Option<Foretold> {
+    pub(crate) fn expiry(&self, candidate: &Candidate<'_>) -> Option<ScheduledAction> {
         let rules = self.0.iter().filter(|rule| rule.enabled && rule.fits(candidate));
         let dates = rules.filter_map(|rule| {
             let after = rule.days.map(|days| due_ms(candidate.modified_ms, days));
             let on = rule.date_s.map(|second| second.saturating_mul(1000));
-            Some(rule.foretell(after.or(on)?))
+            Some(rule.schedule(after.or(on)?))
         });
         dates.min_by_key(|foretold| foretold.at_ms)
     }
 
     /// When the first rule ends an upload that was begun then, and which.
-    pub(crate) fn end(&self, key: &str, created_ms: u64) -> Option<Foretold> {
+    pub(crate) fn end(&self, key: &str, created_ms: u64) -> Option<ScheduledAction> {
         let rules = self.0.iter().filter(|rule| {
             rule.enabled && key.starts_with(rule.prefix.as_deref().unwrap_or_default())
         });
         let dates =
-            rules.filter_map(|rule| Some(rule.foretell(due_ms(created_ms, rule.abort_days?))));
+            rules.filter_map(|rule| Some(rule.schedule(due_ms(created_ms, rule.abort_days?))));
         dates.min_by_key(|foretold| foretold.at_ms)
     }
 
@@ -199,8 +199,8 @@ fn is_due(since_ms: u64, days: i32, now_ms: u64) -> bool {
 }
 
 impl Rule {
-    fn foretell(&self, at_ms: u64) -> Foretold {
-        Foretold { at_ms, rule: self.id.clone().unwrap_or_default() }
+    fn schedule(&self, at_ms: u64) -> ScheduledAction {
+        ScheduledAction { at_ms, rule: self.id.clone().unwrap_or_default() }
     }
 
     fn from_document(rule: LifecycleRule) -> S3Result<Self> {

@@ -159,7 +159,7 @@ impl Statement {
                 (Principal::Everybody, _) => true,
                 // Who is allowed something because he is of the bucket's account needs it from his key.
                 (Principal::Account(wanted), Some((account, _))) => {
-                    account.is_called(wanted) && !(self.allows && facts.is_of_owner())
+                    account.has_name_or_id(wanted) && !(self.allows && facts.is_of_owner())
                 }
                 (Principal::Key { account: wanted, access_key }, Some((account, key))) => {
                     wanted == account.name() && access_key == key

@@ -1,4 +1,4 @@
-//! The document of a request, as the library beneath understands it.
+//! The document of a request, as `s3s` understands it.
 
 use bytes::Bytes;
 use memchr::memmem;
@@ -6,7 +6,7 @@ use s3s::dto::{Tag, Tagging};
 use s3s::xml::{Deserialize as _, Deserializer};
 use s3s::{S3Result, s3_error};
 
-use crate::carried;
+use crate::extra_checksums;
 
 const CDATA: (&str, &str) = ("<![CDATA[", "]]>");
 const TAGS: (&str, &str) = ("<Tags>", "</Tags>");
@@ -19,7 +19,7 @@ const TAGS: (&str, &str) = ("<Tags>", "</Tags>");
 pub(super) fn relax(document: Bytes) -> S3Result<(Bytes, Option<Vec<Tag>>)> {
     let has = |text: &str| memmem::find(&document, text.as_bytes()).is_some();
     let makes_bucket = has("<CreateBucketConfiguration") && has(TAGS.0);
-    if !has(CDATA.0) && !makes_bucket && !carried::is_in(&document) {
+    if !has(CDATA.0) && !makes_bucket && !extra_checksums::is_in(&document) {
         return Ok((document, None));
     }
     let text = std::str::from_utf8(&document)
@@ -32,7 +32,7 @@ pub(super) fn relax(document: Bytes) -> S3Result<(Bytes, Option<Vec<Tag>>)> {
         tags = Some(tagging.map_err(|error| s3_error!(error, MalformedXML))?.tag_set);
         text = format!("{before}{after}");
     }
-    Ok((carried::pack(text).into(), tags))
+    Ok((extra_checksums::pack(text).into(), tags))
 }
 
 /// Character data between brackets becomes text with references.

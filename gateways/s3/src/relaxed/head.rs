@@ -1,4 +1,4 @@
-//! The head of a request, as the library beneath understands it.
+//! The head of a request, as `s3s` understands it.
 
 use hyper::header::{
     AUTHORIZATION, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LANGUAGE, CONTENT_LENGTH, EXPIRES,
@@ -46,7 +46,7 @@ pub(crate) fn join_repeated(headers: &mut HeaderMap) {
 }
 
 /// Whether a request has to be changed.
-pub(super) fn is_odd(method: &Method, uri: &Uri, headers: &HeaderMap) -> bool {
+pub(super) fn needs_rewrite(method: &Method, uri: &Uri, headers: &HeaderMap) -> bool {
     let is_encoded_as_form = |source: &HeaderValue| source.as_bytes().contains(&b'+');
     headers.get(COPY_SOURCE).is_some_and(is_encoded_as_form)
         || query::pairs(uri).iter().any(|(name, _)| header_of(name).is_some())
@@ -68,7 +68,7 @@ pub(super) fn relax(
     let has_checksum = headers.keys().any(|name| is_checksum(name.as_str()));
     for (parameter, value) in query::pairs(uri) {
         let Some(name) = header_of(&parameter) else { continue };
-        if is_checksum(&name) && (has_checksum || is_of_nothing(&name, &value)) {
+        if is_checksum(&name) && (has_checksum || is_checksum_of_empty_body(&name, &value)) {
             continue;
         }
         let parsed = HeaderName::from_bytes(name.as_bytes()).ok();
@@ -94,7 +94,7 @@ fn header_of(parameter: &str) -> Option<String> {
 }
 
 /// Programs that sign a URL before they know the bytes write the checksum of none into it.
-fn is_of_nothing(name: &str, value: &str) -> bool {
+fn is_checksum_of_empty_body(name: &str, value: &str) -> bool {
     let algorithm = Algorithm::of_header(name);
     algorithm.is_some_and(|algorithm| encode(&Hasher::new(algorithm).finish()) == value)
 }
@@ -172,13 +172,13 @@ mod tests {
             "/b/k?versionId=null&X-Amz-Date=1&X-Amz-Signature=2&x-id=Put&X-Amz-Meta-Shelf=n%207\
              &x-amz-checksum-crc32=AAAAAA%3D%3D&x-amz-copy-source=b/a%2Bb",
         );
-        assert!(is_odd(&Method::PUT, &uri, &HeaderMap::new()));
+        assert!(needs_rewrite(&Method::PUT, &uri, &HeaderMap::new()));
         let mut found = headers(&[("authorization", "x")]);
         relax(&Method::PUT, &mut uri, &mut found).unwrap();
         assert_eq!(uri, "/b/k?versionId=null&x-id=Put");
         let expected = [("x-amz-meta-shelf", "n 7"), ("x-amz-copy-source", "b/a%20b")];
         assert_eq!(found, headers(&expected));
-        assert!(!is_odd(&Method::PUT, &uri, &HeaderMap::new()));
+        assert!(!needs_rewrite(&Method::PUT, &uri, &HeaderMap::new()));
     }
 
     #[test]

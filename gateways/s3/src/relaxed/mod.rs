@@ -1,4 +1,4 @@
-//! What S3 takes and the library beneath refuses, overlooks or reads otherwise.
+//! What S3 takes and `s3s` refuses, overlooks or reads otherwise.
 //!
 //! A signature covers a request as it was sent. So the library verifies it like that, and asks this
 //! route before it does anything else: the route changes the request, and has it carried out on behalf
@@ -78,7 +78,7 @@ impl S3Route for Relaxed {
         headers: &HeaderMap,
         _: &mut Extensions,
     ) -> bool {
-        head::is_odd(method, uri, headers) || self.has_document(method, uri, headers)
+        head::needs_rewrite(method, uri, headers) || self.has_document(method, uri, headers)
     }
 
     /// Who may do what is judged when the changed request is carried out.

@@ -20,9 +20,9 @@ mod pieces;
 #[cfg(test)]
 mod power_loss;
 mod pressure;
+mod reclaim;
 mod store;
 mod synced;
-mod tidy;
 mod tree;
 mod values;
 mod verify;
@@ -37,8 +37,8 @@ use lsm_tree::AbstractTree;
 use onefold_types::{DurationCounts, DurationHistogram};
 
 use self::layers::Snapshot;
+use self::reclaim::Reclaimer;
 use self::store::Store;
-use self::tidy::Tidier;
 use self::tree::Tree;
 use crate::{Batch, KeyRange, Order, Scan, Table, TableError, View};
 
@@ -81,7 +81,7 @@ impl Default for TableOptions {
 /// A table on disk. Only one process can have it open. Dropping it makes all writes durable.
 pub struct FjallTable {
     // Dropped first: its thread uses the store.
-    tidier: Tidier,
+    reclaimer: Reclaimer,
     store: Arc<Store>,
     threads: Vec<JoinHandle<()>>,
     write_durations: DurationHistogram,
@@ -95,12 +95,12 @@ impl FjallTable {
     /// accessible. A damaged one is left as it is.
     pub fn open(path: &Path, options: TableOptions) -> Result<Self, TableError> {
         let store = Arc::new(Store::new(Tree::open(path, options)?, options));
-        let (tidier, write_durations) = (Tidier::start(&store), DurationHistogram::default());
-        let mut table = Self { tidier, store, threads: Vec::new(), write_durations };
+        let (reclaimer, write_durations) = (Reclaimer::start(&store), DurationHistogram::default());
+        let mut table = Self { reclaimer, store, threads: Vec::new(), write_durations };
         for (name, work) in THREADS {
             let store = table.store.clone();
             let thread = thread::Builder::new().name(name.to_owned()).spawn(move || {
-                if let Err(error) = store.bell.serve(|| work(&store)) {
+                if let Err(error) = store.signal.serve(|| work(&store)) {
                     // The next write tells of it.
                     store.tree.guard.stop(error.to_string());
                 }
@@ -124,7 +124,7 @@ impl Drop for FjallTable {
         {
             tracing::debug!(%error, "the table closes without its last writes");
         }
-        self.store.bell.close();
+        self.store.signal.close();
         for thread in self.threads.drain(..) {
             // One that panicked has said so.
             let _ = thread.join();
@@ -153,7 +153,7 @@ impl Table for FjallTable {
             return Ok(());
         }
         let began = Instant::now();
-        self.tidier.note(&batch);
+        self.reclaimer.note(&batch);
         self.store.write(batch)?;
         self.write_durations.add(began.elapsed());
         Ok(())

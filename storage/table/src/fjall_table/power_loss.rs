@@ -30,8 +30,8 @@ fn is_synced_by_fjall(path: &Path) -> bool {
 fn open(root: &Path) -> Result<Arc<FjallTable>, TableError> {
     let options = TableOptions::default();
     let store = Arc::new(Store::new(Tree::open(&root.join("table"), options)?, options));
-    let (tidier, write_durations) = (Tidier::start(&store), DurationHistogram::default());
-    Ok(Arc::new(FjallTable { tidier, store, threads: Vec::new(), write_durations }))
+    let (reclaimer, write_durations) = (Reclaimer::start(&store), DurationHistogram::default());
+    Ok(Arc::new(FjallTable { reclaimer, store, threads: Vec::new(), write_durations }))
 }
 
 fn sealed(table: Arc<FjallTable>, key: Option<&Key>) -> Arc<dyn Table> {
@@ -88,7 +88,7 @@ fn flush_and_merge(key: Option<&Key>, is_ignored: fn(&Path) -> bool) -> Result<u
     // The first finds out which values are stale.
     for _ in 0..2 {
         plain.store.tree.merge_all().unwrap();
-        plain.store.take_up_merged().unwrap();
+        plain.store.install_merged().unwrap();
     }
     assert!(!blob_files(&plain).is_subset(&flushed), "a merge wrote a file of values");
     recording.finish().check(|crash| check(crash, key))

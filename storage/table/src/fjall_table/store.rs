@@ -29,7 +29,7 @@ pub(super) struct Store {
     writing: Mutex<()>,
     flushing: Mutex<()>,
     buffer_bytes_max: usize,
-    pub(super) bell: Bell,
+    pub(super) signal: Signal,
     pub(super) tree: Arc<Tree>,
 }
 
@@ -47,7 +47,7 @@ impl Store {
             writing: Mutex::default(),
             flushing: Mutex::default(),
             buffer_bytes_max: usize::try_from(options.memtable_bytes).unwrap_or(usize::MAX),
-            bell: Bell::default(),
+            signal: Signal::default(),
             tree,
         }
     }
@@ -99,7 +99,7 @@ impl Store {
             }
             layers.frozen.extend(above.map(Arc::new));
         });
-        self.bell.ring();
+        self.signal.notify();
     }
 
     /// Writes the frozen buffers to files.
@@ -123,26 +123,26 @@ impl Store {
             layers.flushes += 1;
             layers.files = self.tree.files();
         });
-        self.bell.ring();
+        self.signal.notify();
         Ok(())
     }
 
     /// Merges for as long as that is due.
     pub(super) fn merge(&self) -> Result<(), TableError> {
-        while !self.bell.is_closed() {
+        while !self.signal.is_closed() {
             // Whoever lets go of files last removes them, which must not be under the tree's lock.
             let _merged = self.tree.lsm.current_version();
             if !self.tree.merge()? {
                 break;
             }
-            self.take_up_merged()?;
+            self.install_merged()?;
         }
         Ok(())
     }
 
     /// Reads from merged files from now on. They may have a flush whose buffers are still among the layers:
     /// those hide it.
-    pub(super) fn take_up_merged(&self) -> Result<(), TableError> {
+    pub(super) fn install_merged(&self) -> Result<(), TableError> {
         self.change(|layers| layers.files = self.tree.files());
         self.tree.release()
     }
@@ -154,14 +154,14 @@ impl Store {
 
 /// Tells the table's threads that there may be work, and when the table closes.
 #[derive(Default)]
-pub(super) struct Bell {
-    /// How often it rang, and whether it is closed.
+pub(super) struct Signal {
+    /// How often it was notified, and whether it is closed.
     state: Mutex<(u64, bool)>,
     changed: Condvar,
 }
 
-impl Bell {
-    fn ring(&self) {
+impl Signal {
+    fn notify(&self) {
         self.state.lock().0 += 1;
         self.changed.notify_all();
     }
@@ -175,16 +175,16 @@ impl Bell {
         self.state.lock().1
     }
 
-    /// Works at once and after each ring, until the table closes or the work fails.
+    /// Works at once and after each notification, until the table closes or the work fails.
     pub(super) fn serve<E>(&self, work: impl Fn() -> Result<(), E>) -> Result<(), E> {
-        let mut heard = None;
+        let mut seen = None;
         loop {
             let mut state = self.state.lock();
             self.changed
-                .wait_while(&mut state, |(rings, is_closed)| heard == Some(*rings) && !*is_closed);
-            let (rings, false) = *state else { return Ok(()) };
+                .wait_while(&mut state, |(count, is_closed)| seen == Some(*count) && !*is_closed);
+            let (count, false) = *state else { return Ok(()) };
             drop(state);
-            heard = Some(rings);
+            seen = Some(count);
             work()?;
         }
     }

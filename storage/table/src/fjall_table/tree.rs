@@ -120,7 +120,7 @@ impl Tree {
         synced.record(sequence).inspect_err(|error| self.guard.stop(error.to_string()))
     }
 
-    /// The same for keys as they are stored.
+    /// As [`Self::add`], for keys in their stored form.
     pub(super) fn add_stored(
         &self,
         changes: impl Iterator<Item = Result<Change, TableError>>,
@@ -233,7 +233,7 @@ impl Files {
         })
     }
 
-    /// The same for keys as they are stored.
+    /// As [`Self::scan`], for keys in their stored form.
     pub(super) fn scan_stored(self: &Arc<Self>, range: KeyRange, order: Order) -> Scan<'static> {
         let (files, bounds) = (self.clone(), (range.start, range.end));
         let mut pairs = match self.tree.guard.run(|| Ok(self.tree.lsm.range(bounds, self.at, None)))

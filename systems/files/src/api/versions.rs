@@ -37,7 +37,7 @@ pub trait VersionedFiles: FileSystem {
         version: Option<Version>,
     ) -> Result<FileReader, FilesError>;
 
-    /// The same in a state no older than that of the last read through this file system, which saves a
+    /// As [`open_version`](Self::open_version), in a state no older than that of the last read through this file system, which saves a
     /// round trip to the leader for a request that has just made one.
     ///
     /// # Errors
@@ -100,7 +100,7 @@ pub trait VersionedFiles: FileSystem {
     /// `NoSuchBucket`.
     async fn setting(&self, bucket: &str, setting: Setting) -> Result<Option<Bytes>, FilesError>;
 
-    /// The same, perhaps as it was `lag_max` ago: for what is asked with every request.
+    /// A setting of a bucket, perhaps as it was `lag_max` ago: for what is asked with every request.
     ///
     /// # Errors
     /// `NoSuchBucket`.

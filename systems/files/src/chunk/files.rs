@@ -150,11 +150,11 @@ impl Files {
             return Ok(file);
         }
         let file = ChunkFile::open(&self.vault, self.identity(chunk), &self.path(chunk, "chunk"))?;
-        Ok(self.open.lock().keep(chunk, file))
+        Ok(self.open.lock().cache(chunk, file))
     }
 
     /// Carries out one operation on a replica's file, and answers what the replica has then.
-    pub(super) fn carry_out(
+    pub(super) fn execute(
         &self,
         chunk: ChunkId,
         operation: Operation,
@@ -163,7 +163,7 @@ impl Files {
             Operation::Create { version } => {
                 let path = self.path(chunk, "chunk");
                 let file = ChunkFile::create(&self.vault, self.identity(chunk), &path, version)?;
-                Ok(self.open.lock().keep(chunk, file).summary())
+                Ok(self.open.lock().cache(chunk, file).summary())
             }
             Operation::Install => self.install(chunk),
             Operation::Delete => self.delete(chunk),
@@ -179,7 +179,7 @@ impl Files {
         let _ = fs::remove_file(self.path(chunk, "damaged"));
         let mut open = self.open.lock();
         open.files.remove(&chunk);
-        Ok(open.keep(chunk, file).summary())
+        Ok(open.cache(chunk, file).summary())
     }
 
     fn delete(&self, chunk: ChunkId) -> Result<Summary, ChunkError> {
@@ -258,7 +258,7 @@ impl OpenFiles {
 
     /// Keeps a file open for later use; the one unused for longest goes. Two readers may open the
     /// same file at once: all use the first handle, because it alone sees later changes.
-    fn keep(&mut self, chunk: ChunkId, file: ChunkFile) -> Arc<ChunkFile> {
+    fn cache(&mut self, chunk: ChunkId, file: ChunkFile) -> Arc<ChunkFile> {
         if let Some(first) = self.find(chunk) {
             return first;
         }

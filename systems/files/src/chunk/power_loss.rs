@@ -38,7 +38,7 @@ fn copy(files: &Files) -> Result<Summary, ChunkError> {
     let copy = files.start_copy(COPIED, VERSION)?;
     copy.change(&append(0, 3000))?;
     copy.change(&Operation::Seal { version: VERSION, length: 3000 })?;
-    files.carry_out(COPIED, Operation::Install)
+    files.execute(COPIED, Operation::Install)
 }
 
 /// The folder opens with the replicas of the last acknowledged step or of the next, and their bytes.
@@ -77,7 +77,7 @@ fn replicas_keep_what_was_acknowledged_with_and_without_encryption() {
             Operation::Fence { version: ChunkVersion(2) },
             Operation::Seal { version: ChunkVersion(3), length: 67_000 },
         ] {
-            acknowledge(WRITTEN, files.carry_out(WRITTEN, operation).unwrap());
+            acknowledge(WRITTEN, files.execute(WRITTEN, operation).unwrap());
         }
         acknowledge(COPIED, copy(&files).unwrap());
         recording.finish().check(|crash| check(crash, &vault, &steps)).unwrap();
@@ -90,9 +90,9 @@ fn a_replica_whose_name_was_not_synced_before_a_restart_keeps_later_appends() {
     let (files, _) = open(&vault, root.path()).unwrap();
     // The first sync is that of the file.
     let recording = Recording::start(root.path()).failing_sync(1);
-    files.carry_out(WRITTEN, Operation::Create { version: VERSION }).unwrap_err();
+    files.execute(WRITTEN, Operation::Create { version: VERSION }).unwrap_err();
     let (files, found) = open(&vault, root.path()).unwrap();
-    let appended = [(WRITTEN, files.carry_out(WRITTEN, append(0, 100)).unwrap())].into();
+    let appended = [(WRITTEN, files.execute(WRITTEN, append(0, 100)).unwrap())].into();
     recording.acknowledge();
     let steps = [found, appended];
     recording.finish().since(1).check(|crash| check(crash, &vault, &steps)).unwrap();

@@ -122,7 +122,7 @@ impl ChunkStore {
         while let Some(operation) = next.take() {
             let is_append = matches!(&operation, Operation::Append { .. });
             let files = AssertUnwindSafe(&self.0.files);
-            let result = catch_unwind(|| files.carry_out(chunk, operation));
+            let result = catch_unwind(|| files.execute(chunk, operation));
             // What a broken invariant leaves is one replica that failed; nobody waits for it in vain.
             let result = result.unwrap_or_else(|_| {
                 let reason = "its invariants do not hold; see the panic in the log".to_owned();

@@ -32,7 +32,7 @@ impl Encrypting {
         }
     }
 
-    async fn pass_on(&mut self, count: usize) -> Result<(), FilesError> {
+    async fn encrypt_and_write(&mut self, count: usize) -> Result<(), FilesError> {
         let mut bytes = self.pending.split_to(count);
         self.cipher.encrypt(self.offset, &mut bytes);
         self.offset += count as u64;
@@ -45,14 +45,14 @@ impl FileWriter for Encrypting {
     async fn write(&mut self, bytes: Bytes) -> Result<(), FilesError> {
         self.pending.extend_from_slice(&bytes);
         self.hasher.update(bytes).await?;
-        self.pass_on(self.pending.len() / SECTOR_BYTES * SECTOR_BYTES).await
+        self.encrypt_and_write(self.pending.len() / SECTOR_BYTES * SECTOR_BYTES).await
     }
 
     async fn finish(
         mut self: Box<Self>,
         mut options: FinishOptions,
     ) -> Result<FileInfo, FilesError> {
-        self.pass_on(self.pending.len()).await?;
+        self.encrypt_and_write(self.pending.len()).await?;
         let digest = self.hasher.finish().await?;
         etag::check(options.expected_md5.take(), digest)?;
         if !self.hides_digest {

@@ -30,7 +30,7 @@ impl LocalFiles {
         Ok(())
     }
 
-    /// The same for all that an earlier view of the namespace refers to.
+    /// Keeps every chunk that an earlier view of the namespace refers to.
     ///
     /// # Errors
     /// When the namespace does not answer.

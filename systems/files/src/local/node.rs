@@ -95,7 +95,7 @@ impl FilesNode {
         Self::start_in(Vault::default(), is_upgraded, config, group, peers).await
     }
 
-    /// The same for chunks that are kept in a vault, in a cluster that may have older nodes.
+    /// As [`Self::start`], for chunks that are kept in a vault, in a cluster that may have older nodes.
     ///
     /// # Errors
     /// As [`start`](Self::start).

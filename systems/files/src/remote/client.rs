@@ -9,7 +9,7 @@ use onefold_transport::{
     AnyNode, Attempts, CallError, Class, Method, Peers, Persistence, RemoteCode, Reply, Sessions,
 };
 
-use super::carrier::Carrier;
+use super::failover::Failover;
 use super::methods::{Answer, Append, AppendCall, Call, WriteAt, WriteAtCall};
 use super::reader::{OpenFile, RemoteSource};
 use super::vouchers::Wallet;
@@ -41,7 +41,7 @@ const DOUBT_PAUSE: Duration = Duration::from_millis(200);
 #[derive(Clone)]
 pub struct RemoteFiles {
     /// For files' bytes, which every node moves.
-    pub(super) carrier: Carrier,
+    pub(super) failover: Failover,
     /// For what the namespace answers: the way is shorter when its leader is asked.
     leader: AnyNode,
     pub(super) sessions: Sessions,
@@ -89,12 +89,12 @@ pub(super) async fn ask_any_release<M: Method>(
 impl RemoteFiles {
     /// The file system of the cluster whose nodes listen at these addresses, `host:port` each.
     pub fn new(peers: Peers, addresses: Vec<String>) -> Self {
-        let carrier = Carrier::new(AnyNode::new(peers.clone(), addresses.clone()));
+        let failover = Failover::new(AnyNode::new(peers.clone(), addresses.clone()));
         let leader = AnyNode::new(peers, addresses);
-        Self { carrier, leader, sessions: sessions(), keep_alive: KEEP_ALIVE }
+        Self { failover, leader, sessions: sessions(), keep_alive: KEEP_ALIVE }
     }
 
-    /// The same with another pause between the signs of life of waiting readers and writers, for nodes
+    /// Sets the interval between the keep-alives of waiting readers and writers, for nodes
     /// that keep garbage for less than the usual ten minutes.
     #[must_use]
     pub fn with_keep_alive(self, keep_alive: Duration) -> Self {
@@ -166,7 +166,7 @@ impl FileSystem for RemoteFiles {
         let turn = self.sessions.turn();
         let call = AppendCall { request, once: Once::from(&turn), is_forwarded: false };
         let make_former = |it: &mut AppendCall| it.request.options.condition.make_former();
-        self.carrier.change::<Append, _>(call, bytes, make_former).await
+        self.failover.change::<Append, _>(call, bytes, make_former).await
     }
 }
 
@@ -180,7 +180,7 @@ impl NativeFiles for RemoteFiles {
     ) -> Result<FileInfo, FilesError> {
         let turn = self.sessions.turn();
         let call = WriteAtCall { file: file.clone(), offset, once: Once::from(&turn) };
-        self.carrier.change::<WriteAt, _>(call, bytes, |_| false).await
+        self.failover.change::<WriteAt, _>(call, bytes, |_| false).await
     }
 }
 

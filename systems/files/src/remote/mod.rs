@@ -1,8 +1,8 @@
 //! The file system for processes that are no nodes, such as the command line: any node does the
 //! work, over the transport.
 
-mod carrier;
 mod client;
+mod failover;
 pub mod methods;
 mod reader;
 #[cfg(feature = "node")]

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use futures::StreamExt;
 use tokio::task::AbortHandle;
 
-use super::carrier::TRANSFER;
 use super::client::{RemoteFiles, SMALL};
+use super::failover::TRANSFER;
 use super::methods::{CALL_EXTENTS_MAX, KeepExtents, ReadExtents};
 use super::vouchers::Wallet;
 use crate::api::limits::PIECE_BYTES_MAX;
@@ -33,7 +33,9 @@ impl OpenFile {
         let (content, wallet) = (Arc::new(content), Arc::new(wallet));
         let runtime = tokio::runtime::Handle::try_current().ok();
         let keeping = runtime.filter(|_| !content.extents.is_empty()).map(|runtime| {
-            runtime.spawn(keep(files.clone(), content.clone(), wallet.clone())).abort_handle()
+            runtime
+                .spawn(keep_chunks_alive(files.clone(), content.clone(), wallet.clone()))
+                .abort_handle()
         });
         Self { files, content, wallet, keeping }
     }
@@ -47,9 +49,9 @@ impl OpenFile {
 
     async fn fetch(self: Arc<Self>, extents: Vec<Extent>) -> Result<Bytes, FilesError> {
         let wanted: u64 = extents.iter().map(|extent| u64::from(extent.length)).sum();
-        let (carrier, vouchers) = (&self.files.carrier, self.wallet.show(&extents));
+        let (failover, vouchers) = (&self.files.failover, self.wallet.show(&extents));
         let ((), body) =
-            carrier.call::<ReadExtents, _>(extents, vouchers, TRANSFER, |_| false).await?;
+            failover.call::<ReadExtents, _>(extents, vouchers, TRANSFER, |_| false).await?;
         if body.len() as u64 == wanted {
             return Ok(body);
         }
@@ -65,14 +67,14 @@ impl Drop for OpenFile {
 }
 
 /// Tells a node again and again that the chunks of a content are needed.
-async fn keep(files: RemoteFiles, content: Arc<Content>, wallet: Arc<Wallet>) {
+async fn keep_chunks_alive(files: RemoteFiles, content: Arc<Content>, wallet: Arc<Wallet>) {
     loop {
         tokio::time::sleep(files.keep_alive).await;
         let by_chunk: BTreeMap<_, _> = content.extents.iter().map(|it| (it.chunk, *it)).collect();
         let one_of_each: Vec<_> = by_chunk.into_values().collect();
         for extents in one_of_each.chunks(CALL_EXTENTS_MAX) {
             let (request, vouchers) = (extents.to_vec(), wallet.show(extents));
-            let kept = files.carrier.call::<KeepExtents, _>(request, vouchers, SMALL, |_| false);
+            let kept = files.failover.call::<KeepExtents, _>(request, vouchers, SMALL, |_| false);
             if let Err(error) = kept.await {
                 tracing::debug!(%error, "the chunks of an open file were not touched");
             }

@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use onefold_transport::{Attempts, CallError, Class, Method, Peers, RemoteCode, Turn};
 
-use super::carrier::{PIECE_TIMEOUT, Retries, TRANSFER, is_transient};
 use super::client::{RemoteFiles, SMALL, ask_any_release, files_error};
+use super::failover::{PIECE_TIMEOUT, Retries, TRANSFER, is_transient};
 use super::methods::{
     AbortWriter, Advance, Checkpoint, FinishWriter, OpenWriter, Piece, ResumeCall, ResumeWriter,
     Resumed, Settle, StorePiece, WritePiece,
@@ -152,7 +152,7 @@ impl Upload {
             Failure::Transient(error) => error,
             Failure::Final(error) => return Err(error),
         };
-        address.inspect(|address| self.files.carrier.demote(address));
+        address.inspect(|address| self.files.failover.demote(address));
         if !self.is_resumable || !retries.pause().await {
             return Err(error);
         }
@@ -195,7 +195,7 @@ impl Upload {
             // The node may be gone, and the file visible or not.
             Err(_) | Ok(Err(FilesError::Unknown { .. })) => {
                 let address = writer.address.clone();
-                self.files.carrier.demote(&address);
+                self.files.failover.demote(&address);
                 self.settle(once).await?
             }
             Ok(answer) => answer?,
@@ -207,7 +207,7 @@ impl Upload {
     /// Finds out whether the file became visible, and sees to it that it does not later if it did not.
     async fn settle(&self, once: Once) -> Result<FileInfo, Failure> {
         let attempts = Attempts { class: Class::Call, ..TRANSFER };
-        match self.files.carrier.call::<Settle, _>(once, Bytes::new(), attempts, |_| false).await {
+        match self.files.failover.call::<Settle, _>(once, Bytes::new(), attempts, |_| false).await {
             Ok((Some(info), _)) => Ok(info),
             Ok((None, _)) => {
                 let reason = "the node that stored the file was lost before it was done";
@@ -228,7 +228,7 @@ impl Upload {
                           it over; write the file again";
             return Err(Failure::Final(FilesError::Unavailable { reason: reason.to_owned() }));
         }
-        let (nodes, turn) = (self.files.carrier.nodes(), self.files.sessions.turn());
+        let (nodes, turn) = (self.files.failover.nodes(), self.files.sessions.turn());
         let content = &self.checkpoint.content;
         let vouchers = Wallet::new(content, &self.vouchers).show(&content.extents);
         let (target, once) = (self.target.clone(), Once::from(&turn));
@@ -267,7 +267,7 @@ impl Upload {
             Ok(Resumed::Lost(error)) => return Err(Failure::Final(error)),
             Err(error) => {
                 if is_transient(&error) {
-                    self.files.carrier.demote(&address);
+                    self.files.failover.demote(&address);
                 }
                 return Err(error.into());
             }

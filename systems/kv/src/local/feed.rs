@@ -39,7 +39,7 @@ pub(super) struct Shared {
     pub(super) full: Notify,
     /// The newest revision that a client of this node was told, and the one that its replica has
     /// applied. The first is ahead when a follower hears of a commit after the leader's answer.
-    told: AtomicU64,
+    newest_seen: AtomicU64,
     applied: AtomicU64,
     /// The oldest revision from which watches can begin.
     compacted: AtomicU64,
@@ -72,13 +72,13 @@ impl Shared {
     }
 
     /// Notes that a client of this node knows of a revision.
-    pub(super) fn tell(&self, revision: Revision) {
-        self.told.fetch_max(revision.get(), Ordering::AcqRel);
+    pub(super) fn note_seen(&self, revision: Revision) {
+        self.newest_seen.fetch_max(revision.get(), Ordering::AcqRel);
     }
 
     /// The newest revision that clients of this node know of.
-    pub(super) fn told(&self) -> Revision {
-        Revision(self.told.load(Ordering::Acquire))
+    pub(super) fn newest_seen(&self) -> Revision {
+        Revision(self.newest_seen.load(Ordering::Acquire))
     }
 
     /// The revision that readers and new watches find.
@@ -88,7 +88,7 @@ impl Shared {
 
     /// Forgets what clients know of beyond the replica, which does not hear of it.
     pub(super) fn stop_waiting(&self) {
-        self.told.store(self.applied.load(Ordering::Acquire), Ordering::Release);
+        self.newest_seen.store(self.applied.load(Ordering::Acquire), Ordering::Release);
     }
 
     /// Notes what readers and new watches find now.

@@ -42,7 +42,7 @@ impl Kv for LocalKv {
             return Ok(page.response);
         }
         // Few large answers are made at once, each alone with its share of the memory.
-        let _permit = self.turn(&self.inner.large_ranges).await?;
+        let _permit = self.acquire_permit(&self.inner.large_ranges).await?;
         let page = self.read(Page { request, bytes_max: LARGE_ANSWER_BYTES_MAX }).await?;
         if page.cut { Err(KvError::AnswerTooLarge) } else { Ok(page.response) }
     }

@@ -43,7 +43,7 @@ impl LocalKv {
         Ok((header, seconds))
     }
 
-    /// The same for one lease.
+    /// Renews one lease on this node, which must lead.
     pub(crate) async fn keep_alive_here(
         &self,
         id: LeaseId,

@@ -68,7 +68,7 @@ async fn lead(group: &Group, shared: &Shared, term: Term) {
         for id in due {
             clock.tick_during(group, shared, expire(group, shared, id, term)).await;
         }
-        clock.tick_during(group, shared, note(group, shared, term)).await;
+        clock.tick_during(group, shared, checkpoint(group, shared, term)).await;
     }
 }
 
@@ -119,7 +119,7 @@ async fn expire(group: &Group, shared: &Shared, id: LeaseId, term: Term) {
 }
 
 /// Notes the time of some leases in the log.
-async fn note(group: &Group, shared: &Shared, term: Term) {
+async fn checkpoint(group: &Group, shared: &Shared, term: Term) {
     // Who clears a note waits, so that the log has both in this order.
     let _alone = shared.notes.write().await;
     let left = shared.book().take_notes(shared.now(), NOTES_PER_TICK_MAX);

@@ -5,7 +5,7 @@
 //!                 ├─► book  the leader's deadlines of leases ◄── lessor
 //!                 ├─► known users and roles ◄── auth
 //!                 ├─► what compaction has left to remove ◄── sweeper
-//!                 └─► how full it is and how much history there is ◄── upkeep
+//!                 └─► how full it is and how much history there is ◄── maintenance
 //! LocalKv ── write a Change, read for a Question ──► Group
 //! ```
 
@@ -15,12 +15,12 @@ mod feed;
 mod kv;
 mod leases;
 mod lessor;
+mod maintenance;
 mod renewals;
 mod requests;
 mod rests;
 mod scratch;
 mod sweeper;
-mod upkeep;
 mod watcher;
 
 use std::sync::Arc;
@@ -96,7 +96,7 @@ impl LocalKv {
         kv
     }
 
-    /// The same where it is not known yet what was chosen for the keyspace: until
+    /// Starts a keyspace whose options are not known yet: until
     /// [`configure`](Self::configure) says so, its quota stays as it is and no history is given up.
     pub fn start_unconfigured(
         group: Group,
@@ -108,8 +108,8 @@ impl LocalKv {
         let (limits, chosen) = watch::channel(None);
         let lessor = tokio::spawn(lessor::run(group.clone(), shared.clone(), note_interval));
         let sweeper = tokio::spawn(sweeper::run(group.clone(), shared.clone()));
-        let upkeep = tokio::spawn(upkeep::run(group.clone(), shared.clone(), chosen));
-        let tasks = [&lessor, &sweeper, &upkeep].map(JoinHandle::abort_handle).into();
+        let maintenance = tokio::spawn(maintenance::run(group.clone(), shared.clone(), chosen));
+        let tasks = [&lessor, &sweeper, &maintenance].map(JoinHandle::abort_handle).into();
         let inner = Inner {
             leadership: group.leadership(),
             group,

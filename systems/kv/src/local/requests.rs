@@ -32,7 +32,7 @@ impl LocalKv {
         let mut answer = Answer::decode(&answer.await.map_err(from_propose)?)?;
         if let Some(header) = answer.header_mut() {
             header.raft_term = self.term();
-            self.inner.shared.tell(header.revision);
+            self.inner.shared.note_seen(header.revision);
         }
         C::response(answer)
     }
@@ -46,7 +46,7 @@ impl LocalKv {
         if question.is_small() {
             return question.ask_as(&view, &asker);
         }
-        let turn = self.turn(&self.inner.ranges).await?;
+        let turn = self.acquire_permit(&self.inner.ranges).await?;
         blocking(move || {
             let _turn = turn;
             question.ask_as(&view, &asker)
@@ -83,11 +83,11 @@ impl LocalKv {
         self.inner.group.apply_gathered(CATCH_UP_MAX).await;
         let shared = &self.inner.shared;
         // What others are told meanwhile is none of this one's business.
-        let told = shared.told();
-        if shared.applied() >= told {
+        let newest_seen = shared.newest_seen();
+        if shared.applied() >= newest_seen {
             return;
         }
-        if self.reaches(CATCH_UP_MAX, || Ok(shared.applied() >= told)).await != Ok(true) {
+        if self.reaches(CATCH_UP_MAX, || Ok(shared.applied() >= newest_seen)).await != Ok(true) {
             // One has waited for all.
             shared.stop_waiting();
         }
@@ -113,7 +113,7 @@ impl LocalKv {
     }
 
     /// Waits until not too many others do the same.
-    pub(super) async fn turn(
+    pub(super) async fn acquire_permit(
         &self,
         turns: &Arc<Semaphore>,
     ) -> Result<OwnedSemaphorePermit, KvError> {

@@ -16,7 +16,7 @@ use super::auth::WatchPermit;
 use super::errors::from_read;
 use super::{Feed, LocalKv, blocking, unfinished};
 use crate::limits::REQUEST_TIMEOUT;
-use crate::{AtHand, Event, Header, KvError, Tell, WatchBatch, WatchRequest, Watcher};
+use crate::{Buffered, Event, EventSink, Header, KvError, WatchBatch, WatchRequest, Watcher};
 
 /// [`WatchCursor`], and the waiting for news and for history.
 pub(super) struct LocalWatcher {
@@ -64,7 +64,7 @@ impl LocalWatcher {
     }
 
     /// Events, perhaps none, or the question that history has to answer.
-    fn poll_news(&self, context: &Context<'_>) -> Poll<Result<Vec<Event>, History>> {
+    fn poll_events(&self, context: &Context<'_>) -> Poll<Result<Vec<Event>, History>> {
         match self.watching.look(context.waker()) {
             WatchUpdate::None => Poll::Pending,
             WatchUpdate::Fresh(fresh) => Poll::Ready(Ok(fresh.events().map(Event::from).collect())),
@@ -72,7 +72,7 @@ impl LocalWatcher {
         }
     }
 
-    async fn look_back(&mut self, query: History) -> Result<Vec<Event>, KvError> {
+    async fn read_history(&mut self, query: History) -> Result<Vec<Event>, KvError> {
         let (turns, group) = (self.history_looks.clone(), self.group.clone());
         // In a task, which ends with this future: a caller that stops polling must not keep a turn from others.
         let mut task = JoinSet::new();
@@ -89,7 +89,7 @@ impl LocalWatcher {
         self.watching.history_read(found)
     }
 
-    fn tell(&mut self, events: Vec<Event>) -> Result<WatchBatch, KvError> {
+    fn deliver(&mut self, events: Vec<Event>) -> Result<WatchBatch, KvError> {
         self.permit.check()?;
         Ok(self.batch(events))
     }
@@ -99,44 +99,44 @@ impl LocalWatcher {
 impl Watcher for LocalWatcher {
     async fn next(&mut self) -> Result<WatchBatch, KvError> {
         loop {
-            let events = match poll_fn(|context| self.poll_news(context)).await {
+            let events = match poll_fn(|context| self.poll_events(context)).await {
                 Ok(events) => events,
-                Err(query) => self.look_back(query).await?,
+                Err(query) => self.read_history(query).await?,
             };
             if !events.is_empty() || self.watching.compacted().is_some() {
-                return self.tell(events);
+                return self.deliver(events);
             }
         }
     }
 
     async fn catch_up(&mut self) -> Result<WatchBatch, KvError> {
-        let events = match poll_fn(|context| Poll::Ready(self.poll_news(context))).await {
+        let events = match poll_fn(|context| Poll::Ready(self.poll_events(context))).await {
             Poll::Pending => Vec::new(),
             Poll::Ready(Ok(events)) => events,
-            Poll::Ready(Err(query)) => self.look_back(query).await?,
+            Poll::Ready(Err(query)) => self.read_history(query).await?,
         };
-        self.tell(events)
+        self.deliver(events)
     }
 
-    fn poll_at_hand(
+    fn poll_buffered(
         &mut self,
         context: &mut Context<'_>,
-        tell: &mut Tell<'_>,
-    ) -> Poll<Result<AtHand, KvError>> {
+        sink: &mut EventSink<'_>,
+    ) -> Poll<Result<Buffered, KvError>> {
         let fresh = loop {
             match self.watching.look(context.waker()) {
                 WatchUpdate::None => return Poll::Pending,
                 WatchUpdate::Fresh(fresh) if fresh.events().next().is_none() => {}
                 WatchUpdate::Fresh(fresh) => break fresh,
-                WatchUpdate::History(_) => return Poll::Ready(Ok(AtHand::Behind)),
+                WatchUpdate::History(_) => return Poll::Ready(Ok(Buffered::Behind)),
             }
         };
         self.permit.check()?;
         if self.leadership.has_changed().is_ok_and(|has| has) {
             self.term = self.leadership.borrow_and_update().term;
         }
-        tell(Header { revision: fresh.current, raft_term: self.term }, &mut fresh.events());
-        Poll::Ready(Ok(AtHand::Told))
+        sink(Header { revision: fresh.current, raft_term: self.term }, &mut fresh.events());
+        Poll::Ready(Ok(Buffered::Delivered))
     }
 
     fn next_revision(&self) -> Revision {

@@ -60,7 +60,7 @@ impl RemoteKv {
         Self { inner, caller: Caller::Trusted }
     }
 
-    /// The same for the caller as one who was [let in](Caller::let_in).
+    /// A client whose caller is [let in](Caller::let_in).
     pub(super) fn let_in(&self) -> Self {
         Self { inner: self.inner.clone(), caller: self.caller.let_in() }
     }

@@ -48,12 +48,12 @@ impl Seats {
 
 impl Keyspaces {
     /// A keyspace is on this node from now on.
-    pub fn here(&self, kv: LocalKv) {
+    pub fn set_local(&self, kv: LocalKv) {
         self.set(kv.group(), Place::Here(kv));
     }
 
     /// A keyspace is on these nodes, and not on this one: clients are answered through them.
-    pub fn there(&self, group: GroupId, nodes: Vec<NodeId>) {
+    pub fn set_remote(&self, group: GroupId, nodes: Vec<NodeId>) {
         let seats = Seats { nodes, current: AtomicUsize::new(0) };
         self.set(group, Place::There(Arc::new(seats)));
     }
@@ -64,7 +64,7 @@ impl Keyspaces {
     }
 
     /// Those that are on this node.
-    pub fn all_here(&self) -> Vec<LocalKv> {
+    pub fn all_local(&self) -> Vec<LocalKv> {
         let places = self.places.read();
         let here = |place: &Place| match place {
             Place::Here(kv) => Some(kv.clone()),

@@ -76,7 +76,7 @@ impl Entry<'_> {
         self.on_waiting::<M>(answer, |_| Duration::ZERO);
     }
 
-    /// The same for a request that may `wait` so long for something to happen.
+    /// Registers the handler of a request that may `wait` so long for something to happen.
     fn on_waiting<M: Method<Request: Envelope> + 'static>(
         &mut self,
         answer: Handler<M>,
@@ -93,7 +93,7 @@ impl Entry<'_> {
                     }
                     // Nodes know where to ask; one that asks here knows an older state than this one.
                     Some(Place::There(seats)) if asker.node.is_none() => {
-                        pass_on::<M>(&peers, &seats, &request, wait(&request) + PASSING_TIMEOUT)
+                        forward::<M>(&peers, &seats, &request, wait(&request) + PASSING_TIMEOUT)
                             .await
                     }
                     _ => Err(not_hosted(request.group())),
@@ -110,7 +110,7 @@ fn not_hosted(group: GroupId) -> RemoteError {
 
 /// Asks one node after the other, beginning with the one that answered last. The caller tries again
 /// itself, so that each is asked once.
-async fn pass_on<M: Method<Request: Envelope>>(
+async fn forward<M: Method<Request: Envelope>>(
     peers: &Peers,
     seats: &Seats,
     request: &M::Request,

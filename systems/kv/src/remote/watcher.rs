@@ -14,7 +14,7 @@ use crate::{Header, KvError, WatchBatch, WatchPoll, WatchRequest, Watcher};
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a watcher goes on without an answer of any node.
-const PATIENCE: Duration = Duration::from_secs(600);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Shortest and longest time that a poll gets to read history when the watcher catches up.
 const HISTORY_WAIT_MIN: Duration = Duration::from_millis(10);
@@ -60,7 +60,7 @@ impl PollWatcher {
         if let Some(first) = self.first.take() {
             return Ok(self.take(first));
         }
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + RETRY_TIMEOUT;
         loop {
             match self.kv.poll(WatchPoll { wait, ..self.poll.clone() }).await {
                 Ok(batch) => return Ok(self.take(batch)),

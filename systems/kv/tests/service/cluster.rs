@@ -64,7 +64,7 @@ impl Cluster {
         let node = id(self.addresses.len());
         let (identity, peers) = self.peers_of(node);
         let keyspaces = Keyspaces::default();
-        keyspaces.there(GroupId::KV, (0..self.addresses.len()).map(id).collect());
+        keyspaces.set_remote(GroupId::KV, (0..self.addresses.len()).map(id).collect());
         let mut router = Router::default();
         register(&keyspaces, &peers, &mut router);
         let server = Server::bind("127.0.0.1:0").await.expect("a free port");
@@ -98,7 +98,7 @@ impl Cluster {
         let mut router = Router::default();
         host.register(&mut router);
         let keyspaces = Keyspaces::default();
-        keyspaces.here(kv.clone());
+        keyspaces.set_local(kv.clone());
         register(&keyspaces, &peers, &mut router);
         let shutdown = CancellationToken::new();
         let server = tokio::spawn(server.serve(identity, router, shutdown.clone()));

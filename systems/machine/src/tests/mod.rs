@@ -30,7 +30,7 @@ fn engine() -> Engine {
     Engine::new(LIMITS)
 }
 
-/// The same, but images have to look at all of a program's memory.
+/// An engine whose images have to look at all of a program's memory.
 fn untracked_engine() -> Engine {
     Engine::with(LIMITS, Memories::untracked()).unwrap()
 }

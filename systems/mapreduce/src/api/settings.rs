@@ -180,7 +180,7 @@ impl JobSpec {
         self.input.iter().map(literal).chain(self.side_files().map(|(_, it)| it.file)).collect()
     }
 
-    /// The same for all that it may write or remove.
+    /// The paths below which the job may write or remove files.
     pub fn changes(&self) -> Vec<String> {
         self.staged_folders()
             .map(|it| it.to_string())

@@ -72,7 +72,7 @@ pub async fn wait(
     mut progress: impl FnMut(&JobStatus) + Send,
 ) -> Result<JobStatus, MapReduceError> {
     const INTERVAL: Duration = Duration::from_millis(250);
-    const PATIENCE: Duration = Duration::from_secs(30);
+    const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
     let mut answered = tokio::time::Instant::now();
     loop {
         match system.status(job).await {
@@ -83,7 +83,7 @@ pub async fn wait(
                 }
                 answered = tokio::time::Instant::now();
             }
-            Err(error) if error.is_retryable() && answered.elapsed() < PATIENCE => {}
+            Err(error) if error.is_retryable() && answered.elapsed() < RETRY_TIMEOUT => {}
             Err(error) => return Err(error),
         }
         tokio::time::sleep(INTERVAL).await;

@@ -177,7 +177,7 @@ impl Candidate {
         let term = Term::new(self.context.clone(), epoch);
         let why = tokio::select! {
             () = self.stop.cancelled() => "it is stopping",
-            () = self.keep(lease, granted) => "its lease was lost",
+            () = self.keep_lease_alive(lease, granted) => "its lease was lost",
             () = term.run(inbox) => "another one was elected",
         };
         self.calls.send_replace(None);
@@ -186,7 +186,7 @@ impl Candidate {
     }
 
     /// Keeps the lease alive; returns when it may have run out.
-    async fn keep(&self, lease: LeaseId, granted: Instant) {
+    async fn keep_lease_alive(&self, lease: LeaseId, granted: Instant) {
         let ttl = Duration::from_secs(self.context.timing.lease_seconds.unsigned_abs());
         let mut deadline = granted + ttl;
         loop {

@@ -62,7 +62,7 @@ impl Input {
             };
             let is_input = |split: &Split| {
                 let key = split.file.key();
-                selection.means(key) && !output.holds(&selection.bucket, key)
+                selection.selects(key) && !output.holds(&selection.bucket, key)
             };
             input
                 .add_all(files, request, |file| {

@@ -36,13 +36,13 @@ impl Selection {
     }
 
     /// Whether a file of the bucket is meant.
-    pub(super) fn means(&self, key: &str) -> bool {
+    pub(super) fn selects(&self, key: &str) -> bool {
         match &self.kind {
             Kind::File => key == self.prefix,
             Kind::Folder => {
                 key.strip_prefix(&self.prefix).is_some_and(|below| !leads_through_hidden(below))
             }
-            Kind::Pattern(pattern) => pattern.means(key),
+            Kind::Pattern(pattern) => pattern.selects(key),
         }
     }
 
@@ -99,7 +99,7 @@ pub(crate) async fn find_files(
             let is_marker = entry.key.ends_with('/') && entry.info.size == 0;
             if output.holds(&selection.bucket, &entry.key) {
                 left_out = Some("has nothing but what lies in its output; write somewhere else");
-            } else if selection.means(&entry.key) {
+            } else if selection.selects(&entry.key) {
                 if !is_marker {
                     return Ok(selection);
                 }
@@ -130,7 +130,7 @@ pub(super) async fn notes(
     for (at, selection) in selections.iter().enumerate() {
         let bucket = selection.bucket.as_str();
         let any_means = |selections: &[Selection], key: &str| {
-            selections.iter().any(|other| other.bucket == bucket && other.means(key))
+            selections.iter().any(|other| other.bucket == bucket && other.selects(key))
         };
         let is_staged =
             |key: &str| staged.iter().any(|it| it.bucket() == bucket && key.starts_with(it.key()));
@@ -138,8 +138,8 @@ pub(super) async fn notes(
             let key = entry.key.as_str();
             let path = |key: &str| format!("/{bucket}/{key}");
             if output.holds(bucket, key) {
-                selection.means(key).then(|| (Note::OwnOutput, spec.output.clone()))
-            } else if selection.means(key) {
+                selection.selects(key).then(|| (Note::OwnOutput, spec.output.clone()))
+            } else if selection.selects(key) {
                 let is_repeated = entry.info.size > 0 && any_means(&selections[..at], key);
                 is_repeated.then(|| (Note::Repeated, path(key)))
             } else {

@@ -1,6 +1,6 @@
 //! What map tasks read: splits, and the lines in them.
 //!
-//! What this room must never do: give a line to two splits, or to none.
+//! What this crate must never do: give a line to two splits, or to none.
 
 mod decode;
 mod lines;

@@ -78,7 +78,7 @@ impl Pattern {
     }
 
     /// Whether it means a file.
-    pub(crate) fn means(&self, path: &str) -> bool {
+    pub(crate) fn selects(&self, path: &str) -> bool {
         self.matches(path, Part::matches)
     }
 
@@ -114,8 +114,8 @@ mod tests {
 
     #[test]
     fn a_pattern_means_what_matches_and_all_below() {
-        let means =
-            |pattern, path| Pattern::parse(pattern).is_some_and(|parsed| parsed.means(path));
+        let selects =
+            |pattern, path| Pattern::parse(pattern).is_some_and(|parsed| parsed.selects(path));
         for (pattern, path) in [
             ("in/a*", "in/a"),
             ("in/a*", "in/ab/c/d"),
@@ -126,7 +126,7 @@ mod tests {
             ("logs/**/*.csv", "logs/a/b/c.csv"),
             ("out/_*", "out/_SUCCESS"),
         ] {
-            assert!(means(pattern, path), "{pattern} means {path}");
+            assert!(selects(pattern, path), "{pattern} means {path}");
         }
         for (pattern, path) in [
             ("in/a*", "in/b"),
@@ -136,7 +136,7 @@ mod tests {
             ("in/*", "in/a/_logs/x"),
             ("plain", "plain"),
         ] {
-            assert!(!means(pattern, path), "{pattern} does not mean {path}");
+            assert!(!selects(pattern, path), "{pattern} does not mean {path}");
         }
     }
 }

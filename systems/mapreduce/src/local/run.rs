@@ -21,7 +21,7 @@ use crate::job::{
 };
 use crate::shuffle::{Run, Source, SourceBytes};
 use crate::task::{
-    Attempt, Running, TaskError, TaskInput, TaskLimits, carry_out, final_name, report_of,
+    Attempt, Running, TaskError, TaskInput, TaskLimits, execute, final_name, report_of,
     temporary_name,
 };
 use crate::timing::wall_clock;
@@ -202,14 +202,14 @@ impl LocalRun {
         reports: Sender<(AttemptName, Report)>,
     ) {
         scope.spawn(move || {
-            let report = self.carry_out(&attempt, &work.sources);
+            let report = self.execute(&attempt, &work.sources);
             let _ = std::fs::remove_dir_all(&attempt.scratch);
             // Nobody listens any more when the job has ended.
             let _ = reports.send((work.name, report));
         });
     }
 
-    fn carry_out(&self, attempt: &Attempt, sources: &[MapSource]) -> Report {
+    fn execute(&self, attempt: &Attempt, sources: &[MapSource]) -> Report {
         if let Err(source) = std::fs::create_dir_all(&attempt.scratch) {
             let error = TaskError::disk("create", &attempt.scratch, source);
             return report_of(error, sources);
@@ -220,12 +220,12 @@ impl LocalRun {
                 let output = map_output(&self.scratch, index, attempt.attempt);
                 let input = &self.inputs[index as usize];
                 let input = TaskInput::Map { input, output: &output };
-                carry_out(attempt, input, &self.files, sources)
+                execute(attempt, input, &self.files, sources)
             }
             TaskKind::Reduce => match self.segments(index, sources) {
                 Ok((segments, records)) => {
                     let input = TaskInput::Reduce { segments, records };
-                    carry_out(attempt, input, &self.files, sources)
+                    execute(attempt, input, &self.files, sources)
                 }
                 Err(error) => report_of(error, sources),
             },

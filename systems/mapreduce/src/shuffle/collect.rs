@@ -135,7 +135,7 @@ impl<'a> Collector<'a> {
         let mut merge = Merge::open(sources, partition, self.stop.clone())?;
         match &mut self.combiner {
             Some(combiner) if combiner.is_cheap() => combiner.combine(&mut merge, out),
-            _ => pass_on(&mut merge, out),
+            _ => copy_records(&mut merge, out),
         }
     }
 
@@ -145,7 +145,7 @@ impl<'a> Collector<'a> {
         let mut records = self.buffer.sorted();
         match &mut self.combiner {
             Some(combiner) => combiner.combine(&mut records, &mut writer)?,
-            None => pass_on(&mut records, &mut writer)?,
+            None => copy_records(&mut records, &mut writer)?,
         }
         self.spilled_records += writer.records();
         self.runs.push(writer.finish()?);
@@ -154,7 +154,7 @@ impl<'a> Collector<'a> {
     }
 }
 
-fn pass_on(input: &mut dyn Sorted, out: &mut RunWriter) -> Result<(), TaskError> {
+fn copy_records(input: &mut dyn Sorted, out: &mut RunWriter) -> Result<(), TaskError> {
     while let Some((partition, key, value)) = input.next()? {
         out.push(partition, key, value)?;
     }

@@ -1,4 +1,4 @@
-//! Making sorted records fewer before they travel.
+//! Combiners, which reduce the number of sorted records before the shuffle.
 
 use super::run::RunWriter;
 use super::varint;

@@ -4,7 +4,7 @@
 //! split ─ lines ─ mapper ─ collector ─ map output     │     segments ─ merge ─ reducer ─ part file
 //! ```
 //!
-//! What this room must never do: make anything visible. An attempt leaves a file that only its own
+//! What this crate must never do: make anything visible. An attempt leaves a file that only its own
 //! name leads to; whether it becomes the task's result is decided elsewhere.
 
 mod attempt;
@@ -23,6 +23,6 @@ pub(crate) use attempt::{Attempt, Running, TaskLimits};
 pub(crate) use error::TaskError;
 pub(crate) use files::{InputFile, OutputFile, Pieces, TaskFiles};
 pub(crate) use map::LineMapper;
-pub(crate) use outcome::{TaskInput, carry_out, report_of};
+pub(crate) use outcome::{TaskInput, execute, report_of};
 pub(crate) use part::{Part, final_name, temporary_name};
 pub(crate) use stop::Stop;

@@ -32,7 +32,7 @@ pub(crate) enum TaskInput<'a> {
 }
 
 /// Makes an attempt, and says how it ended. `sources` are the map outputs that a reduce reads.
-pub(crate) fn carry_out(
+pub(crate) fn execute(
     attempt: &Attempt,
     input: TaskInput<'_>,
     files: &dyn TaskFiles,

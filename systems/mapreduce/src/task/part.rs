@@ -1,4 +1,4 @@
-//! An output file in the making.
+//! An output file while it is written.
 
 use bytes::Bytes;
 

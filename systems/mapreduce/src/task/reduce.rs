@@ -35,7 +35,7 @@ pub(crate) fn run_reduce(
         Program::Streaming { reducer: Some(command), .. } => {
             reduce_by_command(&mut input, command, &mut part)?;
         }
-        Program::Streaming { reducer: None, .. } => pass_on(&mut input, &mut part)?,
+        Program::Streaming { reducer: None, .. } => copy_records(&mut input, &mut part)?,
     }
     attempt.count("reduce_input_records", input.read);
     let bytes = part.finish()?;
@@ -100,7 +100,7 @@ fn append_decimal(out: &mut Vec<u8>, digits: &mut Vec<u8>, mut number: u64) {
     out.extend(digits.iter().rev());
 }
 
-fn pass_on(input: &mut Input<'_>, part: &mut Part<'_>) -> Result<(), TaskError> {
+fn copy_records(input: &mut Input<'_>, part: &mut Part<'_>) -> Result<(), TaskError> {
     while let Some((key, value)) = input.merge.peek() {
         input.layout.append_line(part.buffer(), key, value);
         part.flush_if_full()?;

@@ -1,4 +1,4 @@
-//! Telling an attempt from outside to stop.
+//! Cancellation of a running attempt.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

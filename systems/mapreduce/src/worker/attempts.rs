@@ -11,12 +11,12 @@ use super::folder::{Folder, remove_tree};
 use crate::coordinator::{OutputFolder, WorkOrderInput};
 use crate::job::{AttemptName, MapSource, Report, WorkerId};
 use crate::shuffle::Source;
-use crate::task::{Attempt, TaskError, TaskInput, carry_out, report_of};
+use crate::task::{Attempt, TaskError, TaskInput, execute, report_of};
 use crate::timing::Timing;
 
 /// What attempts share.
 #[derive(Clone)]
-pub(super) struct Workshop {
+pub(super) struct Executor {
     pub(super) me: WorkerId,
     pub(super) folder: Folder,
     pub(super) files: Arc<dyn onefold_files::FileSystem>,
@@ -24,21 +24,21 @@ pub(super) struct Workshop {
     pub(super) timing: Timing,
 }
 
-impl Workshop {
+impl Executor {
     /// Makes an attempt and says how it ended.
-    pub(super) async fn make(
+    pub(super) async fn run(
         self,
         name: AttemptName,
         attempt: Arc<Attempt>,
         input: WorkOrderInput,
     ) -> Report {
-        let (workshop, prepared) = (self.clone(), attempt.clone());
-        let report = match blocking(move || workshop.prepare(&prepared)).await {
-            Ok(files) => self.carry_out(attempt.clone(), input, files).await,
+        let (executor, prepared) = (self.clone(), attempt.clone());
+        let report = match blocking(move || executor.prepare(&prepared)).await {
+            Ok(files) => self.execute(attempt.clone(), input, files).await,
             Err(error) => report_of(error, &[]),
         };
         let folder = self.folder.clone();
-        let tidied = tokio::task::spawn_blocking(move || tidy(&folder, name, &attempt));
+        let tidied = tokio::task::spawn_blocking(move || clean_up(&folder, name, &attempt));
         if let Err(error) = tidied.await {
             tracing::warn!(%error, "an attempt's folder is not removed");
         }
@@ -61,7 +61,7 @@ impl Workshop {
         })
     }
 
-    async fn carry_out(
+    async fn execute(
         &self,
         attempt: Arc<Attempt>,
         input: WorkOrderInput,
@@ -73,7 +73,7 @@ impl Workshop {
             WorkOrderInput::Map(split) => {
                 tokio::task::spawn_blocking(move || {
                     let input = TaskInput::Map { input: &split, output: &output };
-                    carry_out(&attempt, input, &files, &[])
+                    execute(&attempt, input, &files, &[])
                 })
                 .await
             }
@@ -84,7 +84,7 @@ impl Workshop {
                 };
                 tokio::task::spawn_blocking(move || {
                     let input = TaskInput::Reduce { segments, records };
-                    carry_out(&attempt, input, &files, &sources)
+                    execute(&attempt, input, &files, &sources)
                 })
                 .await
             }
@@ -98,13 +98,13 @@ impl Workshop {
         sources: &[MapSource],
     ) -> Result<(Vec<Source>, u64), TaskError> {
         let (folder, peers) = (self.folder.clone(), self.peers.clone());
-        let fetch = Fetch::open(attempt, self.me, folder, peers, self.timing.fetch_patience);
+        let fetch = Fetch::open(attempt, self.me, folder, peers, self.timing.fetch_timeout);
         fetch.await?.run(sources).await
     }
 }
 
 /// Keeps the log of an attempt, and removes its scratch folder.
-fn tidy(folder: &Folder, name: AttemptName, attempt: &Attempt) {
+fn clean_up(folder: &Folder, name: AttemptName, attempt: &Attempt) {
     let text = attempt.lock_log().text();
     if !text.is_empty()
         && let Err(error) = folder.keep_log(name, &text)

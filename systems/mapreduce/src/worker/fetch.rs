@@ -32,7 +32,7 @@ pub(super) struct Fetch {
     pub(super) folder: Folder,
     pub(super) peers: Peers,
     /// How long to try to get at one map output.
-    pub(super) patience: Duration,
+    pub(super) retry_timeout: Duration,
     /// Bytes that may still be kept in memory.
     memory: AtomicUsize,
     spool: Spool,
@@ -54,7 +54,7 @@ impl Fetch {
         me: WorkerId,
         folder: Folder,
         peers: Peers,
-        patience: Duration,
+        retry_timeout: Duration,
     ) -> Result<Self, TaskError> {
         let path = attempt.scratch.join("fetched");
         let file = blocking(move || {
@@ -63,7 +63,7 @@ impl Fetch {
         });
         let spool = Spool { file: Arc::new(file.await?), end: AtomicU64::new(0) };
         let memory = AtomicUsize::new(attempt.limits.fetch_bytes);
-        Ok(Self { attempt, me, folder, peers, patience, memory, spool })
+        Ok(Self { attempt, me, folder, peers, retry_timeout, memory, spool })
     }
 
     /// Fetches a segment from each map output; those that are not empty, in the order of the map
@@ -186,7 +186,7 @@ impl Fetch {
             partition: self.attempt.task.index,
             offset,
         };
-        let deadline = Instant::now() + self.patience;
+        let deadline = Instant::now() + self.retry_timeout;
         loop {
             self.attempt.stop.check()?;
             let call = self.peers.call::<FetchMethod>(
@@ -201,7 +201,7 @@ impl Fetch {
                     self.attempt.stop.note_activity();
                     return Ok(answer);
                 }
-                Err(error) if is_hopeless(&error) || Instant::now() >= deadline => {
+                Err(error) if is_permanent(&error) || Instant::now() >= deadline => {
                     return Err(TaskError::Fetch { map, reason: error.to_string() });
                 }
                 Err(_) => sleep(RETRY_PAUSE).await,
@@ -211,7 +211,7 @@ impl Fetch {
 }
 
 /// Whether asking the same worker again cannot help.
-fn is_hopeless(error: &CallError) -> bool {
+fn is_permanent(error: &CallError) -> bool {
     matches!(
         error.remote_code(),
         Some(RemoteCode::NotFound | RemoteCode::Corrupt | RemoteCode::Invalid)

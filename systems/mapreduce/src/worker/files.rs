@@ -52,13 +52,13 @@ impl TaskFiles for ClusterFiles {
     fn create(&self, name: &str) -> Result<Box<dyn OutputFile + '_>, TaskError> {
         let key = format!("{}{name}", self.temporary);
         let create = || self.files.create(&self.bucket, &key, CreateOptions::default());
-        let writer = self.runtime.block_on(patiently(create))?;
+        let writer = self.runtime.block_on(with_retries(create))?;
         Ok(Box::new(ClusterOutput { writer, runtime: self.runtime.clone() }))
     }
 }
 
 /// Tries again for a while what may succeed later.
-async fn patiently<T, F>(mut attempt: impl FnMut() -> F) -> Result<T, FilesError>
+async fn with_retries<T, F>(mut attempt: impl FnMut() -> F) -> Result<T, FilesError>
 where
     F: Future<Output = Result<T, FilesError>>,
 {
@@ -81,7 +81,7 @@ async fn open(
     path: &FilePath,
     etag: &str,
 ) -> Result<FileReader, FilesError> {
-    let reader = patiently(|| files.open(path.bucket(), path.key())).await?;
+    let reader = with_retries(|| files.open(path.bucket(), path.key())).await?;
     if reader.info().etag == etag {
         return Ok(reader);
     }
@@ -130,14 +130,14 @@ async fn pump(
 ) {
     let end = range.end.min(reader.info().size);
     let mut position = range.start;
-    let mut patience = Instant::now() + FILES_RETRY_TIMEOUT;
+    let mut retry_until = Instant::now() + FILES_RETRY_TIMEOUT;
     while position < end {
         let mut stream = reader.read(position..end);
         let interruption = loop {
             match stream.next().await {
                 Some(Ok(piece)) => {
                     position += piece.len() as u64;
-                    patience = Instant::now() + FILES_RETRY_TIMEOUT;
+                    retry_until = Instant::now() + FILES_RETRY_TIMEOUT;
                     if pieces.send(Ok(piece)).await.is_err() {
                         return;
                     }
@@ -150,7 +150,7 @@ async fn pump(
                 }
             }
         };
-        let retried = if interruption.is_retryable() && Instant::now() < patience {
+        let retried = if interruption.is_retryable() && Instant::now() < retry_until {
             sleep(RETRY_PAUSE).await;
             open(&source.files, &source.path, &source.etag).await
         } else {

@@ -1,4 +1,4 @@
-//! The worker's loop: say what is, do what is told.
+//! The worker's loop: it reports its attempts to the coordinator and executes the orders in the reply.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::attempts::Workshop;
+use super::attempts::Executor;
 use super::folder::Folder;
 use super::serve::{FetchRequest, FetchResponse, read_piece};
 use super::timeline::Timeline;
@@ -75,11 +75,11 @@ impl Worker {
         let folder = Folder::open(&config.folder, config.protection.vault)?;
         let me = WorkerId { node: config.node, incarnation: rand::random() };
         let timing = config.timing;
-        let workshop = Workshop { me, folder: folder.clone(), files, peers, timing };
+        let executor = Executor { me, folder: folder.clone(), files, peers, timing };
         let timeline = Timeline::default();
         let lanes = Loop {
             timeline: timeline.clone(),
-            workshop,
+            executor,
             slots: config.slots,
             limits: config.limits,
             sandbox: config.protection.sandbox,
@@ -131,7 +131,7 @@ struct KnownJob {
 struct Loop {
     timeline: Timeline,
     sandbox: Option<Arc<Sandbox>>,
-    workshop: Workshop,
+    executor: Executor,
     slots: u32,
     limits: TaskLimits,
     coordinator: Coordinator,
@@ -146,7 +146,7 @@ struct Loop {
 
 impl Loop {
     async fn run(mut self, stop: CancellationToken) {
-        let mut tick = tokio::time::interval(self.workshop.timing.heartbeat);
+        let mut tick = tokio::time::interval(self.executor.timing.heartbeat);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! {
@@ -183,11 +183,11 @@ impl Loop {
     async fn beat(&mut self) {
         let Some(elected) = self.coordinator.leadership() else { return };
         let heartbeat = self.heartbeat();
-        let reply = if elected.node == self.workshop.me.node {
+        let reply = if elected.node == self.executor.me.node {
             let reply = self.coordinator.heartbeat(heartbeat);
             tokio::time::timeout(HEARTBEAT_TIMEOUT, reply).await.ok().flatten()
         } else {
-            let peers = &self.workshop.peers;
+            let peers = &self.executor.peers;
             let reply =
                 peers.ask::<HeartbeatMethod>(elected.node, &heartbeat, HEARTBEAT_TIMEOUT).await;
             reply
@@ -205,7 +205,7 @@ impl Loop {
         let over = self.over.iter();
         let over = over.map(|(&name, report)| AttemptReport { name, report: report.clone() });
         Heartbeat {
-            worker: self.workshop.me,
+            worker: self.executor.me,
             slots: self.slots,
             attempts: running.chain(over).collect(),
             jobs: self.jobs.keys().copied().collect(),
@@ -244,7 +244,7 @@ impl Loop {
         }
         if is_quiet && self.jobs.remove(&job).is_some() {
             self.over.retain(|name, _| name.job != job);
-            let folder = self.workshop.folder.clone();
+            let folder = self.executor.folder.clone();
             tokio::task::spawn_blocking(move || folder.remove_job(job));
         }
     }
@@ -260,15 +260,15 @@ impl Loop {
         if !job.started.insert(name) {
             return;
         }
-        let (spec, scratch) = (job.spec.clone(), self.workshop.folder.scratch(name));
+        let (spec, scratch) = (job.spec.clone(), self.executor.folder.scratch(name));
         let attempt = Arc::new(Attempt {
             sandbox: self.sandbox.clone(),
             ..Attempt::new(name, spec, maps, reduces, scratch, self.limits)
         });
         tracing::debug!(attempt = attempt.name(), "starting an attempt");
-        self.timeline.begin(name, self.workshop.me.node);
+        self.timeline.begin(name, self.executor.me.node);
         self.running.insert(name, Running::new(attempt.clone()));
-        let workshop = self.workshop.clone();
-        self.attempts.spawn(async move { (name, workshop.make(name, attempt, input).await) });
+        let executor = self.executor.clone();
+        self.attempts.spawn(async move { (name, executor.run(name, attempt, input).await) });
     }
 }

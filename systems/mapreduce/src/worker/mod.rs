@@ -1,11 +1,11 @@
-//! Who works: one node's slots, what they are doing, and the map output that they leave for others.
+//! A worker: one node's slots, the attempts in them, and the map output that they leave for reducers.
 //!
 //! ```text
 //! heartbeat ◄──► coordinator          slots: attempts on threads that may block
 //! serve     ◄── fetches of reducers   folder: map output, scratch, logs
 //! ```
 //!
-//! What this room must never do: decide. A worker starts and stops what it is told to, says what it
+//! What this crate must never do: decide. A worker starts and stops what it is told to, says what it
 //! has, and keeps what it made until it is told that nobody needs it.
 
 mod attempts;

@@ -46,12 +46,12 @@ pub(crate) struct Replica {
     /// When somebody wanted to read last.
     hurried: Option<Instant>,
     /// Bytes of entries that were applied since consensus was woken for that.
-    mentioned_bytes: usize,
+    unreported_bytes: usize,
 }
 
 impl Replica {
     pub(crate) fn new(cell: Arc<GroupCell>, state: GroupState) -> Self {
-        Self { cell, state, hurried: None, mentioned_bytes: 0 }
+        Self { cell, state, hurried: None, unreported_bytes: 0 }
     }
 }
 
@@ -167,7 +167,7 @@ pub(crate) fn run(shared: &Arc<Shared>, work: &Taker) -> Result<(), HostError> {
                     }
                     replicas.remove(&group);
                     // Nothing writes to its space any more.
-                    shared.chores.reclaim(group);
+                    shared.maintenance.reclaim(group);
                 }
                 Work::Discard { group } => {
                     // What waits would be answered out of a wrong state.
@@ -214,11 +214,11 @@ fn round(shared: &Shared, replica: &mut Replica, backlog: &mut Backlog) -> Resul
     let last = Checkpoint { index, hash };
     let report = Report::Applied { group, bytes, last, checkpoints };
     // Entries are held back only while many bytes are being applied.
-    replica.mentioned_bytes += bytes;
-    if replica.mentioned_bytes < shared.config.limits.applying_bytes_max / APPLYING_DIVISOR {
-        shared.inbox.mention(report);
+    replica.unreported_bytes += bytes;
+    if replica.unreported_bytes < shared.config.limits.applying_bytes_max / APPLYING_DIVISOR {
+        shared.inbox.report_lazily(report);
     } else {
-        replica.mentioned_bytes = 0;
+        replica.unreported_bytes = 0;
         shared.inbox.report(report);
     }
     Ok(())
@@ -238,7 +238,7 @@ fn discard(shared: &Shared, replica: &mut Replica) -> Result<(), HostError> {
     let wrong = replica.state.discard()?;
     replica.cell.forget_gathered();
     replica.cell.applied.send_replace(replica.state.applied());
-    shared.chores.wipe(group, wrong);
+    shared.maintenance.wipe(group, wrong);
     Ok(())
 }
 
@@ -254,10 +254,10 @@ fn install(
     };
     let _root = lock(&replica.cell.root);
     let Some(replaced) = replica.state.install(&staged)? else {
-        shared.chores.wipe(group, staged.generation());
+        shared.maintenance.wipe(group, staged.generation());
         return Ok(Report::SnapshotMissing(group, mark));
     };
-    shared.chores.wipe(group, replaced);
+    shared.maintenance.wipe(group, replaced);
     replica.cell.applied.send_replace(mark.index);
     replica.cell.applied_time(replica.state.time());
     tracing::info!(%group, index = %mark.index, "installed a snapshot");

@@ -1,4 +1,4 @@
-//! What waits for an apply thread.
+//! The work queue of an apply thread.
 //!
 //! A thread that gathers wakes by itself when it is time. A few more entries are left for it without a word: waking
 //! would take the processor from the log's thread, on whose sync the next command waits.

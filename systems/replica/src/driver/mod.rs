@@ -3,7 +3,7 @@
 //! It never waits for the disk (but for room in the log's queue) and never for the network.
 //!
 //! Waking a thread costs more than a small round, and a lone command would wake this one eight times on three
-//! nodes. So on a node that has little to do, whoever brings something [does the round](hasten).
+//! nodes. So on a node that has little to do, the thread that submits work [runs the round](submit_inline).
 
 mod commits;
 mod notices;
@@ -26,10 +26,10 @@ use crate::shared::{Shared, lock};
 use crate::start::Restored;
 use crate::{HostError, clock};
 
-/// Most bytes of commands that somebody hastens. Where there are more, rounds gain by being larger.
-const HASTENED_BYTES_MAX: usize = 2 << 10;
+/// Most bytes of commands whose round their submitter runs. Where there are more, rounds gain by being larger.
+const INLINE_BYTES_MAX: usize = 2 << 10;
 
-/// What a round works on. Who holds it takes from the inbox, so that rounds keep the order of arrival.
+/// What a round works on. The thread that holds it takes from the inbox, so that rounds keep the order of arrival.
 pub(crate) struct Driver {
     consensus: Consensus<Wiring>,
     out: Wiring,
@@ -82,11 +82,15 @@ pub(crate) fn run(
 
 /// Puts something about so many bytes of commands into the inbox, and does its round at once if the node has
 /// nothing else to do. Never waits.
-pub(crate) fn hasten<T>(shared: &Shared, bytes: usize, bring: impl FnOnce(&Inbox) -> T) -> T {
-    let is_little = bytes <= HASTENED_BYTES_MAX && shared.awaited.get() <= 1;
+pub(crate) fn submit_inline<T>(
+    shared: &Shared,
+    bytes: usize,
+    bring: impl FnOnce(&Inbox) -> T,
+) -> T {
+    let is_little = bytes <= INLINE_BYTES_MAX && shared.awaited.get() <= 1;
     let mut held = is_little.then(|| shared.driver.try_lock().ok()).flatten();
     let driver = held.as_deref_mut().and_then(Option::as_mut);
-    let Some(driver) = driver.filter(|driver| driver.out.has_room() && shared.inbox.stand_in())
+    let Some(driver) = driver.filter(|driver| driver.out.has_room() && shared.inbox.claim_round())
     else {
         drop(held);
         return bring(&shared.inbox);
@@ -177,7 +181,7 @@ fn ticks_due(next: Instant, now: Instant, tick: Duration) -> (u32, Instant) {
 /// Takes a frame of another node to consensus.
 pub(crate) fn deliver(shared: &Shared, from: NodeId, frame: Bytes) {
     // Raft tolerates the loss of what does not fit.
-    if !hasten(shared, frame.len(), |inbox| inbox.deliver(from, frame)) {
+    if !submit_inline(shared, frame.len(), |inbox| inbox.deliver(from, frame)) {
         shared.counters.frames_dropped_full_total.increment();
         tracing::debug!(%from, "dropped a frame: too many wait");
     }

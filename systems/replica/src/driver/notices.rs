@@ -1,4 +1,4 @@
-//! What consensus notices, as lines of the node's log.
+//! Logs the notices of consensus.
 
 use std::time::Instant;
 
@@ -27,7 +27,7 @@ impl Notices {
             Notice::Compacted(group, through) => {
                 tracing::debug!(%group, %through, "compacted the log");
             }
-            Notice::Found(group, finding) => found(group, finding),
+            Notice::Found(group, finding) => log_finding(group, finding),
             Notice::Undecodable(from, reason) => {
                 if self.is_news(from, "frame") {
                     tracing::warn!(%from, reason, "dropped a frame that does not decode");
@@ -93,7 +93,7 @@ fn role_changed(name: GroupId, RoleChange { role, term, leader }: RoleChange) {
     }
 }
 
-fn found(group: GroupId, finding: &Finding) {
+fn log_finding(group: GroupId, finding: &Finding) {
     match finding {
         Finding::Diverged { index, own, majority } => {
             tracing::error!(

@@ -11,8 +11,8 @@ use onefold_replica_core::frames::FrameKind;
 use onefold_types::{GroupId, LogIndex, NodeId};
 use tokio::sync::Semaphore;
 
-use super::hasten;
 use super::notices::Notices;
+use super::submit_inline;
 use crate::apply::{Appliers, Replica, Waiter, Work};
 use crate::cell::GroupCell;
 use crate::inbox::{Proposal, Proposer, Reader};
@@ -67,7 +67,7 @@ impl Wiring {
         let freest = (0..groups.len()).min_by_key(|&applier| groups[applier]).unwrap_or(0);
         self.pinned.insert(cell.id, freest);
         cell.set_applier(self.appliers.0[freest].clone());
-        cell.tell_applier(Work::Host(Box::new(Replica::new(cell.clone(), state))));
+        cell.send_to_applier(Work::Host(Box::new(Replica::new(cell.clone(), state))));
     }
 
     /// Log and apply thread forget a group.
@@ -94,7 +94,7 @@ impl Wiring {
             self.shared.peers.send(to, method, frame);
         }
         for (cell, work) in self.work.drain(..) {
-            cell.tell_applier(work);
+            cell.send_to_applier(work);
         }
     }
 
@@ -118,7 +118,9 @@ impl Wiring {
                 cell.published.unsynced.subtract(bytes);
             }
             match outcome {
-                Ok(()) => hasten(&shared, bytes, |inbox| inbox.report(Report::Persisted(persists))),
+                Ok(()) => {
+                    submit_inline(&shared, bytes, |inbox| inbox.report(Report::Persisted(persists)))
+                }
                 // Whatever the log can still do: the cores count on this write.
                 Err(error) => shared.fail(HostError::Log(error)),
             }
@@ -163,7 +165,7 @@ impl Outputs for Wiring {
     }
 
     fn sync_table(&mut self) {
-        self.shared.chores.sync();
+        self.shared.maintenance.sync();
     }
 
     fn refuse(&mut self, proposer: Proposer, error: ProposeError) {

@@ -14,7 +14,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::cell::GroupCell;
-use crate::driver::hasten;
+use crate::driver::submit_inline;
 use crate::group::{AnswerSize, Command};
 use crate::inbox::{Inbox, Proposal};
 use crate::shared::{Shared, Unanswered, lock};
@@ -153,14 +153,14 @@ async fn run(shared: Arc<Shared>, cell: Arc<GroupCell>) {
             () = &mut call => {}
             // The one that was asked may be gone. It holds up nobody who has a command for the next.
             () = replaced(leader, &mut leadership) => {
-                shared.runtime.spawn(hear_out(shared.clone(), cell.id, leader, call));
+                shared.runtime.spawn(await_deposed_leader(shared.clone(), cell.id, leader, call));
             }
         }
     }
 }
 
 /// Waits for the answer of a node that leads no more, for as long as it gives signs of life.
-async fn hear_out(
+async fn await_deposed_leader(
     shared: Arc<Shared>,
     group: GroupId,
     leader: NodeId,
@@ -322,7 +322,7 @@ pub(crate) async fn answer(
 
 /// Puts commands of so many bytes into the inbox. Where others are under way, more will come to share the round.
 pub(crate) fn submit<T>(shared: &Shared, bytes: usize, put: impl FnOnce(&Inbox) -> T) -> T {
-    if shared.awaited.get() == 0 { hasten(shared, bytes, put) } else { put(&shared.inbox) }
+    if shared.awaited.get() == 0 { submit_inline(shared, bytes, put) } else { put(&shared.inbox) }
 }
 
 /// What became of a proposal of this node.

@@ -121,7 +121,7 @@ pub(crate) fn resume(shared: &Arc<Shared>) -> Result<(), HostError> {
         for generation in cell.generations.all()? {
             let is_kept = kept.as_ref().is_some_and(|kept| kept.generation == generation);
             if generation != current && !is_kept {
-                shared.chores.wipe(group, generation);
+                shared.maintenance.wipe(group, generation);
             }
         }
         by_group.extend(kept.map(|kept| (group, kept)));
@@ -240,7 +240,7 @@ fn give_up_idle(shared: &Shared, by_group: &mut BTreeMap<GroupId, Arc<Transfer>>
 fn give_up(shared: &Shared, group: GroupId, transfer: &Transfer) {
     lock(&transfer.received).is_over = true;
     shared.transfers.counts.given_up.increment();
-    shared.chores.wipe(group, transfer.generation);
+    shared.maintenance.wipe(group, transfer.generation);
 }
 
 fn piece(shared: &Shared, request: SnapshotPieceRequest, body: Bytes) -> Result<(), RemoteError> {

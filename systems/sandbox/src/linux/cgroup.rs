@@ -102,7 +102,7 @@ impl Cgroup {
         Ok(cgroup)
     }
 
-    pub(super) fn entrances(&self) -> Vec<PathBuf> {
+    pub(super) fn procs_files(&self) -> Vec<PathBuf> {
         let Some(folders) = &self.0 else { return Vec::new() };
         folders
             .each()

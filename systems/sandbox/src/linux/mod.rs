@@ -1,4 +1,4 @@
-//! Starting the helper, and being it.
+//! Spawns the helper process, and is its entry point.
 
 mod cgroup;
 mod privileges;
@@ -34,7 +34,7 @@ pub(crate) fn prepare(
     environment: &[(String, String)],
 ) -> Result<(Command, Cgroup), String> {
     let cgroup = Cgroup::new(plan.limits).during("making a cgroup")?;
-    plan.cgroups = cgroup.entrances();
+    plan.cgroups = cgroup.procs_files();
     // This program, even when an upgrade has replaced its file.
     let mut command = Command::new("/proc/self/exe");
     command.arg0(HELPER).arg(line).current_dir(&plan.folder).env_clear();

@@ -1,4 +1,4 @@
-//! Giving up all that would lead out of the sandbox.
+//! Drops the privileges that would lead out of the sandbox.
 
 use std::collections::BTreeMap;
 use std::io;

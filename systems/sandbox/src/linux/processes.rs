@@ -31,7 +31,7 @@ pub(super) fn run(plan: &Plan, shell: Command) -> Result<Infallible, String> {
     let (mut heard, told) = io::pipe().during("making a pipe")?;
     if sys::fork().during("starting process 1")?.is_none() {
         drop(heard);
-        return be_first(plan, is_root, shell, told);
+        return run_as_init(plan, is_root, shell, told);
     }
     drop(told);
     let own =
@@ -65,7 +65,7 @@ fn enter_namespaces(network: bool) -> io::Result<bool> {
     Ok(is_root)
 }
 
-fn be_first(
+fn run_as_init(
     plan: &Plan,
     is_root: bool,
     mut shell: Command,

@@ -51,7 +51,7 @@ const SETTINGS: [&str; 21] = [
     "ssl/certs",
     "ssl/openssl.cnf",
 ];
-/// The same for names that go on with a version.
+/// Prefixes of such settings whose names continue with a version.
 const VERSIONED_SETTINGS: [&str; 2] = ["java", "python"];
 const DEVICES: [&str; 5] = ["/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom"];
 /// Where the new root is put together: every machine has it, and nothing below it is shown.
@@ -70,7 +70,7 @@ pub(super) fn enter(plan: &Plan) -> Result<(), String> {
         bytes_max: plan.limits.memory_bytes,
     };
     if plan.strict {
-        tree.furnish(&plan.shown).during("showing installed programs")?;
+        tree.populate(&plan.shown).during("showing installed programs")?;
     }
     tree.empty_folder(Path::new("/dev/shm")).during("making /dev/shm")?;
     for path in plan.hidden.iter().flat_map(|it| aliases(it, &plan.shown)) {
@@ -123,7 +123,7 @@ impl Tree {
         self.root.join(path.strip_prefix("/").unwrap_or(path))
     }
 
-    fn furnish(&self, shown: &[PathBuf]) -> io::Result<()> {
+    fn populate(&self, shown: &[PathBuf]) -> io::Result<()> {
         self.empty_folder(Path::new("/"))?;
         ["/tmp", "/proc"].iter().try_for_each(|it| fs::create_dir(self.place(Path::new(it))))?;
         rustix::fs::chmod(self.place(Path::new("/tmp")), Mode::from_raw_mode(0o1777))?;

@@ -29,7 +29,7 @@ pub struct Limits {
     pub line_pause: Duration,
     /// How long a plain connection that was opened before waits for a service that has none to run it, or
     /// too much to do.
-    pub patience: Duration,
+    pub upstream_timeout: Duration,
     /// How long open requests may take once the port closes.
     pub shutdown_time: Duration,
 }
@@ -71,7 +71,7 @@ impl Limits {
     /// How long a client that sends nothing more gets what the service still says, since it last did.
     pub(super) const LAST_WORDS_PAUSE: Duration = Duration::from_millis(50);
 
-    /// The same, if its last bytes have no answer yet.
+    /// As [`Self::LAST_WORDS_PAUSE`], if its last bytes have no answer yet.
     pub(super) const LAST_ANSWER_PAUSE: Duration = Duration::from_secs(1);
 
     /// How long a client may take to notice that its connection is closed.
@@ -103,7 +103,7 @@ impl Default for Limits {
             stall_time: Duration::from_secs(60),
             greeting_pause: Duration::from_millis(50),
             line_pause: Duration::from_secs(1),
-            patience: Duration::from_secs(30),
+            upstream_timeout: Duration::from_secs(30),
             shutdown_time: Duration::from_secs(10),
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!            ┌─ http     requests, each a message with one answer ─┐
-//! client ── first bytes                                            ├─▶ Passage ─▶ present primary
+//! client ── first bytes                                            ├─▶ Upstream ─▶ present primary
 //!            └─ stream   bytes, either way at any time ────────────┘
 //! ```
 //!
@@ -11,10 +11,10 @@
 //! reads. A front keeps nothing that counts. Its messages are numbered, so whatever is asked again after a
 //! fail-over happens once.
 
-mod first;
 mod http;
 mod limits;
 mod output;
+mod sniff;
 mod stream;
 
 use std::io::ErrorKind;
@@ -36,7 +36,7 @@ use tokio_util::sync::CancellationToken;
 pub use limits::Limits;
 pub use onefold_admin::Protocol;
 
-use crate::{Passage, PassageError};
+use crate::{Upstream, UpstreamError};
 use stream::{Ended, Stream};
 
 /// The ports of all services on one node. Cheap to clone; clones are the same front.
@@ -86,7 +86,7 @@ impl Front {
     pub async fn serve(
         self,
         listener: impl Into<Listener>,
-        passage: Arc<dyn Passage>,
+        upstream: Arc<dyn Upstream>,
         protocol: Protocol,
         shutdown: CancellationToken,
     ) {
@@ -94,7 +94,7 @@ impl Front {
         watch_for_dead_machines(listener.socket());
         let (places, refused) = (self.0.connections.share(), self.0.refused.share());
         let port = Arc::new(Port { bytes: self.0.bytes.share(), front: self, protocol });
-        let crowded: Arc<dyn Passage> = Arc::new(Crowded);
+        let crowded: Arc<dyn Upstream> = Arc::new(Overloaded);
         let mut connections = JoinSet::new();
         loop {
             let (client, _) = tokio::select! {
@@ -102,8 +102,8 @@ impl Front {
                 Some(_) = connections.join_next() => continue,
                 () = shutdown.cancelled() => break,
             };
-            let (passage, place) = match places.take(1) {
-                Some(place) => (Arc::clone(&passage), place),
+            let (upstream, place) = match places.take(1) {
+                Some(place) => (Arc::clone(&upstream), place),
                 None => match refused.take(1) {
                     Some(place) => (Arc::clone(&crowded), place),
                     None => continue,
@@ -111,7 +111,7 @@ impl Front {
             };
             let (port, shutdown) = (Arc::clone(&port), shutdown.clone());
             connections.spawn(async move {
-                port.connection(&*passage, client, &shutdown).await;
+                port.connection(&*upstream, client, &shutdown).await;
                 drop(place);
             });
         }
@@ -135,18 +135,18 @@ impl Port {
 
     async fn connection(
         &self,
-        passage: &dyn Passage,
+        upstream: &dyn Upstream,
         client: Connection,
         shutdown: &CancellationToken,
     ) {
         if self.protocol == Protocol::Http {
-            return http::serve(self, passage, client, bytes::Bytes::new(), shutdown).await;
+            return http::serve(self, upstream, client, bytes::Bytes::new(), shutdown).await;
         }
-        let stream = Stream::new(self, passage, client);
+        let stream = Stream::new(self, upstream, client);
         if let Ended::Http { client, first, opened } = stream.run(shutdown).await {
             // In a box, so that plain connections do not carry the room for it.
-            let http = Box::pin(http::serve(self, passage, client, first, shutdown));
-            tokio::join!(http, close(passage, opened));
+            let http = Box::pin(http::serve(self, upstream, client, first, shutdown));
+            tokio::join!(http, close(upstream, opened));
         }
     }
 }
@@ -164,14 +164,14 @@ fn watch_for_dead_machines(listener: &TcpListener) {
 }
 
 /// A mere question for replies behind those that a front has.
-fn question(channel: ChannelId, kind: ChannelKind, received: u64) -> Inbound {
+fn poll_message(channel: ChannelId, kind: ChannelKind, received: u64) -> Inbound {
     Inbound { channel, kind, sequence: 0, received, key: None, bytes: bytes::Bytes::new() }
 }
 
 /// Tells a service that a client is gone, if it ever heard of it.
-async fn close(passage: &dyn Passage, channel: Option<ChannelId>) {
+async fn close(upstream: &dyn Upstream, channel: Option<ChannelId>) {
     if let Some(channel) = channel
-        && timeout(Limits::CLOSE_TIME, passage.close(channel)).await.is_err()
+        && timeout(Limits::CLOSE_TIME, upstream.close(channel)).await.is_err()
     {
         tracing::debug!(?channel, "a service was not told in time that a client is gone");
     }
@@ -179,7 +179,7 @@ async fn close(passage: &dyn Passage, channel: Option<ChannelId>) {
 
 /// Ends a connection so that the client gets all that was written: closing it while there are bytes that
 /// nobody read would take them back.
-async fn part(mut client: Connection) {
+async fn close_gracefully(mut client: Connection) {
     let parted = async {
         client.shutdown().await?;
         loop {
@@ -195,13 +195,13 @@ async fn part(mut client: Connection) {
 }
 
 /// Answers clients for whom there is no place.
-struct Crowded;
+struct Overloaded;
 
 #[async_trait]
-impl Passage for Crowded {
-    async fn exchange(&self, _: Inbound, _: Duration) -> Result<Vec<(u64, Reply)>, PassageError> {
+impl Upstream for Overloaded {
+    async fn exchange(&self, _: Inbound, _: Duration) -> Result<Vec<(u64, Reply)>, UpstreamError> {
         let reason = "this node has as many connections as it may; try again in a moment";
-        Err(PassageError::Unavailable { reason: reason.to_owned() })
+        Err(UpstreamError::Unavailable { reason: reason.to_owned() })
     }
 
     async fn close(&self, _: ChannelId) {}

@@ -20,10 +20,10 @@ use tokio::time::{Instant, Sleep, sleep};
 use tokio_util::io::{poll_read_buf, poll_write_buf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 
-use super::first::{Guess, guess};
 use super::output::Output;
-use super::{Limits, Port, close, part, question};
-use crate::{Passage, PassageError};
+use super::sniff::{Guess, guess};
+use super::{Limits, Port, close, close_gracefully, poll_message};
+use crate::{Upstream, UpstreamError};
 
 /// Room that a read finds at least, and that is made for it.
 const READ_BYTES_MIN: usize = 4 << 10;
@@ -44,7 +44,7 @@ pub(super) enum Ended {
 }
 
 /// How a connection ends.
-enum Fate {
+enum Ending {
     Http,
     /// All was said.
     Over,
@@ -59,7 +59,7 @@ enum CutShort {
     PortClosed,
 }
 
-type Answer = Result<Vec<(u64, Reply)>, PassageError>;
+type Answer = Result<Vec<(u64, Reply)>, UpstreamError>;
 
 struct Exchange<'a> {
     /// What the service is given; `None` for a question, which may be given up at any time.
@@ -80,7 +80,7 @@ enum Event {
 /// A plain connection, or one whose client has not said yet what it speaks.
 pub(super) struct Stream<'a> {
     port: &'a Port,
-    passage: &'a dyn Passage,
+    upstream: &'a dyn Upstream,
     client: Connection,
     channel: ChannelId,
     may_be_http: bool,
@@ -118,11 +118,11 @@ pub(super) struct Stream<'a> {
 }
 
 impl<'a> Stream<'a> {
-    pub(super) fn new(port: &'a Port, passage: &'a dyn Passage, client: Connection) -> Self {
+    pub(super) fn new(port: &'a Port, upstream: &'a dyn Upstream, client: Connection) -> Self {
         let now = Instant::now();
         Self {
             port,
-            passage,
+            upstream,
             client,
             channel: port.next_channel(),
             may_be_http: port.protocol == super::Protocol::Any,
@@ -151,43 +151,43 @@ impl<'a> Stream<'a> {
         // The system closes the sockets of a process that dies as if all were said, unless it is told
         // otherwise.
         set_reset_on_close(&self.client, true);
-        let fate = match (self.pass_on(pin!(shutdown.cancelled())).await, self.cut_short) {
-            (Fate::Over, Some(why)) => Fate::Broken(format!("{why:?}")),
-            (fate, _) => fate,
+        let ending = match (self.relay(pin!(shutdown.cancelled())).await, self.cut_short) {
+            (Ending::Over, Some(why)) => Ending::Broken(format!("{why:?}")),
+            (ending, _) => ending,
         };
-        if !matches!(fate, Fate::Broken(_)) {
+        if !matches!(ending, Ending::Broken(_)) {
             set_reset_on_close(&self.client, false);
         }
         let opened = (self.sent > 0).then_some(self.channel);
-        let Self { client, passage, input, exchange, .. } = self;
+        let Self { client, upstream, input, exchange, .. } = self;
         drop(exchange);
-        match fate {
-            Fate::Http => return Ended::Http { client, first: input.freeze(), opened },
-            Fate::Over => {
-                tokio::join!(part(client), close(passage, opened));
+        match ending {
+            Ending::Http => return Ended::Http { client, first: input.freeze(), opened },
+            Ending::Over => {
+                tokio::join!(close_gracefully(client), close(upstream, opened));
             }
-            Fate::Broken(reason) => {
+            Ending::Broken(reason) => {
                 tracing::debug!(reason, "a client's connection to a service was broken off");
                 // It ends with an error, as if the service's machine had: not all was said.
                 drop(client);
-                close(passage, opened).await;
+                close(upstream, opened).await;
             }
         }
         Ended::Over
     }
 
-    async fn pass_on(&mut self, mut shutdown: Pin<&mut WaitForCancellationFuture<'_>>) -> Fate {
+    async fn relay(&mut self, mut shutdown: Pin<&mut WaitForCancellationFuture<'_>>) -> Ending {
         let mut is_due = false;
         loop {
-            if let Some(fate) = self.advance(is_due) {
-                return fate;
+            if let Some(ending) = self.advance(is_due) {
+                return ending;
             }
             is_due = false;
             self.count();
             match poll_fn(|context| self.poll(context, shutdown.as_mut())).await {
                 Event::Answer(answer) => {
                     if let Err(reason) = self.take(answer) {
-                        return Fate::Broken(reason);
+                        return Ending::Broken(reason);
                     }
                 }
                 Event::Written(Ok(_)) => self.active_at = Instant::now(),
@@ -208,10 +208,10 @@ impl<'a> Stream<'a> {
                     self.end_input();
                 }
                 Event::Due if self.output.has_remaining() => {
-                    return Fate::Broken("the client takes nothing".to_owned());
+                    return Ending::Broken("the client takes nothing".to_owned());
                 }
                 Event::Due if self.active_at.elapsed() >= self.port.limits().idle_time => {
-                    return Fate::Over;
+                    return Ending::Over;
                 }
                 Event::Due => is_due = true,
             }
@@ -219,20 +219,20 @@ impl<'a> Stream<'a> {
     }
 
     /// Begins what can be done now.
-    fn advance(&mut self, is_due: bool) -> Option<Fate> {
+    fn advance(&mut self, is_due: bool) -> Option<Ending> {
         if self.is_sending() {
             return None;
         }
         if self.is_undecided() {
             match guess(&self.input) {
-                Guess::Http => return Some(Fate::Http),
+                Guess::Http => return Some(Ending::Http),
                 Guess::Unsure { .. } if !is_due && !self.is_input_over => return None,
-                Guess::Unsure { is_http: true } => return Some(Fate::Http),
+                Guess::Unsure { is_http: true } => return Some(Ending::Http),
                 Guess::Unsure { is_http: false } | Guess::Plain => self.may_be_http = false,
             }
         }
         if self.is_ended {
-            return (!self.output.has_remaining()).then_some(Fate::Over);
+            return (!self.output.has_remaining()).then_some(Ending::Over);
         }
         if !self.input.is_empty() {
             if self.has_room_for(self.output.remaining(), Limits::OUTPUT_BYTES_MAX) {
@@ -245,8 +245,8 @@ impl<'a> Stream<'a> {
             return None;
         }
         match (self.is_input_over, self.sent) {
-            (true, 0) => return Some(Fate::Over),
-            (true, _) if self.is_gone => return Some(Fate::Over),
+            (true, 0) => return Some(Ending::Over),
+            (true, _) if self.is_gone => return Some(Ending::Over),
             // A message without bytes lets the service forget replies that are here.
             _ if self.kept_bytes >= Limits::KEPT_BYTES_LARGE => self.send(Bytes::new()),
             _ if is_due && self.kept_bytes > Limits::KEPT_BYTES_SMALL => self.send(Bytes::new()),
@@ -276,13 +276,13 @@ impl<'a> Stream<'a> {
             key: None,
             bytes,
         };
-        let answer = self.passage.exchange(message.clone(), Limits::QUESTION_WAIT);
+        let answer = self.upstream.exchange(message.clone(), Limits::QUESTION_WAIT);
         self.exchange = Some(Exchange { message: Some(message), answer, is_last_try: false });
     }
 
     fn ask(&mut self, wait: Duration) {
-        let question = question(self.channel, ChannelKind::Stream, self.received);
-        let answer = self.passage.exchange(question, wait);
+        let question = poll_message(self.channel, ChannelKind::Stream, self.received);
+        let answer = self.upstream.exchange(question, wait);
         self.exchange = Some(Exchange { message: None, answer, is_last_try: false });
     }
 
@@ -295,7 +295,7 @@ impl<'a> Stream<'a> {
             Ok(replies) => replies,
             Err(error) => {
                 let is_first = message.as_ref().is_some_and(|message| message.sequence == 1);
-                if error == PassageError::Broken || is_first || is_last_try {
+                if error == UpstreamError::Broken || is_first || is_last_try {
                     return Err(error.to_string());
                 }
                 self.try_again(message);
@@ -346,16 +346,16 @@ impl<'a> Stream<'a> {
 
     /// Gives the service more time: the same message with the same number, so it is handled once.
     fn try_again(&mut self, message: Option<Inbound>) {
-        let (passage, patience) = (self.passage, self.port.limits().patience);
+        let (upstream, upstream_timeout) = (self.upstream, self.port.limits().upstream_timeout);
         let again = message
             .clone()
-            .unwrap_or_else(|| question(self.channel, ChannelKind::Stream, self.received));
+            .unwrap_or_else(|| poll_message(self.channel, ChannelKind::Stream, self.received));
         let answer = Box::pin(async move {
-            let until = Instant::now() + patience;
+            let until = Instant::now() + upstream_timeout;
             loop {
                 sleep(Limits::RETRY_PAUSE).await;
-                match passage.exchange(again.clone(), Limits::QUESTION_WAIT).await {
-                    Err(PassageError::Overloaded | PassageError::Unavailable { .. })
+                match upstream.exchange(again.clone(), Limits::QUESTION_WAIT).await {
+                    Err(UpstreamError::Overloaded | UpstreamError::Unavailable { .. })
                         if Instant::now() < until => {}
                     answer => return answer,
                 }

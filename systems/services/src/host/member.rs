@@ -1,4 +1,4 @@
-//! What tasks and the thread of one replica share.
+//! The state of one replica that its async tasks and its thread share.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,24 +14,24 @@ use onefold_types::{NodeId, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
-use super::desk::{Answer, Desk, Refusal, Replies};
+use super::environment::Lines;
 use super::orders;
-use super::outside::Lines;
+use super::output_buffer::{Answer, OutputBuffer, Refusal, Replies};
 use super::provenance::Provenance;
-use super::queue::{Asked, Order, Queue};
+use super::queue::{ClientMessage, Queue, Task};
 use super::runner::Runner;
 use super::writer;
 use crate::context::Context;
 use crate::halt::Halted;
-use crate::library::Shelf;
-use crate::passage::PassageError;
+use crate::modules::ModuleLoader;
 use crate::state::journal::Journal;
 use crate::store::Deployment;
+use crate::upstream::UpstreamError;
 
 /// What a replica begins with.
 pub(crate) struct Start {
     /// The program and all beside it.
-    pub(crate) service: Service<Shelf>,
+    pub(crate) service: Service<ModuleLoader>,
     /// The entries behind its last checkpoint.
     pub(crate) log: Log,
     pub(crate) role: StartRole,
@@ -70,7 +70,7 @@ const AWAKE_TICKS: u32 = 10;
 const RESTING_TICKS: u64 = 40;
 
 /// How long a snapshot or an upgrade waits to be safe: longer than a stuck backup is waited for.
-const SAFE_PATIENCE: Duration = Duration::from_secs(15);
+const SAFE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Pause between two looks at that.
 const SAFE_PAUSE: Duration = Duration::from_millis(2);
@@ -79,7 +79,7 @@ const SAFE_PAUSE: Duration = Duration::from_millis(2);
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// What a member wants of the node.
-pub(crate) enum Wish {
+pub(crate) enum SupervisorRequest {
     /// Another backup.
     Backup,
     /// That its fail-over is counted.
@@ -106,7 +106,7 @@ impl Role {
 
 pub(super) struct Core {
     pub(super) role: Role,
-    pub(super) desk: Desk,
+    pub(super) output_buffer: OutputBuffer,
     /// Up to where the messages went that the backup has not acknowledged.
     pub(super) under_way: VecDeque<Position>,
 }
@@ -141,7 +141,7 @@ pub(crate) struct Member {
     /// Raised when there is more for the durable log.
     pub(super) unwritten: Notify,
     end: watch::Sender<Option<MemberEnd>>,
-    pub(super) wishes: mpsc::Sender<(String, Wish)>,
+    pub(super) requests: mpsc::Sender<(String, SupervisorRequest)>,
     /// Ticks since something happened.
     pub(super) quiet_ticks: AtomicU32,
 }
@@ -152,7 +152,7 @@ impl Member {
         context: Arc<Context>,
         deployment: Deployment,
         start: Start,
-        wishes: mpsc::Sender<(String, Wish)>,
+        requests: mpsc::Sender<(String, SupervisorRequest)>,
     ) -> std::io::Result<Arc<Self>> {
         let Start { service, log, role, journal } = start;
         let (node, mode) = (context.node, deployment.mode);
@@ -179,7 +179,11 @@ impl Member {
             context,
             started: Instant::now(),
             queue: Queue::default(),
-            core: Mutex::new(Core { role, desk: Desk::default(), under_way: VecDeque::new() }),
+            core: Mutex::new(Core {
+                role,
+                output_buffer: OutputBuffer::default(),
+                under_way: VecDeque::new(),
+            }),
             lines: Arc::default(),
             counts: Counts::default(),
             orders: watch::Sender::new(orders),
@@ -189,13 +193,13 @@ impl Member {
             fenced: AtomicU64::new(epoch.0),
             unwritten: Notify::new(),
             end: watch::Sender::new(None),
-            wishes,
+            requests,
             quiet_ticks: AtomicU32::new(0),
         });
         let name = format!("service-{}", member.deployment.name);
         let runner = Runner::new(Arc::clone(&member), service);
         std::thread::Builder::new().name(name).spawn(move || runner.run(is_begun_anew))?;
-        member.context.runtime.spawn(orders::carry_out(Arc::clone(&member)));
+        member.context.runtime.spawn(orders::execute(Arc::clone(&member)));
         if let Some(journal) = member.journal.clone() {
             member.context.runtime.spawn(writer::write(Arc::clone(&member), journal));
         }
@@ -222,20 +226,20 @@ impl Member {
     pub(crate) async fn ask(&self, inbound: Inbound, wait: Duration) -> Answer {
         let check = || self.halted.current().map_or(Ok(()), |_| Err(Refusal::NotHere));
         check()?;
-        let answer = self.pass(inbound, wait).await;
+        let answer = self.enqueue(inbound, wait).await;
         // The last snapshot may have been made before the message was run.
         check().and(answer)
     }
 
-    async fn pass(&self, inbound: Inbound, wait: Duration) -> Answer {
+    async fn enqueue(&self, inbound: Inbound, wait: Duration) -> Answer {
         let is_question = inbound.sequence == 0;
         let (front, answer) = oneshot::channel();
         let taken_at = Arc::new(AtomicU64::new(u64::MAX));
-        let asked = Asked { inbound, front, taken_at: Arc::clone(&taken_at) };
-        if self.queue.ask(asked).is_err() {
+        let asked = ClientMessage { inbound, front, taken_at: Arc::clone(&taken_at) };
+        if self.queue.push_message(asked).is_err() {
             return match self.end() {
                 Some(_) => Err(Refusal::NotHere),
-                None => Err(Refusal::Final(PassageError::Overloaded)),
+                None => Err(Refusal::Final(UpstreamError::Overloaded)),
             };
         }
         if let Ok(answer) = tokio::time::timeout(wait, answer).await {
@@ -247,7 +251,7 @@ impl Member {
             return Ok(Replies::new());
         }
         let reason = "it takes longer than usual to make a request safe".to_owned();
-        Err(Refusal::Final(PassageError::Unavailable { reason }))
+        Err(Refusal::Final(UpstreamError::Unavailable { reason }))
     }
 
     /// Up to where the output rule lets things leave, if this is the primary.
@@ -261,7 +265,7 @@ impl Member {
     /// The output rule for what is no reply: waits until no fail-over can undo an entry. False when that
     /// does not come to pass here and soon.
     pub(crate) async fn is_safe(self: &Arc<Self>, position: Position) -> bool {
-        let until = Instant::now() + SAFE_PATIENCE;
+        let until = Instant::now() + SAFE_TIMEOUT;
         while let Some(released) = self.released().filter(|_| Instant::now() < until) {
             if released >= position {
                 return true;
@@ -274,7 +278,7 @@ impl Member {
 
     /// Ends if a state that arrives from the primary of a view may take this replica's place. One that comes
     /// late may not: this replica may have acknowledged what it lacks.
-    pub(crate) fn give_way(&self, view: View, taken: Mark) -> bool {
+    pub(crate) fn yield_to(&self, view: View, taken: Mark) -> bool {
         let mut core = self.core.lock();
         let gives_way = match &core.role {
             Role::Primary(primary) => primary.may_be_replaced_by(view),
@@ -289,7 +293,7 @@ impl Member {
 
     /// The client of a channel is gone.
     pub(crate) fn close(&self, channel: ChannelId) {
-        self.queue.order(Order::Close(channel));
+        self.queue.push_task(Task::Close(channel));
     }
 
     /// A message of the other member arrived.
@@ -355,7 +359,7 @@ impl Member {
 
     /// Closes the channels of fronts that are not among these, if they were not the last time either.
     pub(crate) fn close_orphans(&self, alive: BTreeSet<u64>) {
-        self.queue.order(Order::CloseOrphans { alive });
+        self.queue.push_task(Task::CloseOrphans { alive });
     }
 
     /// Whether this is the primary, and another node would take over.
@@ -394,7 +398,7 @@ impl Member {
     /// The state as it is now; `None` when the replica ends or hands over.
     pub(crate) async fn image(&self) -> Option<Base> {
         let (answer, image) = oneshot::channel();
-        self.queue.order(Order::Image { answer });
+        self.queue.push_task(Task::Image { answer });
         image.await.ok()
     }
 
@@ -402,7 +406,7 @@ impl Member {
     /// known which one holds.
     pub(crate) async fn upgrade(self: &Arc<Self>, module: ModuleId) -> Option<Option<String>> {
         let (answer, upgraded) = oneshot::channel();
-        self.queue.order(Order::Upgrade { module, answer });
+        self.queue.push_task(Task::Upgrade { module, answer });
         match upgraded.await.ok()? {
             Ok(position) => self.is_safe(position).await.then_some(None),
             Err(reason) => Some(Some(reason)),
@@ -411,7 +415,7 @@ impl Member {
 
     /// Lets the backup lead as soon as it has everything.
     pub(crate) fn hand_over(&self) {
-        self.queue.order(Order::HandOver);
+        self.queue.push_task(Task::HandOver);
     }
 
     /// Ends the replica, and says its last state and the epoch whose member it was.
@@ -422,11 +426,11 @@ impl Member {
             let mut core = self.core.lock();
             let view = core.role.view();
             core.role = Role::Ended;
-            core.desk.close(&Refusal::NotHere);
+            core.output_buffer.close(&Refusal::NotHere);
             view
         };
         let (answer, last) = oneshot::channel();
-        self.queue.order(Order::Stop { answer });
+        self.queue.push_task(Task::Stop { answer });
         let last = tokio::time::timeout(STOP_TIMEOUT, last).await;
         self.finish(MemberEnd::Replaced);
         let view = view.filter(|view| view.names(node))?;
@@ -489,7 +493,7 @@ impl Member {
             }
         }
         core.role = Role::Ended;
-        core.desk.close(&Refusal::NotHere);
+        core.output_buffer.close(&Refusal::NotHere);
         drop(core);
         self.queue.end();
         self.end.send_if_modified(|end| {

@@ -3,25 +3,25 @@
 //! ```text
 //! fronts ─ ask ─▶ queue ─▶ runner (a thread: Service) ─ append ─▶ core (Primary) ─▶ the backup
 //!   ▲                                                               │ released
-//!   └──────────────────────────── desk ◀────────────────────────────┘
+//!   └──────────────────────── output buffer ◀───────────────────────┘
 //! ```
 //!
 //! Messages of the other member step the core at once, on the task that reads them: an acknowledgement
 //! lets replies go while the program is at its next event.
 
-mod desk;
-mod letter;
+mod envelope;
+mod environment;
 mod member;
 mod orders;
-mod outside;
+mod output_buffer;
 mod provenance;
 mod queue;
 mod runner;
 mod step;
 mod writer;
 
-pub(crate) use desk::{Answer, Refusal, Replies};
-pub(crate) use letter::{Letter, MESSAGES};
-pub(crate) use member::{Member, MemberEnd, Start, StartRole, Wish};
+pub(crate) use envelope::{Envelope, MESSAGES};
+pub(crate) use environment::cluster;
+pub(crate) use member::{Member, MemberEnd, Start, StartRole, SupervisorRequest};
 pub(crate) use orders::forget as forget_orders;
-pub(crate) use outside::cluster;
+pub(crate) use output_buffer::{Answer, Refusal, Replies};

@@ -16,7 +16,7 @@ use onefold_kv::{
 use onefold_pair::Order as Ordered;
 
 use super::member::Member;
-use super::queue::Order;
+use super::queue::Task;
 use crate::context::Context;
 use crate::owner;
 
@@ -30,7 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const GUARDS: &str = "onefold/services/";
 
 /// Carries out a service's orders for as long as the replica is here.
-pub(super) async fn carry_out(member: Arc<Member>) {
+pub(super) async fn execute(member: Arc<Member>) {
     let mut orders = member.orders.subscribe();
     while member.end().is_none() {
         let next = {
@@ -41,7 +41,7 @@ pub(super) async fn carry_out(member: Arc<Member>) {
         };
         if let Some((number, order)) = next.filter(|_| member.leads()) {
             let problem = once(&member, number, &order).await;
-            member.queue.order(Order::Done { number, problem });
+            member.queue.push_task(Task::Done { number, problem });
         }
         if orders.borrow().0.waiting.is_empty() {
             let _ = orders.changed().await;

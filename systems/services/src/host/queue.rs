@@ -1,4 +1,4 @@
-//! What a replica's thread has to do next.
+//! The work queue of a replica's thread.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use onefold_pair::{Base, ChannelId, Inbound, ModuleId, Position, View};
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 
-use super::desk::Answer;
+use super::output_buffer::Answer;
 
 /// Most messages of clients that wait for one service.
 const MESSAGES_MAX: usize = 20_000;
@@ -22,7 +22,7 @@ const BATCH_MAX: usize = 64;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// A client's message and who waits for the replies.
-pub(crate) struct Asked {
+pub(crate) struct ClientMessage {
     pub(crate) inbound: Inbound,
     pub(crate) front: oneshot::Sender<Answer>,
     /// Set to the entry that has to be safe before it can be said that the message is.
@@ -30,7 +30,7 @@ pub(crate) struct Asked {
 }
 
 /// Something to do that does not wait for a slow backup.
-pub(super) enum Order {
+pub(super) enum Task {
     /// Run these entries of the primary.
     Repeat(Vec<Bytes>),
     /// The store names this node as the primary.
@@ -55,8 +55,8 @@ pub(super) enum Order {
 
 /// What comes next.
 pub(super) enum Next {
-    Order(Order),
-    Messages(Vec<Asked>),
+    Task(Task),
+    Messages(Vec<ClientMessage>),
     /// Nothing came, but a timer may be due.
     Nothing,
     /// The replica ends.
@@ -65,8 +65,8 @@ pub(super) enum Next {
 
 #[derive(Default)]
 struct Lists {
-    orders: VecDeque<Order>,
-    messages: VecDeque<Asked>,
+    tasks: VecDeque<Task>,
+    messages: VecDeque<ClientMessage>,
     /// Whether messages may be handled now.
     accepts: bool,
     /// It accepts again, and the thread has not looked at its timers since.
@@ -78,31 +78,31 @@ struct Lists {
 #[derive(Default)]
 pub(super) struct Queue {
     lists: Mutex<Lists>,
-    news: Condvar,
+    has_work: Condvar,
 }
 
 impl Queue {
-    pub(super) fn order(&self, order: Order) {
+    pub(super) fn push_task(&self, task: Task) {
         let mut lists = self.lists.lock();
-        // Whoever waits for the answer to an order that nobody will take learns so when it is dropped.
+        // Whoever waits for the answer to a task that nobody will take learns so when it is dropped.
         if !lists.ended {
-            lists.orders.push_back(order);
+            lists.tasks.push_back(task);
         }
         drop(lists);
-        self.news.notify_one();
+        self.has_work.notify_one();
     }
 
     /// Takes a message, or gives it back if too many wait.
-    pub(super) fn ask(&self, asked: Asked) -> Result<(), Asked> {
+    pub(super) fn push_message(&self, message: ClientMessage) -> Result<(), ClientMessage> {
         let mut lists = self.lists.lock();
         if lists.ended || lists.messages.len() >= MESSAGES_MAX {
-            return Err(asked);
+            return Err(message);
         }
-        lists.messages.push_back(asked);
+        lists.messages.push_back(message);
         let is_awaited = lists.accepts && lists.messages.len() == 1;
         drop(lists);
         if is_awaited {
-            self.news.notify_one();
+            self.has_work.notify_one();
         }
         Ok(())
     }
@@ -112,7 +112,7 @@ impl Queue {
         let mut lists = self.lists.lock();
         if lists.accepts != accepts {
             (lists.accepts, lists.has_resumed) = (accepts, accepts);
-            self.news.notify_one();
+            self.has_work.notify_one();
         }
     }
 
@@ -120,24 +120,24 @@ impl Queue {
     pub(super) fn end(&self) {
         let mut lists = self.lists.lock();
         lists.ended = true;
-        lists.orders.clear();
+        lists.tasks.clear();
         lists.messages.clear();
-        self.news.notify_one();
+        self.has_work.notify_one();
     }
 
-    pub(super) fn next(&self, patience: Option<Duration>) -> Next {
+    pub(super) fn next(&self, timeout: Option<Duration>) -> Next {
         let mut lists = self.lists.lock();
         loop {
             if lists.ended {
                 return Next::End;
             }
-            if let Some(order) = lists.orders.pop_front() {
-                return Next::Order(order);
+            if let Some(task) = lists.tasks.pop_front() {
+                return Next::Task(task);
             }
             if lists.accepts && !lists.messages.is_empty() {
                 let mut bytes = 0;
-                let fits = |asked: &&Asked| {
-                    bytes += asked.inbound.bytes.len();
+                let fits = |message: &&ClientMessage| {
+                    bytes += message.inbound.bytes.len();
                     bytes <= BATCH_BYTES_MAX
                 };
                 let count = lists.messages.iter().take(BATCH_MAX).take_while(fits).count().max(1);
@@ -146,9 +146,9 @@ impl Queue {
             if std::mem::take(&mut lists.has_resumed) {
                 return Next::Nothing;
             }
-            match patience {
-                None => self.news.wait(&mut lists),
-                Some(patience) if self.news.wait_for(&mut lists, patience).timed_out() => {
+            match timeout {
+                None => self.has_work.wait(&mut lists),
+                Some(timeout) if self.has_work.wait_for(&mut lists, timeout).timed_out() => {
                     return Next::Nothing;
                 }
                 Some(_) => {}
@@ -172,7 +172,7 @@ mod tests {
     fn nobody_waits_for_a_replica_that_has_ended() {
         let (queue, (answer, mut image)) = (Queue::default(), oneshot::channel());
         queue.end();
-        queue.order(Order::Image { answer });
+        queue.push_task(Task::Image { answer });
         assert_eq!(image.try_recv().err(), Some(oneshot::error::TryRecvError::Closed));
     }
 }

@@ -12,13 +12,13 @@ use onefold_pair::{
 };
 use tokio::sync::oneshot;
 
-use super::desk::Refusal;
-use super::member::{Member, MemberEnd, Role, Wish};
-use super::outside::Cluster;
-use super::queue::{Asked, Next, Order};
+use super::environment::Cluster;
+use super::member::{Member, MemberEnd, Role, SupervisorRequest};
+use super::output_buffer::Refusal;
+use super::queue::{ClientMessage, Next, Task};
 use crate::context::wall_ms;
-use crate::library::Shelf;
-use crate::passage::PassageError;
+use crate::modules::ModuleLoader;
+use crate::upstream::UpstreamError;
 
 /// Entries after which a checkpoint is taken: what has to be repeated after a fault.
 const CHECKPOINT_ENTRIES: u64 = 10_000;
@@ -35,8 +35,8 @@ const TIMERS_MAX: usize = 64;
 /// Runs a service's program: from messages as the primary, from the log as the backup.
 pub(super) struct Runner {
     member: Arc<Member>,
-    service: Service<Shelf>,
-    outside: Cluster,
+    service: Service<ModuleLoader>,
+    environment: Cluster,
     /// What was done since the last checkpoint.
     entries: u64,
     bytes: u64,
@@ -55,8 +55,8 @@ impl Drop for Runner {
 }
 
 impl Runner {
-    pub(super) fn new(member: Arc<Member>, service: Service<Shelf>) -> Self {
-        let outside = Cluster::new(
+    pub(super) fn new(member: Arc<Member>, service: Service<ModuleLoader>) -> Self {
+        let environment = Cluster::new(
             Arc::clone(&member.context),
             &member.deployment,
             Arc::clone(&member.lines),
@@ -64,7 +64,7 @@ impl Runner {
         Self {
             member,
             service,
-            outside,
+            environment,
             entries: 0,
             bytes: 0,
             time: Duration::ZERO,
@@ -76,16 +76,16 @@ impl Runner {
     pub(super) fn run(mut self, is_anew: bool) {
         self.count();
         self.count_memory();
-        if is_anew && let Err(error) = self.make(Cause::Anew { seed: rand::random() }) {
+        if is_anew && let Err(error) = self.append_entry(Cause::Anew { seed: rand::random() }) {
             self.member.finish(MemberEnd::Failed(error.to_string()));
         }
         loop {
-            let patience = self.patience();
-            let done = match self.member.queue.next(patience) {
+            let timeout = self.time_to_next_timer();
+            let done = match self.member.queue.next(timeout) {
                 Next::End => return,
-                Next::Nothing => self.ring(),
+                Next::Nothing => self.fire_timers(),
                 Next::Messages(messages) => self.answer(messages),
-                Next::Order(order) => self.obey(order),
+                Next::Task(task) => self.execute(task),
             };
             if let Err(error) = done {
                 let name = &self.member.deployment.name;
@@ -97,7 +97,7 @@ impl Runner {
     }
 
     /// How long there is nothing to do if nobody asks.
-    fn patience(&mut self) -> Option<Duration> {
+    fn time_to_next_timer(&mut self) -> Option<Duration> {
         if !self.runs() {
             return None;
         }
@@ -106,13 +106,13 @@ impl Runner {
     }
 
     /// Ends the timers that are due.
-    fn ring(&mut self) -> Result<(), DivergenceError> {
+    fn fire_timers(&mut self) -> Result<(), DivergenceError> {
         let faults = self.faults();
         for _ in 0..TIMERS_MAX {
             match self.service.next_timer(wall_ms()) {
                 // Undoing a fault takes long, so clients get their turn after each.
                 Some((0, timer)) if self.accepts() && self.faults() == faults => {
-                    self.make(Cause::Timer { timer })?;
+                    self.append_entry(Cause::Timer { timer })?;
                 }
                 _ => break,
             }
@@ -134,17 +134,17 @@ impl Runner {
         matches!(&self.member.core.lock().role, Role::Primary(primary) if primary.accepts())
     }
 
-    fn answer(&mut self, messages: Vec<Asked>) -> Result<(), DivergenceError> {
+    fn answer(&mut self, messages: Vec<ClientMessage>) -> Result<(), DivergenceError> {
         for asked in messages {
             self.take(asked)?;
         }
         // Under load there is no pause in which timers would get their turn.
-        self.ring()
+        self.fire_timers()
     }
 
     /// Handles a client's message, or finds the replies to one that was handled.
-    fn take(&mut self, asked: Asked) -> Result<(), DivergenceError> {
-        let Asked { inbound, front, taken_at } = asked;
+    fn take(&mut self, asked: ClientMessage) -> Result<(), DivergenceError> {
+        let ClientMessage { inbound, front, taken_at } = asked;
         let (id, received) = (inbound.channel, inbound.received);
         // Bytes may have no answer, and a message without any has none; a request has one, and who only asks
         // waits for something.
@@ -160,22 +160,22 @@ impl Runner {
         }
         match self.service.deliver(inbound) {
             Delivery::New(causes) => {
-                self.member.core.lock().desk.wait(id, front);
+                self.member.core.lock().output_buffer.wait(id, front);
                 let mut position = Position::ZERO;
                 for cause in causes {
-                    position = self.make(cause)?;
+                    position = self.append_entry(cause)?;
                 }
                 taken_at.store(position.0, Ordering::Release);
                 if may_be_silent {
-                    self.member.core.lock().desk.hold(position, id, None);
+                    self.member.core.lock().output_buffer.hold(position, id, None);
                 }
             }
             Delivery::Taken => {
                 taken_at.store(self.service.mark().position.0, Ordering::Release);
                 self.find(id, received, may_be_silent, front);
             }
-            Delivery::Broken => refuse(front, Refusal::Final(PassageError::Broken)),
-            Delivery::Overloaded => refuse(front, Refusal::Final(PassageError::Overloaded)),
+            Delivery::Broken => refuse(front, Refusal::Final(UpstreamError::Broken)),
+            Delivery::Overloaded => refuse(front, Refusal::Final(UpstreamError::Overloaded)),
         }
         Ok(())
     }
@@ -200,47 +200,47 @@ impl Runner {
             .map(|(sequence, _, reply)| (sequence, reply.clone()))
             .collect();
         if safe.is_empty() {
-            core.desk.wait(id, front);
+            core.output_buffer.wait(id, front);
             // A front gets some of them twice, and knows them by their numbers.
             for (sequence, position, reply) in self.service.replies(id, received) {
-                core.desk.hold(position, id, Some((sequence, reply.clone())));
+                core.output_buffer.hold(position, id, Some((sequence, reply.clone())));
             }
             if is_answered_by_silence {
-                core.desk.hold(self.service.mark().position, id, None);
+                core.output_buffer.hold(self.service.mark().position, id, None);
             }
         } else {
             let _ = front.send(Ok(safe));
         }
     }
 
-    fn obey(&mut self, order: Order) -> Result<(), DivergenceError> {
-        match order {
-            Order::Repeat(entries) => self.repeat(&entries),
-            Order::Lead(view) => {
+    fn execute(&mut self, task: Task) -> Result<(), DivergenceError> {
+        match task {
+            Task::Repeat(entries) => self.repeat(&entries),
+            Task::Lead(view) => {
                 self.recover(view);
                 Ok(())
             }
-            Order::Begin { view, durable } => {
+            Task::Begin { view, durable } => {
                 self.lead(view, durable);
                 Ok(())
             }
-            Order::Close(id) => match self.service.channel(id).filter(|_| self.runs()) {
+            Task::Close(id) => match self.service.channel(id).filter(|_| self.runs()) {
                 Some(channel) => {
-                    self.make(Cause::Close { channel })?;
+                    self.append_entry(Cause::Close { channel })?;
                     self.flush()
                 }
                 None => Ok(()),
             },
-            Order::CloseOrphans { alive } => self.close_orphans(&alive),
-            Order::Done { number, problem } => {
+            Task::CloseOrphans { alive } => self.close_orphans(&alive),
+            Task::Done { number, problem } => {
                 let first = self.service.orders().waiting.front();
                 if first.is_some_and(|first| first.number == number) && self.runs() {
-                    self.make(Cause::Done { problem })?;
+                    self.append_entry(Cause::Done { problem })?;
                 }
                 self.flush()
             }
-            Order::Upgrade { module, answer } => self.upgrade(module, answer),
-            Order::Image { answer } => {
+            Task::Upgrade { module, answer } => self.upgrade(module, answer),
+            Task::Image { answer } => {
                 if self.runs() {
                     self.checkpoint()?;
                     self.count();
@@ -248,11 +248,11 @@ impl Runner {
                 }
                 Ok(())
             }
-            Order::Stop { answer } => {
+            Task::Stop { answer } => {
                 let _ = answer.send(self.service.present());
                 Ok(())
             }
-            Order::HandOver => {
+            Task::HandOver => {
                 self.member.as_primary(|primary, _| primary.hand_over());
                 Ok(())
             }
@@ -269,7 +269,7 @@ impl Runner {
             let channels: Vec<_> = self.service.channels_of(front).collect();
             for (_, channel) in channels {
                 if self.runs() {
-                    self.make(Cause::Close { channel })?;
+                    self.append_entry(Cause::Close { channel })?;
                 }
             }
         }
@@ -320,7 +320,7 @@ impl Runner {
                         backup.recover(entries);
                     }
                 });
-                self.member.queue.order(Order::Begin { view, durable });
+                self.member.queue.push_task(Task::Begin { view, durable });
             }
             Err(reason) => self.member.finish(MemberEnd::Failed(reason)),
         }
@@ -340,7 +340,7 @@ impl Runner {
         let service = &self.member.deployment.name;
         tracing::info!(service, epoch = %view.epoch, "this node serves the service now");
         if view.backup.is_none() {
-            self.member.wish(Wish::Count);
+            self.member.notify_supervisor(SupervisorRequest::Count);
         }
     }
 
@@ -354,7 +354,7 @@ impl Runner {
             return Ok(());
         }
         let faults = self.faults();
-        let position = self.make(Cause::Upgrade { module })?;
+        let position = self.append_entry(Cause::Upgrade { module })?;
         let has_failed = self.faults() > faults;
         let reason = || self.member.lines().pop().map(|line| line.text).unwrap_or_default();
         let outcome = if has_failed { Err(reason()) } else { Ok(position) };
@@ -366,15 +366,15 @@ impl Runner {
     }
 
     /// Makes an entry. What comes of it leaves when it is safe.
-    fn make(&mut self, cause: Cause) -> Result<Position, DivergenceError> {
+    fn append_entry(&mut self, cause: Cause) -> Result<Position, DivergenceError> {
         let began = Instant::now();
-        self.outside.begin(&cause, self.service.module());
+        self.environment.begin(&cause, self.service.module());
         let member = &self.member;
         let since = |position| match &member.core.lock().role {
             Role::Primary(primary) => primary.log().behind(position).cloned().collect(),
             _ => Vec::new(),
         };
-        let step = self.service.run(cause, wall_ms(), &mut self.outside, since)?;
+        let step = self.service.run(cause, wall_ms(), &mut self.environment, since)?;
         member.provenance.lock().note(self.service.module(), self.service.orders());
         if let Some(fault) = &step.fault {
             member.counts.faults.fetch_add(1, Ordering::Relaxed);
@@ -387,7 +387,7 @@ impl Runner {
         let Role::Primary(primary) = &mut core.role else { return Ok(Position::ZERO) };
         let position = primary.append(step.entry);
         for (channel, sequence, reply) in step.replies {
-            core.desk.hold(position, channel, Some((sequence, reply)));
+            core.output_buffer.hold(position, channel, Some((sequence, reply)));
         }
         Ok(position)
     }
@@ -408,9 +408,9 @@ impl Runner {
     }
 
     fn checkpoint(&mut self) -> Result<(), DivergenceError> {
-        self.make(Cause::Checkpoint)?;
+        self.append_entry(Cause::Checkpoint)?;
         let digest = self.service.base().digest;
-        self.make(Cause::Compare { digest })?;
+        self.append_entry(Cause::Compare { digest })?;
         (self.entries, self.bytes, self.time) = (0, 0, Duration::ZERO);
         self.count_memory();
         let base = self.service.base().state.mark().position;

@@ -7,10 +7,10 @@ use onefold_pair::{BackupOutput, Message, Mode, Position, Primary, PrimaryOutput
 use onefold_transport::Class;
 use onefold_types::NodeId;
 
-use super::desk::Refusal;
-use super::letter::{Letter, MESSAGES};
-use super::member::{Core, Member, MemberEnd, Role, Wish};
-use super::queue::Order;
+use super::envelope::{Envelope, MESSAGES};
+use super::member::{Core, Member, MemberEnd, Role, SupervisorRequest};
+use super::output_buffer::Refusal;
+use super::queue::Task;
 use crate::store::Deployment;
 
 /// Messages with entries that may be on their way to the backup at once. What comes meanwhile goes together
@@ -58,11 +58,11 @@ impl Member {
         step(&mut core.role, now);
         let mut end = None;
         match &mut core.role {
-            Role::Primary(_) => end = self.carry_out_primary(&mut core, now),
+            Role::Primary(_) => end = self.handle_primary_output(&mut core, now),
             Role::Backup(backup) => {
                 for output in backup.take_outputs() {
                     self.quiet_ticks.store(0, Ordering::Relaxed);
-                    end = end.or(self.carry_out_backup(output));
+                    end = end.or(self.handle_backup_output(output));
                 }
             }
             Role::Changing | Role::Ended => {}
@@ -73,14 +73,14 @@ impl Member {
         }
     }
 
-    fn carry_out_primary(self: &Arc<Self>, core: &mut Core, now: u64) -> Option<MemberEnd> {
-        let Core { role, desk, under_way } = core;
+    fn handle_primary_output(self: &Arc<Self>, core: &mut Core, now: u64) -> Option<MemberEnd> {
+        let Core { role, output_buffer, under_way } = core;
         let Role::Primary(primary) = role else { return None };
         let released = primary.released(now);
-        desk.release(released);
+        output_buffer.release(released);
         while under_way.pop_front_if(|end| *end <= released).is_some() {}
         let has_orders = !self.orders.borrow().0.waiting.is_empty();
-        if desk.is_waiting() || has_orders {
+        if output_buffer.is_waiting() || has_orders {
             self.quiet_ticks.store(0, Ordering::Relaxed);
             primary.keep_contact(now);
         }
@@ -105,7 +105,7 @@ impl Member {
                 PrimaryOutput::Propose { from, to } => self.propose(from, to),
                 PrimaryOutput::Ask => self.ask_store(),
                 PrimaryOutput::Lost(_) => {
-                    self.wish(Wish::Backup);
+                    self.notify_supervisor(SupervisorRequest::Backup);
                 }
                 PrimaryOutput::HandedOver(_) => has_handed_over = true,
                 PrimaryOutput::Ended(_) => return Some(MemberEnd::Replaced),
@@ -115,7 +115,7 @@ impl Member {
             return None;
         }
         // What is here is what the new primary has.
-        desk.close(&Refusal::NotHere);
+        output_buffer.close(&Refusal::NotHere);
         if let Role::Primary(primary) = std::mem::replace(role, Role::Changing) {
             *role = Role::Backup(primary.demote());
         }
@@ -123,27 +123,27 @@ impl Member {
         None
     }
 
-    fn carry_out_backup(self: &Arc<Self>, output: BackupOutput) -> Option<MemberEnd> {
+    fn handle_backup_output(self: &Arc<Self>, output: BackupOutput) -> Option<MemberEnd> {
         match output {
             BackupOutput::Send { to, message } => self.send(to, message),
-            BackupOutput::Run(entries) => self.queue.order(Order::Repeat(entries)),
+            BackupOutput::Run(entries) => self.queue.push_task(Task::Repeat(entries)),
             BackupOutput::Propose { from, to } => self.propose(from, to),
             BackupOutput::Ask => self.ask_store(),
-            BackupOutput::Lead(view) => self.queue.order(Order::Lead(view)),
+            BackupOutput::Lead(view) => self.queue.push_task(Task::Lead(view)),
             BackupOutput::Ended(_) => return Some(MemberEnd::Replaced),
         }
         None
     }
 
     /// Tells the node what is wanted. It looks by itself, too.
-    pub(super) fn wish(&self, wish: Wish) {
-        let _ = self.wishes.try_send((self.deployment.name.clone(), wish));
+    pub(super) fn notify_supervisor(&self, request: SupervisorRequest) {
+        let _ = self.requests.try_send((self.deployment.name.clone(), request));
     }
 
     pub(super) fn send(&self, to: NodeId, message: Message) {
         let Deployment { name: service, token, .. } = &self.deployment;
-        let letter = Letter { service: service.clone(), token: *token, message }.encode();
-        self.context.peers.send_by(to, Class::Call, MESSAGES, letter);
+        let envelope = Envelope { service: service.clone(), token: *token, message }.encode();
+        self.context.peers.send_by(to, Class::Call, MESSAGES, envelope);
     }
 
     fn propose(self: &Arc<Self>, from: View, to: View) {

@@ -59,7 +59,7 @@ impl Outline {
     }
 }
 
-/// The same for who has an earlier state.
+/// Encodes a state without the chunks that an earlier one has.
 pub(crate) fn encode_since(base: &Base, earlier: &Outline) -> impl Iterator<Item = Bytes> + use<> {
     let Base { image, state, digest } = base.clone();
     let chunks = u32::try_from(image.chunks.len()).expect("a memory has less than 2^32 chunks");

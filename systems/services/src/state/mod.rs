@@ -5,11 +5,11 @@
 //! transfer   on its way to a new backup
 //! snapshots  in the cluster's files, for when all who ran the service are gone
 //! journal    the durable log behind the last snapshot
-//! kept       on a node's own disk, for when that was stopped in order
+//! saved      on a node's own disk, for when that was stopped in order
 //! ```
 
 pub(crate) mod format;
 pub(crate) mod journal;
-pub(crate) mod kept;
+pub(crate) mod saved;
 pub(crate) mod snapshots;
 pub(crate) mod transfer;

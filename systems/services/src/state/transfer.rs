@@ -58,11 +58,11 @@ struct Incoming {
 
 /// The states that are on their way to this node.
 #[derive(Default)]
-pub(crate) struct Arrivals {
+pub(crate) struct IncomingTransfers {
     incoming: Mutex<BTreeMap<String, Incoming>>,
 }
 
-impl Arrivals {
+impl IncomingTransfers {
     /// Takes a piece; the state when it was the last one.
     pub(crate) fn take(&self, piece: &Piece, body: &[u8]) -> Result<Option<Base>, RemoteError> {
         let refuse = |reason: String| RemoteError::new(RemoteCode::Invalid, reason);
@@ -99,9 +99,9 @@ pub(crate) async fn install(
     context: &Arc<Context>,
     deployment: &Deployment,
     base: Base,
-) -> Result<Service<crate::library::Shelf>, String> {
-    let shelf = context.library.shelf(deployment);
-    let installing = tokio::task::spawn_blocking(move || Service::install(shelf, base));
+) -> Result<Service<crate::modules::ModuleLoader>, String> {
+    let loader = context.modules.loader(deployment);
+    let installing = tokio::task::spawn_blocking(move || Service::install(loader, base));
     let installed = installing.await.map_err(|_| "making the program failed".to_owned())?;
     installed.map_err(|error| error.to_string())
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use onefold_services::PassageError;
+use onefold_services::UpstreamError;
 use onefold_services::front::Limits;
 use tokio::io::AsyncWriteExt;
 
@@ -168,7 +168,7 @@ async fn without_a_service_the_answer_says_so_and_when_to_come_back() {
     let (mock, port) = service().await;
     let reason = "its node restarts".to_owned();
     for error in
-        [PassageError::Broken, PassageError::Overloaded, PassageError::Unavailable { reason }]
+        [UpstreamError::Broken, UpstreamError::Overloaded, UpstreamError::Unavailable { reason }]
     {
         let mut client = Client::new(port.connect().await);
         assert_eq!(client.request("POST /add", "1").await.status, 200);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use onefold_pair::limits::{CHANNEL_BYTES_MAX, CHANNELS_MAX, KEY_BYTES_MAX, KEYED_MS};
-use onefold_services::PassageError;
+use onefold_services::UpstreamError;
 use onefold_services::front::Limits;
 use tokio::process::Command;
 
@@ -55,7 +55,7 @@ async fn curl_repeats_a_request_until_it_is_answered_and_it_is_done_once() {
     if onefold_untested::program("curl").is_none() {
         return;
     }
-    mock.fail_next([PassageError::Overloaded, PassageError::Broken]);
+    mock.fail_next([UpstreamError::Overloaded, UpstreamError::Broken]);
     for _ in 0..2 {
         let answer = Command::new("sh").args(["-c", &command]).output().await.unwrap();
         let text = String::from_utf8(answer.stdout).unwrap();

@@ -11,7 +11,7 @@ use onefold_pair::{
     Service,
 };
 use onefold_services::front::{Front, Limits, Protocol};
-use onefold_services::{Passage, PassageError};
+use onefold_services::{Upstream, UpstreamError};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -51,7 +51,7 @@ struct State {
     /// How many entries of the log the backup has.
     safe: usize,
     deaths: u64,
-    errors: VecDeque<PassageError>,
+    errors: VecDeque<UpstreamError>,
     dice: u64,
     exchanges: u64,
     /// Messages that wait for somebody to run the service.
@@ -144,7 +144,7 @@ impl Mock {
     }
 
     /// The next exchanges fail so.
-    pub(crate) fn fail_next(&self, errors: impl IntoIterator<Item = PassageError>) {
+    pub(crate) fn fail_next(&self, errors: impl IntoIterator<Item = UpstreamError>) {
         self.state().errors.extend(errors);
     }
 
@@ -189,7 +189,7 @@ impl Mock {
     }
 
     /// One attempt: `None` if it has to be made again.
-    fn attempt(&self, inbound: &Inbound) -> Option<Result<Vec<(u64, Reply)>, PassageError>> {
+    fn attempt(&self, inbound: &Inbound) -> Option<Result<Vec<(u64, Reply)>, UpstreamError>> {
         let now_ms = self.now_ms();
         let mut state = self.state();
         if let Some(error) = state.errors.pop_front() {
@@ -204,8 +204,8 @@ impl Mock {
         match state.service.deliver(inbound.clone()) {
             Delivery::New(causes) => causes.into_iter().for_each(|cause| state.run(cause, now_ms)),
             Delivery::Taken => {}
-            Delivery::Broken => return Some(Err(PassageError::Broken)),
-            Delivery::Overloaded => return Some(Err(PassageError::Overloaded)),
+            Delivery::Broken => return Some(Err(UpstreamError::Broken)),
+            Delivery::Overloaded => return Some(Err(UpstreamError::Overloaded)),
         }
         if state.happens(self.faults.deaths) {
             state.fail_over();
@@ -224,12 +224,12 @@ impl Mock {
 }
 
 #[async_trait]
-impl Passage for Mock {
+impl Upstream for Mock {
     async fn exchange(
         &self,
         inbound: Inbound,
         wait: Duration,
-    ) -> Result<Vec<(u64, Reply)>, PassageError> {
+    ) -> Result<Vec<(u64, Reply)>, UpstreamError> {
         let until = Instant::now() + wait;
         self.state().exchanges += 1;
         let mut runs = self.runs.subscribe();
@@ -244,7 +244,7 @@ impl Passage for Mock {
             tokio::select! {
                 _ = runs.wait_for(|runs| *runs) => {}
                 () = sleep_until(until) => {
-                    return Err(PassageError::Unavailable { reason: "nobody runs it".to_owned() });
+                    return Err(UpstreamError::Unavailable { reason: "nobody runs it".to_owned() });
                 }
             }
             let changed = self.changed.notified();
@@ -284,20 +284,20 @@ pub(crate) struct Port {
 }
 
 impl Port {
-    pub(crate) async fn of(front: &Front, passage: Arc<dyn Passage>, protocol: Protocol) -> Self {
+    pub(crate) async fn of(front: &Front, upstream: Arc<dyn Upstream>, protocol: Protocol) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let shutdown = CancellationToken::new();
-        let served = front.clone().serve(listener, passage, protocol, shutdown.clone());
+        let served = front.clone().serve(listener, upstream, protocol, shutdown.clone());
         Self { address, shutdown, served: tokio::spawn(served) }
     }
 
-    pub(crate) async fn new(passage: &Arc<Mock>) -> Self {
-        Self::with(passage, Limits::default()).await
+    pub(crate) async fn new(upstream: &Arc<Mock>) -> Self {
+        Self::with(upstream, Limits::default()).await
     }
 
-    pub(crate) async fn with(passage: &Arc<Mock>, limits: Limits) -> Self {
-        Self::of(&Front::new(limits), Arc::clone(passage) as Arc<_>, Protocol::Any).await
+    pub(crate) async fn with(upstream: &Arc<Mock>, limits: Limits) -> Self {
+        Self::of(&Front::new(limits), Arc::clone(upstream) as Arc<_>, Protocol::Any).await
     }
 
     pub(crate) const fn address(&self) -> std::net::SocketAddr {

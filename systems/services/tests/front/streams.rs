@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_services::PassageError;
+use onefold_services::UpstreamError;
 use onefold_services::front::{Front, Limits, Protocol};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -150,7 +150,7 @@ async fn a_service_that_is_busy_gets_the_message_again() {
     client.send("add 1\n").await;
     assert_eq!(client.line().await, "1\n");
     let reason = "a fail-over".to_owned();
-    mock.fail_next([PassageError::Overloaded, PassageError::Unavailable { reason }]);
+    mock.fail_next([UpstreamError::Overloaded, UpstreamError::Unavailable { reason }]);
     client.send("add 1\n").await;
     assert_eq!(client.line().await, "2\n");
 }

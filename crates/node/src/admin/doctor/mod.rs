@@ -83,7 +83,7 @@ async fn health(node: &Node) -> Result<Health, RemoteError> {
     let mut keyspaces = usage(node);
     let leads = |group| node.host.group(group).is_some_and(|group| group.is_leader());
     keyspaces.retain(|it| leads(it.group));
-    let closed = node.stores.all_here().into_iter().filter(|kv| kv.is_closed_here());
+    let closed = node.stores.all_local().into_iter().filter(|kv| kv.is_closed_here());
     Ok(Health {
         clock_ms,
         level: LEVEL,

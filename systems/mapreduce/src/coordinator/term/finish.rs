@@ -11,7 +11,7 @@ use crate::job::Outcome;
 use crate::timing::wall_clock;
 
 /// How long the workers have to stop writing before what they wrote is removed.
-const STOP_PATIENCE: Duration = Duration::from_millis(600);
+const STOP_TIMEOUT: Duration = Duration::from_millis(600);
 
 impl Term {
     /// Completes or removes the output of a job that has ended, once nothing is being renamed in it.
@@ -31,7 +31,7 @@ impl Term {
                 }
                 output.succeed().await;
             } else {
-                tokio::time::sleep(STOP_PATIENCE).await;
+                tokio::time::sleep(STOP_TIMEOUT).await;
                 while let Err(error) = output.remove().await {
                     tracing::warn!(job = %id, %error, "the output is not removed yet");
                     tokio::time::sleep(RETRY_PAUSE).await;

@@ -181,7 +181,7 @@ impl Term {
     pub(super) async fn run(mut self, mut inbox: mpsc::Receiver<Call>) {
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        self.look(None);
+        self.watch_active(None);
         self.collect_garbage();
         loop {
             tokio::select! {
@@ -273,7 +273,7 @@ impl Term {
     }
 
     /// Looks for active jobs; after the first time, once something about them has changed.
-    fn look(&mut self, after: Option<u64>) {
+    fn watch_active(&mut self, after: Option<u64>) {
         let store = self.context.store.clone();
         self.background.spawn(async move {
             if let Some(revision) = after {
@@ -314,7 +314,7 @@ impl Term {
                 self.waiting.insert(job);
             }
         }
-        self.look(Some(revision));
+        self.watch_active(Some(revision));
     }
 
     fn cancel(&mut self, job: JobId) {

@@ -68,7 +68,7 @@ const READ_BYTES: [&str; 39] = [
 /// Words that run the program behind them, and end as that does.
 const LAUNCHERS: [&str; 3] = ["command", "env", "exec"];
 
-/// The same with options and numbers of their own before that program.
+/// Wrappers that take options and numbers of their own before the program that they run.
 const LAUNCHERS_WITH_OPTIONS: [&str; 4] = ["ionice", "nice", "stdbuf", "timeout"];
 
 /// Arguments that mean standard input.

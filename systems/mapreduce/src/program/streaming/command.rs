@@ -120,13 +120,15 @@ impl<'a> Command<'a> {
         match verdict {
             Verdict::Succeeded => Ok(()),
             Verdict::IgnoredFailure { command, code } => {
-                let note = format!("[`{}` {}; the shell went on]\n", shown(command), exited(code));
+                let note =
+                    format!("[`{}` {}; the shell went on]\n", abbreviate(command), exited(code));
                 attempt.lock_log().append(note.as_bytes());
                 attempt.count(IGNORED_FAILURES, 1);
                 Ok(())
             }
             Verdict::CommandFailed { command, code } => {
-                let how = format!("is incomplete, since `{}` {}", shown(command), exited(code));
+                let how =
+                    format!("is incomplete, since `{}` {}", abbreviate(command), exited(code));
                 Err(self.failure(&how, command))
             }
             Verdict::Failed => Err(self.failure(&ended(status), self.line)),
@@ -162,7 +164,7 @@ impl<'a> Command<'a> {
     fn explain(&self, error: TaskError) -> TaskError {
         match error {
             TaskError::RecordTooLong { .. } | TaskError::User { .. } => {
-                TaskError::user(format!("the {} `{}`: {error}", self.role, shown(self.line)))
+                TaskError::user(format!("the {} `{}`: {error}", self.role, abbreviate(self.line)))
             }
             other => other,
         }
@@ -181,7 +183,7 @@ impl<'a> Command<'a> {
             format!("; the end of its standard error:\n{last}")
         };
         let script = script_without_interpreter(self.attempt, culprit).unwrap_or_default();
-        TaskError::user(format!("the {} `{}` {how}{script}{log}", self.role, shown(self.line)))
+        TaskError::user(format!("the {} `{}` {how}{script}{log}", self.role, abbreviate(self.line)))
     }
 }
 
@@ -204,7 +206,7 @@ fn exited(code: i32) -> String {
 }
 
 /// A command as error messages show it.
-fn shown(line: &str) -> String {
+fn abbreviate(line: &str) -> String {
     const CHARACTERS: usize = 200;
     let mut shown: String = line.chars().take(CHARACTERS).collect();
     if shown.len() < line.len() {

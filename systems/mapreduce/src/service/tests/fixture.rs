@@ -250,7 +250,7 @@ fn settings(worker_timeout: Duration) -> Settings {
             lease_seconds: 2,
             hold: Duration::from_millis(150),
             status: Duration::from_millis(50),
-            fetch_patience: Duration::from_millis(500),
+            fetch_timeout: Duration::from_millis(500),
         },
     }
 }

@@ -1,9 +1,9 @@
 //! An HTTP connection: its requests go to the service one after the other, each as one message.
 
 mod answer;
-mod conversation;
 mod refusal;
 mod request;
+mod session;
 
 use std::pin::pin;
 use std::sync::atomic::Ordering;
@@ -16,32 +16,32 @@ use onefold_tls::{StallGuard, Stream as Connection};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::{Limits, Port, close, part};
-use crate::Passage;
-use conversation::Conversation;
+use super::{Limits, Port, close, close_gracefully};
+use crate::Upstream;
+use session::Session;
 
 /// Serves a client that speaks HTTP and has sent `first` already.
 pub(super) async fn serve(
     port: &Port,
-    passage: &dyn Passage,
+    upstream: &dyn Upstream,
     client: Connection,
     first: Bytes,
     shutdown: &CancellationToken,
 ) {
-    let conversation = Conversation::new(port, passage);
+    let session = Session::new(port, upstream);
     let client = StallGuard::new(client, port.limits().stall_time).beginning_with(first);
-    let client = converse(&conversation, client, shutdown).await;
+    let client = serve_requests(&session, client, shutdown).await;
     let parted = async {
         if let Some(client) = client {
-            part(client).await;
+            close_gracefully(client).await;
         }
     };
-    tokio::join!(parted, close(passage, conversation.end()));
+    tokio::join!(parted, close(upstream, session.end()));
 }
 
 /// Answers a client's requests until either side has enough. The client is left if it may still be reading.
-async fn converse(
-    conversation: &Conversation<'_>,
+async fn serve_requests(
+    session: &Session<'_>,
     client: StallGuard,
     shutdown: &CancellationToken,
 ) -> Option<Connection> {
@@ -49,11 +49,11 @@ async fn converse(
     let mut connection = http1::Builder::new()
         .header_read_timeout(None)
         .max_header_size(Limits::HEAD_BYTES_MAX)
-        .serve_connection(TokioIo::new(client), service_fn(|request| conversation.answer(request)));
+        .serve_connection(TokioIo::new(client), service_fn(|request| session.answer(request)));
     let mut closing = pin!(async {
         tokio::select! {
             biased;
-            error = conversation.release() => {
+            error = session.release() => {
                 tracing::debug!(%error, "a service does not know an HTTP connection any more");
             }
             () = shutdown.cancelled() => {}
@@ -61,7 +61,7 @@ async fn converse(
     });
     let mut is_closing = false;
     // One timer for a connection's life, instead of one for each request.
-    let request_time = conversation.request_time();
+    let request_time = session.request_time();
     let mut alarm = pin!(sleep(request_time));
     let mut seen = 0;
     loop {
@@ -79,7 +79,7 @@ async fn converse(
             }
             () = &mut alarm => {
                 let now = written.load(Ordering::Relaxed);
-                if now == seen && !conversation.is_busy() {
+                if now == seen && !session.is_busy() {
                     return None;
                 }
                 seen = now;

@@ -7,7 +7,7 @@ use http_body_util::Full;
 use hyper::header::{CONNECTION, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::{Response, StatusCode};
 
-use crate::PassageError;
+use crate::UpstreamError;
 
 /// A line that says what is wrong.
 #[derive(Debug)]
@@ -46,8 +46,8 @@ impl Refusal {
     }
 }
 
-impl From<PassageError> for Refusal {
-    fn from(error: PassageError) -> Self {
+impl From<UpstreamError> for Refusal {
+    fn from(error: UpstreamError) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string())
     }
 }

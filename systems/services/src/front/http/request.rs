@@ -34,7 +34,7 @@ static NOT_PASSED_ON: [HeaderName; 10] = [
 ];
 
 /// A request for the service, of which the head is there.
-pub(super) struct Asked {
+pub(super) struct PendingRequest {
     /// What makes it the same as an earlier one.
     pub(super) key: Option<Bytes>,
     text: BytesMut,
@@ -43,7 +43,7 @@ pub(super) struct Asked {
     held: Option<Taken>,
 }
 
-impl Asked {
+impl PendingRequest {
     /// Reads the head of a request.
     pub(super) fn new(request: Request<Incoming>, port: &Port) -> Result<Self, Refusal> {
         let (head, body) = request.into_parts();

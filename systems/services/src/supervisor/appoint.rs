@@ -11,7 +11,7 @@ use onefold_pair::limits::ABANDONED_MS;
 use onefold_pair::{Mode, View};
 use onefold_types::NodeId;
 
-use super::{Keeper, SystemLeader};
+use super::{Supervisor, SystemLeader};
 use crate::catalog::Known;
 use crate::placement::choose;
 
@@ -21,7 +21,7 @@ const DURABLE_ABANDONED: Duration = Duration::from_millis(1_500);
 /// How long the view may take to change. Later the decision may be stale, and is made again.
 const APPOINT_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Keeper {
+impl Supervisor {
     /// Whether a member of a service is absent, and this node is one of those that act on it. Members that
     /// are present agree among themselves.
     pub(super) fn may_appoint(&self, known: &Known, absent: &BTreeSet<NodeId>) -> bool {
@@ -45,13 +45,13 @@ impl Keeper {
                 return;
             }
         }
-        let neighbourhood = self.neighbourhood.lock().clone();
+        let topology = self.topology.lock().clone();
         let mut awaited = view.members().filter(|node| absent.contains(node));
-        let may_return = awaited.any(|node| !neighbourhood.is_removed(node));
+        let may_return = awaited.any(|node| !topology.is_removed(node));
         if self.abandoned_for(service, view) < waiting_time(&known) && may_return {
             return;
         }
-        let Some(node) = choose(&neighbourhood, &absent, &self.catalog.get(), None) else { return };
+        let Some(node) = choose(&topology, &absent, &self.catalog.get(), None) else { return };
         tracing::warn!(service, %node, "nobody runs the service any more: this node shall");
         let next = match view.epoch.0 {
             0 => View { primary: node, ..view },

@@ -14,9 +14,9 @@ use tokio::time::{Instant, sleep};
 
 use super::answer;
 use super::refusal::Refusal;
-use super::request::Asked;
-use crate::front::{Limits, Port, question};
-use crate::{Passage, PassageError};
+use super::request::PendingRequest;
+use crate::front::{Limits, Port, poll_message};
+use crate::{Upstream, UpstreamError};
 
 /// What the service was given, and what it gave.
 #[derive(Default)]
@@ -30,9 +30,9 @@ struct Exchanged {
 }
 
 /// The requests of one connection, and their answers.
-pub(super) struct Conversation<'a> {
+pub(super) struct Session<'a> {
     port: &'a Port,
-    passage: &'a dyn Passage,
+    upstream: &'a dyn Upstream,
     channel: ChannelId,
     /// Held by whoever sends a message: they go one after the other.
     exchanged: Mutex<Exchanged>,
@@ -41,11 +41,11 @@ pub(super) struct Conversation<'a> {
     is_busy: AtomicBool,
 }
 
-impl<'a> Conversation<'a> {
-    pub(super) fn new(port: &'a Port, passage: &'a dyn Passage) -> Self {
+impl<'a> Session<'a> {
+    pub(super) fn new(port: &'a Port, upstream: &'a dyn Upstream) -> Self {
         Self {
             port,
-            passage,
+            upstream,
             channel: port.next_channel(),
             exchanged: Mutex::default(),
             has_kept: Notify::new(),
@@ -75,7 +75,7 @@ impl<'a> Conversation<'a> {
     ) -> impl Future<Output = Result<Response<Full<Bytes>>, Infallible>> {
         self.is_busy.store(true, Ordering::Relaxed);
         let is_head = request.method() == Method::HEAD;
-        let asked = Asked::new(request, self.port);
+        let asked = PendingRequest::new(request, self.port);
         async move {
             let answered = match self.ask(asked).await {
                 Ok(Reply::Bytes(answer)) => answer::response(answer, is_head, &self.port.bytes),
@@ -97,7 +97,7 @@ impl<'a> Conversation<'a> {
         }
     }
 
-    async fn ask(&self, asked: Result<Asked, Refusal>) -> Result<Reply, Refusal> {
+    async fn ask(&self, asked: Result<PendingRequest, Refusal>) -> Result<Reply, Refusal> {
         let mut asked = asked?;
         let text = asked.text(self.port).await?;
         let mut exchanged = self.exchanged.lock().await;
@@ -106,7 +106,7 @@ impl<'a> Conversation<'a> {
         let until = Instant::now() + answer_time;
         let message = self.next_message(&mut exchanged, asked.key.take(), text);
         let wait = answer_time.min(Limits::QUESTION_WAIT);
-        let mut replies = self.passage.exchange(message, wait).await?;
+        let mut replies = self.upstream.exchange(message, wait).await?;
         loop {
             if let Some((number, reply)) = replies.into_iter().find(|(it, _)| *it > received) {
                 exchanged.received = number;
@@ -125,8 +125,8 @@ impl<'a> Conversation<'a> {
                 let reason = format!("the service has not answered within {seconds} s");
                 return Err(Refusal::new(StatusCode::GATEWAY_TIMEOUT, reason));
             }
-            let question = question(self.channel, ChannelKind::Requests, received);
-            replies = self.passage.exchange(question, left.min(Limits::QUESTION_WAIT)).await?;
+            let question = poll_message(self.channel, ChannelKind::Requests, received);
+            replies = self.upstream.exchange(question, left.min(Limits::QUESTION_WAIT)).await?;
             if replies.is_empty() {
                 sleep(Limits::QUESTION_PAUSE).await;
             }
@@ -135,7 +135,7 @@ impl<'a> Conversation<'a> {
 
     /// Lets the service forget answers that are here. The next request does so, too, but it may be long in
     /// coming. Ends when the service does not take that.
-    pub(super) async fn release(&self) -> PassageError {
+    pub(super) async fn release(&self) -> UpstreamError {
         loop {
             self.has_kept.notified().await;
             if self.exchanged.lock().await.kept_bytes < Limits::KEPT_BYTES_LARGE {
@@ -144,7 +144,7 @@ impl<'a> Conversation<'a> {
             let mut exchanged = self.exchanged.lock().await;
             if exchanged.kept_bytes > Limits::KEPT_BYTES_SMALL {
                 let message = self.next_message(&mut exchanged, None, Bytes::new());
-                if let Err(error) = self.passage.exchange(message, Limits::QUESTION_WAIT).await {
+                if let Err(error) = self.upstream.exchange(message, Limits::QUESTION_WAIT).await {
                     return error;
                 }
             }

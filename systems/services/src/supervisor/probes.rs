@@ -9,7 +9,7 @@ use onefold_transport::{CallError, Class};
 use onefold_types::NodeId;
 use tokio::time::{Instant, sleep_until};
 
-use super::{Keeper, SystemLeader};
+use super::{Supervisor, SystemLeader};
 use crate::methods::GetFront;
 use crate::state::transfer::NOTHING;
 
@@ -19,7 +19,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Calls in a row without an answer after which a node is unreachable.
 const MISSES_MAX: u32 = 2;
 
-impl Keeper {
+impl Supervisor {
     /// Keeps the set of unreachable nodes up to date for as long as the future is polled.
     pub(crate) async fn probe(&self) {
         let mut misses: BTreeMap<NodeId, u32> = BTreeMap::new();
@@ -46,7 +46,7 @@ impl Keeper {
         nodes.extend(self.all().iter().filter_map(|member| member.partner()));
         if leads && !services.is_empty() {
             // Any of them may be appointed.
-            nodes.extend(&self.neighbourhood.lock().nodes);
+            nodes.extend(&self.topology.lock().nodes);
         }
         let silent = self.silent.lock();
         nodes.retain(|node| *node != own && !silent.contains(node));

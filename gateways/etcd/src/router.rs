@@ -1,8 +1,8 @@
-//! How a client chooses its keyspace at a port that serves more than one.
+//! Routes each call to its keyspace, at a port that serves more than one.
 //!
-//! Who logs in as `team-a/root` is `root` of the keyspace `team-a`, and gets a token that begins with
+//! A client that logs in as `team-a/root` is `root` of the keyspace `team-a`, and gets a token that begins with
 //! `team-a/`; whatever is sent with it goes there. Neither the tokens of a keyspace nor its name hold
-//! a slash, so that no token can be taken for another's. Who does not log in can name the keyspace in
+//! a slash, so that no token can be taken for another's. A client that does not log in can name the keyspace in
 //! the metadata `onefold-keyspace`.
 //!
 //! The choice is made in front of everything else, on the HTTP request, so that every method, stream
@@ -20,7 +20,7 @@ use tonic::body::Body;
 use tonic::codegen::Service;
 
 use crate::errors;
-use crate::gateway::{Gateway, TOKEN_SCHEME, present};
+use crate::gateway::{Gateway, TOKEN_SCHEME, current_header};
 use crate::http::refusal;
 use crate::keyspace::{Directory, Keyspace};
 use crate::metrics::Counting;
@@ -29,13 +29,13 @@ use crate::warden::Answering;
 /// Metadata with the name of the keyspace that a call is for.
 pub const KEYSPACE_METADATA: &str = "onefold-keyspace";
 
-/// That, and the same as the JSON gateway takes metadata.
+/// [`KEYSPACE_METADATA`] as gRPC and as the JSON gateway spell it.
 static KEYSPACE: [HeaderName; 2] = [
     HeaderName::from_static(KEYSPACE_METADATA),
     HeaderName::from_static("grpc-metadata-onefold-keyspace"),
 ];
 
-/// Metadata in which clients show their token, and the same as the JSON gateway takes metadata.
+/// Metadata in which clients send their token, as gRPC and as the JSON gateway spell it.
 static TOKENS: [HeaderName; 4] = [
     HeaderName::from_static("token"),
     header::AUTHORIZATION,
@@ -46,19 +46,19 @@ static TOKENS: [HeaderName; 4] = [
 /// The method whose answer depends on the choice, and its path in the JSON gateway.
 const AUTHENTICATE: [&str; 2] = ["/etcdserverpb.Auth/Authenticate", "/v3/auth/authenticate"];
 
-/// Parts a keyspace from what is said of it.
+/// Separates a keyspace's name from a user's name or a token.
 const SLASH: char = '/';
 
 /// A port: the keyspace that it belongs to, and those that can be chosen.
 #[derive(Clone)]
-pub(crate) struct Choice {
+pub(crate) struct KeyspaceRouter {
     own: Arc<Keyspace>,
     others: Arc<dyn Directory>,
 }
 
 type Answer = Result<Response<Body>, Infallible>;
 
-impl Choice {
+impl KeyspaceRouter {
     pub(crate) fn new(own: Arc<Keyspace>, others: Arc<dyn Directory>) -> Self {
         Self { own, others }
     }
@@ -146,7 +146,7 @@ impl Choice {
             // An etcd client that hears so goes on without a token, and would end up elsewhere. This
             // one says nothing but the keyspace.
             Err(KvError::Auth(AuthError::NotEnabled)) => {
-                let header = present(gateway.own_store()).await.map_err(errors::status)?;
+                let header = current_header(gateway.own_store()).await.map_err(errors::status)?;
                 AuthToken { header, token: format!("{keyspace}{SLASH}") }
             }
             Err(error) => return Err(errors::status(error)),

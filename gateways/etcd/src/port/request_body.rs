@@ -16,7 +16,7 @@ use tonic::body::Body;
 pub(super) type Taken = UnboundedSender<(StreamId, usize)>;
 
 /// The connection's end. Dropping it before the body's end breaks the body off.
-pub(super) struct Inflow(Arc<Mutex<Waiting>>);
+pub(super) struct BodySender(Arc<Mutex<Waiting>>);
 
 #[derive(Default)]
 struct Waiting {
@@ -34,7 +34,7 @@ enum End {
     BrokenOff,
 }
 
-impl Inflow {
+impl BodySender {
     /// The body of a stream, which begins with bytes that the connection has released already.
     pub(super) fn new(stream: StreamId, bytes: Vec<u8>, taken: Taken) -> (Self, Body) {
         let waiting = Waiting { released: bytes.len(), bytes, ..Waiting::default() };
@@ -43,10 +43,10 @@ impl Inflow {
     }
 
     pub(super) fn add(&self, bytes: &[u8], is_end: bool) {
-        self.tell(bytes, is_end.then_some(End::Whole));
+        self.push(bytes, is_end.then_some(End::Whole));
     }
 
-    fn tell(&self, bytes: &[u8], end: Option<End>) {
+    fn push(&self, bytes: &[u8], end: Option<End>) {
         let mut waiting = self.0.lock();
         waiting.bytes.extend_from_slice(bytes);
         waiting.end = waiting.end.or(end);
@@ -58,9 +58,9 @@ impl Inflow {
     }
 }
 
-impl Drop for Inflow {
+impl Drop for BodySender {
     fn drop(&mut self) {
-        self.tell(&[], Some(End::BrokenOff));
+        self.push(&[], Some(End::BrokenOff));
     }
 }
 

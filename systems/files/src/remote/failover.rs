@@ -1,4 +1,4 @@
-//! The node that moves a client's bytes, and the change to another one when it fails.
+//! Chooses the node through which a client's bytes go, and fails over to another one.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::content::class;
 pub(super) const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a transfer waits for a node to answer: enough for the only one to restart.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Most attempts at one step that fail although a node answers.
 const ATTEMPTS_MAX: usize = 3;
@@ -27,16 +27,16 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub(super) const TRANSFER: Attempts = Attempts {
     class: Class::Bulk,
     timeout: PIECE_TIMEOUT,
-    persistence: Persistence::AtLeast { rounds: 3, time: PATIENCE },
+    persistence: Persistence::AtLeast { rounds: 3, time: RETRY_TIMEOUT },
     is_final: |error| error.code == RemoteCode::Invalid,
 };
 
 /// The nodes for files' bytes. [`AnyNode`] leaves a node that does not answer; this also leaves one that
 /// answers with errors, as a node does that is cut off from the others. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Carrier(Arc<Mutex<AnyNode>>);
+pub(super) struct Failover(Arc<Mutex<AnyNode>>);
 
-impl Carrier {
+impl Failover {
     pub(super) fn new(nodes: AnyNode) -> Self {
         Self(Arc::new(Mutex::new(nodes)))
     }
@@ -122,8 +122,8 @@ impl Retries {
     /// one: a node that hangs may have used up all the time.
     pub(super) async fn pause(&mut self) -> bool {
         self.failures += 1;
-        let may_retry =
-            self.failures == 1 || self.failures < ATTEMPTS_MAX && self.began.elapsed() < PATIENCE;
+        let may_retry = self.failures == 1
+            || self.failures < ATTEMPTS_MAX && self.began.elapsed() < RETRY_TIMEOUT;
         if may_retry {
             tokio::time::sleep(RETRY_PAUSE).await;
         }

@@ -19,7 +19,7 @@ use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::{Library, ModuleFile, Phase};
+use super::{ModuleFile, ModuleStore, Phase};
 use crate::methods::{FindCode, ListCompilations, PrepareModule, ReadCode};
 use crate::state::transfer::NOTHING;
 use crate::status::REPORT_TIMEOUT;
@@ -69,7 +69,7 @@ fn next_step(own: NodeId, has_claimed: bool, others: &BTreeMap<NodeId, CodeState
     }
 }
 
-impl Library {
+impl ModuleStore {
     /// Waits until a node has the code that was not `tried` yet. `None` when this one shall compile.
     pub(super) async fn find_holder(
         self: &Arc<Self>,
@@ -159,21 +159,21 @@ impl Library {
     pub(crate) fn register(self: &Arc<Self>, router: &mut Router) {
         let missing =
             || RemoteError::new(RemoteCode::NotFound, "this node has no such machine code");
-        router.answer_node(FindCode, self, move |library, _, id| async move {
-            library.blocking(move |it| (it.engine.target(), it.state(id))).await.ok_or_else(missing)
+        router.answer_node(FindCode, self, move |modules, _, id| async move {
+            modules.blocking(move |it| (it.engine.target(), it.state(id))).await.ok_or_else(missing)
         });
-        router.answer_node(ListCompilations, self, async |library, _, ()| {
-            Ok(library.own_compilations())
+        router.answer_node(ListCompilations, self, async |modules, _, ()| {
+            Ok(modules.own_compilations())
         });
-        router.answer_node(PrepareModule, self, async |library, _, file| {
-            let prepared = library.get(&file).await.map(drop);
+        router.answer_node(PrepareModule, self, async |modules, _, file| {
+            let prepared = modules.get(&file).await.map(drop);
             prepared.map_err(|reason| RemoteError::new(RemoteCode::Unavailable, reason))
         });
-        let library = Arc::clone(self);
+        let modules = Arc::clone(self);
         router.node_call::<ReadCode, _, _>(move |_, (id, offset), _| {
-            let library = Arc::clone(&library);
+            let modules = Arc::clone(&modules);
             async move {
-                let piece = library.blocking(move |it| it.piece(id, offset)).await.flatten();
+                let piece = modules.blocking(move |it| it.piece(id, offset)).await.flatten();
                 Ok(((), piece.ok_or_else(missing)?))
             }
         });

@@ -1,11 +1,11 @@
-//! Replies that may not leave yet, and the fronts that wait for them.
+//! The output rule of VM-FT (section 2.2): a reply is held until the entry that caused it is safe.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use onefold_pair::{ChannelId, Position, Reply};
 use tokio::sync::oneshot;
 
-use crate::passage::PassageError;
+use crate::upstream::UpstreamError;
 
 /// Replies of one channel with their numbers.
 pub(crate) type Replies = Vec<(u64, Reply)>;
@@ -19,7 +19,7 @@ pub(crate) enum Refusal {
     /// The service is served elsewhere, or will be.
     NotHere,
     /// Asking elsewhere does not help.
-    Final(PassageError),
+    Final(UpstreamError),
 }
 
 struct Held {
@@ -32,12 +32,12 @@ struct Held {
 
 /// The replies that wait, in the order of the entries that caused them.
 #[derive(Default)]
-pub(super) struct Desk {
+pub(super) struct OutputBuffer {
     held: VecDeque<Held>,
     fronts: BTreeMap<ChannelId, oneshot::Sender<Answer>>,
 }
 
-impl Desk {
+impl OutputBuffer {
     /// A front waits for replies on a channel. Whoever waited for them before goes away without.
     pub(super) fn wait(&mut self, channel: ChannelId, front: oneshot::Sender<Answer>) {
         if let Some(former) = self.fronts.insert(channel, front) {

@@ -98,7 +98,7 @@ struct Slot {
 }
 
 /// The modules of a cluster.
-pub(crate) struct Library {
+pub(crate) struct ModuleStore {
     node: NodeId,
     peers: Peers,
     engine: Arc<dyn Engine>,
@@ -111,7 +111,7 @@ pub(crate) struct Library {
     offered: Mutex<Option<(ModuleId, Bytes)>>,
 }
 
-impl Library {
+impl ModuleStore {
     pub(crate) fn new(
         node: NodeId,
         peers: Peers,
@@ -143,7 +143,7 @@ impl Library {
     }
 
     /// Puts a module where all nodes find it.
-    pub(crate) async fn keep(
+    pub(crate) async fn publish(
         &self,
         deployment: &Deployment,
         module: Bytes,
@@ -195,11 +195,11 @@ impl Library {
     ) -> watch::Receiver<Phase> {
         let mut slots = self.slots.lock();
         let slot = slots.entry(id).or_insert_with(|| {
-            let (library, module_bytes) = (Arc::clone(self), module.len() as u64);
+            let (modules, module_bytes) = (Arc::clone(self), module.len() as u64);
             let (sender, phase) = watch::channel(Phase::Looking);
             tokio::spawn(async move {
-                let outcome = library.obtain(id, module, &sender).await;
-                library.note_use(id);
+                let outcome = modules.obtain(id, module, &sender).await;
+                modules.note_use(id);
                 sender.send_replace(Phase::Done(outcome));
             });
             Slot { phase, service: service.to_owned(), module_bytes, used_at: Instant::now() }
@@ -287,8 +287,8 @@ impl Library {
         self: &Arc<Self>,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Option<T> {
-        let library = Arc::clone(self);
-        tokio::task::spawn_blocking(move || work(&library)).await.ok()
+        let modules = Arc::clone(self);
+        tokio::task::spawn_blocking(move || work(&modules)).await.ok()
     }
 
     /// How many modules this process has compiled.
@@ -320,10 +320,10 @@ impl Library {
         self.offered.lock().take();
     }
 
-    /// The library as a replica's own thread uses it.
-    pub(crate) fn shelf(self: &Arc<Self>, deployment: &Deployment) -> Shelf {
-        Shelf {
-            library: Arc::clone(self),
+    /// A blocking handle, for a replica's own thread.
+    pub(crate) fn loader(self: &Arc<Self>, deployment: &Deployment) -> ModuleLoader {
+        ModuleLoader {
+            modules: Arc::clone(self),
             deployment: deployment.clone(),
             runtime: Handle::current(),
         }
@@ -331,16 +331,16 @@ impl Library {
 }
 
 /// Gives modules to a thread that may wait for them.
-pub(crate) struct Shelf {
-    library: Arc<Library>,
+pub(crate) struct ModuleLoader {
+    modules: Arc<ModuleStore>,
     deployment: Deployment,
     runtime: Handle,
 }
 
-impl Modules for Shelf {
+impl Modules for ModuleLoader {
     fn make(&mut self, module: ModuleId) -> Result<Box<dyn Program + Send>, Fault> {
         let file = ModuleFile::of(&self.deployment, module);
-        let compiled = self.runtime.block_on(self.library.get(&file)).map_err(Fault)?;
+        let compiled = self.runtime.block_on(self.modules.get(&file)).map_err(Fault)?;
         compiled(self.deployment.memory_bytes_max)
     }
 }

@@ -1,4 +1,4 @@
-//! A key in the row of those who wait under a name.
+//! A key in the queue of those who wait under a name.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(super) fn prefix(name: &[u8]) -> Bytes {
     prefix.freeze()
 }
 
-/// The oldest key of a row: the one that has its turn.
+/// The oldest key of a queue: the one that has its turn.
 pub(super) fn first(name: &[u8]) -> RangeRequest {
     RangeRequest {
         sort_order: SortOrder::Ascend,
@@ -46,9 +46,9 @@ pub(super) async fn lease(kv: &dyn Kv, id: i64) -> Result<LeaseId, Status> {
     Ok(kv.lease_grant(request).await.map_err(status)?.id)
 }
 
-/// A key in a row. It is taken out of it when this is dropped, unless it is [kept](Self::keep):
+/// A key in a queue. It is taken out of it when this is dropped, unless it is [kept](Self::keep):
 /// a caller who is gone must not hold up those behind it.
-pub(super) struct Place {
+pub(super) struct Waiter {
     kv: Arc<dyn Kv>,
     name: Bytes,
     key: Bytes,
@@ -57,31 +57,31 @@ pub(super) struct Place {
     is_kept: bool,
 }
 
-/// How a place was taken.
-pub(super) struct Taken {
-    pub(super) place: Place,
+/// The result of joining a queue.
+pub(super) struct Enqueued {
+    pub(super) waiter: Waiter,
     pub(super) header: Header,
     /// What the key was before, if the lease had its place already.
     pub(super) found: Option<KeyValue>,
-    /// The oldest key of the row.
+    /// The oldest key of the queue.
     first: Option<KeyValue>,
 }
 
-impl Taken {
+impl Enqueued {
     /// Whether it is its turn.
     pub(super) fn is_first(&self) -> bool {
-        self.first.as_ref().is_none_or(|first| first.create_revision == self.place.since)
+        self.first.as_ref().is_none_or(|first| first.create_revision == self.waiter.since)
     }
 }
 
-impl Place {
-    /// Takes the lease's place in the row, at its end unless it is in the row already.
-    pub(super) async fn take(
+impl Waiter {
+    /// Takes the lease's place in the queue, at its end unless it is in the queue already.
+    pub(super) async fn enqueue(
         kv: Arc<dyn Kv>,
         name: Bytes,
         lease: LeaseId,
         value: Bytes,
-    ) -> Result<Taken, Status> {
+    ) -> Result<Enqueued, Status> {
         let key = key(&name, lease);
         let put = PutRequest { lease, ..PutRequest::new(key.clone(), value) };
         let request = TxnRequest {
@@ -99,17 +99,17 @@ impl Place {
         let first = record(&response, 1);
         // A place that was there before is the other call's, too.
         let is_kept = found.is_some();
-        let place = Self { kv, name, key, since, is_kept };
-        Ok(Taken { place, header, found, first })
+        let waiter = Self { kv, name, key, since, is_kept };
+        Ok(Enqueued { waiter, header, found, first })
     }
 
-    /// Waits until every older key of the row is gone; the answer is where the store stood when the
+    /// Waits until every older key of the queue is gone; the answer is where the store stood when the
     /// key had its turn and was still there.
-    pub(super) async fn turn(&self) -> Result<Header, Status> {
+    pub(super) async fn await_turn(&self) -> Result<Header, Status> {
         loop {
             let response = self.kv.range(self.before()).await.map_err(status)?;
             let Some(older) = response.kvs.into_iter().next() else { break };
-            self.gone(older.key, response.header.revision.next()).await?;
+            self.await_deletion(older.key, response.header.revision.next()).await?;
         }
         let still = self.kv.range(RangeRequest::key(self.key.clone())).await.map_err(status)?;
         let is_there = still.kvs.first().is_some_and(|kv| kv.create_revision == self.since);
@@ -129,7 +129,7 @@ impl Place {
     }
 
     /// Waits for the deletion of a key. It may end early, when the history is gone.
-    async fn gone(&self, key: Bytes, from_revision: Revision) -> Result<(), Status> {
+    async fn await_deletion(&self, key: Bytes, from_revision: Revision) -> Result<(), Status> {
         let request = WatchRequest { key, from_revision, ..WatchRequest::default() };
         let mut watcher = match self.kv.watch(request).await {
             Err(KvError::Compacted { .. }) => return Ok(()),
@@ -151,19 +151,19 @@ impl Place {
         if response.succeeded { Ok(response.header) } else { Err(errors::not_elected()) }
     }
 
-    /// Leaves the key in the row: it is the caller's now.
+    /// Leaves the key in the queue: it is the caller's now.
     pub(super) fn keep(mut self) -> Bytes {
         self.is_kept = true;
         self.key.clone()
     }
 
-    /// Takes the key out of the row when this is dropped, even if it was there before.
+    /// Takes the key out of the queue when this is dropped, even if it was there before.
     pub(super) fn give_up(&mut self) {
         self.is_kept = false;
     }
 }
 
-impl Drop for Place {
+impl Drop for Waiter {
     fn drop(&mut self) {
         if self.is_kept {
             return;
@@ -197,14 +197,14 @@ pub(super) fn if_since(key: Bytes, since: Revision, value: Option<(Bytes, LeaseI
 }
 
 /// The first record of a range within a transaction.
-fn record(response: &TxnResponse, place: usize) -> Option<KeyValue> {
-    match response.responses.get(place)? {
+fn record(response: &TxnResponse, waiter: usize) -> Option<KeyValue> {
+    match response.responses.get(waiter)? {
         OperationResponse::Range(range) => range.kvs.first().cloned(),
         _ => None,
     }
 }
 
-/// A lease's key in the row of a name. A negative number is written with a sign, as Go does.
+/// A lease's key in the queue of a name. A negative number is written with a sign, as Go does.
 fn key(name: &[u8], lease: LeaseId) -> Bytes {
     let sign = if lease.0 < 0 { "-" } else { "" };
     let mut key = BytesMut::from(prefix(name));
@@ -212,8 +212,8 @@ fn key(name: &[u8], lease: LeaseId) -> Bytes {
     key.freeze()
 }
 
-/// The span of a row, for a watch.
-pub(super) fn row(name: &[u8]) -> (Bytes, Bytes) {
+/// The span of a queue, for a watch.
+pub(super) fn queue_span(name: &[u8]) -> (Bytes, Bytes) {
     let prefix = prefix(name);
     let end = KeySpan::prefix_end(&prefix);
     (prefix, end)

@@ -1,4 +1,4 @@
-//! What a client speaks, told from its first bytes.
+//! Detects a client's protocol from its first bytes.
 
 /// A guess at it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -37,7 +37,7 @@ const GAIN_DIVISOR: u64 = 16;
 const CLOSING: Duration = Duration::from_secs(10);
 
 /// The thread, which ends when this is dropped, and what it has to know of the writes.
-pub(super) struct Tidier {
+pub(super) struct Reclaimer {
     counts: Arc<Counts>,
     /// Nothing is ever sent: dropping the one ends the thread, and the other ends with it.
     thread: Option<(Sender<()>, Mutex<Receiver<()>>)>,
@@ -51,7 +51,7 @@ struct Counts {
     deletions: AtomicU64,
 }
 
-impl Tidier {
+impl Reclaimer {
     pub(super) fn start(store: &Arc<Store>) -> Self {
         let counts = Arc::new(Counts::default());
         let (end, ended) = mpsc::channel();
@@ -66,7 +66,7 @@ impl Tidier {
                 if let Err(error) = store.tree.release() {
                     tracing::debug!(%error, "merged files could not be removed");
                 }
-                let (is_at_rest, has_deletions) = seen.look(&store.tree.lsm);
+                let (is_at_rest, has_deletions) = seen.assess(&store.tree.lsm);
                 if is_at_rest && (goes_on || has_deletions) {
                     let gain = merge(&store);
                     goes_on = gain.is_some_and(|is_large| is_large || has_deletions);
@@ -87,7 +87,7 @@ impl Tidier {
     }
 }
 
-impl Drop for Tidier {
+impl Drop for Reclaimer {
     fn drop(&mut self) {
         if let Some((end, has_ended)) = self.thread.take() {
             drop(end);
@@ -100,7 +100,7 @@ impl Drop for Tidier {
 
 impl Counts {
     /// Whether a merge of everything would disturb nobody, and whether it would drop much.
-    fn look(&self, tree: &AnyTree) -> (bool, bool) {
+    fn assess(&self, tree: &AnyTree) -> (bool, bool) {
         let written = self.bytes.swap(0, Ordering::Relaxed);
         let is_at_rest = written <= REST_BYTES
             && tree.table_count() <= TABLES_MAX
@@ -124,7 +124,7 @@ fn merge(store: &Store) -> Option<bool> {
     if disk.f_bavail.saturating_mul(disk.f_frsize) < before.min(before / 2 + KEYS_BYTES_MAX) {
         return None;
     }
-    match store.sync().and_then(|()| tree.merge_all()).and_then(|()| store.take_up_merged()) {
+    match store.sync().and_then(|()| tree.merge_all()).and_then(|()| store.install_merged()) {
         Ok(()) => {
             let after = tree.lsm.disk_space();
             tracing::debug!(before, after, "merged a table at rest");

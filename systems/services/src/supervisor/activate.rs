@@ -1,4 +1,4 @@
-//! Taking up a service that nobody runs: for the first time, after a stop in order, or from a snapshot.
+//! Starts a service that no node runs: for the first time, after a graceful shutdown, or from a snapshot.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use onefold_pair::{Base, Cause, Epoch, Fault, Log, Service, View};
 use onefold_transport::Class;
 use onefold_types::NodeId;
 
-use super::Keeper;
+use super::Supervisor;
 use crate::catalog::Known;
 use crate::context::{Context, wall_ms};
 use crate::host::{Start, StartRole};
-use crate::library::Shelf;
 use crate::methods::Holds;
+use crate::modules::ModuleLoader;
 use crate::state::journal::Journal;
 use crate::state::snapshots;
 use crate::state::transfer::{self, NOTHING};
@@ -30,11 +30,11 @@ const FAILURE_PAUSE: Duration = Duration::from_millis(500);
 const STATE_LOST: &str = "all who ran it were gone: it was begun anew from its last snapshot, and whatever \
                           came after that is lost";
 
-impl Keeper {
+impl Supervisor {
     /// Begins to serve a service whose view names this node and which nobody runs here.
-    pub(super) async fn take_up(self: Arc<Self>, known: Known, absent: BTreeSet<NodeId>) {
-        if let Err(problem) = self.try_to_take_up(&known, &absent).await {
-            self.note(&known.deployment, Some(problem)).await;
+    pub(super) async fn activate(self: Arc<Self>, known: Known, absent: BTreeSet<NodeId>) {
+        if let Err(problem) = self.try_to_activate(&known, &absent).await {
+            self.set_problem(&known.deployment, Some(problem)).await;
             tokio::time::sleep(FAILURE_PAUSE).await;
         }
     }
@@ -54,10 +54,14 @@ impl Keeper {
         }
     }
 
-    async fn try_to_take_up(&self, known: &Known, absent: &BTreeSet<NodeId>) -> Result<(), String> {
+    async fn try_to_activate(
+        &self,
+        known: &Known,
+        absent: &BTreeSet<NodeId>,
+    ) -> Result<(), String> {
         let Known { deployment, view, .. } = known;
         let (context, node) = (&self.context, self.context.node);
-        let kept = self.kept(deployment, *view).await;
+        let kept = self.saved_state(deployment, *view).await;
         if !self.has_turn(known, kept.is_some(), absent).await {
             return Ok(());
         }
@@ -70,7 +74,7 @@ impl Keeper {
         let has_everything = is_first || kept.is_some() || journal.is_some();
         let at_hand = match kept {
             Some(base) => Some(transfer::install(context, deployment, base).await?),
-            None if is_first => Some(first(context, deployment).await?),
+            None if is_first => Some(initial_service(context, deployment).await?),
             None => None,
         };
         if self.leaves.load(Ordering::Relaxed) {
@@ -79,7 +83,9 @@ impl Keeper {
         if !is_first {
             // Should this node die, it must not take what it kept for the state of the next view.
             let (states, deployment, epoch) = (self.states.clone(), deployment.clone(), view.epoch);
-            let aging = tokio::task::spawn_blocking(move || states.age(&deployment, epoch));
+            let aging = tokio::task::spawn_blocking(move || {
+                states.move_to_previous_epoch(&deployment, epoch)
+            });
             let aged = aging.await.map_err(|_| "its state on this node's disk is in the way")?;
             aged.map_err(|error| format!("its state on this node's disk is in the way: {error}"))?;
         }
@@ -90,9 +96,10 @@ impl Keeper {
         let (service, log) =
             recover(context, deployment, next.epoch, journal.as_ref(), at_hand).await?;
         if !has_everything {
-            self.note(deployment, Some(format!("{STATE_LOST} (epoch {})", next.epoch))).await;
+            self.set_problem(deployment, Some(format!("{STATE_LOST} (epoch {})", next.epoch)))
+                .await;
         } else if deployment.problem.as_ref().is_some_and(|it| !it.starts_with(STATE_LOST)) {
-            self.note(deployment, None).await;
+            self.set_problem(deployment, None).await;
         }
         let role = StartRole::Primary { view: next, asked_at, is_anew: !has_everything };
         self.host(deployment.clone(), Start { service, log, role, journal });
@@ -100,7 +107,7 @@ impl Keeper {
     }
 
     /// What this node kept of a service when it was stopped as a member of this view.
-    async fn kept(&self, deployment: &Deployment, view: View) -> Option<Base> {
+    async fn saved_state(&self, deployment: &Deployment, view: View) -> Option<Base> {
         let View { epoch, primary, .. } = view;
         // Who was to lead, and stopped before it heard of that, has answered nobody since.
         let is_unheard = primary == self.context.node;
@@ -125,7 +132,7 @@ impl Keeper {
         let known = services.get(service).ok_or("this node does not know the service yet")?;
         let view = self.context.store.view(service).await.map_err(|error| error.to_string())?;
         let Some(view) = view else { return Ok(None) };
-        Ok(self.kept(&known.deployment, view).await.map(|_| view))
+        Ok(self.saved_state(&known.deployment, view).await.map(|_| view))
     }
 
     /// Whether a node has a replica, or may have one.
@@ -146,13 +153,16 @@ impl Keeper {
 }
 
 /// A service before its first event that anybody saw.
-async fn first(context: &Arc<Context>, deployment: &Deployment) -> Result<Service<Shelf>, String> {
-    let shelf = context.library.shelf(deployment);
+async fn initial_service(
+    context: &Arc<Context>,
+    deployment: &Deployment,
+) -> Result<Service<ModuleLoader>, String> {
+    let loader = context.modules.loader(deployment);
     let (cluster, module) =
         (crate::host::cluster(Arc::clone(context), deployment), deployment.module);
     let beginning = tokio::task::spawn_blocking(move || {
         let mut cluster = cluster;
-        let mut service = Service::new(shelf, module, rand::random())?;
+        let mut service = Service::new(loader, module, rand::random())?;
         for cause in [Cause::Start, Cause::Checkpoint] {
             let step = service.run(cause, wall_ms(), &mut cluster, |_| Vec::new());
             if let Some(fault) = step.map_err(Fault::new)?.fault {
@@ -172,8 +182,8 @@ async fn recover(
     deployment: &Deployment,
     epoch: Epoch,
     journal: Option<&Journal>,
-    at_hand: Option<Service<Shelf>>,
-) -> Result<(Service<Shelf>, Log), String> {
+    at_hand: Option<Service<ModuleLoader>>,
+) -> Result<(Service<ModuleLoader>, Log), String> {
     if let Some(journal) = journal
         && !journal.fence(epoch).await
     {
@@ -183,7 +193,7 @@ async fn recover(
         Some(service) => (service, false),
         None => match snapshots::last(context, deployment).await? {
             Some(base) => (transfer::install(context, deployment, base).await?, true),
-            None => (first(context, deployment).await?, false),
+            None => (initial_service(context, deployment).await?, false),
         },
     };
     let Some(journal) = journal else {

@@ -1,4 +1,4 @@
-//! What is done for services at leisure: snapshots, and tidying up after clients, logs and modules.
+//! Background work: snapshots, and the removal of orphaned channels, old logs and unused modules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use onefold_types::{NodeId, Timestamp};
 use crate::catalog::{Known, Services};
 use crate::context::wall_ms;
 use crate::host::Member;
-use crate::keeper::Keeper;
-use crate::library::ModuleFile;
 use crate::methods::GetFront;
+use crate::modules::ModuleFile;
 use crate::state::snapshots;
 use crate::state::transfer::NOTHING;
+use crate::supervisor::Supervisor;
 
 /// How often services are looked at.
 const ROUND: Duration = Duration::from_secs(2);
@@ -68,20 +68,20 @@ struct KnownFront {
 }
 
 /// Works for as long as the future is polled.
-pub(crate) async fn run(keeper: Arc<Keeper>) {
+pub(crate) async fn run(supervisor: Arc<Supervisor>) {
     let (mut written, mut fronts) = (BTreeMap::new(), BTreeMap::new());
     let mut looked_at = Instant::now();
     loop {
         tokio::time::sleep(ROUND).await;
-        let services = keeper.catalog.get();
+        let services = supervisor.catalog.get();
         let mut before = std::mem::take(&mut written);
         let mut rounds = Vec::new();
-        for member in keeper.all().into_iter().filter(|member| member.leads()) {
-            let (keeper, token) = (&keeper, member.deployment.token);
+        for member in supervisor.all().into_iter().filter(|member| member.leads()) {
+            let (supervisor, token) = (&supervisor, member.deployment.token);
             let mut last: Written = before.remove(&token).unwrap_or_default();
             rounds.push(async move {
                 if last.is_due(&member) {
-                    Box::pin(snapshot(keeper, &member, &mut last)).await;
+                    Box::pin(snapshot(supervisor, &member, &mut last)).await;
                 }
                 (token, last)
             });
@@ -89,26 +89,27 @@ pub(crate) async fn run(keeper: Arc<Keeper>) {
         written = stream::iter(rounds).buffer_unordered(SNAPSHOTS_MAX).collect().await;
         if looked_at.elapsed() >= FRONTS_INTERVAL {
             looked_at = Instant::now();
-            close_orphans(&keeper, &mut fronts).await;
-            let running: BTreeSet<_> = keeper.all().iter().filter_map(|it| it.module()).collect();
-            keeper.context.library.retain(|module| running.contains(&module));
-            tidy(&keeper, &services).await;
+            close_orphans(&supervisor, &mut fronts).await;
+            let running: BTreeSet<_> =
+                supervisor.all().iter().filter_map(|it| it.module()).collect();
+            supervisor.context.modules.retain(|module| running.contains(&module));
+            remove_stale_states(&supervisor, &services).await;
         }
     }
 }
 
 /// Brings the machine code of all services to this node, so that it can take any of them over without
 /// compiling. Works for as long as the future is polled.
-pub(crate) async fn prefetch(keeper: Arc<Keeper>) {
+pub(crate) async fn prefetch(supervisor: Arc<Supervisor>) {
     let mut settled = BTreeSet::new();
     loop {
         tokio::time::sleep(ROUND).await;
-        let services = keeper.catalog.get();
+        let services = supervisor.catalog.get();
         let before = std::mem::take(&mut settled);
         for Known { deployment, .. } in services.values() {
             let id = deployment.module;
             if before.contains(&id)
-                || keeper.context.library.prefetch(&ModuleFile::of(deployment, id)).await
+                || supervisor.context.modules.prefetch(&ModuleFile::of(deployment, id)).await
             {
                 settled.insert(id);
             }
@@ -117,24 +118,24 @@ pub(crate) async fn prefetch(keeper: Arc<Keeper>) {
 }
 
 /// Removes the states on this node's disk that no member of a service can go on with.
-async fn tidy(keeper: &Keeper, services: &Services) {
+async fn remove_stale_states(supervisor: &Supervisor, services: &Services) {
     if services.is_empty() {
         // Nor does a node know any before it has heard from the others.
         return;
     }
     let names = |known: &Known| {
         let epochs = [known.view.epoch, known.view.epoch.before()];
-        epochs.map(|epoch| keeper.states.name(&known.deployment, epoch))
+        epochs.map(|epoch| supervisor.states.name(&known.deployment, epoch))
     };
     let present: BTreeSet<String> = services.values().flat_map(names).collect();
-    let states = keeper.states.clone();
-    let tidying = move || states.tidy(|name| present.contains(name));
+    let states = supervisor.states.clone();
+    let tidying = move || states.retain(|name| present.contains(name));
     // A panic there was logged.
     let _ = tokio::task::spawn_blocking(tidying).await;
 }
 
 /// Writes a service's state into the cluster's files.
-async fn snapshot(keeper: &Keeper, member: &Arc<Member>, last: &mut Written) {
+async fn snapshot(supervisor: &Supervisor, member: &Arc<Member>, last: &mut Written) {
     let (service, halt) = (&member.deployment.name, member.halted.current());
     let Some(base) = member.image().await else { return };
     let (Some(view), mark) = (member.view(), base.state.mark()) else { return };
@@ -144,7 +145,7 @@ async fn snapshot(keeper: &Keeper, member: &Arc<Member>, last: &mut Written) {
     }
     last.next_at = Some(Instant::now() + SNAPSHOT_INTERVAL);
     let bytes =
-        match last.writer.write(&keeper.context, &member.deployment, view.epoch, &base).await {
+        match last.writer.write(&supervisor.context, &member.deployment, view.epoch, &base).await {
             Ok(bytes) => bytes,
             Err(error) => return tracing::warn!(service, "no snapshot is written: {error}"),
         };
@@ -162,14 +163,14 @@ async fn snapshot(keeper: &Keeper, member: &Arc<Member>, last: &mut Written) {
 }
 
 /// Has services close the channels of fronts that are gone.
-async fn close_orphans(keeper: &Keeper, known: &mut BTreeMap<NodeId, KnownFront>) {
+async fn close_orphans(supervisor: &Supervisor, known: &mut BTreeMap<NodeId, KnownFront>) {
     let serving: Vec<_> =
-        keeper.all().into_iter().filter(|it| it.leads() && it.has_clients()).collect();
+        supervisor.all().into_iter().filter(|it| it.leads() && it.has_clients()).collect();
     if serving.is_empty() {
         return;
     }
-    let nodes = keeper.neighbourhood.lock().nodes.clone();
-    let peers = &keeper.context.peers;
+    let nodes = supervisor.topology.lock().nodes.clone();
+    let peers = &supervisor.context.peers;
     let asking = nodes.iter().map(|node| async move {
         let call = peers.call::<GetFront>(*node, Class::Call, &(), NOTHING, FRONT_TIMEOUT);
         (*node, call.await.ok().map(|(front, _)| front))

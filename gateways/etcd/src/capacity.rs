@@ -1,5 +1,4 @@
-//! What the keyspaces of a node share when they serve their clients, by the rule of
-//! [`onefold_types::share`].
+//! The limits that all keyspaces of a node share, divided by the rule of [`onefold_types::share`].
 
 use std::sync::Arc;
 
@@ -22,10 +21,9 @@ const RANGE_STREAMS_MAX: usize = 512;
 /// Most connections at once, unless the node says otherwise.
 const CONNECTIONS_MAX: usize = 20_000;
 
-/// The room that a node has for the requests of all its keyspaces. Cheap to clone; clones are the same
-/// room.
+/// A node's capacity for the requests of all its keyspaces. Cheap to clone; clones share it.
 #[derive(Clone)]
-pub struct Room {
+pub struct Capacity {
     pub(crate) request_bytes: Pool,
     pub(crate) watches: Pool,
     pub(crate) snapshots: Pool,
@@ -35,14 +33,14 @@ pub struct Room {
     pub(crate) durations: Arc<DurationHistogram>,
 }
 
-impl Default for Room {
+impl Default for Capacity {
     fn default() -> Self {
         Self::new(CONNECTIONS_MAX)
     }
 }
 
-impl Room {
-    /// The room of a node that has at most so many connections of etcd clients at once, at all its
+impl Capacity {
+    /// The capacity of a node that has at most so many connections of etcd clients at once, at all its
     /// ports together.
     pub fn new(connections_max: usize) -> Self {
         Self {

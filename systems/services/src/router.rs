@@ -1,4 +1,4 @@
-//! From any node to the present primary of a service.
+//! Routes clients' messages from any node to the current primary of a service.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use onefold_types::NodeId;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::host::{Refusal, Replies};
-use crate::keeper::Keeper;
 use crate::methods::{CloseChannel, Exchange, ExchangeRequest};
-use crate::passage::{Passage, PassageError};
 use crate::state::transfer::NOTHING;
+use crate::supervisor::Supervisor;
+use crate::upstream::{Upstream, UpstreamError};
 
 /// Pause before the service is looked for again.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -24,19 +24,19 @@ const LATENESS: Duration = Duration::from_secs(1);
 /// How long the front of a client that went away tries to tell.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The way to one service.
-pub(crate) struct Road {
-    pub(crate) keeper: Arc<Keeper>,
+/// Routes to one service.
+pub(crate) struct Router {
+    pub(crate) supervisor: Arc<Supervisor>,
     pub(crate) service: String,
 }
 
-impl Road {
-    fn primary(&self) -> Result<NodeId, PassageError> {
-        let services = self.keeper.catalog.get();
+impl Router {
+    fn primary(&self) -> Result<NodeId, UpstreamError> {
+        let services = self.supervisor.catalog.get();
         let known = services.get(&self.service);
         known
             .map(|known| known.view.primary)
-            .ok_or_else(|| PassageError::Unavailable { reason: "it was removed".to_owned() })
+            .ok_or_else(|| UpstreamError::Unavailable { reason: "it was removed".to_owned() })
     }
 
     async fn ask(
@@ -45,8 +45,8 @@ impl Road {
         inbound: &Inbound,
         wait: Duration,
     ) -> Result<Replies, Refusal> {
-        if node == self.keeper.context.node {
-            let member = self.keeper.member(&self.service).ok_or(Refusal::NotHere)?;
+        if node == self.supervisor.context.node {
+            let member = self.supervisor.member(&self.service).ok_or(Refusal::NotHere)?;
             return member.ask(inbound.clone(), wait).await;
         }
         let request = ExchangeRequest {
@@ -58,7 +58,7 @@ impl Road {
             key: inbound.key.clone(),
             wait_ms: u64::try_from(wait.as_millis()).unwrap_or(u64::MAX),
         };
-        let peers = &self.keeper.context.peers;
+        let peers = &self.supervisor.context.peers;
         let calling = peers.call::<Exchange>(
             node,
             Class::Call,
@@ -75,14 +75,14 @@ impl Road {
 }
 
 #[async_trait]
-impl Passage for Road {
+impl Upstream for Router {
     async fn exchange(
         &self,
         inbound: Inbound,
         wait: Duration,
-    ) -> Result<Vec<(u64, Reply)>, PassageError> {
+    ) -> Result<Vec<(u64, Reply)>, UpstreamError> {
         let deadline = Instant::now() + wait;
-        let mut news = self.keeper.catalog.subscribe();
+        let mut news = self.supervisor.catalog.subscribe();
         loop {
             let node = self.primary()?;
             let moved = async {
@@ -107,7 +107,7 @@ impl Passage for Road {
             }
             if Instant::now() >= deadline {
                 let reason = "nobody runs it at the moment".to_owned();
-                return Err(PassageError::Unavailable { reason });
+                return Err(UpstreamError::Unavailable { reason });
             }
             let _ = timeout(PAUSE, news.changed()).await;
         }
@@ -116,14 +116,15 @@ impl Passage for Road {
     async fn close(&self, channel: ChannelId) {
         let deadline = Instant::now() + CLOSE_TIMEOUT;
         while let Ok(node) = self.primary() {
-            if node == self.keeper.context.node {
-                if let Some(member) = self.keeper.member(&self.service).filter(|it| it.leads()) {
+            if node == self.supervisor.context.node {
+                if let Some(member) = self.supervisor.member(&self.service).filter(|it| it.leads())
+                {
                     member.close(channel);
                     return;
                 }
             } else {
                 let request = (self.service.clone(), channel);
-                let peers = &self.keeper.context.peers;
+                let peers = &self.supervisor.context.peers;
                 let calling =
                     peers.call::<CloseChannel>(node, Class::Call, &request, NOTHING, CLOSE_TIMEOUT);
                 if calling.await.is_ok() {
@@ -149,5 +150,5 @@ pub(crate) fn to_remote(refusal: Refusal) -> RemoteError {
 }
 
 fn refusal_of(error: &RemoteError) -> Refusal {
-    error.detail::<PassageError>().map_or(Refusal::NotHere, Refusal::Final)
+    error.detail::<UpstreamError>().map_or(Refusal::NotHere, Refusal::Final)
 }

@@ -1,8 +1,8 @@
-//! Keeps the replicas on this node as the views say, and each service served by somebody.
+//! Reconciles this node's replicas with the views, and sees to it that every service has a primary and a backup.
 
+mod activate;
 mod appoint;
 mod probes;
-mod take_up;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,11 +19,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::catalog::{Catalog, Known, Services};
 use crate::context::Context;
-use crate::host::{Member, MemberEnd, Start, StartRole, Wish};
-use crate::library::ModuleFile;
-use crate::placement::{Neighbourhood, choose};
+use crate::host::{Member, MemberEnd, Start, StartRole, SupervisorRequest};
+use crate::modules::ModuleFile;
+use crate::placement::{Topology, choose};
 use crate::state::journal::{Journal, LogKeyspace};
-use crate::state::kept::States;
+use crate::state::saved::SavedStates;
 use crate::state::transfer;
 use crate::store::Deployment;
 
@@ -34,7 +34,7 @@ const TICK: Duration = Duration::from_millis(50);
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a backup may take to lead when this node stops.
-const HAND_OVER_PATIENCE: Duration = Duration::from_secs(1);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a node is not asked again to take a replica after it failed to.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
@@ -59,12 +59,12 @@ enum Work {
 }
 
 /// The replicas of a node, and what it takes to keep them.
-pub(crate) struct Keeper {
+pub(crate) struct Supervisor {
     pub(crate) context: Arc<Context>,
     pub(crate) catalog: Catalog,
     pub(crate) members: Mutex<BTreeMap<String, Arc<Member>>>,
-    pub(crate) neighbourhood: Mutex<Neighbourhood>,
-    pub(crate) wishes: mpsc::Sender<(String, Wish)>,
+    pub(crate) topology: Mutex<Topology>,
+    pub(crate) requests: mpsc::Sender<(String, SupervisorRequest)>,
     /// What is under way, and for which service.
     busy: Mutex<BTreeSet<(String, Work)>>,
     /// Nodes that could not take a replica lately.
@@ -78,7 +78,7 @@ pub(crate) struct Keeper {
     leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
     /// Where durable logs are.
     journals: Journals,
-    pub(crate) states: States,
+    pub(crate) states: SavedStates,
     /// Whether this node stops: then it takes up nothing more.
     leaves: AtomicBool,
 }
@@ -86,20 +86,20 @@ pub(crate) struct Keeper {
 /// Finds the keyspace for durable logs, and makes it if there is none.
 pub type Journals = Box<dyn Fn() -> BoxFuture<'static, Result<LogKeyspace, String>> + Send + Sync>;
 
-impl Keeper {
+impl Supervisor {
     pub(crate) fn new(
         context: Arc<Context>,
-        wishes: mpsc::Sender<(String, Wish)>,
+        requests: mpsc::Sender<(String, SupervisorRequest)>,
         leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
         journals: Journals,
-        states: States,
+        states: SavedStates,
     ) -> Arc<Self> {
         Arc::new(Self {
             context,
             catalog: Catalog::default(),
             members: Mutex::default(),
-            neighbourhood: Mutex::default(),
-            wishes,
+            topology: Mutex::default(),
+            requests,
             busy: Mutex::default(),
             refused: Mutex::default(),
             abandoned: Mutex::default(),
@@ -132,7 +132,7 @@ impl Keeper {
     /// Works until it shall stop.
     pub(crate) async fn run(
         self: Arc<Self>,
-        mut wishes: mpsc::Receiver<(String, Wish)>,
+        mut requests: mpsc::Receiver<(String, SupervisorRequest)>,
         mut lives: tokio::sync::watch::Receiver<LivenessMap>,
         stop: CancellationToken,
     ) {
@@ -159,11 +159,11 @@ impl Keeper {
                 }
                 _ = lives.changed() => {
                     let now = lives.borrow_and_update().clone();
-                    self.tell(&known, &now);
+                    self.notify_liveness(&known, &now);
                     known = now;
                 }
-                Some((service, wish)) = wishes.recv() => {
-                    if let (Wish::Count, Some(known)) = (wish, self.catalog.get().get(&service)) {
+                Some((service, request)) = requests.recv() => {
+                    if let (SupervisorRequest::Count, Some(known)) = (request, self.catalog.get().get(&service)) {
                         let (store, count) = (self.context.store.clone(), known.fail_overs + 1);
                         tokio::spawn(async move {
                             if let Err(error) = store.count(&service, count).await {
@@ -175,12 +175,12 @@ impl Keeper {
                 _ = looks.tick() => {}
                 _ = news.changed() => drop(news.borrow_and_update()),
             }
-            self.look(&known);
+            self.reconcile(&known);
         }
     }
 
     /// Tells the replicas which nodes fell silent or restarted.
-    fn tell(&self, before: &LivenessMap, now: &LivenessMap) {
+    fn notify_liveness(&self, before: &LivenessMap, now: &LivenessMap) {
         let deaths = |lives: &LivenessMap, node| lives.get(node).map_or(0, |life| life.deaths);
         for node in now.keys().filter(|node| deaths(now, node) > deaths(before, node)) {
             self.all().iter().for_each(|member| member.node_down(*node));
@@ -188,20 +188,20 @@ impl Keeper {
     }
 
     /// Looks at each service, and begins what is to be done.
-    fn look(self: &Arc<Self>, lives: &LivenessMap) {
+    fn reconcile(self: &Arc<Self>, lives: &LivenessMap) {
         if self.leaves.load(Ordering::Relaxed) {
             return;
         }
         let services = self.catalog.get();
-        self.tidy(&services);
+        self.remove_ended(&services);
         let silent = lives.iter().filter(|(_, life)| life.is_down);
         *self.silent.lock() = silent.map(|(node, _)| *node).collect();
         let absent = self.absent();
         for (name, known) in services.iter() {
             match self.member(name) {
-                Some(member) => self.tend(known, member, &absent),
+                Some(member) => self.check_member(known, member, &absent),
                 None if known.view.names(self.context.node) => {
-                    let taking_up = Arc::clone(self).take_up(known.clone(), absent.clone());
+                    let taking_up = Arc::clone(self).activate(known.clone(), absent.clone());
                     self.begin(name, Work::TakeUp, taking_up);
                 }
                 None => {}
@@ -216,7 +216,12 @@ impl Keeper {
     }
 
     /// Tells a replica what it cannot hear from its partner, and finds a primary its backup.
-    fn tend(self: &Arc<Self>, known: &Known, member: Arc<Member>, absent: &BTreeSet<NodeId>) {
+    fn check_member(
+        self: &Arc<Self>,
+        known: &Known,
+        member: Arc<Member>,
+        absent: &BTreeSet<NodeId>,
+    ) {
         if member.view().is_some_and(|view| view.epoch < known.view.epoch) {
             member.ask_store();
         }
@@ -231,7 +236,7 @@ impl Keeper {
     }
 
     /// Lets go of replicas that ended, and ends those of services that are gone.
-    fn tidy(&self, services: &Services) {
+    fn remove_ended(&self, services: &Services) {
         self.members.lock().retain(|name, member| {
             let is_deployed = services
                 .get(name)
@@ -248,12 +253,12 @@ impl Keeper {
     /// Moves a primary or its backup away from a node that shall hold nothing any more. Says whether
     /// something is under way.
     fn leave_if_asked(&self, member: &Arc<Member>, absent: &BTreeSet<NodeId>) -> bool {
-        let (own, leaving) = (self.context.node, self.neighbourhood.lock().leaving.clone());
+        let (own, leaving) = (self.context.node, self.topology.lock().leaving.clone());
         let Some(backup) = member.view().and_then(|view| view.backup) else { return false };
         if leaving.contains(&backup) {
             // It is replaced by one that stays, if there is one.
-            let neighbourhood = self.neighbourhood.lock().clone();
-            if choose(&neighbourhood, absent, &self.catalog.get(), Some(own)).is_some() {
+            let topology = self.topology.lock().clone();
+            if choose(&topology, absent, &self.catalog.get(), Some(own)).is_some() {
                 member.node_down(backup);
             }
             return true;
@@ -272,13 +277,13 @@ impl Keeper {
         kind: Work,
         work: impl Future<Output = ()> + Send + 'static,
     ) {
-        let (keeper, key) = (Arc::clone(self), (name.to_owned(), kind));
+        let (supervisor, key) = (Arc::clone(self), (name.to_owned(), kind));
         if !self.busy.lock().insert(key.clone()) {
             return;
         }
         tokio::spawn(async move {
             work.await;
-            keeper.busy.lock().remove(&key);
+            supervisor.busy.lock().remove(&key);
         });
     }
 
@@ -304,17 +309,17 @@ impl Keeper {
         let refused = self.refused.lock().clone();
         excluded
             .extend(refused.keys().filter(|(service, _)| service == name).map(|(_, node)| *node));
-        let neighbourhood = self.neighbourhood.lock().clone();
+        let topology = self.topology.lock().clone();
         let own = self.context.node;
         let (Some(to), Some(view)) =
-            (choose(&neighbourhood, &excluded, &self.catalog.get(), Some(own)), member.view())
+            (choose(&topology, &excluded, &self.catalog.get(), Some(own)), member.view())
         else {
             return;
         };
         let module =
             ModuleFile::of(&member.deployment, member.module().unwrap_or(known.deployment.module));
         // Before the image is taken, since the log behind it is kept until the node has installed it.
-        if member.unless_ended(self.context.library.prepare(to, &module)).await.is_none() {
+        if member.unless_ended(self.context.modules.prepare(to, &module)).await.is_none() {
             return;
         }
         let Some(base) = member.image().await else { return };
@@ -339,14 +344,14 @@ impl Keeper {
         if let Some(former) = members.get(&name) {
             let (StartRole::Primary { view, .. } | StartRole::Backup { view }) = start.role;
             if former.deployment.token == deployment.token
-                && !former.give_way(view, start.service.mark())
+                && !former.yield_to(view, start.service.mark())
             {
                 return None;
             }
             former.finish(MemberEnd::Replaced);
         }
         let context = Arc::clone(&self.context);
-        match Member::start(context, deployment, start, self.wishes.clone()) {
+        match Member::start(context, deployment, start, self.requests.clone()) {
             Ok(member) => {
                 members.insert(name, Arc::clone(&member));
                 Some(member)
@@ -390,7 +395,7 @@ impl Keeper {
         let handing =
             members.iter().filter(|it| it.leads() && it.has_backup()).map(|member| async {
                 member.hand_over();
-                let until = Instant::now() + HAND_OVER_PATIENCE;
+                let until = Instant::now() + HAND_OVER_TIMEOUT;
                 while member.leads() && Instant::now() < until {
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }
@@ -404,7 +409,7 @@ impl Keeper {
             let Some((epoch, base)) = member.stop().await else { return };
             let (states, deployment) = (self.states.clone(), member.deployment.clone());
             let name = deployment.name.clone();
-            let kept = tokio::task::spawn_blocking(move || states.keep(&deployment, epoch, &base));
+            let kept = tokio::task::spawn_blocking(move || states.save(&deployment, epoch, &base));
             if let Ok(Err(error)) = kept.await {
                 tracing::warn!(service = name, "its state is not kept on this node: {error}");
             }
@@ -413,7 +418,7 @@ impl Keeper {
     }
 
     /// Writes down what went wrong with a service, or that it is over.
-    async fn note(&self, deployment: &Deployment, problem: Option<String>) {
+    async fn set_problem(&self, deployment: &Deployment, problem: Option<String>) {
         let name = &deployment.name;
         if let Some(problem) = &problem {
             tracing::warn!(service = name, "{problem}");

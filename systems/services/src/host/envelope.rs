@@ -1,4 +1,4 @@
-//! Messages of the core on their way between nodes.
+//! The wire format of messages between primary and backup.
 
 use bytes::Bytes;
 use onefold_pair::Message;
@@ -13,13 +13,13 @@ const HEAD_BYTES: usize = 128;
 
 /// A message between members, and of which service.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Letter {
+pub(crate) struct Envelope {
     pub(crate) service: String,
     pub(crate) token: u64,
     pub(crate) message: Message,
 }
 
-impl Letter {
+impl Envelope {
     pub(crate) fn encode(&self) -> Bytes {
         let entries: usize = match &self.message {
             Message::Records(records) => records.entries.iter().map(|it| it.len() + 4).sum(),

@@ -1,4 +1,4 @@
-//! The list that a request asks for.
+//! The ACL that a request asks for, in its headers or its body.
 
 use std::collections::HashMap;
 
@@ -22,7 +22,7 @@ const GRANT_HEADERS: [(&str, Permission); 5] = [
 
 /// A list, before anybody looked whose names are in it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum RequestedAcl {
     Canned(Canned),
     Grants(Vec<(Named, Permission)>),
 }
@@ -94,7 +94,7 @@ impl Canned {
     }
 }
 
-impl Asked {
+impl RequestedAcl {
     /// What the headers ask for; `None` if they say nothing.
     ///
     /// # Errors
@@ -153,13 +153,13 @@ impl Asked {
 
     /// Whether it may be asked for where lists do not count: it gives everything to the bucket's owner,
     /// and nothing to others.
-    pub(crate) fn says_nothing(&self, bucket_owner: &Account) -> bool {
+    pub(crate) fn is_owner_only(&self, bucket_owner: &Account) -> bool {
         match self {
             Self::Canned(canned) => {
                 matches!(canned, Canned::Private | Canned::BucketOwnerFullControl)
             }
             Self::Grants(grants) => grants.iter().all(|(named, permission)| {
-                let is_owner = matches!(named, Named::Id(id) if bucket_owner.is_called(id));
+                let is_owner = matches!(named, Named::Id(id) if bucket_owner.has_name_or_id(id));
                 is_owner && *permission == Permission::FullControl
             }),
         }
@@ -282,11 +282,11 @@ pub(crate) fn document(grants: &Grants) -> Vec<Grant> {
 mod tests {
     use super::*;
 
-    fn asked(headers: &[(&'static str, &str)]) -> S3Result<Option<Asked>> {
+    fn asked(headers: &[(&'static str, &str)]) -> S3Result<Option<RequestedAcl>> {
         let headers = headers.iter().map(|(name, value)| {
             (hyper::header::HeaderName::from_static(name), value.parse().unwrap())
         });
-        Asked::from_headers(&headers.collect())
+        RequestedAcl::from_headers(&headers.collect())
     }
 
     #[test]
@@ -296,7 +296,10 @@ mod tests {
         let read = Permission::Read;
         let expected =
             vec![(Named::Id("anna".to_owned()), read), (Named::Group(Group::AllUsers), read)];
-        assert_eq!(asked(&[("x-amz-grant-read", &value)]).unwrap(), Some(Asked::Grants(expected)));
+        assert_eq!(
+            asked(&[("x-amz-grant-read", &value)]).unwrap(),
+            Some(RequestedAcl::Grants(expected))
+        );
         assert_eq!(asked(&[("x-amz-acl", "")]).unwrap(), None);
         for (headers, code) in [
             (&[("x-amz-acl", "public")][..], "InvalidArgument"),

@@ -1,4 +1,4 @@
-//! The way from a front to the service, wherever that runs at the moment.
+//! The interface through which a front reaches its service, wherever that runs.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 /// Why a message got no answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum PassageError {
+pub enum UpstreamError {
     /// The service does not know the channel any more: the client has to connect again.
     #[error("the service does not know this connection any more; connect again")]
     Broken,
@@ -26,7 +26,7 @@ pub enum PassageError {
 /// Passes messages of clients to a service and its replies back. It finds the primary, and finds the next
 /// one when that dies: whoever asks sees at most a pause.
 #[async_trait]
-pub trait Passage: Send + Sync {
+pub trait Upstream: Send + Sync {
     /// Delivers a message of a channel, and waits until the service has replies behind
     /// [`Inbound::received`], or the message was handled without any, or `wait` is over. There may be more
     /// replies than it brings, without a gap: whoever has taken these asks for the next.
@@ -38,12 +38,12 @@ pub trait Passage: Send + Sync {
     /// Safe to give up: of a message that was on its way nobody knows then whether it was handled.
     ///
     /// # Errors
-    /// See [`PassageError`].
+    /// See [`UpstreamError`].
     async fn exchange(
         &self,
         inbound: Inbound,
         wait: Duration,
-    ) -> Result<Vec<(u64, Reply)>, PassageError>;
+    ) -> Result<Vec<(u64, Reply)>, UpstreamError>;
 
     /// The client of a channel is gone. Best effort; a channel that nobody asks for is closed after a while.
     async fn close(&self, channel: ChannelId);

@@ -1,5 +1,5 @@
-//! What an operation wants of its answer and the library beneath cannot say. It travels among the
-//! answer's extensions and is carried out in front.
+//! Changes to a response that `s3s` cannot express. An operation puts one among the response's extensions, and
+//! the front applies it.
 
 use bytes::Bytes;
 use hyper::header::CONTENT_LENGTH;
@@ -8,7 +8,7 @@ use s3s::{Body, S3Response};
 
 /// A change of an answer.
 #[derive(Clone, Debug)]
-pub(crate) enum Amendment {
+pub(crate) enum ResponsePatch {
     /// It has another status.
     Status(StatusCode),
     /// It has another document, in which there are keys.
@@ -19,7 +19,7 @@ pub(crate) enum Amendment {
     PlainTag,
 }
 
-impl Amendment {
+impl ResponsePatch {
     /// An answer that is to be amended.
     pub(crate) fn of<T>(self, output: T) -> S3Response<T> {
         let mut response = S3Response::new(output);
@@ -28,7 +28,7 @@ impl Amendment {
     }
 
     /// Does what the operation wanted.
-    pub(crate) fn carry_out(response: &mut Response<Body>) {
+    pub(crate) fn apply(response: &mut Response<Body>) {
         match response.extensions_mut().remove::<Self>() {
             None => {}
             Some(Self::Status(status)) => *response.status_mut() = status,

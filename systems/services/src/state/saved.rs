@@ -1,8 +1,8 @@
-//! States on this node's own disk: what a replica was when its node was stopped in order.
+//! The states that replicas save to this node's disk at a graceful shutdown.
 //!
-//! Whoever is a member of a view holds all that was answered in it. So a member that left its state here,
-//! and finds the same view after a restart, goes on without a loss, even if all nodes were stopped at once.
-//! After a crash there is none, and other ways have to do.
+//! A member of a view holds everything that was answered in that view. A member that saved its state, and finds
+//! the same view after a restart, therefore loses nothing, even if all nodes were stopped at once. A crash saves
+//! no state: the service then recovers from its other member, its log or a snapshot.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -19,12 +19,12 @@ const READ_BYTES: usize = 1 << 20;
 
 /// The folder of the states.
 #[derive(Clone, Debug)]
-pub(crate) struct States {
+pub(crate) struct SavedStates {
     folder: PathBuf,
     vault: Vault,
 }
 
-impl States {
+impl SavedStates {
     pub(crate) fn new(vault: Vault, folder: PathBuf) -> Self {
         Self { folder, vault }
     }
@@ -34,8 +34,8 @@ impl States {
         self.folder.join(format!("{name}.{token:016x}.{epoch}.state"))
     }
 
-    /// Keeps the state of a member of the view of this epoch.
-    pub(crate) fn keep(
+    /// Saves the state of a member of the view of this epoch.
+    pub(crate) fn save(
         &self,
         deployment: &Deployment,
         epoch: Epoch,
@@ -64,7 +64,11 @@ impl States {
     }
 
     /// Makes a state that was kept as a member of this epoch one of the epoch before.
-    pub(crate) fn age(&self, deployment: &Deployment, epoch: Epoch) -> io::Result<()> {
+    pub(crate) fn move_to_previous_epoch(
+        &self,
+        deployment: &Deployment,
+        epoch: Epoch,
+    ) -> io::Result<()> {
         let (path, aged) = (self.path(deployment, epoch), self.path(deployment, epoch.before()));
         match onefold_disk::rename(&path, &aged) {
             // A process that died may have renamed it without a sync.
@@ -76,8 +80,8 @@ impl States {
         }
     }
 
-    /// Removes what is of no use any more.
-    pub(crate) fn tidy(&self, is_present: impl Fn(&str) -> bool) {
+    /// Removes the files whose names `is_present` does not accept.
+    pub(crate) fn retain(&self, is_present: impl Fn(&str) -> bool) {
         let Ok(entries) = fs::read_dir(&self.folder) else { return };
         for entry in entries.flatten() {
             // A stop that was cut short leaves an unfinished one.
@@ -117,25 +121,25 @@ mod tests {
     #[test]
     fn a_state_is_found_by_its_epoch_and_goes_when_that_is_over() {
         let folder = tempfile::tempdir().unwrap();
-        let states = States::new(Vault::default(), folder.path().join("states"));
+        let states = SavedStates::new(Vault::default(), folder.path().join("states"));
         let (bank, base) = (deployment("bank"), base());
         assert!(states.read(&bank, Epoch(3)).is_none());
-        states.keep(&bank, Epoch(3), &base).unwrap();
+        states.save(&bank, Epoch(3), &base).unwrap();
         assert!(states.read(&bank, Epoch(4)).is_none());
         assert_eq!(states.read(&bank, Epoch(3)).unwrap().digest, base.digest);
         let present = states.name(&bank, Epoch(3));
-        states.tidy(|name| name == present);
+        states.retain(|name| name == present);
         assert!(states.read(&bank, Epoch(3)).is_some());
-        states.tidy(|_| false);
+        states.retain(|_| false);
         assert!(states.read(&bank, Epoch(3)).is_none());
     }
 
     #[test]
     fn a_damaged_state_is_none() {
         let folder = tempfile::tempdir().unwrap();
-        let states = States::new(Vault::default(), folder.path().to_owned());
+        let states = SavedStates::new(Vault::default(), folder.path().to_owned());
         let bank = deployment("bank");
-        states.keep(&bank, Epoch(1), &base()).unwrap();
+        states.save(&bank, Epoch(1), &base()).unwrap();
         let path = folder.path().join(states.name(&bank, Epoch(1)));
         let bytes = fs::read(&path).unwrap();
         fs::write(&path, &bytes[..bytes.len() - 3]).unwrap();

@@ -1,5 +1,5 @@
-//! The library beneath has fields for five checksums. The others travel in that of SHA256, with their
-//! name in front, and get names of their own at the front.
+//! `s3s` has fields for five checksum algorithms. The others pass through its SHA256 field, prefixed with their
+//! name, and the front gives them their own headers and elements.
 
 use bytes::Bytes;
 use hyper::Response;

@@ -1,4 +1,4 @@
-//! The chores thread: what takes long and nobody waits for.
+//! The maintenance thread: slow work that no request waits for.
 //!
 //! It makes the table durable, so that the log can be compacted, and removes generations of a
 //! group's state that no longer count, and what is left of destroyed groups.
@@ -16,10 +16,10 @@ use crate::state::{Generation, presence};
 /// Keys that one batch removes.
 const WIPE_STEP_KEYS: usize = 1024;
 
-/// The chores that wait. Bounded by what causes them: one sync at a time, one removal for each
+/// The jobs that wait. Bounded by what causes them: one sync at a time, one removal for each
 /// transfer of a snapshot, whose number is bounded, and one for each group that is destroyed.
 #[derive(Default)]
-pub(crate) struct Chores {
+pub(crate) struct Maintenance {
     waiting: Mutex<Waiting>,
     arrived: Condvar,
 }
@@ -32,13 +32,13 @@ struct Waiting {
     is_closed: bool,
 }
 
-enum Chore {
+enum Job {
     Sync,
     Wipe(GroupId, Generation),
     Reclaim(GroupId),
 }
 
-impl Chores {
+impl Maintenance {
     /// Makes the table durable; [`Report::TableSynced`] follows.
     pub(crate) fn sync(&self) {
         lock(&self.waiting).is_sync_wanted = true;
@@ -67,34 +67,34 @@ impl Chores {
         lock(&self.waiting).is_closed
     }
 
-    fn next(&self) -> Option<Chore> {
+    fn next(&self) -> Option<Job> {
         let mut waiting = lock(&self.waiting);
         loop {
             if waiting.is_closed {
                 return None;
             }
             if std::mem::take(&mut waiting.is_sync_wanted) {
-                return Some(Chore::Sync);
+                return Some(Job::Sync);
             }
             if let Some((group, generation)) = waiting.wipes.pop_front() {
-                return Some(Chore::Wipe(group, generation));
+                return Some(Job::Wipe(group, generation));
             }
             if let Some(group) = waiting.reclaims.pop_front() {
-                return Some(Chore::Reclaim(group));
+                return Some(Job::Reclaim(group));
             }
             waiting = self.arrived.wait(waiting).unwrap_or_else(PoisonError::into_inner);
         }
     }
 }
 
-/// Does chores until the host closes.
+/// Does maintenance until the host closes.
 ///
 /// # Errors
 /// When the table fails.
 pub(crate) fn run(shared: &Arc<Shared>) -> Result<(), HostError> {
-    while let Some(chore) = shared.chores.next() {
-        match chore {
-            Chore::Sync => {
+    while let Some(job) = shared.maintenance.next() {
+        match job {
+            Job::Sync => {
                 // Read first: what is applied after this moment may not be in the sync.
                 let cells = shared.groups.all().into_iter();
                 let applied: BTreeMap<_, _> =
@@ -102,14 +102,14 @@ pub(crate) fn run(shared: &Arc<Shared>) -> Result<(), HostError> {
                 shared.table.sync()?;
                 shared.inbox.report(Report::TableSynced(applied));
             }
-            Chore::Wipe(group, generation) => {
+            Job::Wipe(group, generation) => {
                 let Some(cell) = shared.group(group) else { continue };
-                while !shared.chores.is_closed()
+                while !shared.maintenance.is_closed()
                     && cell.generations.wipe(generation, WIPE_STEP_KEYS)?
                 {}
             }
-            Chore::Reclaim(group) => {
-                while !shared.chores.is_closed()
+            Job::Reclaim(group) => {
+                while !shared.maintenance.is_closed()
                     && presence::reclaim(&shared.table, group, WIPE_STEP_KEYS)?
                 {}
             }
