@@ -70,10 +70,18 @@ pub(crate) fn begin_message(out: &mut Vec<u8>) -> usize {
     out.len()
 }
 
-/// Ends a message with what was added since it began, which its caller keeps within [`MESSAGE_BYTES_MAX`].
-pub(crate) fn end_message(start: usize, out: &mut [u8]) {
-    let length = u32::try_from(out.len() - start).expect("callers keep messages below 2 GiB");
+/// A message is longer than it may be.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct TooLarge;
+
+/// Ends a message with what was added since it began. One whose length its prefix cannot hold is taken back.
+pub(crate) fn end_message(start: usize, out: &mut Vec<u8>) -> Result<(), TooLarge> {
+    let Ok(length) = u32::try_from(out.len() - start) else {
+        out.truncate(start - PREFIX_BYTES);
+        return Err(TooLarge);
+    };
     out[start - size_of::<u32>()..start].copy_from_slice(&length.to_be_bytes());
+    Ok(())
 }
 
 /// What ends the answer to a call.

@@ -7,16 +7,16 @@ use onefold_types::Revision;
 use prost::Message;
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataMap;
-use tonic::service::Routes;
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
 use crate::admission::{Admission, Permit};
 use crate::capacity::Capacity;
 use crate::convert::number;
-use crate::metrics::{CountCalls, Metrics};
+use crate::interceptor::Interceptor;
+use crate::metrics::Metrics;
 use crate::port::Client;
 use crate::proto::etcdserverpb::ResponseHeader;
-use crate::warden::{Guarded, Need, Watched};
+use crate::warden::{Need, Watched};
 use crate::{ClusterControl, ClusterView, Options, errors};
 
 /// Metadata in which clients show their token, in the order of their weight.
@@ -42,6 +42,7 @@ pub(crate) struct Gateway {
     pub(crate) control: Arc<dyn ClusterControl>,
     pub(crate) admission: Admission,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) interceptor: Interceptor,
     pub(crate) options: Options,
     pub(crate) shutdown: CancellationToken,
 }
@@ -57,15 +58,8 @@ impl Gateway {
         let own = kv.on_behalf_of(Caller::Trusted);
         let kv = kv.on_behalf_of(Caller::Anonymous);
         let (admission, metrics) = (Admission::new(capacity), Arc::new(Metrics::new(capacity)));
-        Self { kv, own, cluster, control, admission, metrics, options, shutdown }
-    }
-
-    /// Puts in front of services what every call passes.
-    pub(crate) fn front(&self, routes: Routes) -> CountCalls<Guarded> {
-        CountCalls::new(
-            Guarded { routes, warden: self.options.warden.clone() },
-            Arc::clone(&self.metrics),
-        )
+        let interceptor = Interceptor::new(Arc::clone(&metrics), options.warden.clone());
+        Self { kv, own, cluster, control, admission, metrics, interceptor, options, shutdown }
     }
 
     /// The node's own store, for what no call asks for.
@@ -141,7 +135,7 @@ impl Gateway {
         Ok(AdmittedStream { requests, kv, requires_leader: requires_leader(&metadata) })
     }
 
-    /// The one door for every call: what is known of it beside its message decides whether it comes
+    /// The entry of every call: what is known of it beside its message decides whether it comes
     /// in and which store serves it.
     fn enter(
         &self,

@@ -8,9 +8,7 @@ use tonic::service::Routes;
 
 use crate::capacity::Capacity;
 use crate::gateway::Gateway;
-use crate::metrics::CountCalls;
 use crate::server::services;
-use crate::warden::Guarded;
 use crate::{ClusterControl, ClusterView, Options, http};
 
 /// A keyspace with all that its clients may ask of it, at however many ports they come in.
@@ -33,13 +31,6 @@ pub(crate) struct Served {
     pub(crate) gateway: Gateway,
     /// Every gRPC method and every HTTP path.
     pub(crate) routes: Routes,
-}
-
-impl Served {
-    /// The routes behind authorization and metrics.
-    pub(crate) fn service(&self) -> CountCalls<Guarded> {
-        self.gateway.front(self.routes.clone())
-    }
 }
 
 /// Finds the keyspaces that clients may choose at a port beside the one that it belongs to.

@@ -6,6 +6,7 @@
 //! proto       the published messages and services, compiled from proto/
 //! keyspace    what serves one keyspace, at however many ports
 //! router      which keyspace a call is for, by its token or metadata
+//! interceptor what surrounds every call: metrics, authorization, the audit log
 //! capacity    the limits that the keyspaces of a node share
 //! server      the listener: what is served, shutdown
 //! port        connections, HTTP/1.1 and HTTP/2, and the fast path of calls on keys
@@ -35,6 +36,7 @@ mod convert;
 mod errors;
 mod gateway;
 mod http;
+mod interceptor;
 mod keyspace;
 mod metrics;
 mod port;

@@ -8,23 +8,19 @@
 //! The choice is made in front of everything else, on the HTTP request, so that every method, stream
 //! and path of the JSON gateway goes the same way, and the services behind know one keyspace each.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::http::header::{self, HeaderName, HeaderValue};
 use axum::http::{HeaderMap, Request, Response};
-use futures::future::{Either, Ready, ready};
 use onefold_kv::{AuthError, AuthToken, KvError};
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::Service;
 
 use crate::errors;
 use crate::gateway::{Gateway, TOKEN_SCHEME, current_header};
 use crate::http::refusal;
+use crate::interceptor::ResponseFuture;
 use crate::keyspace::{Directory, Keyspace};
-use crate::metrics::Counting;
-use crate::warden::Answering;
 
 /// Metadata with the name of the keyspace that a call is for.
 pub const KEYSPACE_METADATA: &str = "onefold-keyspace";
@@ -56,27 +52,23 @@ pub(crate) struct KeyspaceRouter {
     others: Arc<dyn Directory>,
 }
 
-type Answer = Result<Response<Body>, Infallible>;
-
 impl KeyspaceRouter {
     pub(crate) fn new(own: Arc<Keyspace>, others: Arc<dyn Directory>) -> Self {
         Self { own, others }
     }
 
     /// Sends a call to the keyspace that it is for.
-    pub(crate) fn call(
-        &self,
-        mut request: Request<Body>,
-    ) -> Either<Counting<Answering>, Ready<Answer>> {
+    pub(crate) fn call(&self, mut request: Request<Body>) -> ResponseFuture {
         match self.keyspace(request.headers_mut()) {
             Ok(keyspace) => {
                 if Arc::ptr_eq(&keyspace, &self.own) && AUTHENTICATE.contains(&request.uri().path())
                 {
                     request.extensions_mut().insert(self.clone());
                 }
-                Either::Left(keyspace.served().service().call(request))
+                let served = keyspace.served();
+                served.gateway.interceptor.call(&served.routes, request)
             }
-            Err(status) => Either::Right(ready(Ok(refuse(request.headers(), &status)))),
+            Err(status) => ResponseFuture::ready(refuse(request.headers(), &status)),
         }
     }
 

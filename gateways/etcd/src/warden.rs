@@ -1,20 +1,13 @@
 //! What stands before etcd's own users and roles: the cluster's rights on a keyspace, and its audit log.
 
-use std::convert::Infallible;
 use std::fmt;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use std::task::{Context, Poll, ready};
 
-use axum::http::{Extensions, Request, Response, Uri};
-use futures::future::{Either, Ready};
+use axum::http::Extensions;
 use onefold_kv::{AuthError, Caller};
 use onefold_tls::Subject;
 use prost::Message;
-use tonic::body::Body;
-use tonic::codegen::Service;
-use tonic::service::Routes;
 use tonic::{Code, Status};
 
 use crate::errors;
@@ -52,8 +45,8 @@ impl Need {
 }
 
 /// Service and method of a gRPC call. Those of the JSON gateway come by again as such.
-fn method_of(uri: &Uri) -> Option<(&str, &str)> {
-    let (service, method) = uri.path().get(1..)?.split_once('/')?;
+fn method_of(path: &str) -> Option<(&str, &str)> {
+    let (service, method) = path.get(1..)?.split_once('/')?;
     Some((service.rsplit_once('.')?.1, method))
 }
 
@@ -89,23 +82,24 @@ pub struct AuditEvent<'a> {
 pub(crate) struct Watched {
     warden: Arc<dyn Warden>,
     client: Client,
-    uri: Uri,
+    method: String,
     need: Need,
     user: OnceLock<String>,
     target: OnceLock<String>,
 }
 
 impl Watched {
-    /// Nothing without a warden, and for a request that is no gRPC call.
+    /// Nothing for a request that is no gRPC call.
     pub(crate) fn begin(
-        warden: Option<&Arc<dyn Warden>>,
-        client: &Client,
-        uri: impl FnOnce() -> Uri,
+        warden: &Arc<dyn Warden>,
+        path: &str,
+        extensions: &Extensions,
     ) -> Option<Arc<Self>> {
-        let (warden, uri) = (warden?.clone(), uri());
-        let (need, client) = (Need::of(method_of(&uri)?), client.clone());
+        let (service, method) = method_of(path)?;
+        let client = extensions.get::<Client>().expect("every connection names its client").clone();
+        let (warden, need, method) = (warden.clone(), Need::of((service, method)), method.into());
         let (user, target) = Default::default();
-        Some(Arc::new(Self { warden, client, uri, need, user, target }))
+        Some(Arc::new(Self { warden, client, method, need, user, target }))
     }
 
     /// Refuses a client that lacks what the method needs, or puts itself where the handler finds it.
@@ -135,15 +129,11 @@ impl Watched {
     /// The first field of each such request names what it is about, and is never a password. Strings and
     /// numbers decode as messages of just that field.
     pub(crate) fn note_request(&self, request: &impl Message) {
-        if self.need >= Need::Own || self.method() == "Authenticate" {
+        if self.need >= Need::Own || self.method == "Authenticate" {
             let bytes = request.encode_to_vec();
             let member = |_| u64::decode(&*bytes).map(|id| format!("{id:x}"));
             self.target.get_or_init(|| String::decode(&*bytes).or_else(member).unwrap_or_default());
         }
-    }
-
-    fn method(&self) -> &str {
-        method_of(&self.uri).unwrap_or_default().1
     }
 
     pub(crate) fn end(&self, status: Option<&Status>) {
@@ -159,67 +149,11 @@ impl Watched {
                 subject: self.client.subject.as_deref(),
                 user: self.user.get().map(String::as_str),
                 from: self.client.address,
-                method: self.method(),
+                method: &self.method,
                 target: self.target.get().map(String::as_str),
                 error: error.map(Status::message),
                 is_refused,
             });
-        }
-    }
-}
-
-/// Services behind their warden, if they have one.
-#[derive(Clone)]
-pub(crate) struct Guarded {
-    pub(crate) routes: Routes,
-    pub(crate) warden: Option<Arc<dyn Warden>>,
-}
-
-type Answer = Result<Response<Body>, Infallible>;
-
-impl Service<Request<Body>> for Guarded {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Answering;
-
-    fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // Routes are always ready.
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, mut request: Request<Body>) -> Answering {
-        let client = request.extensions().get().expect("every connection names its client");
-        let watched = Watched::begin(self.warden.as_ref(), client, || request.uri().clone());
-        if let Some(Err(status)) = watched.as_ref().map(|it| it.admit(request.extensions_mut())) {
-            let answer = Either::Right(futures::future::ok(status.into_http()));
-            return Answering { answer, watched };
-        }
-        Answering { answer: Either::Left(self.routes.call(request)), watched }
-    }
-}
-
-/// A call on the way to its answer.
-pub(crate) struct Answering {
-    answer: Either<<Routes as Service<Request<Body>>>::Future, Ready<Answer>>,
-    watched: Option<Arc<Watched>>,
-}
-
-impl Future for Answering {
-    type Output = Answer;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Answer> {
-        let Ok(response) = ready!(Pin::new(&mut self.answer).poll(context));
-        if let Some(watched) = self.watched.take() {
-            watched.end(Status::from_header_map(response.headers()).as_ref());
-        }
-        Poll::Ready(Ok(response))
-    }
-}
-
-impl Drop for Answering {
-    fn drop(&mut self) {
-        if let Some(watched) = self.watched.take() {
-            watched.end(Some(&Status::cancelled("the client left; it may be done all the same")));
         }
     }
 }

@@ -5,15 +5,16 @@ use http_body_util::BodyExt;
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::codec::{PREFIX_BYTES, begin_message, end_message};
+use crate::codec::{PREFIX_BYTES, add_prefix};
+use crate::errors::request_too_large;
 
 /// A message behind its prefix.
-pub(crate) fn frame(message: &[u8]) -> Bytes {
+pub(crate) fn frame(message: &[u8]) -> Result<Bytes, Status> {
+    let length = u32::try_from(message.len()).map_err(|_| request_too_large())?;
     let mut frame = Vec::with_capacity(PREFIX_BYTES + message.len());
-    let start = begin_message(&mut frame);
+    add_prefix(length, &mut frame);
     frame.extend_from_slice(message);
-    end_message(start, &mut frame);
-    frame.into()
+    Ok(frame.into())
 }
 
 /// The messages of an answer, one after the other.

@@ -16,7 +16,7 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use bytes::{BufMut, Bytes, BytesMut};
-use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
+use futures::stream::{self, BoxStream, StreamExt};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited, StreamBody};
 use prost::Message;
@@ -26,8 +26,8 @@ use prost_reflect::{
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::Service;
 use tonic::codegen::http::Request as Call;
+use tonic::service::Routes;
 
 use super::frames::{Messages, frame};
 use super::paths::PATHS;
@@ -36,10 +36,9 @@ use super::values::Values;
 use crate::admission::Admission;
 use crate::errors;
 use crate::gateway::Gateway;
-use crate::metrics::CountCalls;
+use crate::interceptor::Interceptor;
 use crate::port::Client;
 use crate::proto::descriptors;
-use crate::warden::Guarded;
 
 /// How long a client may take to send the body of a request, or the first part of a stream.
 const BODY_TIME_MAX: Duration = Duration::from_secs(30);
@@ -57,9 +56,10 @@ const TOKEN: HeaderName = HeaderName::from_static("token");
 const WATCH: &str = "etcdserverpb.Watch.Watch";
 
 /// The paths of all methods.
-pub(crate) fn router(gateway: &Gateway, services: CountCalls<Guarded>) -> Router {
+pub(crate) fn router(gateway: &Gateway, services: Routes) -> Router {
     let json = Arc::new(Json {
         services,
+        interceptor: gateway.interceptor.clone(),
         admission: gateway.admission.clone(),
         body_bytes_max: JSON_BYTES_PER_BYTE * gateway.options.message_bytes_max(),
     });
@@ -88,7 +88,8 @@ async fn only_post() -> impl IntoResponse {
 }
 
 struct Json {
-    services: CountCalls<Guarded>,
+    services: Routes,
+    interceptor: Interceptor,
     admission: Admission,
     body_bytes_max: usize,
 }
@@ -112,7 +113,7 @@ impl Json {
             let text = read(body, self.body_bytes_max).await?;
             decode(method.input(), &text)?
         };
-        let body = Body::new(Full::new(frame(&message)));
+        let body = Body::new(Full::new(frame(&message)?));
         let mut messages = self.send(method, head, body).await;
         let answer = messages.next().await?;
         let answer = answer.ok_or_else(|| Status::internal("the service gave no answer"))?;
@@ -136,7 +137,7 @@ impl Json {
             let holds_open = method.full_name() == WATCH;
             Body::new(StreamBody::new(frames(input, first, values, holds_open)))
         } else {
-            Body::new(Full::new(frame(&first.unwrap_or_default())))
+            Body::new(Full::new(frame(&first.unwrap_or_default())?))
         };
         let mut messages = self.send(method, head, body).await;
         // How the answer begins decides under which HTTP status it goes.
@@ -162,7 +163,7 @@ impl Json {
         *call.headers_mut() = metadata(&head.headers);
         // Who the client is.
         *call.extensions_mut() = head.extensions;
-        let Ok(response) = self.services.clone().call(call).await;
+        let response = self.interceptor.call(&self.services, call).await;
         let status = Status::from_header_map(response.headers());
         Messages::new(response.into_body(), status)
     }
@@ -251,7 +252,7 @@ fn frames(
         Ok::<_, Status>(Some((message, (input, values))))
     });
     let all = stream::iter(first.map(Ok)).chain(rest);
-    let all = all.map_ok(|message| Frame::data(frame(&message)));
+    let all = all.map(|message| frame(&message?).map(Frame::data));
     if holds_open { all.chain(stream::pending()).boxed() } else { all.boxed() }
 }
 

@@ -30,7 +30,7 @@ use crate::version;
 
 /// Adds the HTTP paths to the gRPC services.
 pub(crate) fn with_paths(grpc: Routes, gateway: &Gateway) -> Routes {
-    let counted = gateway.front(grpc.clone().prepare());
+    let services = grpc.clone().prepare();
     let plain = Router::new()
         .route("/version", get(serve_version).fallback(only_get))
         .route("/metrics", get(serve_metrics).fallback(only_get))
@@ -39,7 +39,7 @@ pub(crate) fn with_paths(grpc: Routes, gateway: &Gateway) -> Routes {
         .into_axum_router()
         .merge(health::router(gateway))
         .merge(plain)
-        .merge(json::router(gateway, counted))
+        .merge(json::router(gateway, services))
         .fallback(unknown);
     Routes::from(router)
 }

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use http_body::Frame;
 use onefold_types::{DurationCounts, DurationHistogram};
 use tonic::body::Body;
-use tonic::codegen::http::{HeaderMap, Request, Response};
-use tonic::codegen::{Body as HttpBody, Service};
+use tonic::codegen::Body as HttpBody;
+use tonic::codegen::http::HeaderMap;
 use tonic::{Code, Status};
 
 use super::{Counter, Metrics};
@@ -103,38 +103,6 @@ impl MethodCounters {
     }
 }
 
-/// Counts the calls of a service that are gRPC; others pass.
-#[derive(Clone)]
-pub(crate) struct CountCalls<S> {
-    inner: S,
-    metrics: Arc<Metrics>,
-}
-
-impl<S> CountCalls<S> {
-    pub(crate) fn new(inner: S, metrics: Arc<Metrics>) -> Self {
-        Self { inner, metrics }
-    }
-}
-
-impl<S> Service<Request<Body>> for CountCalls<S>
-where
-    S: Service<Request<Body>, Response = Response<Body>>,
-    S::Future: Unpin,
-{
-    type Response = Response<Body>;
-    type Error = S::Error;
-    type Future = Counting<S::Future>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.inner.poll_ready(context)
-    }
-
-    fn call(&mut self, request: Request<Body>) -> Counting<S::Future> {
-        let call = Call::begin(&self.metrics, request.uri().path());
-        Counting { inner: self.inner.call(request), call }
-    }
-}
-
 /// One call in work.
 pub(crate) struct Call {
     metrics: Arc<Metrics>,
@@ -157,7 +125,12 @@ impl Call {
         self.code = code;
     }
 
-    fn is_unary(&self) -> bool {
+    /// Counts a stream as in work until its answers end.
+    pub(crate) fn until_end_of(self, answers: Body) -> Body {
+        Body::new(CountedBody { inner: answers, call: self })
+    }
+
+    pub(crate) fn is_unary(&self) -> bool {
         self.metrics.calls.methods[self.place].is_unary
     }
 
@@ -173,30 +146,6 @@ impl Drop for Call {
         if self.is_unary() {
             self.metrics.durations_of_node.add(took);
         }
-    }
-}
-
-/// A call on the way to its answer.
-pub(crate) struct Counting<F> {
-    inner: F,
-    call: Option<Call>,
-}
-
-impl<F, E> Future for Counting<F>
-where
-    F: Future<Output = Result<Response<Body>, E>> + Unpin,
-{
-    type Output = F::Output;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        let response = ready!(Pin::new(&mut self.inner).poll(context))?;
-        let Some(mut call) = self.call.take() else { return Poll::Ready(Ok(response)) };
-        // A call with one answer has failed in its headers, or not at all.
-        if call.is_unary() || response.headers().contains_key(Status::GRPC_STATUS) {
-            call.ends_as(response.headers());
-            return Poll::Ready(Ok(response));
-        }
-        Poll::Ready(Ok(response.map(|inner| Body::new(CountedBody { inner, call }))))
     }
 }
 

@@ -12,7 +12,7 @@ use onefold_types::DurationHistogram;
 
 use crate::capacity::Capacity;
 
-pub(crate) use calls::{Call, CallCounters, CountCalls, Counting};
+pub(crate) use calls::{Call, CallCounters};
 
 /// What the gateway of one node counts.
 #[derive(Default)]

@@ -1,6 +1,5 @@
-//! Any request, on its way through the layers to the services.
+//! The general path of a request: through the router and the interceptor to tonic's services.
 
-use std::pin::pin;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, Uri, Version};
@@ -21,12 +20,7 @@ pub(super) fn answer(
     let time = request.headers().get(TIMEOUT).and_then(|value| time_of(value.as_bytes()));
     request.extensions_mut().insert(visit.client.clone());
     let answer = visit.router.call(request);
-    async move {
-        match within(time, pin!(answer)).await {
-            Ok(Ok(response)) => response,
-            Err(status) => status.into_http(),
-        }
-    }
+    async move { within(time, answer).await.unwrap_or_else(Status::into_http) }
 }
 
 /// A request of HTTP/2 as the services take it; nothing if it is malformed.

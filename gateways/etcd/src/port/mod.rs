@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! accept ──► HTTP/1.1, by hyper ─────────────────────────┐
-//!        └─► http2 ── any call, its body in an inflow ───┴─► call ──► tower's layers ──► tonic ──► Gateway
-//!                  └─ a whole small call on keys ──────────► unary ──────────────────────────────► Gateway
+//!        └─► http2 ── any call, with a streamed body ────┴─► call ───► interceptor ──► tonic ──► Gateway
+//!                  └─ a whole small call on keys ──────────► unary ──► interceptor ────────────► Gateway
 //! ```
 //!
 //! HTTP/2 is served by [`onefold_http2`], since the general libraries cost several times what a read does.

@@ -1,27 +1,25 @@
-//! The calls on keys, which are nearly all calls: from a whole message straight to their handler.
+//! The fast path for calls on keys, which are nearly all calls: a whole message goes straight to its handler.
 //!
-//! The same keyspace is chosen, the same is counted and guarded, and the same handler answers as behind the
-//! layers. Whatever is unusual about a call sends it there.
+//! Router, interceptor and handler are those of the general path in [`call`], which takes every call that is
+//! unusual in any way.
 
 use std::pin::pin;
 use std::sync::Arc;
 
-use axum::http::{Extensions, Uri};
+use axum::http::Extensions;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use onefold_http2::{Field, Head};
 use prost::Message;
 use tonic::metadata::MetadataMap;
-use tonic::{Code, Request, Status};
+use tonic::{Request, Status};
 
 use super::encoded::{Answer, Encoded};
 use super::{Visit, call};
 use crate::codec::PREFIX_BYTES;
 use crate::errors::request_too_large;
 use crate::gateway::{Gateway, Reply};
-use crate::metrics::Call;
 use crate::proto::etcdserverpb::kv_server::Kv;
-use crate::warden::Watched;
 
 /// Most bytes of a message that goes this way.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -100,15 +98,10 @@ impl Method {
             .ok_or_else(|| Status::internal("the call has metadata that is malformed"))?;
         let keyspace = visit.router.keyspace(&mut metadata)?;
         let gateway = &keyspace.served().gateway;
-        let mut counted = Call::begin(&gateway.metrics, self.0);
-        let warden = gateway.options.warden.as_ref();
-        let watched = Watched::begin(warden, &visit.client, || Uri::from_static(self.0));
+        let mut extensions = Extensions::new();
+        extensions.insert(visit.client.clone());
+        let open = gateway.interceptor.begin(self.0, &mut extensions)?;
         let answer = async {
-            let mut extensions = Extensions::new();
-            extensions.insert(visit.client.clone());
-            if let Some(watched) = &watched {
-                watched.admit(&mut extensions)?;
-            }
             let (message, bytes_max) =
                 (body.split_off(PREFIX_BYTES), gateway.options.message_bytes_max());
             if message.len() > bytes_max {
@@ -118,12 +111,7 @@ impl Method {
             self.1(gateway, Request::from_parts(metadata, extensions, message)).await
         };
         let answer = call::within(time, pin!(answer)).await?;
-        if let Some(counted) = &mut counted {
-            counted.ends_with(answer.as_ref().map_or_else(Status::code, |_| Code::Ok));
-        }
-        if let Some(watched) = watched {
-            watched.end(answer.as_ref().err());
-        }
+        open.end(answer.as_ref().err());
         answer
     }
 }

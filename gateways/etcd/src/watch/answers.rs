@@ -9,7 +9,7 @@ use onefold_kv::{EventKind, EventRef, Header, KeyValue};
 use prost::Message;
 use prost::length_delimiter_len;
 
-use crate::codec::{MESSAGE_BYTES_MAX, PREFIX_BYTES, begin_message, end_message};
+use crate::codec::{MESSAGE_BYTES_MAX, PREFIX_BYTES, TooLarge, begin_message, end_message};
 use crate::convert::number;
 use crate::gateway::Gateway;
 use crate::proto::etcdserverpb::{ResponseHeader, WatchResponse};
@@ -23,10 +23,6 @@ const WAITING_BYTES_FULL: usize = 32 << 10;
 
 /// Most bytes of events in a fragment; an event that is larger travels alone.
 const FRAGMENT_BYTES_MAX: usize = REQUEST_BYTES_MAX;
-
-/// Events that must travel together do not fit into a message.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct TooLarge;
 
 /// Answers in their order.
 pub(super) struct Answers {
@@ -82,10 +78,12 @@ impl Answers {
         WatchResponse { header, watch_id, ..WatchResponse::default() }
     }
 
+    /// Adds an answer without events: a header, some numbers and at most a reason.
     pub(super) fn add(&mut self, response: &WatchResponse) {
         let start = begin_message(&mut self.waiting);
         response.encode(&mut self.waiting).expect("a vector has room");
-        end_message(start, &mut self.waiting);
+        let ended = end_message(start, &mut self.waiting);
+        debug_assert!(ended.is_ok(), "an answer without events is small");
     }
 
     /// Adds events of a watch, which may want large answers in fragments. Adds all of them or none.
@@ -129,14 +127,13 @@ fn fill<'a>(
             }
             out.truncate(before);
             Value::Number(1).write(7, out);
-            end_message(start, out);
+            end_message(start, out)?;
             start = begin_message(out);
             out.extend_from_within(head.clone());
             append(event, out);
         }
     }
-    end_message(start, out);
-    Ok(())
+    end_message(start, out)
 }
 
 /// The value of a field whose number is below 16, so that its key takes one byte.
