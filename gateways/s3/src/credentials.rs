@@ -228,6 +228,11 @@ impl ConnectionAuth {
         name.clone_into(&mut self.operation.lock());
     }
 
+    /// The operation of the current request; its HTTP method until the operation is known.
+    pub(crate) fn operation(&self) -> impl std::ops::Deref<Target = String> {
+        self.operation.lock()
+    }
+
     /// Forgets the request at hand, after telling the audit log of it if that wants it.
     pub(crate) fn end_request(
         &self,

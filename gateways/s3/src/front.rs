@@ -102,7 +102,7 @@ impl Front {
                 headers.insert(name, id);
             }
         }
-        traffic.durations.add(began.elapsed());
+        traffic.record(&self.auth.operation(), began.elapsed());
         Ok(response.map(|body| AnswerBody { body, traffic, _place: place }))
     }
 

@@ -11,6 +11,7 @@ use onefold_types::SessionTag;
 use tokio::sync::{Semaphore, watch};
 
 use crate::api::FilesError;
+use crate::durations::{OperationHistograms, Timer};
 use crate::namespace::{Command, Reply, decode_answer};
 use crate::sessions::{Once, sessions};
 
@@ -36,12 +37,20 @@ struct Inner {
     sessions: Sessions,
     permits: Semaphore,
     is_upgraded: IsUpgraded,
+    histograms: OperationHistograms,
 }
 
 impl Commands {
     pub(crate) fn new(group: Group, is_upgraded: IsUpgraded) -> Self {
         let (sessions, permits) = (sessions(), Semaphore::new(COMMANDS_MAX));
-        Self { inner: Arc::new(Inner { group, sessions, permits, is_upgraded }), once: None }
+        let histograms = OperationHistograms::default();
+        let inner = Inner { group, sessions, permits, is_upgraded, histograms };
+        Self { inner: Arc::new(inner), once: None }
+    }
+
+    /// Where this node records how long its operations take.
+    pub(crate) fn histograms(&self) -> &OperationHistograms {
+        &self.inner.histograms
     }
 
     /// The group itself.
@@ -88,6 +97,7 @@ impl Commands {
         command: &Command,
         tag: SessionTag,
     ) -> Result<Reply, FilesError> {
+        let _timer = Timer::start(&self.histograms().namespace_writes);
         let _permit = self.inner.permits.acquire().await.expect("the semaphore is never closed");
         let size = if command.has_small_answer() { AnswerSize::Small } else { AnswerSize::Any };
         let group = &self.inner.group;
@@ -114,16 +124,17 @@ impl Commands {
 
     /// A state that shows everything acknowledged before the call.
     pub(crate) async fn view(&self) -> Result<SpaceView, FilesError> {
-        self.inner.group.read(Consistency::Linearizable, DEADLINE).await.map_err(read_failed)
+        self.read(Consistency::Linearizable).await
     }
 
     /// A state that shows everything acknowledged before so long ago.
     pub(crate) async fn recent_view(&self, lag_max: Duration) -> Result<SpaceView, FilesError> {
-        self.inner
-            .group
-            .read(Consistency::BoundedStale(lag_max), DEADLINE)
-            .await
-            .map_err(read_failed)
+        self.read(Consistency::BoundedStale(lag_max)).await
+    }
+
+    async fn read(&self, consistency: Consistency) -> Result<SpaceView, FilesError> {
+        let _timer = Timer::start(&self.histograms().namespace_reads);
+        self.inner.group.read(consistency, DEADLINE).await.map_err(read_failed)
     }
 }
 

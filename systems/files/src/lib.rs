@@ -32,6 +32,8 @@ mod chunk;
 #[cfg(feature = "node")]
 mod commands;
 mod content;
+#[cfg(feature = "node")]
+mod durations;
 pub mod encryption;
 mod hasher;
 #[cfg(feature = "node")]
@@ -70,6 +72,8 @@ pub use chunk::{ChunkError, StoreError, StoredChunks};
 #[cfg(feature = "node")]
 pub use commands::IsUpgraded;
 pub use content::{Content, Extent};
+#[cfg(feature = "node")]
+pub use durations::FilesDurations;
 pub use etag::has_appended;
 #[cfg(feature = "node")]
 pub use local::{FilesConfig, FilesNode, LocalFiles};

@@ -11,7 +11,7 @@ use onefold_kv::Kv;
 use onefold_pair::{Inbound, Mode};
 use onefold_replica::LivenessMap;
 use onefold_transport::{Class, Peers, RemoteCode, RemoteError, Router};
-use onefold_types::NodeId;
+use onefold_types::{DurationCounts, NodeId};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -240,6 +240,11 @@ impl ServicesNode {
     /// How many modules this process has compiled.
     pub fn compilations_total(&self) -> u64 {
         self.supervisor.context.modules.compilations_total()
+    }
+
+    /// The latency of the requests that came in at this node, for each service whose port is open.
+    pub fn request_durations(&self) -> Vec<(String, DurationCounts)> {
+        self.ports.get().map(|ports| ports.request_durations()).unwrap_or_default()
     }
 
     /// Whether a node runs, and is the primary of a service that has its state in memory only.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use onefold_admin::ServiceEndpoint;
 use onefold_tls::{Acceptor, Listener};
-use onefold_types::NodeId;
+use onefold_types::{DurationCounts, DurationHistogram, NodeId};
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -36,8 +36,16 @@ impl Listening {
 }
 
 enum Port {
-    Open { token: u64, stop: CancellationToken, serving: JoinHandle<()> },
-    Failed { token: u64, problem: String },
+    Open {
+        token: u64,
+        stop: CancellationToken,
+        serving: JoinHandle<()>,
+        durations: Arc<DurationHistogram>,
+    },
+    Failed {
+        token: u64,
+        problem: String,
+    },
 }
 
 /// The ports by service.
@@ -87,6 +95,15 @@ impl Ports {
         self.front.id()
     }
 
+    /// The latency of requests at each open port, by service.
+    pub(crate) fn request_durations(&self) -> Vec<(String, DurationCounts)> {
+        let counts = |(name, port): (&String, &Port)| match port {
+            Port::Open { durations, .. } => Some((name.clone(), durations.counts())),
+            Port::Failed { .. } => None,
+        };
+        self.ports.lock().iter().filter_map(counts).collect()
+    }
+
     fn has_failed(&self) -> bool {
         self.ports.lock().values().any(|port| matches!(port, Port::Failed { .. }))
     }
@@ -115,11 +132,18 @@ impl Ports {
     }
 
     fn serve(&self, name: &str, known: &Known, listener: TcpListener) -> Port {
-        let router = Router { supervisor: Arc::clone(&self.supervisor), service: name.to_owned() };
+        let (supervisor, durations) = (Arc::clone(&self.supervisor), Arc::default());
+        let router =
+            Router { supervisor, service: name.to_owned(), durations: Arc::clone(&durations) };
         let (stop, protocol) = (CancellationToken::new(), known.deployment.protocol);
         let listener = Listener::new(listener, self.listening.acceptor.clone());
         let serving = self.front.clone().serve(listener, Arc::new(router), protocol, stop.clone());
-        Port::Open { token: known.deployment.token, stop, serving: tokio::spawn(serving) }
+        Port::Open {
+            token: known.deployment.token,
+            stop,
+            serving: tokio::spawn(serving),
+            durations,
+        }
     }
 
     fn close_unless(&self, services: &Services) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use onefold_pair::{ChannelId, Inbound, Reply};
 use onefold_transport::{CallError, Class, RemoteCode, RemoteError};
-use onefold_types::NodeId;
+use onefold_types::{DurationHistogram, NodeId};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::host::{Refusal, Replies};
@@ -28,6 +28,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Router {
     pub(crate) supervisor: Arc<Supervisor>,
     pub(crate) service: String,
+    /// From sending clients' data until the primary has handled it and may release its output.
+    pub(crate) durations: Arc<DurationHistogram>,
 }
 
 impl Router {
@@ -72,11 +74,9 @@ impl Router {
             Err(_) => Err(Refusal::NotHere),
         }
     }
-}
 
-#[async_trait]
-impl Upstream for Router {
-    async fn exchange(
+    /// Asks the primary, and its successors, until one answers or `wait` is over.
+    async fn ask_primary(
         &self,
         inbound: Inbound,
         wait: Duration,
@@ -111,6 +111,23 @@ impl Upstream for Router {
             }
             let _ = timeout(PAUSE, news.changed()).await;
         }
+    }
+}
+
+#[async_trait]
+impl Upstream for Router {
+    async fn exchange(
+        &self,
+        inbound: Inbound,
+        wait: Duration,
+    ) -> Result<Vec<(u64, Reply)>, UpstreamError> {
+        // A poll for replies carries no data, and lasts as long as the service has nothing to say.
+        let began = (!inbound.bytes.is_empty()).then(Instant::now);
+        let replies = self.ask_primary(inbound, wait).await;
+        if let Some(began) = began {
+            self.durations.add(began.elapsed());
+        }
+        replies
     }
 
     async fn close(&self, channel: ChannelId) {

@@ -13,9 +13,11 @@ use onefold_cipher::{Vault, VaultFile};
 use onefold_files_core::chunk::{
     ChunkError, Crc32c, DATA_AT, Identity, Image, Medium, Operation, Summary,
 };
-use onefold_types::{ChunkId, ChunkVersion, NodeId};
+use onefold_types::{ChunkId, ChunkVersion, DurationHistogram, NodeId};
 use parking_lot::Mutex;
 use rustix::fs::{Advice, fadvise};
+
+use crate::durations::Timer;
 use rustix::io::Errno;
 
 /// An open chunk file.
@@ -103,12 +105,19 @@ impl ChunkFile {
     ///
     /// A failed sync is never retried: the kernel may have dropped the pages and would report
     /// success. Whatever the next change needs, it writes itself.
-    pub(super) fn change(&self, operation: &Operation) -> Result<Summary, ChunkError> {
+    pub(super) fn change(
+        &self,
+        operation: &Operation,
+        fsyncs: &DurationHistogram,
+    ) -> Result<Summary, ChunkError> {
         let _writer = self.writer.lock();
         if let Some(change) = self.image().plan(&mut self.medium(), operation)? {
             let mut writes = change.writes.iter();
             let written = writes.try_for_each(|(at, bytes)| self.file.write_all_at(bytes, *at));
-            let sync = |()| onefold_disk::sync_data(self.file.raw(), &self.path);
+            let sync = |()| {
+                let _timer = Timer::start(fsyncs);
+                onefold_disk::sync_data(self.file.raw(), &self.path)
+            };
             if let Err(error) = written.and_then(sync) {
                 Arc::make_mut(&mut self.image.lock()).failed(&change);
                 return Err(self.io(&error));

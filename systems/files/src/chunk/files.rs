@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::file::{ChunkFile, io_error};
 use super::folder::{StoreError, check_marker, is_bookkeeping};
+use crate::durations::DiskHistograms;
 
 /// Most files that are kept open.
 const FILES_OPEN_MAX: usize = 256;
@@ -36,6 +37,7 @@ pub(super) struct Files {
     cluster: ClusterId,
     node: NodeId,
     open: Mutex<OpenFiles>,
+    pub(super) histograms: DiskHistograms,
 }
 
 /// Files that are open, with the turn of their last use.
@@ -67,8 +69,8 @@ impl Files {
         }
         // A disk that is mounted here has this from its formatting.
         names.retain(|path| !path.ends_with("lost+found"));
-        let files =
-            Self { vault, folder: folder.to_owned(), cluster, node, open: Mutex::default() };
+        let (open, histograms) = (Mutex::default(), DiskHistograms::default());
+        let files = Self { vault, folder: folder.to_owned(), cluster, node, open, histograms };
         check_marker(folder, cluster, names.is_empty(), || files.count_own(&names))?;
         let mut found = BTreeMap::new();
         for path in names {
@@ -167,7 +169,7 @@ impl Files {
             }
             Operation::Install => self.install(chunk),
             Operation::Delete => self.delete(chunk),
-            within => self.file(chunk)?.change(&within),
+            within => self.file(chunk)?.change(&within, &self.histograms.fsyncs),
         }
     }
 

@@ -36,8 +36,8 @@ fn append(from: u64, to: u64) -> Operation {
 
 fn copy(files: &Files) -> Result<Summary, ChunkError> {
     let copy = files.start_copy(COPIED, VERSION)?;
-    copy.change(&append(0, 3000))?;
-    copy.change(&Operation::Seal { version: VERSION, length: 3000 })?;
+    copy.change(&append(0, 3000), &Default::default())?;
+    copy.change(&Operation::Seal { version: VERSION, length: 3000 }, &Default::default())?;
     files.execute(COPIED, Operation::Install)
 }
 

@@ -17,6 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use super::file::ChunkFile;
 use super::files::Files;
 use super::folder::StoreError;
+use crate::durations::DiskHistograms;
 
 /// Most disk operations of the store at once; each occupies a thread.
 const DISK_OPERATIONS_MAX: usize = 64;
@@ -60,6 +61,11 @@ impl ChunkStore {
     /// The node whose replicas these are.
     pub(crate) fn node(&self) -> NodeId {
         self.0.files.node()
+    }
+
+    /// How long reads and fsyncs have taken.
+    pub(crate) fn histograms(&self) -> &DiskHistograms {
+        &self.0.files.histograms
     }
 
     /// The replicas, to be looked at briefly.
@@ -176,8 +182,14 @@ impl ChunkStore {
         if self.replicas().stat(chunk).is_none() {
             return Err(ChunkError::NotFound { chunk, node: self.node() });
         }
-        let read = self.run(move |files| files.read(chunk, version, offset, length)).await;
-        self.watch_damage(chunk, read)
+        let began = Instant::now();
+        let read = self.run(move |files| {
+            let read = files.read(chunk, version, offset, length);
+            // On the disk's thread: a reader polls for read-ahead only when it needs the bytes.
+            files.histograms.reads.add(began.elapsed());
+            read
+        });
+        self.watch_damage(chunk, read.await)
     }
 
     /// Verifies a part of a replica as the disk has it, not as the system remembers it.
@@ -233,7 +245,7 @@ impl ChunkStore {
         copy: Arc<ChunkFile>,
         operation: Operation,
     ) -> Result<(), ChunkError> {
-        self.run(move |_| copy.change(&operation).map(drop)).await
+        self.run(move |files| copy.change(&operation, &files.histograms.fsyncs).map(drop)).await
     }
 
     /// What the node has of a chunk.

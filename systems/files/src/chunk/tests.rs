@@ -44,8 +44,11 @@ fn written(path: &Path, lengths: &[usize]) -> (Vec<u8>, Vec<(usize, Vec<u8>)>) {
     for (place, length) in lengths.iter().enumerate() {
         let piece = bytes(*length, place as u8);
         let half = piece.len() / 2;
-        file.change(&Operation::Append { pieces: vec![piece.slice(..half), piece.slice(half..)] })
-            .unwrap();
+        file.change(
+            &Operation::Append { pieces: vec![piece.slice(..half), piece.slice(half..)] },
+            &Default::default(),
+        )
+        .unwrap();
         content.extend_from_slice(&piece);
         states.push((content.len(), std::fs::read(path).unwrap()));
     }
@@ -87,7 +90,7 @@ proptest! {
         let read = file.read(start as u64, length).unwrap();
         prop_assert_eq!(&read[..], &content[start..start + length]);
         let more = bytes(100_000, 99);
-        file.change(&Operation::Append { pieces: vec![more.clone()] }).unwrap();
+        file.change(&Operation::Append { pieces: vec![more.clone()] }, &Default::default()).unwrap();
         drop(file);
         let file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
         prop_assert_eq!(read_all(&file).unwrap(), [&content[..], &more].concat());
@@ -166,7 +169,7 @@ proptest! {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("c");
         let (content, _) = written(&path, &[length]);
-        ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap().change(&seal_at(length as u64)).unwrap();
+        ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap().change(&seal_at(length as u64), &Default::default()).unwrap();
         let mut damaged = std::fs::read(&path).unwrap();
         let place = place.index(damaged.len());
         damaged[place] ^= 1_u8 << bit;
@@ -217,12 +220,13 @@ fn after_a_failed_write_a_replica_is_fenced_and_sealed_at_what_is_durable() {
     let (content, _) = written(&path, &[70_000, 10]);
     let mut file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
     file.set_failing(true);
-    file.change(&Operation::Append { pieces: vec![bytes(100, 9)] }).unwrap_err();
-    file.change(&FENCE).unwrap_err();
+    file.change(&Operation::Append { pieces: vec![bytes(100, 9)] }, &Default::default())
+        .unwrap_err();
+    file.change(&FENCE, &Default::default()).unwrap_err();
     assert!(!file.is_settled());
     file.set_failing(false);
-    assert_eq!(file.change(&FENCE).unwrap().length, 70_010);
-    file.change(&seal_at(70_010)).unwrap();
+    assert_eq!(file.change(&FENCE, &Default::default()).unwrap().length, 70_010);
+    file.change(&seal_at(70_010), &Default::default()).unwrap();
     assert!(file.is_settled());
     drop(file);
     let file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
@@ -235,9 +239,9 @@ fn a_seal_cuts_and_ends_the_replica() {
     let path = folder.path().join("c");
     let (content, _) = written(&path, &[70_000, 70_000]);
     let file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
-    let too_long = file.change(&seal_at(140_001));
+    let too_long = file.change(&seal_at(140_001), &Default::default());
     assert!(matches!(too_long, Err(ChunkError::OutOfRange { .. })));
-    file.change(&seal_at(100_000)).unwrap();
+    file.change(&seal_at(100_000), &Default::default()).unwrap();
     drop(file);
     let file = ChunkFile::open(&Vault::default(), IDENTITY, &path).unwrap();
     let summary = file.summary();

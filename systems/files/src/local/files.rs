@@ -17,6 +17,7 @@ use crate::api::{
 };
 use crate::commands::{Commands, DEADLINE};
 use crate::content::class;
+use crate::durations::FilesDurations;
 use crate::encryption::{FileKey, WHOLE, no_appends};
 use crate::host::NodeHost;
 use crate::master::Leader;
@@ -85,6 +86,11 @@ impl LocalFiles {
     pub fn metrics(&self) -> FilesMetrics {
         let Counts { reads, hedged, hedges_won } = self.reader.counts();
         FilesMetrics { reads, reads_hedged: hedged, hedges_won, ..self.leader.metrics() }
+    }
+
+    /// How long operations have taken on this node.
+    pub fn durations(&self) -> FilesDurations {
+        FilesDurations::new(self.commands.histograms(), self.host().0.chunks.store().histograms())
     }
 
     /// Has every node that answers read and verify all file data that it holds; says when each began.

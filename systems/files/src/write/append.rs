@@ -18,6 +18,7 @@ use super::{ChunkPool, HeldChunks, OwnedChunk, PieceWriter};
 use crate::api::limits::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use crate::api::{AppendRequest, Appended, FilesError, validate_key};
 use crate::commands::Commands;
+use crate::durations::Timer;
 use crate::namespace::{Command, Extent, Query, Reply};
 use crate::read::ChunkReader;
 use crate::sessions::Once;
@@ -123,6 +124,7 @@ impl Appender {
         bytes: Bytes,
         once: Once,
     ) -> Result<Appended, FilesError> {
+        let _timer = Timer::start(&self.0.commands.histograms().appends);
         let tail = self.tail(&request);
         let mut pieces = PieceWriter::new(self.0.pool.clone(), &self.0.held);
         let (before, on_its_way) = {

@@ -9,6 +9,7 @@ use super::{ChunkPool, HeldChunks, PieceWriter};
 use crate::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PART_BYTES_MAX, PIECE_BYTES_MAX};
 use crate::api::{FileInfo, FileWriter, FilesError, FinishOptions, WriteTarget};
 use crate::commands::Commands;
+use crate::durations::Timer;
 use crate::hasher::Hasher;
 use crate::namespace::{Content, Extent};
 
@@ -116,10 +117,12 @@ impl FileWriter for LocalWriter {
     }
 
     async fn finish(mut self: Box<Self>, finish: FinishOptions) -> Result<FileInfo, FilesError> {
+        let commands = self.commands.clone();
+        let _timer = Timer::start(&commands.histograms().writes);
         let content = self.content().await?;
         let digest = self.hasher.finish().await?;
         let command = self.target.into_command(content, digest, finish)?;
-        self.commands.run(&command).await?.into_response()?.try_into()
+        commands.run(&command).await?.into_response()?.try_into()
     }
 
     async fn abort(self: Box<Self>) {}
