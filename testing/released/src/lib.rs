@@ -1,0 +1,11 @@
+//! Programs that use every item of a release's Rust API: every path, signature, trait, exhaustive
+//! match and struct literal. The test is that they compile.
+//!
+//! An error here means that a change breaks programs of users. Mend the change, never the generated
+//! file: keep a renamed item as a deprecated alias, and put a new variant or field into a new type.
+//! `docs/decisions/0045-what-stays-and-what-grows.md` has the rules.
+
+#[path = "../../../tests/released/api/0.2.0/client.rs"]
+mod client_0_2_0;
+#[path = "../../../tests/released/api/0.2.0/service.rs"]
+mod service_0_2_0;
