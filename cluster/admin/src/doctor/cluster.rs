@@ -196,7 +196,10 @@ fn versions(facts: &Facts, found: &mut Vec<Finding>) {
     let mut builds = BTreeMap::<_, Vec<NodeId>>::new();
     for node in answering(&facts.status) {
         let level = facts.health.get(&node.node).map(|it| it.health.level);
-        builds.entry((node.version.as_str(), level)).or_default().push(node.node);
+        // Release 0.2.0 reports itself as 0.1.0, which has level 1.
+        let is_0_2_0 = node.version == "0.1.0" && level == Some(2);
+        let version = if is_0_2_0 { "0.2.0" } else { node.version.as_str() };
+        builds.entry((version, level)).or_default().push(node.node);
     }
     if builds.len() > 1 {
         let each = builds.iter().map(|((version, level), all)| {

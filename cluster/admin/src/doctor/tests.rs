@@ -252,6 +252,13 @@ fn each_step_of_an_upgrade_says_the_next() {
 }
 
 #[test]
+fn the_second_release_is_named_although_it_reports_the_number_of_the_first() {
+    let mut facts = healthy(3);
+    status(&mut facts, 3).version = "0.1.0".to_owned();
+    finds(&facts, &[(Warning, "0.2.0 (level 2) on node 3 and 1.0.0 (level 2) on nodes 1, 2")]);
+}
+
+#[test]
 fn backups_are_named_when_they_fail_or_stay_out() {
     let ago = |minutes: u64| Timestamp(NOW_MS - minutes * 60_000);
     let hourly = |succeeded: Option<u64>, failed: Option<u64>| Facts {
