@@ -377,6 +377,7 @@ def main() -> None:
         sys.exit(f"usage: generate.py {'|'.join(PROGRAMS)} FOLDER")
     version, crates = sys.argv[1], Crates(Path(sys.argv[2]))
     folder = Path(__file__).parent / version
+    folder.mkdir(exist_ok=True)
     exceptions = folder / "left-out.txt"
     entries = exceptions.read_text().splitlines() if exceptions.exists() else []
     left_out = [it for it in entries if it and not it.startswith("#")]

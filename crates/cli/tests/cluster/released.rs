@@ -1,4 +1,4 @@
-//! What each release wrote opens whole.
+//! What each release wrote opens whole, and what it printed for programs is still printed.
 
 use std::process::Command;
 
@@ -23,4 +23,9 @@ fn the_data_of_level_1_is_read_back_from_every_node() {
 #[test]
 fn the_encrypted_nodes_and_the_backups_of_level_2_are_read_back() {
     check("level2.py");
+}
+
+#[test]
+fn every_json_field_and_metric_of_a_release_is_kept() {
+    check("interface.py");
 }
