@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use onefold_files_core::chunk::Pace;
+use onefold_files_core::chunk::Throttle;
 use parking_lot::Mutex;
 
 /// The progress of one operation and its throttle. Bytes count as the cluster has them, uncompressed.
@@ -11,14 +11,14 @@ pub struct Meter {
     done: AtomicU64,
     total: AtomicU64,
     began: Instant,
-    pace: Mutex<Pace>,
+    throttle: Mutex<Throttle>,
 }
 
 impl Meter {
     /// Zero bytes a second stand for no bound.
     pub fn new(bytes_per_second: u64) -> Self {
-        let pace = Mutex::new(Pace::new(bytes_per_second));
-        Self { done: 0.into(), total: 0.into(), began: Instant::now(), pace }
+        let throttle = Mutex::new(Throttle::new(bytes_per_second));
+        Self { done: 0.into(), total: 0.into(), began: Instant::now(), throttle }
     }
 
     /// Bytes that are done, and an estimate of all.
@@ -40,7 +40,7 @@ impl Meter {
     /// Waits for the turn of these bytes, and counts them.
     pub(crate) async fn pass(&self, bytes: u64) {
         let now = self.began.elapsed();
-        let pause = self.pace.lock().take(now, bytes);
+        let pause = self.throttle.lock().take(now, bytes);
         if !pause.is_zero() {
             tokio::time::sleep(pause).await;
         }
