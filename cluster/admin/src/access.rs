@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_node_core::grants::{Grant, Rights};
+use onefold_authz::grants::{Grant, Rights};
 use onefold_tls::{Connector, Role, Token};
 use onefold_transport::{
     AnyNode, Attempts, CallError, Class, Identity, IdentityCell, Limits, Peers, Persistence,
@@ -21,24 +21,24 @@ const REDEEM_TIMEOUT: Duration = Duration::from_secs(10);
 
 methods! {
     /// Makes a token for one node, valid for so long.
-    350 pub InviteNode "node.invite" Duration => String;
+    350 pub InviteNode "node.invite" Duration => String, Administer on Cluster;
     /// Adds a user unless there is that one, and makes a token for one login, valid for so long.
     /// Without an authority of the cluster's own, the token is empty.
-    351 pub AddUser "user.add" (User, Duration) => String;
+    351 pub AddUser "user.add" (User, Duration) => String, Administer on Cluster;
     /// Lists the users, by name.
-    352 pub ListUsers "user.list" () => Vec<User>;
+    352 pub ListUsers "user.list" () => Vec<User>, Administer on Cluster;
     /// Removes a user with all logins and tokens; says whether there was one.
-    353 pub RemoveUser "user.remove" String => bool;
+    353 pub RemoveUser "user.remove" String => bool, Administer on Cluster;
     /// Uses a token up. A node gets the authority, a user a certificate, as PEM.
-    354 pub Redeem "token.redeem" Claim => String;
+    354 pub Redeem "token.redeem" Claim => String, Connect on Cluster;
     /// Changes what a user or a group has.
-    355 pub ChangeRights "rights.change" (Holder, RightsChange) => ();
+    355 pub ChangeRights "rights.change" (Holder, RightsChange) => (), Administer on Cluster;
     /// Users and groups with what they have, a page of those after the given one.
-    356 pub ListRights "rights.list" Option<Holder> => Vec<HolderInfo>;
+    356 pub ListRights "rights.list" Option<Holder> => Vec<HolderInfo>, Read on User;
     /// Removes a group; says whether there was one.
-    357 pub RemoveGroup "group.remove" String => bool;
+    357 pub RemoveGroup "group.remove" String => bool, Administer on Cluster;
     /// Creates an access key that may do what its user may.
-    358 pub CreateUserKey "s3.user_key_create" (String, NewS3Key) => S3Key;
+    358 pub CreateUserKey "s3.user_key_create" (String, NewS3Key) => S3Key, Write on User;
 }
 
 /// Who has rights, by name.

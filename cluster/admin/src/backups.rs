@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 
 methods! {
     /// The schedule, if there is one.
-    440 pub GetBackupSchedule "backup.schedule" () => Option<BackupSchedule>;
+    440 pub GetBackupSchedule "backup.schedule" () => Option<BackupSchedule>, Monitor on Cluster;
     /// Sets or replaces the schedule, if every node that answers can use its target.
-    441 pub SetBackupSchedule "backup.set_schedule" BackupPlan => ();
+    441 pub SetBackupSchedule "backup.set_schedule" BackupPlan => (), Administer on Cluster;
     /// Removes the schedule; says whether there was one.
-    442 pub RemoveBackupSchedule "backup.remove_schedule" () => bool;
+    442 pub RemoveBackupSchedule "backup.remove_schedule" () => bool, Administer on Cluster;
 }
 
 /// Text that `Debug` does not show.

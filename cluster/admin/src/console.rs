@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 methods! {
     /// Makes a link with which a browser signs in once, as the caller. It needs no majority.
-    460 pub OpenConsole "console.link" () => ConsoleLink;
+    460 pub OpenConsole "console.link" () => ConsoleLink, Discover on Cluster;
 }
 
 /// A way into the console. It is a secret until it is used.

@@ -5,18 +5,18 @@ use serde::{Deserialize, Serialize};
 
 methods! {
     /// Creates a key, or replaces the one of that name.
-    323 pub CreateS3Key "s3.key_create" NewS3Key => S3Key;
+    323 pub CreateS3Key "s3.key_create" NewS3Key => S3Key, Write on User;
     /// Lists the keys, without their secrets.
-    324 pub ListS3Keys "s3.key_list" () => Vec<S3KeyName>;
+    324 pub ListS3Keys "s3.key_list" () => Vec<S3KeyName>, Read on User;
     /// Removes a key; says whether there was one.
-    325 pub RemoveS3Key "s3.key_remove" String => bool;
+    325 pub RemoveS3Key "s3.key_remove" String => bool, Delete on User;
     /// Creates a key of an account, or replaces the one of that name.
-    346 pub CreateAccountKey "s3.account_key_create" NewAccountKey => S3Key;
+    346 pub CreateAccountKey "s3.account_key_create" NewAccountKey => S3Key, Administer on Cluster;
     /// Lists the accounts.
-    347 pub ListS3Accounts "s3.account_list" () => Vec<S3Account>;
+    347 pub ListS3Accounts "s3.account_list" () => Vec<S3Account>, Read on User;
     /// Sets, if one is given, the object ownership of buckets that are created without one, by its name
     /// in S3; answers the one that holds.
-    348 pub SetObjectOwnership "s3.object_ownership" Option<String> => String;
+    348 pub SetObjectOwnership "s3.object_ownership" Option<String> => String, Administer on Cluster;
 }
 
 /// A key to be created. What is not given is drawn at random.

@@ -10,6 +10,7 @@ mod cluster;
 mod console;
 pub mod doctor;
 mod keys;
+mod logins;
 mod owners;
 mod services;
 mod status;
@@ -35,8 +36,10 @@ pub use keys::{
     CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewAccountKey, NewS3Key,
     RemoveS3Key, S3Account, S3Key, S3KeyName, SetObjectOwnership,
 };
+pub use logins::{Explain, Explanation, ListLogins, LoginInfo, Logins, RevokeLogins, SetRole};
+pub use onefold_authz::LoginId;
+pub use onefold_authz::grants::{Access, Grant, Kind, Rights};
 pub use onefold_node_core::api::*;
-pub use onefold_node_core::grants::{Access, Grant, Kind, Rights};
 pub use onefold_pair::{Epoch, Mode, ModuleId, Position};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
 pub use services::{

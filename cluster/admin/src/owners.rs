@@ -7,9 +7,9 @@ use crate::doctor::{Check, Finding, Severity};
 
 methods! {
     /// The owner of each service. Empty on a plain cluster, which authenticates nobody.
-    396 pub ListServiceOwners "service.owners" () => Vec<ServiceOwner>;
+    396 pub ListServiceOwners "service.owners" () => Vec<ServiceOwner>, Monitor on Service;
     /// Makes the caller the owner of a service, which keeps its module and its state.
-    397 pub TakeOverService "service.take_over" String => ();
+    397 pub TakeOverService "service.take_over" String => (), Own on Service;
 }
 
 /// The user whose rights a service has.

@@ -11,11 +11,11 @@ pub const LEVEL: u32 = 2;
 
 methods! {
     /// The level of the node's build. One that does not know the method has level 1.
-    360 pub GetLevel "node.level" () => u32;
+    360 pub GetLevel "node.level" () => u32, Administer on Cluster;
     /// How far an upgrade is.
-    361 pub GetUpgrade "upgrade.status" () => Upgrade;
+    361 pub GetUpgrade "upgrade.status" () => Upgrade, Monitor on Cluster;
     /// Raises the cluster to the level of this node, for good, if every node has it.
-    362 pub FinishUpgrade "upgrade.finish" () => Upgrade;
+    362 pub FinishUpgrade "upgrade.finish" () => Upgrade, Administer on Cluster;
 }
 
 /// How far an upgrade is.

@@ -9,11 +9,12 @@ use onefold_authz::Principal;
 use onefold_files::LocalFiles;
 use onefold_kv::LocalKv;
 use onefold_mapreduce::{JobId, MapReduceError};
+use onefold_node_core::catalog::DEFAULT_NAME;
 use onefold_services::ServicesNode;
-use onefold_transport::{Peers, RemoteError, Router};
+use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
 
-use crate::{S3Keys, Security, access_keys, console, directory, doors, guard};
+use crate::{S3Keys, Security, access_keys, authentication, console, explain, logins, rpc};
 use crate::{owners, propagation, tokens, users};
 
 /// What access control asks of the parts of a node that stand above it.
@@ -84,33 +85,53 @@ impl AccessControl {
     pub async fn start(parts: Parts) -> Arc<Self> {
         let control = Arc::new(Self(parts));
         // `follow_users` tries again.
-        drop(directory::read(&control).await);
+        drop(control.security.directory.load(&control.system, true).await);
         control
     }
 
     /// Keeps this node's view of the users current. Never ends.
     pub async fn follow_users(&self) {
-        directory::follow(self).await;
+        self.security.directory.follow(&self.system).await;
     }
 
     /// Enters its methods into the node's router, and has every call of that router authorized.
     pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.set_guard(Arc::new(guard::PeerGuard::new(self)));
+        router.set_interceptor(Arc::new(rpc::Authorizing::new(self)));
         access_keys::register(self, router);
         console::register(self, router);
+        explain::register(self, router);
+        logins::register(self, router);
         owners::register(self, router);
         propagation::register(self, router);
         tokens::register(self, router);
         users::register(self, router);
     }
 
+    /// The name of the users' keyspace that a group holds.
+    pub(crate) fn keyspace_of(&self, group: GroupId) -> Option<String> {
+        if group == GroupId::KV {
+            return Some(DEFAULT_NAME.to_owned());
+        }
+        self.cluster.keyspace_name(group).filter(|_| group.is_keyspace())
+    }
+
+    /// False also for a job that does not exist, so that nobody learns which do.
+    pub(crate) async fn owns_job(&self, job: JobId, user: &Principal) -> Result<bool, RemoteError> {
+        match self.cluster.is_job_owner(job, user).await {
+            Err(MapReduceError::NoSuchJob { .. }) => Ok(false),
+            known => {
+                known.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
+            }
+        }
+    }
+
     /// Looks up access keys for the S3 gateway.
-    pub fn for_s3(self: &Arc<Self>) -> Arc<dyn onefold_s3::Credentials> {
-        Arc::new(doors::S3Door(self.clone()))
+    pub fn for_s3(self: &Arc<Self>) -> Arc<dyn onefold_s3::AccessKeys> {
+        Arc::new(authentication::S3Authenticator(self.clone()))
     }
 
     /// Looks up sessions and their users for the console.
-    pub fn for_console(self: &Arc<Self>) -> Box<dyn onefold_console::Door> {
-        Box::new(console::ConsoleDoor(self.clone()))
+    pub fn for_console(self: &Arc<Self>) -> Box<dyn onefold_console::Authenticator> {
+        Box::new(console::ConsoleAuthenticator(self.clone()))
     }
 }

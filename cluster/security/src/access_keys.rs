@@ -58,22 +58,22 @@ impl From<KeyError> for RemoteError {
     }
 }
 
-pub(crate) fn register(node: &Arc<AccessControl>, router: &mut Router) {
-    router.answer(CreateS3Key, node, async |node, new| {
-        propagated(&node, node.keys.create(new)).await
+pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
+    router.answer(CreateS3Key, control, async |control, new| {
+        propagated(&control, control.keys.create(new)).await
     });
-    router.answer(CreateAccountKey, node, async |node, new| {
+    router.answer(CreateAccountKey, control, async |control, new| {
         // A node that knows no accounts would take the key for one of the first.
-        node.cluster.require_upgrade("a second account").await?;
-        propagated(&node, node.keys.create_for(&new.account, new.key)).await
+        control.cluster.require_upgrade("a second account").await?;
+        propagated(&control, control.keys.create_for(&new.account, new.key)).await
     });
-    router.answer(ListS3Accounts, node, async |node, ()| Ok(node.keys.accounts().await?));
-    router.answer(SetObjectOwnership, node, async |node, name| {
-        Ok(node.keys.set_object_ownership(name.as_deref()).await?)
+    router.answer(ListS3Accounts, control, async |control, ()| Ok(control.keys.accounts().await?));
+    router.answer(SetObjectOwnership, control, async |control, name| {
+        Ok(control.keys.set_object_ownership(name.as_deref()).await?)
     });
-    router.answer(ListS3Keys, node, async |node, ()| Ok(node.keys.list().await?));
-    router.answer(RemoveS3Key, node, async |node, key| {
-        propagated(&node, node.keys.remove(&key)).await
+    router.answer(ListS3Keys, control, async |control, ()| Ok(control.keys.list().await?));
+    router.answer(RemoveS3Key, control, async |control, key| {
+        propagated(&control, control.keys.remove(&key)).await
     });
 }
 
@@ -346,7 +346,6 @@ fn random_text(chars: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-
     use super::*;
 
     #[test]

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use onefold_tls::{Login, TlsError};
 
 use super::SecurityConfig;
-use super::authority::delete;
+use super::ca::delete;
 use crate::Startup;
 
 /// What the names of logins outside the data folder begin with.

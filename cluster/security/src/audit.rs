@@ -1,14 +1,13 @@
-//! Who changed what, and who was refused, as lines of JSON.
+//! Where every audit event is written: who changed what, and who was refused, as lines of JSON.
 //!
-//! The two have their own files and queues, so that strangers cannot push administrators' deeds out.
+//! The two have their own files and queues, so that anonymous clients cannot push administrators' changes out.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use onefold_tls::Subject;
+use onefold_authz::{AuditEvent, AuditLog, Outcome};
 use onefold_types::Seldom;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -23,76 +22,55 @@ const FIELD_CHARACTERS_MAX: usize = 512;
 static LOST: Seldom = Seldom::new();
 static REFUSED: Seldom = Seldom::new();
 
-/// Who asked for what. It holds no secret.
-pub(super) struct Deed(Value);
-
-impl Deed {
-    pub(super) fn new(
-        who: Option<&Subject>,
-        from: impl ToString,
-        action: &str,
-        target: Value,
-    ) -> Self {
-        let (user, role, text) =
-            (who.map(|it| cut(&it.name)), who.and_then(|it| it.role), target.to_string());
-        let target = if text.len() > FIELD_CHARACTERS_MAX { cut(&text).into() } else { target };
-        Self(
-            json!({ "user": user, "role": role, "from": from.to_string(), "action": cut(action), "target": target }),
-        )
-    }
-
-    /// Names what came of it, such as an access key.
-    pub(super) fn made(mut self, name: Option<String>) -> Self {
-        if let Some(name) = name {
-            self.0["made"] = name.into();
-        }
-        self
-    }
-
-    /// Names a user who showed no certificate.
-    pub(super) fn or_by(mut self, user: Option<&str>) -> Self {
-        if self.0["user"].is_null() {
-            self.0["user"] = json!(user.map(cut));
-        }
-        self
-    }
-}
-
+/// The two files of one node.
 #[derive(Clone, Debug)]
-pub(super) struct Audit {
+pub(crate) struct AuditFiles {
     changes: Lines,
     refusals: Lines,
 }
 
-impl Audit {
-    pub(super) fn start(data_dir: &Path) -> Self {
+impl AuditFiles {
+    pub(crate) fn start(data_dir: &Path) -> Self {
         let lines = |name| Lines::start(data_dir.join("audit").join(name));
         Self { changes: lines("changes.jsonl"), refusals: lines("refusals.jsonl") }
     }
+}
 
-    pub(super) fn refused(&self, deed: &Deed, reason: &str) {
+impl AuditLog for AuditFiles {
+    fn record(&self, event: AuditEvent<'_>) {
+        let Outcome::Refused(reason) = event.outcome else { return self.changes.add(&line(event)) };
         if REFUSED.is_due() {
-            tracing::warn!(
-                from = deed.0["from"].as_str(),
-                reason,
-                "refused a client; audit/refusals.jsonl has each"
-            );
+            let from = event.context.origin.to_string();
+            tracing::warn!(from, reason, "refused a client; audit/refusals.jsonl has each");
         }
-        self.refusals.add(deed.0.clone(), "refused", Some(reason));
+        self.refusals.add(&line(event));
     }
+}
 
-    /// For a change whose caller may leave before its end.
-    pub(super) fn asked(&self, deed: &Deed) {
-        self.changes.add(deed.0.clone(), "asked", None);
+fn line(AuditEvent { context, operation, target, outcome, created }: AuditEvent<'_>) -> Value {
+    let user = context.subject.as_ref().map(|it| it.name.as_str()).or(context.user.as_deref());
+    let text = target.to_string();
+    let target = if text.len() > FIELD_CHARACTERS_MAX { cut(&text).into() } else { target };
+    let (outcome, reason) = match outcome {
+        Outcome::Asked => ("asked", None),
+        Outcome::Done => ("done", None),
+        Outcome::Failed(reason) => ("failed", Some(reason)),
+        Outcome::Refused(reason) => ("refused", Some(reason)),
+    };
+    let mut line = json!({
+        "time_ms": crate::now().as_millis() as u64,
+        "user": user.map(cut),
+        "role": context.role(),
+        "from": context.origin.to_string(),
+        "action": cut(operation),
+        "target": target,
+        "outcome": outcome,
+        "reason": reason.map(cut),
+    });
+    if let Some(name) = created {
+        line["made"] = name.into();
     }
-
-    pub(super) fn ended(&self, deed: &Deed, error: Option<&str>, is_refused: bool) {
-        match error {
-            Some(reason) if is_refused => self.refused(deed, reason),
-            Some(_) => self.changes.add(deed.0.clone(), "failed", error),
-            None => self.changes.add(deed.0.clone(), "done", None),
-        }
-    }
+    line
 }
 
 fn cut(text: &str) -> String {
@@ -121,11 +99,7 @@ impl Lines {
         Self(sender)
     }
 
-    fn add(&self, mut line: Value, outcome: &str, reason: Option<&str>) {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        line["time_ms"] = json!(now.as_millis() as u64);
-        line["outcome"] = json!(outcome);
-        line["reason"] = json!(reason.map(cut));
+    fn add(&self, line: &Value) {
         if self.0.try_send(format!("{line}\n")).is_err() && LOST.is_due() {
             tracing::warn!(
                 "lines of the audit log are lost: they come faster than the disk takes them"

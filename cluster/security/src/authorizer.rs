@@ -1,150 +1,286 @@
-//! Decides what services, jobs and scheduled backups may do, by the [`Permit`] that judges their owner's own calls.
+//! The node's authorizer: it finds a principal's permissions and a bucket's rules, and has `onefold-authz` decide.
 
-use std::sync::Arc;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use onefold_admin::{Access, Kind};
-use onefold_authz::{Action, Agent, Authorizer, Denial, Principal, Request, Resource};
-use onefold_files::FilesNode;
+use onefold_authz::s3::{self, Attributes, Bucket};
+use onefold_authz::{
+    Action, Actor, Agent, AuditEvent, AuditLog, Authorizer, Context, Decision, Denial, Origin,
+    Outcome, Permissions, Request, RequestContext, Resource, decide,
+};
+use onefold_etcd::Authorization;
+use onefold_files::{FilesNode, LocalFiles};
 use onefold_kv::{
-    AuthQuery, Caller, DeleteRangeRequest, Kv, KvError, LocalKv, Operation, RangeRequest,
+    AuthQuery, Caller, DeleteRangeRequest, Kv, KvError, LocalKv, Operation, Proof, RangeRequest,
     TxnRequest,
 };
 use onefold_node_core::catalog::DEFAULT_NAME;
-use onefold_s3::Scope;
 use serde_json::json;
 
-use super::Security;
-use super::audit::Deed;
-use super::directory;
-use super::doors::Door;
-use super::permit::{Permit, s3_action};
+use crate::audit::AuditFiles;
+use crate::directory::Latest;
+use crate::{Security, now};
 
-struct NodeAuthorizer {
-    door: Arc<Door>,
+/// The one implementation of [`Authorizer`].
+pub(crate) struct NodeAuthorizer {
+    directory: Arc<Latest>,
+    audit: AuditFiles,
+    /// Set once the node has opened them; its ports exist before.
+    stores: OnceLock<Stores>,
+}
+
+struct Stores {
     system: LocalKv,
     /// The default keyspace.
     kv: LocalKv,
-    files: Arc<dyn onefold_files::VersionedFiles>,
+    files: LocalFiles,
 }
 
 impl Security {
-    /// None on a plain cluster, which authenticates nobody.
+    /// The authorizer for services, jobs and backups. None on a plain cluster, which authenticates nobody.
     pub fn authorizer(
         &self,
         system: &LocalKv,
         kv: &LocalKv,
         files: &FilesNode,
     ) -> Option<Arc<dyn Authorizer>> {
+        let stores = || Stores { system: system.clone(), kv: kv.clone(), files: files.files() };
+        self.authorizer.stores.get_or_init(stores);
         self.ports.peer.as_ref()?;
-        Some(Arc::new(NodeAuthorizer {
-            door: self.door.clone(),
-            system: system.clone(),
-            kv: kv.clone(),
-            files: Arc::new(files.files()),
+        Some(self.authorizer.clone())
+    }
+
+    /// The authorizer for the etcd calls on a keyspace, if their port is encrypted.
+    pub fn for_etcd(&self, keyspace: &str) -> Option<Arc<Authorization>> {
+        self.ports.etcd.as_ref()?;
+        Some(Arc::new(Authorization {
+            authorizer: self.authorizer.clone(),
+            keyspace: keyspace.to_owned(),
         }))
     }
 
-    /// Writes to the audit log how an allowed request ended.
+    /// Writes to the audit log how an allowed request of a service, job or schedule ended.
     pub fn audit(&self, request: Request<'_>, error: Option<&str>) {
-        self.door.audit.ended(&audit_event(request), error, false);
+        self.authorizer.record_delegated(request, Outcome::of(error, false));
+    }
+}
+
+impl AuditLog for NodeAuthorizer {
+    fn record(&self, event: AuditEvent<'_>) {
+        self.audit.record(event);
     }
 }
 
 #[async_trait]
 impl Authorizer for NodeAuthorizer {
+    fn check(
+        &self,
+        request: &RequestContext,
+        action: Action,
+        resource: Resource<'_>,
+        context: &Context<'_>,
+    ) -> Result<(), Denial> {
+        let user = self.permissions_of(request);
+        decide(actor(request, user.as_deref()), action, resource, context).into_result()
+    }
+
     async fn authorize(&self, request: Request<'_>) -> Result<(), Denial> {
-        let permit = self.door.directory.with(|it| it.permit_of_owner(request.principal));
-        let mut decision = self.decide(permit, request).await;
+        let owner = self.directory.with(|it| it.permissions_of_owner(request.principal));
+        let mut decision = self.decide_for_owner(owner, request).await;
         if let Err(Denial::Denied(_)) = decision {
             // A denial is final for an order or a job, so it must not come from a replica that lags.
-            let current = directory::load(&self.system, &self.door.directory, false).await;
-            let permit = current.map_err(unavailable)?.permit_of_owner(request.principal);
-            decision = self.decide(permit, request).await;
+            let current = self.directory.load(&self.stores()?.system, false).await;
+            let owner = current.map_err(unavailable)?.permissions_of_owner(request.principal);
+            decision = self.decide_for_owner(owner, request).await;
         }
         if let Err(Denial::Denied(reason)) = &decision {
-            self.door.audit.refused(&audit_event(request), reason);
+            self.record_delegated(request, Outcome::Refused(reason));
         }
         decision
     }
 }
 
+/// The principal of a request, given what [`NodeAuthorizer::permissions_of`] found.
+pub(crate) fn actor<'a>(request: &RequestContext, user: Option<&'a Permissions>) -> Actor<'a> {
+    match (user, request.role()) {
+        (Some(user), _) => Actor::User(user),
+        (None, Some(_)) => Actor::Revoked,
+        (None, None) => Actor::Anonymous,
+    }
+}
+
 impl NodeAuthorizer {
-    async fn decide(
+    pub(crate) fn new(directory: Arc<Latest>, audit: AuditFiles) -> Self {
+        Self { directory, audit, stores: OnceLock::new() }
+    }
+
+    pub(crate) fn permissions_of(&self, request: &RequestContext) -> Option<Arc<Permissions>> {
+        self.directory.with(|it| it.permissions_of(request.subject.as_ref()?))
+    }
+
+    /// The default keyspace.
+    pub(crate) fn kv(&self) -> Result<&LocalKv, Denial> {
+        Ok(&self.stores()?.kv)
+    }
+
+    fn stores(&self) -> Result<&Stores, Denial> {
+        self.stores.get().ok_or_else(|| Denial::Unavailable("the node is starting".to_owned()))
+    }
+
+    async fn decide_for_owner(
         &self,
-        permit: Option<Arc<Permit>>,
+        owner: Option<Arc<Permissions>>,
         Request { principal, action, resource, .. }: Request<'_>,
     ) -> Result<(), Denial> {
-        let Principal { name, address, .. } = principal;
-        let permit =
-            permit.ok_or_else(|| Denial::Denied(format!("its owner {name} was removed")))?;
-        let (bucket, scope) = match resource {
-            _ if permit.is_admin() => return Ok(()),
-            Resource::Cluster => return Err(Denial::Denied(format!("{name} is no administrator"))),
-            Resource::Key(key) => return self.decide_key(&permit, action, key).await,
-            Resource::File { bucket, key } => (bucket, Scope::Key(key)),
-            Resource::Files { bucket, prefix } => (bucket, Scope::Below(prefix)),
-        };
-        permit.require_files(&*self.files, *address, (s3_action(action), bucket, scope)).await
-    }
-
-    async fn decide_key(&self, permit: &Permit, action: Action, key: &[u8]) -> Result<(), Denial> {
-        let access = if action == Action::Read { Access::Read } else { Access::Write };
-        permit.require(access, Kind::Keyspace, DEFAULT_NAME)?;
-        let Some(caller) = permit.etcd_user(DEFAULT_NAME) else { return Ok(()) };
-        match self.ask_etcd_roles(caller, action, Bytes::copy_from_slice(key)).await {
-            Ok(()) => Ok(()),
-            Err(error) if error.is_worth_another_try() || error.is_closed() => {
-                Err(unavailable(error))
+        let removed = || Denial::Denied(format!("its owner {} was removed", principal.name));
+        let (owner, stores) = (owner.ok_or_else(removed)?, self.stores()?);
+        let rules = BucketRules::load(&stores.files, &owner, resource, principal.address).await?;
+        rules.decide(Actor::User(&owner), action, resource).into_result()?;
+        match (resource, etcd_caller(&owner, DEFAULT_NAME)) {
+            (Resource::Key(key), Some(caller)) => {
+                let keys = RangeRequest::key(Bytes::copy_from_slice(key));
+                ask_etcd_roles(&stores.kv, &owner.name, caller, action, keys).await.map(drop)
             }
-            Err(error) => Err(Denial::Denied(format!("as the etcd user {}: {error}", permit.name))),
+            _ => Ok(()),
         }
     }
 
-    /// The store checks the permissions of both branches of a transaction. So an operation in the branch that is
-    /// not taken gets the store's own verdict, and changes nothing.
-    async fn ask_etcd_roles(
+    fn record_delegated(
         &self,
-        caller: Caller,
+        Request { principal, agent, action, resource }: Request<'_>,
+        outcome: Outcome<'_>,
+    ) {
+        let mut target = match resource {
+            Resource::Key(key) => json!({ "key": String::from_utf8_lossy(key) }),
+            Resource::File { bucket, key } | Resource::Files { bucket, prefix: key } => {
+                json!({ "path": format!("/{bucket}/{key}") })
+            }
+            _ => json!({}),
+        };
+        let operation = match agent {
+            Agent::Service(name) => {
+                target["service"] = name.into();
+                format!("service.{action}")
+            }
+            Agent::Job(job) => {
+                target["job"] = job.into();
+                format!("job.{action}")
+            }
+            Agent::BackupSchedule => "backup.run".to_owned(),
+        };
+        let (subject, origin) = (Some(principal.subject()), Origin::Host(principal.address));
+        let context = RequestContext { subject, user: None, origin };
+        self.record(AuditEvent::new(&context, &operation, target, outcome));
+    }
+}
+
+impl fmt::Debug for NodeAuthorizer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NodeAuthorizer").finish_non_exhaustive()
+    }
+}
+
+/// What a decision on files needs when the request does not come through the S3 API.
+pub(crate) struct BucketRules {
+    attributes: Attributes,
+    bucket: Option<Bucket>,
+}
+
+impl BucketRules {
+    /// Reads the rules of the resource's bucket, if it is in one and they bind the user.
+    pub(crate) async fn load(
+        files: &LocalFiles,
+        user: &Permissions,
+        resource: Resource<'_>,
+        address: IpAddr,
+    ) -> Result<Self, Denial> {
+        Self::of_bucket(files, user, resource.bucket().filter(|_| !user.is_admin()), address).await
+    }
+
+    /// Reads the rules of a bucket, if there is one.
+    pub(crate) async fn of_bucket(
+        files: &LocalFiles,
+        user: &Permissions,
+        name: Option<&str>,
+        address: IpAddr,
+    ) -> Result<Self, Denial> {
+        let bucket =
+            match name {
+                Some(name) => Some(onefold_s3::bucket_rules(files, name).await.map_err(
+                    |denial| match denial {
+                        Denial::Denied(what) => {
+                            Denial::Denied(format!("{} may not do {what}", user.name))
+                        }
+                        unavailable @ Denial::Unavailable(_) => unavailable,
+                    },
+                )?),
+                None => None,
+            };
+        Ok(Self { attributes: Attributes::new(address, true, now().as_secs()), bucket })
+    }
+
+    /// Sets `s3:prefix`, for an action on the bucket itself.
+    pub(crate) fn with_prefix(mut self, prefix: &str) -> Self {
+        self.attributes.query = vec![("prefix".to_owned(), prefix.to_owned())];
+        self
+    }
+
+    pub(crate) fn decide<'a>(
+        &self,
+        actor: Actor<'a>,
         action: Action,
-        key: Bytes,
-    ) -> Result<(), KvError> {
-        if !self.kv.auth().ask(AuthQuery::Status).await?.is_enabled {
-            return Ok(());
+        resource: Resource<'_>,
+    ) -> Decision<'a> {
+        let s3 = self.bucket.as_ref().map(|bucket| s3::Context::new(&self.attributes, bucket));
+        decide(actor, action, resource, &Context { s3, ..Context::default() })
+    }
+}
+
+/// The etcd user of this name, as the store knows a caller who has shown a certificate.
+pub(crate) fn etcd_user(name: &str) -> Caller {
+    Caller::User(Proof { name: name.to_owned(), revision: 0 }).let_in()
+}
+
+/// The etcd user whose roles narrow a user's grant on a keyspace.
+pub(crate) fn etcd_caller(user: &Permissions, keyspace: &str) -> Option<Caller> {
+    user.is_bound_by_etcd_roles(keyspace).then(|| etcd_user(&user.name))
+}
+
+/// Has the store judge an action by etcd's roles; says whether those are enabled.
+///
+/// The store checks the permissions of both branches of a transaction. So an operation in the branch that is not
+/// taken gets the store's own verdict, and changes nothing.
+pub(crate) async fn ask_etcd_roles(
+    kv: &dyn Kv,
+    name: &str,
+    caller: Caller,
+    action: Action,
+    keys: RangeRequest,
+) -> Result<bool, Denial> {
+    let ask = async {
+        if !kv.auth().ask(AuthQuery::Status).await?.is_enabled {
+            return Ok(false);
         }
         let operation = match action {
-            Action::Read => Operation::Range(RangeRequest::key(key)),
-            // Both take the same permission, and a full keyspace does not refuse a deletion.
-            Action::Write | Action::Delete => Operation::DeleteRange(DeleteRangeRequest::key(key)),
+            Action::Read => Operation::Range(keys),
+            // A put and a deletion take the same permission, and a full keyspace does not refuse a deletion.
+            _ => Operation::DeleteRange(DeleteRangeRequest {
+                range_end: keys.range_end,
+                ..DeleteRangeRequest::key(keys.key)
+            }),
         };
         let probe = TxnRequest { failure: vec![operation], ..TxnRequest::default() };
-        self.kv.on_behalf_of(caller).txn(probe).await.map(drop)
-    }
+        kv.on_behalf_of(caller).txn(probe).await.map(|_| true)
+    };
+    ask.await.map_err(|error: KvError| match error.is_worth_another_try() || error.is_closed() {
+        true => unavailable(error),
+        false => Denial::Denied(format!("as the etcd user {name}: {error}")),
+    })
 }
 
 fn unavailable(error: KvError) -> Denial {
     Denial::Unavailable(error.to_string())
-}
-
-fn audit_event(Request { principal, agent, action, resource }: Request<'_>) -> Deed {
-    let mut target = match resource {
-        Resource::Key(key) => json!({ "key": String::from_utf8_lossy(key) }),
-        Resource::File { bucket, key } | Resource::Files { bucket, prefix: key } => {
-            json!({ "path": format!("/{bucket}/{key}") })
-        }
-        Resource::Cluster => json!({}),
-    };
-    let action = match agent {
-        Agent::Service(name) => {
-            target["service"] = name.into();
-            format!("service.{action}")
-        }
-        Agent::Job(job) => {
-            target["job"] = job.into();
-            format!("job.{action}")
-        }
-        Agent::BackupSchedule => "backup.run".to_owned(),
-    };
-    Deed::new(Some(&principal.subject()), principal.address, &action, target)
 }

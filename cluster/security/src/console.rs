@@ -1,4 +1,4 @@
-//! Who gets into the console, and as whom.
+//! Authentication at the console: links, sessions and access keys.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,21 +7,22 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
 use onefold_admin::{ConsoleLink, OpenConsole};
+use onefold_authz::{AuditLog, Role, Subject};
 use onefold_cipher::Key;
-use onefold_console::{AccessKey, Standing};
+use onefold_console::{AccessKey, Identity};
 use onefold_kv::{KeyValue, Kv, LeaseGrantRequest, PutRequest, RangeRequest};
-use onefold_s3::{Credentials, Secret};
-use onefold_tls::{Role, Subject, Token};
+use onefold_s3::{AccessKeys, Secret};
+use onefold_tls::Token;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::NodeId;
 use parking_lot::{Mutex, MutexGuard};
-use serde_json::json;
 
-use super::audit::Deed;
-use super::tokens::put_first;
-use super::{S3Door, unavailable};
 use crate::AccessControl;
 use crate::PEER_TIMEOUT;
+use crate::authentication::S3Authenticator;
+use crate::directory::{Directory, root};
+use crate::tokens::put_first;
+use crate::unavailable;
 
 const SECRET_KEY: &str = "security/console-secret";
 const ENDED_PREFIX: &str = "security/console-ended/";
@@ -31,12 +32,14 @@ const LINKS_MAX: usize = 1024;
 
 methods! {
     /// Uses up a link of the node that is asked; says name, role and number of who made it.
-    463 RedeemLink "console.redeem" [u8; 16] => Option<(String, Option<Role>, Option<u64>)>;
+    463 RedeemLink "console.redeem" [u8; 16] => Option<(String, Option<Role>, Option<u64>)>, Peer on Cluster;
+    /// Uses up a link, and also says which login made it. Release 0.2.0 knows only [`RedeemLink`].
+    475 RedeemLoginLink "console.redeem_login" [u8; 16] => Option<Subject>, Peer on Cluster;
 }
 
 /// The links that this node has made. In memory, so that there is a way in without a majority.
 #[derive(Default)]
-pub(super) struct Links(Mutex<VecDeque<Link>>);
+pub(crate) struct Links(Mutex<VecDeque<Link>>);
 
 struct Link {
     digest: String,
@@ -58,36 +61,34 @@ impl Links {
     }
 }
 
-/// Whom a plain peer port takes everybody for.
-fn root() -> Subject {
-    Subject::new("root", Role::Admin)
-}
-
-pub(super) fn register(node: &Arc<AccessControl>, router: &mut Router) {
-    // The guard answers visitors itself.
-    router.answer(OpenConsole, node, async |node, ()| Ok(link(&node, root())));
-    router.answer_node(RedeemLink, node, async |node, _, secret| {
-        Ok(node.security.links.take(&secret).map(|it| (it.name, it.role, it.user)))
+pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
+    // On an encrypted cluster `rpc` answers, with the caller's subject.
+    router.answer(OpenConsole, control, async |control, ()| Ok(link(&control, root())));
+    router.answer_node(RedeemLoginLink, control, async |control, _, secret| {
+        Ok(control.security.links.take(&secret))
+    });
+    router.answer_node(RedeemLink, control, async |control, _, secret| {
+        Ok(control.security.links.take(&secret).map(|it| (it.name, it.role, it.user)))
     });
 }
 
-pub(super) fn link(node: &AccessControl, subject: Subject) -> ConsoleLink {
+pub(crate) fn link(control: &AccessControl, subject: Subject) -> ConsoleLink {
     let (secret, user): ([u8; 16], _) = (rand::random(), subject.name.clone());
-    let mut links = node.security.links.valid();
+    let mut links = control.security.links.valid();
     if links.len() == LINKS_MAX {
         links.pop_front();
     }
     links.push_back(Link { digest: Token::digest(&secret), made: Instant::now(), subject });
-    let scheme = if node.security.ports.https.is_some() { "https" } else { "http" };
-    let address = &node.http_address;
-    let url = format!("{scheme}://{address}/#link={}.{}", node.id, BASE64.encode(secret));
+    let scheme = if control.security.ports.https.is_some() { "https" } else { "http" };
+    let address = &control.http_address;
+    let url = format!("{scheme}://{address}/#link={}.{}", control.id, BASE64.encode(secret));
     ConsoleLink { url, user, valid_s: LINK_LIFETIME.as_secs() }
 }
 
-/// The node as the console asks it.
-pub(crate) struct ConsoleDoor(pub(crate) Arc<AccessControl>);
+/// Looks up sessions, users and access keys for the console.
+pub(crate) struct ConsoleAuthenticator(pub(crate) Arc<AccessControl>);
 
-impl ConsoleDoor {
+impl ConsoleAuthenticator {
     /// What this node's replica has.
     async fn find(&self, key: String) -> Result<Option<KeyValue>, RemoteError> {
         let request = RangeRequest { serializable: true, ..RangeRequest::key(key) };
@@ -96,7 +97,7 @@ impl ConsoleDoor {
 }
 
 #[async_trait]
-impl onefold_console::Door for ConsoleDoor {
+impl onefold_console::Authenticator for ConsoleAuthenticator {
     async fn secret(&self) -> Result<Key, RemoteError> {
         let stored = match self.find(SECRET_KEY.to_owned()).await? {
             None => put_first(&self.0, PutRequest::new(SECRET_KEY, Key::random().reveal())).await?,
@@ -118,40 +119,50 @@ impl onefold_console::Door for ConsoleDoor {
             return Ok(self.0.security.links.take(&secret));
         }
         // A node that is gone has taken its links along.
-        let told = self.0.peers.ask::<RedeemLink>(maker, &secret, PEER_TIMEOUT).await;
-        Ok(told.ok().flatten().map(|(name, role, user)| Subject { name, role, user }))
+        match self.0.peers.ask::<RedeemLoginLink>(maker, &secret, PEER_TIMEOUT).await {
+            Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => {
+                let maker = self.0.peers.ask::<RedeemLink>(maker, &secret, PEER_TIMEOUT).await;
+                Ok(maker.ok().flatten().map(|(name, role, user)| Subject {
+                    name,
+                    role,
+                    user,
+                    ..Subject::default()
+                }))
+            }
+            maker => Ok(maker.ok().flatten()),
+        }
     }
 
-    fn user(&self, subject: &Subject) -> Option<Standing> {
-        let permit = self.0.security.door.directory.with(|it| it.permit_of(subject))?;
-        let files = Secret::new("", false).with_user(permit.files.clone());
-        Some(Standing { name: subject.name.clone(), subject: Some(subject.clone()), files })
+    fn user(&self, subject: &Subject) -> Option<Identity> {
+        let find = |directory: &Directory| {
+            directory.authenticate(subject).zip(directory.permissions_of(subject))
+        };
+        let (subject, user) = self.0.security.directory.with(find)?;
+        let files = Secret::new("", false).with_user(user);
+        Some(Identity { name: subject.name.clone(), subject: Some(subject), files })
     }
 
     async fn access_key(&self, name: &str) -> Result<Option<AccessKey>, RemoteError> {
         let Some((key, user)) = self.0.keys.whole(name).await? else { return Ok(None) };
-        let files = S3Door(self.0.clone()).secret(name).await;
+        let files = S3Authenticator(self.0.clone()).secret(name).await;
         let files =
             files.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))?;
         let Some(files) = files else { return Ok(None) };
         let subject = match user {
             // Its user meant it to do less.
             _ if key.policy.is_some() => None,
-            Some((name, number)) => self
-                .0
-                .security
-                .door
-                .directory
-                .with(|it| Some(it.find(&name, number)?.record.subject())),
+            Some((name, number)) => {
+                self.0.security.directory.with(|it| Some(it.find(&name, number)?.record.subject()))
+            }
             // That of `onefold dev`: who can show it reaches a peer port that believes everybody.
             None => (key.loopback_only && self.0.security.ports.peer.is_none()).then(root),
         };
         let name = subject.as_ref().map_or(key.access_key, |it| it.name.clone());
-        let standing = Standing { name, subject, files };
+        let identity = Identity { name, subject, files };
         Ok(Some(AccessKey {
             secret_key: key.secret_key,
             loopback_only: key.loopback_only,
-            standing,
+            identity,
         }))
     }
 
@@ -169,15 +180,7 @@ impl onefold_console::Door for ConsoleDoor {
         Ok(self.find(format!("{ENDED_PREFIX}{session:x}")).await?.is_some())
     }
 
-    fn audit(
-        &self,
-        who: Option<&Standing>,
-        from: &str,
-        action: &str,
-        target: Option<&str>,
-        refusal: Option<&str>,
-    ) {
-        let deed = Deed::new(who.and_then(|it| it.subject.as_ref()), from, action, json!(target));
-        self.0.security.door.audit.ended(&deed.or_by(who.map(|it| &*it.name)), refusal, true);
+    fn audit_log(&self) -> &dyn AuditLog {
+        &self.0.security.audit
     }
 }

@@ -1,54 +1,56 @@
-//! Whom a node believes, and how it proves who it is.
+//! A node's certificates, users, authorizer and audit log. The rules themselves are in `onefold-authz`.
 //!
 //! ```text
-//! config      what was chosen, and what can be wrong with that
-//! authority   how the node comes by its cluster's authority
-//! ports       the keys of each port, kept fresh
-//! admin_login the root login in the data folder
-//! tokens      letting one node or login in
-//! users       changing users and groups
-//! directory   what this node knows of them
-//! permit      what one user may do
-//! doors       where that is checked: handshakes, the etcd API, S3
-//! guard       the same for each call at the peer port
-//! authorizer  the same for services, jobs and backups, which act for their owners
-//! owners      what operators are told of those owners
-//! console     the same for browsers: links, and what an access key opens
-//! audit       who did what, and who was refused
+//! start-up        config, ca, ports, admin_login   the CA, and the keys of each port, kept fresh
+//! records         record, users, logins, tokens,   users, groups, logins and access keys in the system keyspace
+//!                 access_keys, propagation
+//!                 directory                        this node's view of them; ends connections that lose rights
+//! authentication  authentication, console          who is behind a certificate, an access key or a session
+//! authorization   authorizer                       gathers what a decision needs
+//!                 rpc/                             finds the resource of each call at the peer port
+//!                 explain, owners                  `onefold user can`; whose rights services have
+//! audit           audit                            writes every audit event
 //! ```
+//!
+//! This crate must never allow a request by a rule of its own, or write a secret to a log.
 
 mod access_control;
 mod access_keys;
 mod admin_login;
 mod audit;
-mod authority;
+mod authentication;
 mod authorizer;
+mod ca;
 mod config;
 mod console;
 mod directory;
-mod doors;
-mod guard;
+mod explain;
+mod logins;
 mod owners;
-mod permit;
 mod ports;
 mod propagation;
+mod record;
+mod rpc;
 mod tokens;
 mod users;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use onefold_kv::KvError;
-use onefold_tls::Authority;
+use onefold_tls::CertificateAuthority;
 use onefold_transport::{RemoteCode, RemoteError};
 
-use doors::Door;
+use audit::AuditFiles;
+use authentication::Certificates;
+use authorizer::NodeAuthorizer;
+use directory::Latest;
+use onefold_authz::Denial;
 
 pub use access_control::{AccessControl, Cluster, Parts};
 pub use access_keys::{KeyError, S3Keys};
-pub use authority::{delete_credentials, has_sealed_ca, offline_connector};
+pub use ca::{delete_credentials, has_sealed_ca, offline_connector};
 pub use config::{Encryption, LockError, MasterKeys, SecurityConfig, SecurityError, Startup};
-use doors::S3Door;
 pub use ports::Ports;
 use propagation::propagated;
 
@@ -61,8 +63,10 @@ pub struct Security {
     /// How each port is encrypted.
     pub ports: Arc<Ports>,
     /// None in a plain cluster, and in one whose certificates somebody else makes.
-    authority: Option<Arc<Authority>>,
-    door: Arc<Door>,
+    ca: Option<Arc<CertificateAuthority>>,
+    directory: Arc<Latest>,
+    audit: AuditFiles,
+    authorizer: Arc<NodeAuthorizer>,
     links: Arc<console::Links>,
 }
 
@@ -72,19 +76,18 @@ impl Security {
     /// # Errors
     /// When the keys are missing or unusable, or the cluster refuses the token.
     pub async fn open(config: &Startup<'_>) -> Result<Self, SecurityError> {
-        let door = Arc::new(Door {
-            directory: Default::default(),
-            audit: audit::Audit::start(config.data_dir),
-        });
+        let (directory, audit) = (Arc::<Latest>::default(), AuditFiles::start(config.data_dir));
         // Before a token is used up.
         config.security.check_files()?;
-        let authority = authority::obtain(config).await?.map(Arc::new);
-        let ports = Arc::new(Ports::open(config, authority.clone(), door.clone())?);
-        Ok(Self { ports, authority, door, links: Default::default() })
+        let ca = ca::obtain(config).await?.map(Arc::new);
+        let certificates = Certificates { directory: directory.clone(), audit: audit.clone() };
+        let ports = Arc::new(Ports::open(config, ca.clone(), Arc::new(certificates))?);
+        let authorizer = Arc::new(NodeAuthorizer::new(directory.clone(), audit.clone()));
+        Ok(Self { ports, ca, directory, audit, authorizer, links: Default::default() })
     }
 
-    fn authority(&self) -> Result<&Authority, RemoteError> {
-        self.authority.as_deref().ok_or_else(|| {
+    fn ca(&self) -> Result<&CertificateAuthority, RemoteError> {
+        self.ca.as_deref().ok_or_else(|| {
             let text = match self.ports.peer {
                 Some(_) => "this cluster makes no certificates; get one from the authority in its --peer-trusted-ca-file",
                 None => "this cluster is not encrypted, so it has no tokens; nodes join with --join",
@@ -96,6 +99,22 @@ impl Security {
 
 fn unavailable(error: KvError) -> RemoteError {
     RemoteError::new(RemoteCode::Unavailable, error.to_string())
+}
+
+fn invalid<T>(text: impl Into<String>) -> Result<T, RemoteError> {
+    Err(RemoteError::new(RemoteCode::Invalid, text.into()))
+}
+
+fn to_remote(denial: Denial) -> RemoteError {
+    match denial {
+        Denial::Denied(reason) => RemoteError::new(RemoteCode::Denied, reason),
+        Denial::Unavailable(reason) => RemoteError::new(RemoteCode::Unavailable, reason),
+    }
+}
+
+/// The time since 1970.
+fn now() -> Duration {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
 }
 
 fn json(record: &impl serde::Serialize) -> Vec<u8> {

@@ -1,4 +1,4 @@
-//! What operators are told of the owners of services.
+//! Listing the owners of services.
 
 use std::sync::Arc;
 
@@ -6,12 +6,12 @@ use onefold_admin::{ListServiceOwners, ServiceOwner, TakeOverService};
 use onefold_authz::Principal;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 
-use super::unavailable;
 use crate::AccessControl;
+use crate::unavailable;
 
-pub(super) fn register(node: &Arc<AccessControl>, router: &mut Router) {
-    router.answer(ListServiceOwners, node, async |node, ()| list(&node).await);
-    // The guard answers authenticated users itself.
+pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
+    router.answer(ListServiceOwners, control, async |control, ()| list(&control).await);
+    // On an encrypted cluster `rpc` answers, with the caller as the owner.
     router.answer(TakeOverService, &(), async |(), _| {
         let reason =
             "this cluster is not encrypted, so it has no logins and its services have no owners";
@@ -19,12 +19,13 @@ pub(super) fn register(node: &Arc<AccessControl>, router: &mut Router) {
     });
 }
 
-async fn list(node: &AccessControl) -> Result<Vec<ServiceOwner>, RemoteError> {
-    let (Some(services), Some(_)) = (&node.services, &node.security.ports.peer) else {
+async fn list(control: &AccessControl) -> Result<Vec<ServiceOwner>, RemoteError> {
+    let (Some(services), Some(_)) = (&control.services, &control.security.ports.peer) else {
         return Ok(Vec::new());
     };
-    let directory = &node.security.door.directory;
-    let is_removed = |owner: &Principal| directory.with(|it| it.permit_of_owner(owner).is_none());
+    let directory = &control.security.directory;
+    let is_removed =
+        |owner: &Principal| directory.with(|it| it.permissions_of_owner(owner).is_none());
     let owners = services.owners().await.map_err(unavailable)?.into_iter();
     let describe = |(service, owner): (String, Option<Principal>)| ServiceOwner {
         service,

@@ -5,7 +5,8 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime};
 
 use onefold_tls::{
-    Acceptor, Authority, Connector, Doorkeeper, KeyFiles, Keys, Protocol, Role, Subject, TlsError,
+    Acceptor, Authenticator, CertificateAuthority, Connector, KeyFiles, Keys, Protocol, Role,
+    Subject, TlsError,
 };
 
 use super::Encryption;
@@ -13,7 +14,7 @@ use super::admin_login::AdminLogin;
 use crate::Startup;
 
 /// How often files and the clock are looked at.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How each kind of port is encrypted, if it is.
 pub struct Ports {
@@ -33,12 +34,13 @@ pub struct Ports {
 impl Ports {
     pub(super) fn open(
         config: &Startup<'_>,
-        authority: Option<Arc<Authority>>,
-        keeper: Arc<dyn Doorkeeper>,
+        authority: Option<Arc<CertificateAuthority>>,
+        authenticator: Arc<dyn Authenticator>,
     ) -> Result<Self, TlsError> {
         let chosen = config.security;
-        let files = |files: &KeyFiles| Supply::new(Source::Files(files.clone()));
-        let own = |authority, login| Supply::new(Source::Own(Own::new(config, authority, login)));
+        let files = |files: &KeyFiles| KeyRotation::new(Source::Files(files.clone()));
+        let own =
+            |authority, login| KeyRotation::new(Source::Own(Own::new(config, authority, login)));
         let mut node = match (&chosen.encryption, authority) {
             (Encryption::Brought(brought), _) => Some(files(brought)?),
             (_, Some(authority)) => Some(own(authority, Some(AdminLogin::open(config)?))?),
@@ -48,15 +50,17 @@ impl Ports {
         let mut etcd = chosen.etcd.as_ref().map(files).transpose()?;
         let is_auto = etcd.is_none() && chosen.etcd_auto_tls;
         if is_auto && node.is_none() {
-            etcd = Some(own(Arc::new(Authority::generate()?), None)?);
+            etcd = Some(own(Arc::new(CertificateAuthority::generate()?), None)?);
         }
-        let serve = |supply: Option<&mut Supply>, protocol, asks_clients| {
-            supply.map(|it| it.acceptor(protocol, asks_clients, keeper.clone())).transpose()
+        let serve = |rotation: Option<&mut KeyRotation>, protocol, asks_clients| {
+            rotation
+                .map(|it| it.acceptor(protocol, asks_clients, authenticator.clone()))
+                .transpose()
         };
         let (_renewing, ended) = mpsc::channel();
         let ports = Self {
             peer: serve(node.as_mut(), Protocol::Peer, true)?,
-            connector: node.as_mut().map(Supply::connector).transpose()?,
+            connector: node.as_mut().map(KeyRotation::connector).transpose()?,
             etcd: serve(etcd.as_mut().or(node.as_mut()), Protocol::Grpc, !is_auto)?,
             https: serve(https.as_mut().or(node.as_mut()), Protocol::Web, false)?,
             expiries: [&node, &etcd, &https]
@@ -66,12 +70,12 @@ impl Ports {
                 .collect(),
             _renewing,
         };
-        let mut supplies: Vec<_> = [node, etcd, https].into_iter().flatten().collect();
+        let mut rotations: Vec<_> = [node, etcd, https].into_iter().flatten().collect();
         std::thread::Builder::new().name("onefold-keys".to_owned()).spawn(move || {
-            while !supplies.is_empty()
-                && ended.recv_timeout(LOOK_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout)
+            while !rotations.is_empty()
+                && ended.recv_timeout(POLL_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout)
             {
-                supplies.iter_mut().for_each(Supply::look);
+                rotations.iter_mut().for_each(KeyRotation::poll);
             }
         })?;
         Ok(ports)
@@ -84,16 +88,16 @@ impl Ports {
 }
 
 /// Keys, where the next come from, and who uses them.
-struct Supply {
+struct KeyRotation {
     source: Source,
     keys: Keys,
     expiry: Arc<AtomicI64>,
-    takers: Vec<Taker>,
+    subscribers: Vec<Subscriber>,
     /// What was last said to be wrong.
     problem: Option<String>,
 }
 
-type Taker = Box<dyn Fn(&Keys) -> Result<(), TlsError> + Send>;
+type Subscriber = Box<dyn Fn(&Keys) -> Result<(), TlsError> + Send>;
 
 enum Source {
     Files(KeyFiles),
@@ -109,36 +113,36 @@ impl Source {
     }
 }
 
-impl Supply {
+impl KeyRotation {
     fn new(mut source: Source) -> Result<Self, TlsError> {
         let keys = source.keys()?;
         let expiry = Arc::new(AtomicI64::new(keys.expiry().unwrap_or_default()));
-        Ok(Self { source, keys, expiry, takers: Vec::new(), problem: None })
+        Ok(Self { source, keys, expiry, subscribers: Vec::new(), problem: None })
     }
 
     fn acceptor(
         &mut self,
         protocol: Protocol,
         asks_clients: bool,
-        keeper: Arc<dyn Doorkeeper>,
+        authenticator: Arc<dyn Authenticator>,
     ) -> Result<Acceptor, TlsError> {
         let fit = move |keys: &Keys| {
             if asks_clients { keys.clone() } else { keys.clone().without_trust() }
         };
-        let acceptor = Acceptor::new(protocol, &fit(&self.keys), keeper)?;
-        let taker = acceptor.clone();
-        self.takers.push(Box::new(move |keys| taker.replace(&fit(keys))));
+        let acceptor = Acceptor::new(protocol, &fit(&self.keys), authenticator)?;
+        let subscriber = acceptor.clone();
+        self.subscribers.push(Box::new(move |keys| subscriber.replace(&fit(keys))));
         Ok(acceptor)
     }
 
     fn connector(&mut self) -> Result<Connector, TlsError> {
         let connector = Connector::new(Protocol::Peer, &self.keys)?;
-        let taker = connector.clone();
-        self.takers.push(Box::new(move |keys| taker.replace(keys)));
+        let subscriber = connector.clone();
+        self.subscribers.push(Box::new(move |keys| subscriber.replace(keys)));
         Ok(connector)
     }
 
-    fn look(&mut self) {
+    fn poll(&mut self) {
         let problem = self.renew().err().map(|error| error.to_string());
         if let Some(news) = problem.as_ref().filter(|_| problem != self.problem) {
             tracing::warn!("the former certificate stays in use: {news}");
@@ -152,7 +156,7 @@ impl Supply {
         }
         let keys = self.source.keys()?;
         if keys != self.keys {
-            self.takers.iter().try_for_each(|take| take(&keys))?;
+            self.subscribers.iter().try_for_each(|notify| notify(&keys))?;
             self.expiry.store(keys.expiry().unwrap_or_default(), Ordering::Relaxed);
             tracing::info!(name = keys.subject().map(|it| it.name), "new certificates are in use");
             self.keys = keys;
@@ -163,7 +167,7 @@ impl Supply {
 
 /// What a node makes for itself. Its own key never reaches a disk.
 struct Own {
-    authority: Arc<Authority>,
+    authority: Arc<CertificateAuthority>,
     hosts: Vec<String>,
     lifetime: Duration,
     issued_at: SystemTime,
@@ -173,7 +177,11 @@ struct Own {
 }
 
 impl Own {
-    fn new(config: &Startup<'_>, authority: Arc<Authority>, login: Option<AdminLogin>) -> Self {
+    fn new(
+        config: &Startup<'_>,
+        authority: Arc<CertificateAuthority>,
+        login: Option<AdminLogin>,
+    ) -> Self {
         let (lifetime, address) =
             (config.security.certificate_lifetime, config.advertise.to_owned());
         Self {

@@ -8,27 +8,27 @@ use std::sync::Arc;
 use futures::future::join_all;
 use onefold_transport::{RemoteError, Router, methods};
 
-use super::users::current;
 use crate::AccessControl;
 use crate::PEER_TIMEOUT;
+use crate::users::current;
 
 methods! {
     /// Answered once the node knows all users and access keys that were acknowledged before the call.
-    349 CatchUp "node.catch_up" () => ();
+    349 CatchUp "node.catch_up" () => (), Peer on Cluster;
 }
 
-pub(super) fn register(node: &Arc<AccessControl>, router: &mut Router) {
-    router.answer_node(CatchUp, node, async |node, _, ()| current(&node).await.map(drop));
+pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
+    router.answer_node(CatchUp, control, async |control, _, ()| current(&control).await.map(drop));
 }
 
 /// Makes a change, and then waits until every node that answers has it.
 pub(crate) async fn propagated<T, E: Into<RemoteError>>(
-    node: &AccessControl,
+    control: &AccessControl,
     change: impl Future<Output = Result<T, E>>,
 ) -> Result<T, RemoteError> {
     let outcome = change.await.map_err(Into::into)?;
-    let others = node.cluster.members().into_iter().filter(|id| *id != node.id);
+    let others = control.cluster.members().into_iter().filter(|id| *id != control.id);
     // One that is cut off, or of an earlier release, learns of it from the log.
-    join_all(others.map(|id| node.peers.ask::<CatchUp>(id, &(), PEER_TIMEOUT))).await;
+    join_all(others.map(|id| control.peers.ask::<CatchUp>(id, &(), PEER_TIMEOUT))).await;
     Ok(outcome)
 }

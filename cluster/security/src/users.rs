@@ -17,10 +17,11 @@ use onefold_transport::{RemoteCode, RemoteError, Router};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::directory::{self, Directory, GROUPS, GroupRecord, USERS, UserRecord};
-use super::tokens::{self, Invited};
-use super::{json, propagated, unavailable};
 use crate::AccessControl;
+use crate::directory::Directory;
+use crate::record::{GROUPS, GroupRecord, USERS, UserRecord};
+use crate::tokens::{self, Invited};
+use crate::{invalid, json, logins, propagated, unavailable};
 
 /// Of users, of groups, and of the records of removed administrators.
 const HOLDERS_MAX: usize = 10_000;
@@ -32,40 +33,37 @@ const NAME_CHARACTERS_MAX: usize = 64;
 /// A page of a listing ends with the holder that takes it beyond this.
 const PAGE_BYTES: usize = 512 << 10;
 
-pub(super) fn register(node: &Arc<AccessControl>, router: &mut Router) {
-    router.answer(AddUser, node, async |node, (user, lifetime)| {
-        let record = UserRecord { rights: Rights::default(), ..add(&node, user).await? };
-        if node.security.authority.is_none() {
+pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
+    router.answer(AddUser, control, async |control, (user, lifetime)| {
+        let record = UserRecord { rights: Rights::default(), ..add(&control, user).await? };
+        if control.security.ca.is_none() {
             return Ok(String::new());
         }
-        tokens::make(&node, Invited::User(record), lifetime).await
+        tokens::make(&control, Invited::User(record), lifetime).await
     });
-    router.answer(ListUsers, node, async |node, ()| {
-        Ok(current(&node).await?.users.values().map(|it| it.record.user.clone()).collect())
+    router.answer(ListUsers, control, async |control, ()| {
+        Ok(current(&control).await?.users.values().map(|it| it.record.user.clone()).collect())
     });
-    router.answer(RemoveUser, node, async |node, name| {
-        propagated(&node, remove_user(&node, &name)).await
+    router.answer(RemoveUser, control, async |control, name| {
+        propagated(&control, remove_user(&control, &name)).await
     });
-    router.answer(RemoveGroup, node, async |node, name| {
-        propagated(&node, remove(&node, format!("{GROUPS}{name}"), Vec::new())).await
+    router.answer(RemoveGroup, control, async |control, name| {
+        propagated(&control, remove(&control, format!("{GROUPS}{name}"), Vec::new())).await
     });
-    router.answer(ChangeRights, node, async |node, (holder, wanted)| {
-        propagated(&node, change(&node, &holder, &wanted)).await
+    router.answer(ChangeRights, control, async |control, (holder, wanted)| {
+        propagated(&control, change(&control, &holder, &wanted)).await
     });
-    router.answer(ListRights, node, async |node, after| list(&node, after, None).await);
-    router
-        .answer(CreateUserKey, node, async |node, (name, new)| create_key(&node, &name, new).await);
+    router.answer(ListRights, control, async |control, after| list(&control, after, None).await);
+    router.answer(CreateUserKey, control, async |control, (name, new)| {
+        create_key(&control, &name, new).await
+    });
 }
 
-pub(super) async fn current(node: &AccessControl) -> Result<Arc<Directory>, RemoteError> {
-    directory::current(node).await.map_err(unavailable)
+pub(crate) async fn current(control: &AccessControl) -> Result<Arc<Directory>, RemoteError> {
+    control.security.directory.load(&control.system, false).await.map_err(unavailable)
 }
 
-fn invalid<T>(text: impl Into<String>) -> Result<T, RemoteError> {
-    Err(RemoteError::new(RemoteCode::Invalid, text.into()))
-}
-
-fn absent(kind: &str, name: &str) -> RemoteError {
+pub(crate) fn absent(kind: &str, name: &str) -> RemoteError {
     RemoteError::new(
         RemoteCode::NotFound,
         format!("there is no {kind} {name:?}; `onefold {kind} add` makes one"),
@@ -87,40 +85,49 @@ fn check_new(kind: &str, name: &str, count: usize) -> Result<(), RemoteError> {
 
 /// Replaces a record by what `change` makes of it, again if somebody was faster. This node knows afterwards.
 async fn update<T: Serialize + DeserializeOwned>(
-    node: &AccessControl,
+    control: &AccessControl,
     key: String,
     change: impl Fn(Option<T>) -> Result<T, RemoteError>,
 ) -> Result<T, RemoteError> {
+    update_with(control, key, |known| Ok((change(known)?, Vec::new()))).await
+}
+
+/// As [`update`], with further changes in the same transaction.
+pub(crate) async fn update_with<T: Serialize + DeserializeOwned>(
+    control: &AccessControl,
+    key: String,
+    change: impl Fn(Option<T>) -> Result<(T, Vec<Operation>), RemoteError>,
+) -> Result<T, RemoteError> {
     loop {
-        let stored = tokens::get(node, key.clone()).await?;
+        let stored = tokens::get(control, key.clone()).await?;
         let before = stored.as_ref().map(|it| serde_json::from_slice(&it.value)).transpose();
-        let after = change(
+        let (after, mut success) = change(
             before
                 .or_else(|_| invalid("the record cannot be read; remove it, and add it again"))?,
         )?;
         // A standby takes no writes, and gives its users logins all the same.
         if stored.as_ref().is_some_and(|it| it.value == json(&after)) {
-            return current(node).await.map(|_| after);
+            return current(control).await.map(|_| after);
         }
         let unchanged =
             CompareTarget::ModRevision(stored.map_or(0, |it| it.mod_revision.get().cast_signed()));
         let compare = vec![Compare::new(key.clone(), CompareResult::Equal, unchanged)];
-        let success = vec![Operation::Put(PutRequest::new(key.clone(), json(&after)))];
-        if node
+        success.push(Operation::Put(PutRequest::new(key.clone(), json(&after))));
+        if control
             .system
             .txn(TxnRequest { compare, success, failure: Vec::new() })
             .await
             .map_err(unavailable)?
             .succeeded
         {
-            return current(node).await.map(|_| after);
+            return current(control).await.map(|_| after);
         }
     }
 }
 
 /// Deletes a record and makes further changes, if it exists. Says whether it did.
 async fn remove(
-    node: &AccessControl,
+    control: &AccessControl,
     key: String,
     mut success: Vec<Operation>,
 ) -> Result<bool, RemoteError> {
@@ -128,21 +135,29 @@ async fn remove(
         Compare::new(key.clone(), CompareResult::Greater, CompareTarget::CreateRevision(0));
     success.push(Operation::DeleteRange(DeleteRangeRequest::key(key)));
     let request = TxnRequest { compare: vec![exists], success, failure: Vec::new() };
-    let existed = node.system.txn(request).await.map_err(unavailable)?.succeeded;
-    current(node).await.map(|_| existed)
+    let existed = control.system.txn(request).await.map_err(unavailable)?.succeeded;
+    current(control).await.map(|_| existed)
 }
 
-async fn remove_user(node: &AccessControl, name: &str) -> Result<bool, RemoteError> {
-    for (access_key, _) in node.keys.of_users().await?.iter().filter(|(_, user)| user.0 == name) {
-        node.keys.remove(access_key).await?;
+async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, RemoteError> {
+    for (access_key, _) in control.keys.of_users().await?.iter().filter(|(_, user)| user.0 == name)
+    {
+        control.keys.remove(access_key).await?;
     }
-    remove(node, format!("{USERS}{name}"), note_removal(&*current(node).await?, name)).await
+    let (directory, mut changes) = (current(control).await?, Vec::new());
+    if let Some(record) = directory.users.get(name).map(|it| &it.record) {
+        changes = note_removal(&directory, record);
+        changes.push(Operation::DeleteRange(DeleteRangeRequest::prefix(logins::prefix(
+            record.number,
+        ))));
+    }
+    remove(control, format!("{USERS}{name}"), changes).await
 }
 
-/// The changes by which another site learns that an administrator was removed, and is not just unknown here.
-fn note_removal(directory: &Directory, name: &str) -> Vec<Operation> {
-    let record = directory.users.get(name).map(|it| &it.record);
-    let Some(admin) = record.filter(|it| it.user.role == Role::Admin) else { return Vec::new() };
+/// The changes by which another site learns that an administrator was removed or demoted, and is not just
+/// unknown here.
+pub(crate) fn note_removal(directory: &Directory, admin: &UserRecord) -> Vec<Operation> {
+    let User { name, role: Role::Admin } = &admin.user else { return Vec::new() };
     let note = PutRequest::new(format!("{REMOVED}{name}"), json(&admin.number));
     let others = directory.removed_admins.iter().filter(|(other, _)| *other != name);
     let is_full = directory.removed_admins.len() >= HOLDERS_MAX;
@@ -151,9 +166,9 @@ fn note_removal(directory: &Directory, name: &str) -> Vec<Operation> {
     evict.map(Operation::DeleteRange).into_iter().chain([Operation::Put(note)]).collect()
 }
 
-async fn add(node: &AccessControl, user: User) -> Result<UserRecord, RemoteError> {
-    let (name, count) = (&user.name, node.security.door.directory.with(|it| it.users.len()));
-    if name == "root" && user.role != Role::Admin {
+/// Refuses a role that this user cannot have.
+pub(crate) fn check_role(user: &User) -> Result<(), RemoteError> {
+    if user.name == "root" && user.role != Role::Admin {
         return invalid(
             "root may do everything at the etcd API; choose another name, or the role admin",
         );
@@ -161,40 +176,46 @@ async fn add(node: &AccessControl, user: User) -> Result<UserRecord, RemoteError
     if user.role == Role::Node {
         return invalid("nodes are no users; run `onefold node invite`");
     }
-    node.cluster.require_upgrade("adding users").await?;
-    update(node, format!("{USERS}{name}"), |known: Option<UserRecord>| match known {
+    Ok(())
+}
+
+async fn add(control: &AccessControl, user: User) -> Result<UserRecord, RemoteError> {
+    let (name, count) = (&user.name, control.security.directory.with(|it| it.users.len()));
+    check_role(&user)?;
+    control.cluster.require_upgrade("adding users").await?;
+    update(control, format!("{USERS}{name}"), |known: Option<UserRecord>| match known {
         Some(known) if known.user == user => Ok(known),
         Some(known) => invalid(format!(
-            "{name} has another role, {}; leave --role out for a further login. To change it, remove the user \
-             first, which also removes its access keys",
+            "{name} has another role, {}; leave --role out for a further login. To change it, run `onefold user set-role`",
             known.user.role.name()
         )),
         None => check_new("user", name, count).map(|()| UserRecord {
             user: user.clone(),
             number: rand::random(),
             rights: Rights::default(),
+            revocations: None,
         }),
     })
     .await
 }
 
 async fn change(
-    node: &AccessControl,
+    control: &AccessControl,
     holder: &Holder,
     wanted: &RightsChange,
 ) -> Result<(), RemoteError> {
-    node.cluster.require_upgrade("changing rights").await?;
+    control.cluster.require_upgrade("changing rights").await?;
     match holder {
         Holder::User(name) => {
             let change = |known: Option<UserRecord>| {
                 let mut record = known.ok_or_else(|| absent("user", name))?;
                 change_rights(&mut record.rights, wanted).map(|()| record)
             };
-            update(node, format!("{USERS}{name}"), change).await.map(drop)
+            update(control, format!("{USERS}{name}"), change).await.map(drop)
         }
         Holder::Group(name) => {
-            let directory = current(node).await?;
-            update(node, format!("{GROUPS}{name}"), |known| {
+            let directory = current(control).await?;
+            update(control, format!("{GROUPS}{name}"), |known| {
                 change_group(&directory, name, known, wanted)
             })
             .await
@@ -259,36 +280,36 @@ fn change_rights(rights: &mut Rights, wanted: &RightsChange) -> Result<(), Remot
     Ok(())
 }
 
-pub(super) async fn create_key(
-    node: &AccessControl,
+pub(crate) async fn create_key(
+    control: &AccessControl,
     name: &str,
     new: NewS3Key,
 ) -> Result<S3Key, RemoteError> {
     // A node that knows no users' keys would let this one do everything.
-    node.cluster.require_upgrade("an access key of a user").await?;
-    let user = (name.to_owned(), number_of(&*current(node).await?, name)?);
-    if node.keys.of_users().await?.values().filter(|it| **it == user).count() >= KEYS_MAX {
+    control.cluster.require_upgrade("an access key of a user").await?;
+    let user = (name.to_owned(), number_of(&*current(control).await?, name)?);
+    if control.keys.of_users().await?.values().filter(|it| **it == user).count() >= KEYS_MAX {
         return invalid(format!(
             "{name} has {KEYS_MAX} access keys, which is the most; remove some"
         ));
     }
-    Ok(node.keys.create_for_user(user, new).await?)
+    Ok(control.keys.create_for_user(user, new).await?)
 }
 
 /// A page of holders; with `only`, of that user and its groups.
-pub(super) async fn list(
-    node: &AccessControl,
+pub(crate) async fn list(
+    control: &AccessControl,
     after: Option<Holder>,
     only: Option<u64>,
 ) -> Result<Vec<HolderInfo>, RemoteError> {
-    let (directory, mut keys) = (current(node).await?, BTreeMap::<u64, Vec<String>>::new());
-    for (access_key, (_, number)) in node.keys.of_users().await? {
+    let (directory, mut keys) = (current(control).await?, BTreeMap::<u64, Vec<String>>::new());
+    for (access_key, (_, number)) in control.keys.of_users().await? {
         keys.entry(number).or_default().push(access_key);
     }
     let records = directory.users.values().map(|it| &it.record);
     let names: BTreeMap<_, _> = records.clone().map(|it| (it.number, &it.user.name)).collect();
     let users = records.filter(|it| only.is_none_or(|only| only == it.number)).map(
-        |UserRecord { user, number, rights }| HolderInfo {
+        |UserRecord { user, number, rights, .. }| HolderInfo {
             holder: Holder::User(user.name.clone()),
             role: Some(user.role),
             rights: rights.clone(),
@@ -311,9 +332,10 @@ pub(super) async fn list(
                 access_keys: Vec::new(),
             }
         });
-    let mut room = Some(PAGE_BYTES);
-    let fits =
-        |it: &HolderInfo| room.inspect(|left| room = left.checked_sub(json(it).len())).is_some();
+    let mut budget = Some(PAGE_BYTES);
+    let fits = |it: &HolderInfo| {
+        budget.inspect(|left| budget = left.checked_sub(json(it).len())).is_some()
+    };
     Ok(users
         .chain(groups)
         .filter(|it| Some(&it.holder) > after.as_ref())

@@ -16,7 +16,6 @@ extern crate alloc;
 pub mod api;
 #[cfg(feature = "node")]
 pub mod catalog;
-pub mod grants;
 #[cfg(feature = "node")]
 pub mod placement;
 #[cfg(feature = "node")]
@@ -25,3 +24,5 @@ pub mod records;
 pub mod recovery;
 #[cfg(feature = "node")]
 pub mod registry;
+
+pub use onefold_authz::grants;

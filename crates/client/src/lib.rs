@@ -24,6 +24,7 @@
 //! executed once.
 
 mod doctor;
+mod logins;
 mod owners;
 mod services;
 

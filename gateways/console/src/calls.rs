@@ -9,10 +9,10 @@ use onefold_files::{FilePath, FileSystem, NativeFiles, RemoteFiles};
 use onefold_mapreduce::methods::{
     CancelMethod, ListMethod, LogsMethod, StatusMethod, TimelineMethod,
 };
-use onefold_transport::{Class, Method, Peers, Visitor};
+use onefold_transport::{Class, Method, Peers, RequestContext};
 use serde_json::json;
 
-use crate::front::Visit;
+use crate::front::ApiRequest;
 use crate::history::GetHistory;
 use crate::reply::{Refusal, Reply, json, parse};
 use crate::session::Session;
@@ -23,15 +23,15 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(90);
 /// The node's handlers, as one user reaches them.
 pub(crate) struct Calls(Peers);
 
-impl Visit {
+impl ApiRequest {
     pub(crate) fn calls(&self, session: &Session) -> Result<Calls, Refusal> {
-        let subject = session.standing.subject.clone().ok_or_else(|| {
+        let subject = session.identity.subject.clone().ok_or_else(|| {
             let reason =
                 "this access key is only for files; sign in with `onefold console` for more";
             Refusal::new(StatusCode::FORBIDDEN, reason)
         })?;
-        let visitor = Visitor { subject: Some(subject), address: self.client };
-        Ok(Calls(self.backend.peers.within(self.backend.router.clone(), visitor)))
+        let context = RequestContext::new(Some(subject), self.client);
+        Ok(Calls(self.backend.peers.in_process(self.backend.router.clone(), context)))
     }
 }
 

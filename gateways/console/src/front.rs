@@ -17,7 +17,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use crate::reply::{REQUEST_BYTES_MAX, Refusal, Reply, body};
-use crate::session::{Door, PROOF_HEADER, SIGN_IN_BYTES_MAX};
+use crate::session::{Authenticator, PROOF_HEADER, SIGN_IN_BYTES_MAX};
 use crate::{assets, keys, objects};
 
 /// What every answer has, unless it says otherwise itself. Only the page has a wider policy.
@@ -40,8 +40,8 @@ pub struct Backend {
     /// The node.
     pub node: NodeId,
     /// Users and keys.
-    pub door: Box<dyn Door>,
-    /// All that the peer port answers, with its guard.
+    pub authenticator: Box<dyn Authenticator>,
+    /// All that the peer port answers, with its interceptor.
     pub router: Arc<Router>,
     /// The node's own.
     pub peers: Peers,
@@ -74,7 +74,7 @@ pub struct Connection {
 }
 
 /// One request that needs the node.
-pub(crate) struct Visit {
+pub(crate) struct ApiRequest {
     pub(crate) backend: Arc<Backend>,
     pub(crate) client: SocketAddr,
     pub(crate) is_encrypted: bool,
@@ -154,7 +154,8 @@ impl Connection {
         let (runtime, until, place) =
             (backend.runtime.clone(), backend.until.clone(), self.place.clone());
         let port = host.port_u16().unwrap_or_default();
-        let visit = Visit { backend, client: self.client, is_encrypted: self.is_encrypted, port };
+        let visit =
+            ApiRequest { backend, client: self.client, is_encrypted: self.is_encrypted, port };
         let work = runtime.spawn(async move {
             let _place = place;
             until.run_until_cancelled(visit.route(request)).await
@@ -175,7 +176,7 @@ fn is_own(host: &str, names: &[String]) -> bool {
         || names.iter().any(|name| name.eq_ignore_ascii_case(host))
 }
 
-impl Visit {
+impl ApiRequest {
     async fn route(&self, request: Request<Incoming>) -> Reply {
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let Some(path) = uri.path().strip_prefix("/api/") else {
@@ -195,7 +196,7 @@ impl Visit {
         match (method, path) {
             (Method::GET, "session") => self.describe(&session),
             (Method::DELETE, "session") => self.sign_out(&session).await,
-            (_, "s3") => self.objects(session.standing, request).await,
+            (_, "s3") => self.objects(session.identity, request).await,
             (Method::POST, _) => {
                 let body = body(request, REQUEST_BYTES_MAX).await?;
                 match path.split_once('/') {

@@ -18,9 +18,9 @@ const SETTLED_SECONDS: u64 = 2;
 
 methods! {
     /// Asks any node for the last hours of all, or of one.
-    461 pub GetHistory "console.history" Question => Chart;
+    461 pub GetHistory "console.history" Question => Chart, Monitor on Cluster;
     /// From that node to each.
-    462 pub GetSamples "console.samples" Window => Vec<Sample>;
+    462 pub GetSamples "console.samples" Window => Vec<Sample>, Peer on Cluster;
 }
 
 /// Which history is wanted.

@@ -3,14 +3,14 @@
 //! ```text
 //! front      which requests are heard at all, and where each goes
 //!   assets   the page itself, from `page/`
-//!   session  who asks                       the node answers for users and keys: `Door`
-//!   calls    the cluster's calls, in JSON   ─► the peer port's router, through its guard
+//!   session  who asks                       the node answers for users and keys: `Authenticator`
+//!   calls    the cluster's calls, in JSON   ─► the peer port's router, authorized as any call
 //!   keys     the key-value store            ─► the same
 //!   objects  files, and links to them       ─► the S3 gateway
 //! history    a node's last hours, for charts
 //! ```
 //!
-//! What this crate must never do: decide who may do what (guard and gateway do, as for any command), let
+//! What this crate must never do: decide who may do what (the authorizer does, as for any command), let
 //! a browser run what a user has stored, or keep the port from its probes.
 
 mod assets;
@@ -23,4 +23,4 @@ mod reply;
 mod session;
 
 pub use front::{Backend, Connection, Console};
-pub use session::{AccessKey, Door, Standing};
+pub use session::{AccessKey, Authenticator, Identity};

@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use crate::front::Visit;
+use crate::front::ApiRequest;
 use crate::reply::{Refusal, Reply, json, parse};
-use crate::session::{Session, Standing, Who, now_s};
+use crate::session::{Identity, Session, Who, now_s};
 
 /// Where shared links lead.
 pub(crate) const SHARED: &str = "/shared/";
@@ -136,14 +136,14 @@ fn file_name(key: &str) -> String {
     utf8_percent_encode(&name, IN_NAME).to_string()
 }
 
-impl Visit {
-    pub(crate) async fn objects(&self, standing: Standing, request: Request<Incoming>) -> Reply {
+impl ApiRequest {
+    pub(crate) async fn objects(&self, identity: Identity, request: Request<Incoming>) -> Reply {
         let uri = request.uri();
         let [bucket, key, wanted] =
             ["bucket", "key", "as"].map(|it| parameter(uri, it).unwrap_or_default());
         let query = parameters(uri).into_owned().filter(|it| PARAMETERS.contains(&it.0.as_str()));
         let uri = s3_uri(&bucket, &key, &Vec::from_iter(query))?;
-        let mut response = self.ask_gateway(standing, request, uri, &key).await?;
+        let mut response = self.ask_gateway(identity, request, uri, &key).await?;
         if let Some(kind) = PREVIEW_TYPES.into_iter().find(|it| *it == wanted) {
             response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
         }
@@ -166,7 +166,7 @@ impl Visit {
         let share = Share { target, who: session.who(), ends_s: now_s() + seconds };
         let path = format!("{SHARED}{}", self.seal().await?.close("share", &share));
         let file = format!("/{}/{}", share.target.bucket, share.target.key);
-        self.audit(Some(&session.standing), "console.share", Some(&file), None);
+        self.audit(Some(&session.identity), "console.share", Some(&file), None);
         json(&json!({ "path": path, "ends_s": share.ends_s }))
     }
 
@@ -188,12 +188,12 @@ impl Visit {
             .strip_prefix(SHARED)
             .and_then(|it| seal.open::<Share>("share", it));
         let Share { target, who, .. } = share.filter(|it| now_s() < it.ends_s).ok_or_else(gone)?;
-        let standing = self.standing(&seal, &who).await?.ok_or_else(gone)?;
+        let identity = self.identity(&seal, &who).await?.ok_or_else(gone)?;
         let query = Vec::from_iter(target.version.map(|it| ("versionId".to_owned(), it)));
         let uri = s3_uri(&target.bucket, &target.key, &query)?;
-        let response = self.ask_gateway(standing, request, uri, &target.key).await?;
+        let response = self.ask_gateway(identity, request, uri, &target.key).await?;
         match response.status().as_u16() {
-            // S3's own words would tell a stranger about users and buckets.
+            // S3's own words would tell an anonymous client about users and buckets.
             403..=405 => Err(gone()),
             500.. => Err(Refusal::unavailable("the file cannot be read now; try again")),
             _ => Ok(response),
@@ -202,7 +202,7 @@ impl Visit {
 
     async fn ask_gateway(
         &self,
-        standing: Standing,
+        identity: Identity,
         mut request: Request<Incoming>,
         uri: Uri,
         key: &str,
@@ -210,7 +210,7 @@ impl Visit {
         *request.uri_mut() = uri;
         *request.headers_mut() = only(&HEADERS_IN, request.headers());
         let (client, key_of) =
-            ((self.client.ip(), self.is_encrypted), (&*standing.name, standing.files));
+            ((self.client.ip(), self.is_encrypted), (&*identity.name, identity.files));
         let answer = self.backend.gateway.answer(request, client, key_of).await;
         let (head, body) =
             answer.map_err(|error| Refusal::new(StatusCode::FORBIDDEN, error))?.into_parts();

@@ -12,15 +12,15 @@ use axum::response::IntoResponse;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
 use hyper::header::{COOKIE, SET_COOKIE};
 use hyper::{HeaderMap, StatusCode};
+use onefold_authz::{AuditEvent, AuditLog, LoginId, Outcome, RequestContext, Role, Subject};
 use onefold_cipher::Key;
 use onefold_s3::Secret;
-use onefold_tls::{Role, Subject};
 use onefold_transport::RemoteError;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::front::Visit;
+use crate::front::ApiRequest;
 use crate::reply::{Refusal, Reply, json, parse};
 
 const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
@@ -28,17 +28,17 @@ const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 pub(crate) const SIGN_IN_BYTES_MAX: usize = 4 << 10;
 pub(crate) const PROOF_HEADER: &str = "onefold-proof";
 
-/// What the node knows of users, keys and sessions. Only [`end`](Self::end) may need a majority.
+/// Authentication: what the node knows of users, keys and sessions. Only [`end`](Self::end) may need a majority.
 #[async_trait]
-pub trait Door: Send + Sync {
+pub trait Authenticator: Send + Sync {
     /// What all nodes seal sessions with.
     async fn secret(&self) -> Result<Key, RemoteError>;
 
     /// Uses up the code of a link, and says who made it.
     async fn redeem(&self, code: &str) -> Result<Option<Subject>, RemoteError>;
 
-    /// What holds for somebody now; nothing for a user who was removed.
-    fn user(&self, subject: &Subject) -> Option<Standing>;
+    /// What holds for somebody now; nothing for a user who was removed, or a login that was revoked.
+    fn user(&self, subject: &Subject) -> Option<Identity>;
 
     /// The access key of this name; nothing for one that was removed.
     async fn access_key(&self, name: &str) -> Result<Option<AccessKey>, RemoteError>;
@@ -49,22 +49,15 @@ pub trait Door: Send + Sync {
     /// Whether that was noted.
     async fn has_ended(&self, session: u64) -> Result<bool, RemoteError>;
 
-    /// Tells the audit log what was done, or why it was refused.
-    fn audit(
-        &self,
-        who: Option<&Standing>,
-        from: &str,
-        action: &str,
-        target: Option<&str>,
-        refusal: Option<&str>,
-    );
+    /// What takes sign-ins, sign-outs and shared links.
+    fn audit_log(&self) -> &dyn AuditLog;
 }
 
 /// As whom somebody's requests are judged.
-pub struct Standing {
+pub struct Identity {
     /// A user's, or an access key's.
     pub name: String,
-    /// For the guard of the peer port. Who has none gets only at files.
+    /// For the cluster's calls. Without one, a session reaches only files.
     pub subject: Option<Subject>,
     /// For the S3 gateway.
     pub files: Secret,
@@ -77,7 +70,7 @@ pub struct AccessKey {
     /// Whether it works only from the node's own machine.
     pub loopback_only: bool,
     /// Who shows it.
-    pub standing: Standing,
+    pub identity: Identity,
 }
 
 /// Whom a session or a shared link stands for.
@@ -87,12 +80,14 @@ pub(crate) enum Who {
         name: String,
         role: Option<Role>,
         number: Option<u64>,
+        /// The login that asked for the link. The session ends when that is revoked.
+        #[serde(default)]
+        login: Option<LoginId>,
+        #[serde(default)]
+        generation: u32,
     },
     /// With a digest of its secret: a key of the same name is another one.
-    Key {
-        name: String,
-        digest: String,
-    },
+    Key { name: String, digest: String },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -105,7 +100,7 @@ struct Claims {
 /// A request's session, which holds.
 pub(crate) struct Session {
     claims: Claims,
-    pub(crate) standing: Standing,
+    pub(crate) identity: Identity,
 }
 
 impl Session {
@@ -157,31 +152,32 @@ impl Seal {
     }
 }
 
-impl Visit {
+impl ApiRequest {
     pub(crate) async fn seal(&self) -> Result<Seal, Refusal> {
         Ok(Seal {
-            key: self.backend.door.secret().await?,
+            key: self.backend.authenticator.secret().await?,
             cluster: self.backend.cluster.to_string(),
         })
     }
 
     /// Nothing if the user or the key is gone.
-    pub(crate) async fn standing(
+    pub(crate) async fn identity(
         &self,
         seal: &Seal,
         who: &Who,
-    ) -> Result<Option<Standing>, Refusal> {
+    ) -> Result<Option<Identity>, Refusal> {
         Ok(match who {
-            Who::User { name, role, number } => {
-                self.backend.door.user(&Subject { name: name.clone(), role: *role, user: *number })
-            }
+            &Who::User { ref name, role, number, login, generation } => self
+                .backend
+                .authenticator
+                .user(&Subject { name: name.clone(), role, user: number, login, generation }),
             Who::Key { name, digest } => {
                 let is_near = self.client.ip().to_canonical().is_loopback();
-                let key = self.backend.door.access_key(name).await?;
+                let key = self.backend.authenticator.access_key(name).await?;
                 key.filter(|it| {
                     seal.digest(&it.secret_key) == *digest && (is_near || !it.loopback_only)
                 })
-                .map(|it| it.standing)
+                .map(|it| it.identity)
             }
         })
     }
@@ -190,11 +186,15 @@ impl Visit {
         let seal = self.seal().await?;
         let (who, refusal) = match parse(body)? {
             Shown::Link(code) => (
-                self.backend
-                    .door
-                    .redeem(&code)
-                    .await?
-                    .map(|Subject { name, role, user }| Who::User { name, role, number: user }),
+                self.backend.authenticator.redeem(&code).await?.map(
+                    |Subject { name, role, user, login, generation }| Who::User {
+                        name,
+                        role,
+                        number: user,
+                        login,
+                        generation,
+                    },
+                ),
                 "the link was used already, or has expired; `onefold console` prints a new one",
             ),
             Shown::Key { access_key, secret_key } => (
@@ -202,17 +202,17 @@ impl Visit {
                 "the access key or its secret is wrong, or the key works only on the node's own machine",
             ),
         };
-        let standing = match &who {
-            Some(who) => self.standing(&seal, who).await?,
+        let identity = match &who {
+            Some(who) => self.identity(&seal, who).await?,
             None => None,
         };
         self.audit(
-            standing.as_ref(),
+            identity.as_ref(),
             "console.sign_in",
             None,
-            standing.is_none().then_some(refusal),
+            identity.is_none().then_some(refusal),
         );
-        let who = who.filter(|_| standing.is_some());
+        let who = who.filter(|_| identity.is_some());
         let who = who.ok_or_else(|| Refusal::new(StatusCode::UNAUTHORIZED, refusal))?;
         let claims =
             Claims { id: rand::random(), who, ends_s: now_s() + SESSION_LIFETIME.as_secs() };
@@ -236,18 +236,18 @@ impl Visit {
             .filter_map(|cookie| str::from_utf8(cookie).ok()?.trim().strip_prefix(&name))
             .find_map(|cookie| seal.session(cookie, proof, now_s()))
             .ok_or_else(over)?;
-        if self.backend.door.has_ended(claims.id).await? {
+        if self.backend.authenticator.has_ended(claims.id).await? {
             return Err(over());
         }
-        let standing = self.standing(&seal, &claims.who).await?.ok_or_else(over)?;
-        Ok(Session { claims, standing })
+        let identity = self.identity(&seal, &claims.who).await?.ok_or_else(over)?;
+        Ok(Session { claims, identity })
     }
 
-    pub(crate) fn describe(&self, Session { claims, standing }: &Session) -> Reply {
+    pub(crate) fn describe(&self, Session { claims, identity }: &Session) -> Reply {
         json(&json!({
-            "name": standing.name,
-            "role": standing.subject.as_ref().and_then(|it| it.role),
-            "is_user": standing.subject.as_ref().is_some_and(|it| it.user.is_some()),
+            "name": identity.name,
+            "role": identity.subject.as_ref().and_then(|it| it.role),
+            "is_user": identity.subject.as_ref().is_some_and(|it| it.user.is_some()),
             "ends_s": claims.ends_s,
             "cluster": self.backend.cluster.to_string(),
             "node": self.backend.node,
@@ -255,21 +255,24 @@ impl Visit {
         }))
     }
 
-    pub(crate) async fn sign_out(&self, Session { claims, standing }: &Session) -> Reply {
+    pub(crate) async fn sign_out(&self, Session { claims, identity }: &Session) -> Reply {
         let remaining = Duration::from_secs(claims.ends_s.saturating_sub(now_s()) + 1);
-        self.backend.door.end(claims.id, remaining).await?;
-        self.audit(Some(standing), "console.sign_out", None, None);
+        self.backend.authenticator.end(claims.id, remaining).await?;
+        self.audit(Some(identity), "console.sign_out", None, None);
         Ok(([(SET_COOKIE, self.cookie("", Duration::ZERO))], json(&())?).into_response())
     }
 
     pub(crate) fn audit(
         &self,
-        who: Option<&Standing>,
+        who: Option<&Identity>,
         action: &str,
         target: Option<&str>,
         refusal: Option<&str>,
     ) {
-        self.backend.door.audit(who, &self.client.to_string(), action, target, refusal);
+        let context = RequestContext::new(who.and_then(|it| it.subject.clone()), self.client);
+        let context = RequestContext { user: who.map(|it| it.name.clone()), ..context };
+        let event = AuditEvent::new(&context, action, json!(target), Outcome::of(refusal, true));
+        self.backend.authenticator.audit_log().record(event);
     }
 
     /// With its `=`. It tells the port, so that consoles on one host do not take each other's place.
@@ -291,7 +294,13 @@ mod tests {
     #[test]
     fn a_session_needs_its_two_halves_its_cluster_and_its_time() {
         let seal = Seal { key: Key::random(), cluster: "a".to_owned() };
-        let who = Who::User { name: "ann".to_owned(), role: None, number: None };
+        let who = Who::User {
+            name: "ann".to_owned(),
+            role: None,
+            number: None,
+            login: None,
+            generation: 0,
+        };
         let cookie = seal.close("cookie", &Claims { id: 7, who, ends_s: 100 });
         let proof = seal.close("proof", &7);
         assert!(seal.session(&cookie, &proof, 99).is_some());

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use onefold_authz::Action;
 use onefold_kv::{AuthQuery, AuthToken, Caller, Header, Kv, KvError, Proof, RangeRequest};
 use onefold_types::Revision;
 use prost::Message;
@@ -10,13 +11,13 @@ use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request, Response, Status, Streaming};
 
 use crate::admission::{Admission, Permit};
+use crate::authorization::CallContext;
 use crate::capacity::Capacity;
 use crate::convert::number;
 use crate::interceptor::Interceptor;
 use crate::metrics::Metrics;
 use crate::port::Client;
 use crate::proto::etcdserverpb::ResponseHeader;
-use crate::warden::{Need, Watched};
 use crate::{ClusterControl, ClusterView, Options, errors};
 
 /// Metadata in which clients show their token, in the order of their weight.
@@ -58,7 +59,7 @@ impl Gateway {
         let own = kv.on_behalf_of(Caller::Trusted);
         let kv = kv.on_behalf_of(Caller::Anonymous);
         let (admission, metrics) = (Admission::new(capacity), Arc::new(Metrics::new(capacity)));
-        let interceptor = Interceptor::new(Arc::clone(&metrics), options.warden.clone());
+        let interceptor = Interceptor::new(Arc::clone(&metrics), options.authorization.clone());
         Self { kv, own, cluster, control, admission, metrics, interceptor, options, shutdown }
     }
 
@@ -173,9 +174,10 @@ impl Gateway {
             return Err(errors::request_too_large());
         }
         let client = extensions.get::<Client>().map(|client| client.address);
-        let watched = Watched::of(extensions).inspect(|it| it.note_request(&request)).cloned();
+        let call_context =
+            CallContext::of(extensions).inspect(|it| it.note_request(&request)).cloned();
         let _permit = self.admission.request(client, bytes)?;
-        Ok(Admitted { request, kv, watched, _permit })
+        Ok(Admitted { request, kv, call_context, _permit })
     }
 }
 
@@ -190,8 +192,8 @@ pub(crate) async fn identified(
     let token = token.to_str().unwrap_or_default();
     let token = token.strip_prefix(TOKEN_SCHEME).unwrap_or(token);
     let caller = kv.auth().identify(token).await?;
-    if let Some(watched) = Watched::of(extensions) {
-        watched.note_caller(&caller);
+    if let Some(call_context) = CallContext::of(extensions) {
+        call_context.note_caller(&caller);
     }
     Ok(kv.on_behalf_of(caller))
 }
@@ -206,15 +208,15 @@ pub(crate) struct Admitted<T> {
     pub(crate) request: T,
     /// The store that the call is for.
     pub(crate) kv: Arc<dyn Kv>,
-    watched: Option<Arc<Watched>>,
+    call_context: Option<Arc<CallContext>>,
     /// Counts the call as in work.
     _permit: Permit,
 }
 
 impl<T> Admitted<T> {
     /// Refuses whoever lacks a right on the keyspace.
-    pub(crate) fn require(&self, need: Need) -> Result<(), Status> {
-        self.watched.as_ref().map_or(Ok(()), |it| it.require(need))
+    pub(crate) fn require(&self, action: Action) -> Result<(), Status> {
+        self.call_context.as_ref().map_or(Ok(()), |it| it.require(action))
     }
 
     /// Refuses whoever may not do everything.

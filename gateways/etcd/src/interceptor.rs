@@ -15,19 +15,19 @@ use tonic::codegen::Service;
 use tonic::service::Routes;
 use tonic::{Code, Status};
 
+use crate::authorization::{Authorization, CallContext};
 use crate::metrics::{Call, Metrics};
-use crate::warden::{Warden, Watched};
 
 /// Counts and authorizes the calls of one keyspace. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Interceptor {
     metrics: Arc<Metrics>,
-    warden: Option<Arc<dyn Warden>>,
+    authorization: Option<Arc<Authorization>>,
 }
 
 impl Interceptor {
-    pub(crate) fn new(metrics: Arc<Metrics>, warden: Option<Arc<dyn Warden>>) -> Self {
-        Self { metrics, warden }
+    pub(crate) fn new(metrics: Arc<Metrics>, authorization: Option<Arc<Authorization>>) -> Self {
+        Self { metrics, authorization }
     }
 
     /// Begins a call of the method at `path`, for the client that `extensions` name. A request that is no gRPC
@@ -41,9 +41,10 @@ impl Interceptor {
         extensions: &mut Extensions,
     ) -> Result<OpenCall, Status> {
         let counted = Call::begin(&self.metrics, path);
-        let watched = self.warden.as_ref().and_then(|it| Watched::begin(it, path, extensions));
-        let admitted = watched.as_ref().map_or(Ok(()), |it| it.admit(extensions));
-        let call = OpenCall { counted, watched };
+        let call_context =
+            self.authorization.as_ref().and_then(|it| CallContext::begin(it, path, extensions));
+        let admitted = call_context.as_ref().map_or(Ok(()), |it| it.admit(extensions));
+        let call = OpenCall { counted, call_context };
         match admitted {
             Ok(()) => Ok(call),
             Err(status) => {
@@ -70,7 +71,7 @@ impl Interceptor {
 /// A call that was let in. Dropping it before its end records that the client left.
 pub(crate) struct OpenCall {
     counted: Option<Call>,
-    watched: Option<Arc<Watched>>,
+    call_context: Option<Arc<CallContext>>,
 }
 
 impl OpenCall {
@@ -79,8 +80,8 @@ impl OpenCall {
         if let Some(counted) = &mut self.counted {
             counted.ends_with(error.map_or(Code::Ok, Status::code));
         }
-        if let Some(watched) = self.watched.take() {
-            watched.end(error);
+        if let Some(call_context) = self.call_context.take() {
+            call_context.end(error);
         }
     }
 
@@ -99,8 +100,9 @@ impl OpenCall {
 
 impl Drop for OpenCall {
     fn drop(&mut self) {
-        if let Some(watched) = self.watched.take() {
-            watched.end(Some(&Status::cancelled("the client left; it may be done all the same")));
+        if let Some(call_context) = self.call_context.take() {
+            call_context
+                .end(Some(&Status::cancelled("the client left; it may be done all the same")));
         }
     }
 }

@@ -27,6 +27,7 @@
 //! node's ([`ClusterView`], [`ClusterControl`]).
 
 mod admission;
+mod authorization;
 mod capacity;
 mod cluster;
 mod codec;
@@ -48,13 +49,12 @@ pub mod snapshot;
 mod truncation;
 mod version;
 mod wakers;
-mod warden;
 mod watch;
 
+pub use authorization::Authorization;
 pub use capacity::Capacity;
 pub use cluster::{Alarm, AlarmKind, ClusterView, Member, PeerView, StatusView};
 pub use control::{ClusterControl, ControlError};
 pub use keyspace::{Directory, EmptyDirectory, Keyspace};
 pub use router::KEYSPACE_METADATA;
 pub use server::{Options, ServeError, serve, serve_keyspace, serve_with};
-pub use warden::{AuditEvent, Need, Warden};

@@ -57,7 +57,7 @@ pub struct Options {
     /// `--client-cert-auth`.
     pub certificates_name_users: bool,
     /// Who decides before etcd's own users do, and keeps the audit log.
-    pub warden: Option<Arc<dyn crate::Warden>>,
+    pub authorization: Option<Arc<crate::Authorization>>,
 }
 
 impl Options {
@@ -76,7 +76,7 @@ impl Default for Options {
             request_bytes_max: REQUEST_BYTES_MAX,
             txn_operations_max: TXN_OPERATIONS_MAX,
             certificates_name_users: false,
-            warden: None,
+            authorization: None,
         }
     }
 }

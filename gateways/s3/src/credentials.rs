@@ -5,12 +5,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use onefold_authz::{AuditEvent, AuditLog, Origin, Outcome, Permissions, RequestContext};
 use parking_lot::Mutex;
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
 use thiserror::Error;
 
-use crate::access::{Requester, User};
+use crate::access::Requester;
 use crate::acl::{Account, ObjectOwnership};
 use crate::policy::Policy;
 
@@ -24,7 +25,7 @@ pub struct Secret {
     loopback_only: bool,
     policy: Option<String>,
     account: Account,
-    user: Option<User>,
+    user: Option<Arc<Permissions>>,
 }
 
 impl Secret {
@@ -54,7 +55,7 @@ impl Secret {
 
     /// Limits the key to what its user may do.
     #[must_use]
-    pub fn with_user(self, user: User) -> Self {
+    pub fn with_user(self, user: Arc<Permissions>) -> Self {
         Self { user: Some(user), ..self }
     }
 }
@@ -68,25 +69,25 @@ impl fmt::Debug for Secret {
 /// The keys cannot be looked up now: the cluster has no leader, or is overloaded.
 #[derive(Clone, Debug, Error)]
 #[error("access keys cannot be looked up now: {reason}; try again")]
-pub struct CredentialsUnavailable {
+pub struct KeysUnavailable {
     /// Why not.
     pub reason: String,
 }
 
-/// Where secrets are found.
+/// Authentication: where the secrets of access keys are found. It decides nothing.
 #[async_trait]
-pub trait Credentials: Send + Sync {
+pub trait AccessKeys: Send + Sync {
     /// The secret of an access key; `None` when there is no such key. Called for every request.
     ///
     /// # Errors
-    /// [`CredentialsUnavailable`], which the client sees as `ServiceUnavailable` and retries.
-    async fn secret(&self, access_key: &str) -> Result<Option<Secret>, CredentialsUnavailable>;
+    /// [`KeysUnavailable`], which the client sees as `ServiceUnavailable` and retries.
+    async fn secret(&self, access_key: &str) -> Result<Option<Secret>, KeysUnavailable>;
 
     /// The accounts that have keys. Called when a list or a policy names one.
     ///
     /// # Errors
     /// As for [`secret`](Self::secret).
-    async fn accounts(&self) -> Result<Vec<Account>, CredentialsUnavailable> {
+    async fn accounts(&self) -> Result<Vec<Account>, KeysUnavailable> {
         Ok(vec![Account::default()])
     }
 
@@ -94,7 +95,7 @@ pub trait Credentials: Send + Sync {
     ///
     /// # Errors
     /// As for [`secret`](Self::secret).
-    async fn object_ownership(&self) -> Result<ObjectOwnership, CredentialsUnavailable> {
+    async fn object_ownership(&self) -> Result<ObjectOwnership, KeysUnavailable> {
         Ok(ObjectOwnership::default())
     }
 
@@ -105,30 +106,20 @@ pub trait Credentials: Send + Sync {
     async fn obstacle_to_encryption(
         &self,
         _is_managed: bool,
-    ) -> Result<Option<String>, CredentialsUnavailable> {
+    ) -> Result<Option<String>, KeysUnavailable> {
         Ok(None)
     }
 
-    /// Hears of each refused request, and of each that changes a bucket or who may do what with an object.
-    fn audit(&self, _event: AuditEvent<'_>) {}
+    /// What takes each refused request, and each that changes a bucket or who may do what with an object.
+    fn audit_log(&self) -> Option<&dyn AuditLog> {
+        None
+    }
 }
 
-/// A request that was answered.
-#[derive(Debug)]
-pub struct AuditEvent<'a> {
-    /// The user of the access key that it named, or that key. One that does not exist may be a secret, and is not told.
-    pub user: Option<&'a str>,
-    /// Where it came from.
-    pub from: IpAddr,
-    /// Such as `PutBucketPolicy`; the method of HTTP if it was refused before that was known.
-    pub operation: &'a str,
-    /// `/BUCKET/KEY`.
-    pub target: &'a str,
-    /// Of the answer.
-    pub status: u16,
-    /// S3's code of the error.
-    pub error: Option<&'a str>,
-}
+/// Why an access key does not work for a client.
+#[derive(Clone, Debug, Error)]
+#[error("{0}")]
+pub struct UnusableKey(pub(crate) String);
 
 /// How a client is connected.
 #[derive(Clone, Copy, Debug)]
@@ -138,10 +129,6 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    pub(crate) fn plain(address: IpAddr) -> Self {
-        Self { address, is_encrypted: false }
-    }
-
     /// The scheme of the URLs that this client is given.
     pub(crate) fn scheme(&self) -> &'static str {
         if self.is_encrypted { "https" } else { "http" }
@@ -151,7 +138,7 @@ impl Peer {
 /// The credentials as one connection's signature checks see them.
 #[derive(Clone)]
 pub(crate) struct ConnectionAuth {
-    credentials: Arc<dyn Credentials>,
+    credentials: Arc<dyn AccessKeys>,
     peer: Peer,
     /// The key that was looked up last, with its policy: that of the request at hand, since a connection
     /// has one at a time.
@@ -161,14 +148,14 @@ pub(crate) struct ConnectionAuth {
 }
 
 struct Found {
-    user: Option<User>,
+    user: Option<Arc<Permissions>>,
     access_key: String,
     account: Account,
     policy: Option<Arc<Policy>>,
 }
 
 impl ConnectionAuth {
-    pub(crate) fn new(credentials: Arc<dyn Credentials>, peer: Peer) -> Self {
+    pub(crate) fn new(credentials: Arc<dyn AccessKeys>, peer: Peer) -> Self {
         Self { credentials, peer, found: Arc::default(), operation: Arc::default() }
     }
 
@@ -220,7 +207,7 @@ impl ConnectionAuth {
         Ok(Requester {
             auth_type: Some(auth_type),
             policy: found.policy.clone(),
-            ..found.user.as_ref().map_or_else(of_key, User::requester)
+            ..found.user.clone().map_or_else(of_key, Requester::of_user)
         })
     }
 
@@ -241,6 +228,7 @@ impl ConnectionAuth {
         error: Option<&str>,
     ) {
         let found = self.found.lock().take();
+        let Some(log) = self.credentials.audit_log() else { return };
         let operation = &*self.operation.lock();
         let changes =
             ["Put", "Create", "Delete"].iter().find_map(|verb| operation.strip_prefix(verb));
@@ -257,16 +245,17 @@ impl ConnectionAuth {
         if status == 403
             || is_known && changes.is_some_and(|what| rules.iter().any(|it| what.starts_with(it)))
         {
-            let user =
-                found.as_ref().map(|it| it.user.as_ref().map_or(&*it.access_key, User::name));
-            self.credentials.audit(AuditEvent {
-                user,
-                from: self.peer.address,
-                operation,
-                target: &format!("/{bucket}/{key}"),
-                status,
-                error,
-            });
+            // A key that does not exist may be a mistyped secret, and is not named.
+            let user = found.map(|it| it.user.map_or(it.access_key, |user| user.name.clone()));
+            let context =
+                RequestContext { subject: None, user, origin: Origin::Host(self.peer.address) };
+            let (target, outcome) = (format!("/{bucket}/{key}"), Outcome::of(error, status == 403));
+            log.record(AuditEvent::new(
+                &context,
+                &format!("s3.{operation}"),
+                target.into(),
+                outcome,
+            ));
         }
     }
 }
@@ -295,8 +284,8 @@ mod tests {
     }
 
     #[async_trait]
-    impl Credentials for OneKey {
-        async fn secret(&self, _: &str) -> Result<Option<Secret>, CredentialsUnavailable> {
+    impl AccessKeys for OneKey {
+        async fn secret(&self, _: &str) -> Result<Option<Secret>, KeysUnavailable> {
             Ok(Some(Secret::new("secret", self.loopback_only)))
         }
     }
@@ -306,7 +295,7 @@ mod tests {
         let works = async |peer: &str, loopback_only: bool| {
             let auth = ConnectionAuth::new(
                 Arc::new(OneKey { loopback_only }),
-                Peer::plain(peer.parse().unwrap()),
+                Peer { address: peer.parse().unwrap(), is_encrypted: false },
             );
             auth.get_secret_key("key").await.is_ok()
         };

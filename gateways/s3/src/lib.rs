@@ -45,13 +45,13 @@ mod settings;
 mod tags;
 mod traffic;
 
-pub use access::{NotAllowed, Scope, User};
+pub use access::bucket_rules;
 pub use acl::{Account, InvalidAccount, InvalidObjectOwnership, ObjectOwnership};
 pub use config::Config;
-pub use credentials::{AuditEvent, Credentials, CredentialsUnavailable, Secret};
+pub use credentials::{AccessKeys, KeysUnavailable, Secret, UnusableKey};
 pub use lifecycle::sweep::{expire, sweep};
+pub use onefold_authz::s3::{PolicyError, check_key_policy};
 pub use onefold_tls::StallGuard;
-pub use policy::{BucketAccess, PolicyError, check_key_policy};
 pub use server::{Embedded, serve};
 pub use traffic::Traffic;
 

@@ -20,11 +20,11 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::StallGuard;
-use crate::access::{Access, NotAllowed};
+use crate::access::Access;
 use crate::addressing::Addressing;
 use crate::admission::Admission;
 use crate::config::Config;
-use crate::credentials::{ConnectionAuth, Credentials, Peer, Secret};
+use crate::credentials::{AccessKeys, ConnectionAuth, Peer, Secret, UnusableKey};
 use crate::front::{Front, Shared};
 use crate::gateway::Gateway;
 use crate::relaxed::{Relaxed, Verified};
@@ -39,7 +39,7 @@ const HEADERS_MAX: usize = 200;
 pub async fn serve(
     listener: impl Into<Listener>,
     files: Arc<dyn VersionedFiles>,
-    credentials: Arc<dyn Credentials>,
+    credentials: Arc<dyn AccessKeys>,
     config: Config,
     shutdown: CancellationToken,
 ) {
@@ -84,7 +84,7 @@ impl Embedded {
     /// One with bounds of its own.
     pub fn new(
         files: Arc<dyn VersionedFiles>,
-        credentials: Arc<dyn Credentials>,
+        credentials: Arc<dyn AccessKeys>,
         config: Config,
     ) -> Self {
         Self(Listening::new(files, credentials, config))
@@ -102,14 +102,14 @@ impl Embedded {
         (access_key, secret): (&str, Secret),
     ) -> Result<
         hyper::Response<impl Body<Data = Bytes, Error = s3s::StdError> + Send + Unpin + use<>>,
-        NotAllowed,
+        UnusableKey,
     > {
         let client = Peer { address, is_encrypted };
         let front = self.0.front(client);
         let held = front.auth.hold(access_key, secret);
         let requester = held.and_then(|_| front.auth.requester(access_key, "REST-HEADER"));
         let requester = requester
-            .map_err(|error| NotAllowed::Denied(error.message().unwrap_or_default().to_owned()))?;
+            .map_err(|error| UnusableKey(error.message().unwrap_or_default().to_owned()))?;
         request.extensions_mut().insert(client);
         request.extensions_mut().insert(Verified::from(requester));
         let Ok(response) = front.handle(request).await;
@@ -120,7 +120,7 @@ impl Embedded {
 /// What every connection is made from.
 struct Listening {
     gateway: Gateway,
-    credentials: Arc<dyn Credentials>,
+    credentials: Arc<dyn AccessKeys>,
     library_config: Arc<StaticConfigProvider>,
     shared: Arc<Shared>,
 }
@@ -128,7 +128,7 @@ struct Listening {
 impl Listening {
     fn new(
         files: Arc<dyn VersionedFiles>,
-        credentials: Arc<dyn Credentials>,
+        credentials: Arc<dyn AccessKeys>,
         config: Config,
     ) -> Self {
         let admission = Arc::new(Admission::new(&config));

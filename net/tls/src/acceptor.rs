@@ -14,7 +14,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::keys::PROVIDER;
 use crate::stream::buffered;
-use crate::verifiers::Vetted;
+use crate::verifiers::ClientVerifier;
 use crate::{Keys, Protocol, Stream, Subject, TlsError, explain};
 
 /// The first byte of every TLS connection.
@@ -23,23 +23,28 @@ const HANDSHAKE: u8 = 0x16;
 /// Most bytes that are read of a client who was refused.
 const REFUSED_BYTES_MAX: u64 = 64 << 10;
 
-/// Decides about clients whose certificates are good, and hears of those who are refused.
-pub trait Doorkeeper: fmt::Debug + Send + Sync {
-    /// The pass of somebody who may connect.
-    fn admit(&self, protocol: Protocol, subject: &Subject) -> Option<Pass>;
+/// Knows which of the certificates that verify are still valid. What their holders may do is not decided here.
+pub trait Authenticator: fmt::Debug + Send + Sync {
+    /// The subject with the role that it has now, and what ends its connection; none if it was revoked.
+    fn authenticate(&self, subject: &Subject) -> Option<(Subject, Revocation)>;
 
-    /// A handshake at that port failed.
+    /// Reports a failed handshake at that port.
     fn refused(&self, client: SocketAddr, port: u16, reason: &str);
 }
 
-/// Keeps connections usable until it, or a clone of it, is revoked.
+/// Ends a connection from outside. Clones share their state.
 #[derive(Clone, Debug, Default)]
-pub struct Pass(Arc<AtomicBool>);
+pub struct Revocation(Arc<AtomicBool>);
 
-impl Pass {
-    /// Fails every further read and write of its connections.
+impl Revocation {
+    /// Fails every further read and write of the connection.
     pub fn revoke(&self) {
         self.0.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether this is the last clone, so that the connection is gone.
+    pub fn is_unused(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
     }
 
     pub(crate) fn check(&self) -> io::Result<()> {
@@ -56,7 +61,7 @@ impl Pass {
 pub struct Acceptor {
     config: Arc<RwLock<Arc<ServerConfig>>>,
     protocol: Protocol,
-    keeper: Arc<dyn Doorkeeper>,
+    authenticator: Arc<dyn Authenticator>,
 }
 
 impl Acceptor {
@@ -67,9 +72,13 @@ impl Acceptor {
     pub fn new(
         protocol: Protocol,
         keys: &Keys,
-        keeper: Arc<dyn Doorkeeper>,
+        authenticator: Arc<dyn Authenticator>,
     ) -> Result<Self, TlsError> {
-        Ok(Self { config: Arc::new(config(protocol, keys, &keeper)?.into()), protocol, keeper })
+        Ok(Self {
+            config: Arc::new(config(protocol, keys, &authenticator)?.into()),
+            protocol,
+            authenticator,
+        })
     }
 
     /// Uses other keys for the connections to come.
@@ -77,7 +86,7 @@ impl Acceptor {
     /// # Errors
     /// As [`new`](Self::new); the former keys stay then.
     pub fn replace(&self, keys: &Keys) -> Result<(), TlsError> {
-        *self.config.write() = config(self.protocol, keys, &self.keeper)?;
+        *self.config.write() = config(self.protocol, keys, &self.authenticator)?;
         Ok(())
     }
 
@@ -87,18 +96,17 @@ impl Acceptor {
         let mut first = [0];
         socket.peek(&mut first).await.ok().filter(|count| *count > 0)?;
         if first != [HANDSHAKE] {
-            self.keeper.refused(client, port, "it does not speak TLS");
-            part(socket, hint).await;
+            self.authenticator.refused(client, port, "it does not speak TLS");
+            close_gracefully(socket, hint).await;
             return None;
         }
         let acceptor = TlsAcceptor::from(self.config.read().clone());
         match acceptor.accept(buffered(socket)).into_fallible().await {
-            Ok(tls) => {
-                Stream::encrypted(tls.into()).with_pass(|it| self.keeper.admit(self.protocol, it))
-            }
+            Ok(tls) => Stream::encrypted(tls.into())
+                .authenticated(|it| self.authenticator.authenticate(it)),
             Err((error, socket)) => {
-                self.keeper.refused(client, port, &explain(&error)?);
-                part(socket, &[]).await;
+                self.authenticator.refused(client, port, &explain(&error)?);
+                close_gracefully(socket, &[]).await;
                 None
             }
         }
@@ -106,7 +114,7 @@ impl Acceptor {
 }
 
 /// Closing with unread bytes would reset the connection, and take the reason along.
-async fn part(mut socket: impl AsyncRead + AsyncWrite + Unpin, last_words: &[u8]) {
+async fn close_gracefully(mut socket: impl AsyncRead + AsyncWrite + Unpin, last_words: &[u8]) {
     if socket.write_all(last_words).await.is_ok() && socket.shutdown().await.is_ok() {
         drop(tokio::io::copy(&mut socket.take(REFUSED_BYTES_MAX), &mut tokio::io::sink()).await);
     }
@@ -115,7 +123,7 @@ async fn part(mut socket: impl AsyncRead + AsyncWrite + Unpin, last_words: &[u8]
 fn config(
     protocol: Protocol,
     keys: &Keys,
-    keeper: &Arc<dyn Doorkeeper>,
+    authenticator: &Arc<dyn Authenticator>,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let builder = ServerConfig::builder_with_provider(PROVIDER.clone())
         .with_protocol_versions(protocol.versions())?;
@@ -125,10 +133,10 @@ fn config(
     } else {
         let chains = WebPkiClientVerifier::builder_with_provider(roots.into(), PROVIDER.clone());
         let chains = chains.build().expect("there are roots, and no revocation lists");
-        builder.with_client_cert_verifier(Arc::new(Vetted {
+        builder.with_client_cert_verifier(Arc::new(ClientVerifier {
             chains,
             protocol,
-            keeper: keeper.clone(),
+            authenticator: authenticator.clone(),
         }))
     };
     let mut config =

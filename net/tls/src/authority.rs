@@ -12,6 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sha2::{Digest, Sha256};
 
 use crate::keys::{certificates, certified, private_key};
+use crate::subject::{distinguished_name, subject_of};
 use crate::{Subject, TlsError, file};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -20,12 +21,12 @@ const AUTHORITY_LIFETIME: Duration = DAY.saturating_mul(30 * 365);
 const BACKDATED: Duration = DAY.saturating_mul(2);
 
 /// A certificate with the key that signs others.
-pub struct Authority {
+pub struct CertificateAuthority {
     certificate: CertificateDer<'static>,
     issuer: Issuer<'static, KeyPair>,
 }
 
-impl Authority {
+impl CertificateAuthority {
     /// One that nobody trusts yet.
     ///
     /// # Errors
@@ -70,7 +71,7 @@ impl Authority {
         let key = private_key(text)?;
         let pair = KeyPair::try_from(&key)?;
         let certificate = certified(certificates(text)?, key)?.cert[0].clone();
-        let name = Subject::of(&certificate).ok_or(TlsError::Missing("certificate"))?.name;
+        let name = subject_of(&certificate).ok_or(TlsError::Missing("certificate"))?.name;
         Ok(Self { certificate, issuer: Issuer::new(authority_params(name), pair) })
     }
 
@@ -173,14 +174,14 @@ impl PublicKeyData for PublicKey<'_> {
 
 fn params(subject: &Subject, lifetime: Duration) -> CertificateParams {
     let (mut params, now) = (CertificateParams::default(), SystemTime::now());
-    params.distinguished_name = subject.distinguished_name();
+    params.distinguished_name = distinguished_name(subject);
     params.not_before = (now - BACKDATED).into();
     params.not_after = (now + lifetime.min(AUTHORITY_LIFETIME)).into();
     params
 }
 
 fn authority_params(name: String) -> CertificateParams {
-    let mut params = params(&Subject { name, role: None, user: None }, AUTHORITY_LIFETIME);
+    let mut params = params(&Subject { name, ..Subject::default() }, AUTHORITY_LIFETIME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params

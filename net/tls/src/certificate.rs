@@ -1,4 +1,4 @@
-//! The two fields of a certificate that rustls does not hand out (RFC 5280, section 4.1). Nothing is
+//! The fields of a certificate that rustls does not hand out (RFC 5280, section 4.1). Nothing is
 //! verified here.
 
 use std::time::SystemTime;
@@ -10,11 +10,14 @@ use yasna::{ASN1Result, BERReader, Tag};
 pub(crate) const COMMON_NAME: [u64; 4] = [2, 5, 4, 3];
 pub(crate) const ORGANIZATION: [u64; 4] = [2, 5, 4, 10];
 pub(crate) const UNIT: [u64; 4] = [2, 5, 4, 11];
+pub(crate) const GENERATION: [u64; 4] = [2, 5, 4, 44];
 
 pub(crate) struct Certificate {
     pub(crate) from: GeneralizedTime,
     pub(crate) until: GeneralizedTime,
     subject: Vec<(ObjectIdentifier, TaggedDerValue)>,
+    /// The `SubjectPublicKeyInfo`, as DER.
+    pub(crate) public_key: Vec<u8>,
 }
 
 impl Certificate {
@@ -34,8 +37,9 @@ impl Certificate {
                 fields.next().read_sequence(|it| Ok((time(it.next())?, time(it.next())?)))?;
             let subject =
                 fields.next().collect_sequence_of(|set| set.collect_set_of(attribute))?.concat();
+            let public_key = fields.next().read_der()?;
             while fields.read_optional(|rest| rest.read_der())?.is_some() {}
-            Ok(Self { from, until, subject })
+            Ok(Self { from, until, subject, public_key })
         })
     }
 

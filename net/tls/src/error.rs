@@ -92,7 +92,7 @@ pub fn explain(error: &io::Error) -> Option<String> {
             "by its clock this side's certificate is not valid now; renew that, or set the clock that is wrong"
         }
         Error::AlertReceived(Alert::CertificateRevoked) => {
-            "it does not take this login, which may have been removed; ask an administrator for a new one"
+            "it does not take this login, which may have been removed or revoked; ask an administrator for a new one"
         }
         Error::AlertReceived(Alert::CertificateRequired) => {
             "it asks for a client certificate; give one"

@@ -14,6 +14,7 @@ use rustls::{RootCertStore, SupportedProtocolVersion};
 use crate::authority::pem;
 use crate::certificate::Certificate;
 use crate::connector::server_name;
+use crate::subject::subject_of;
 use crate::{Login, Subject, TlsError, file};
 
 #[expect(
@@ -96,7 +97,7 @@ impl Keys {
 
     /// Whom the own certificate names.
     pub fn subject(&self) -> Option<Subject> {
-        Subject::of(self.chain()?.first()?)
+        subject_of(self.chain()?.first()?)
     }
 
     /// Whether the own certificate names the host of `address`, `HOST:PORT`.

@@ -1,7 +1,7 @@
 //! Certificates, and connections that are encrypted with them.
 //!
 //! ```text
-//!   Authority ─┐             ┌─ Acceptor ── Listener ─┐
+//!   the CA ────┐             ┌─ Acceptor ── Listener ─┐
 //!   KeyFiles ──┼──▶ Keys ────┤                        ├──▶ Stream, with the Subject at its other end
 //!   Login ─────┘    Token ───┴─ Connector ────────────┘
 //! ```
@@ -9,7 +9,7 @@
 //! Every port of a node is a [`Listener`], encrypted or not. Keys can be replaced while it serves; open
 //! connections go on. What this protects is in `docs/security.md`.
 //!
-//! What this room must never do: fall back to plain text, take a certificate unverified, or show a
+//! What this crate must never do: fall back to plain text, take a certificate unverified, or show a
 //! secret in an error or in `Debug`.
 
 mod acceptor;
@@ -27,15 +27,16 @@ mod subject;
 mod token;
 mod verifiers;
 
-pub use acceptor::{Acceptor, Doorkeeper, Pass};
-pub use authority::{Authority, NewKey};
+pub use acceptor::{Acceptor, Authenticator, Revocation};
+pub use authority::{CertificateAuthority, NewKey};
 pub use connector::Connector;
 pub use error::{TlsError, explain};
 pub use file::{read_secret, write_public, write_secret};
 pub use keys::{KeyFiles, Keys, Protocol};
 pub use listener::Listener;
 pub use login::Login;
+pub use onefold_authz::{Role, Subject};
 pub use stall::StallGuard;
 pub use stream::Stream;
-pub use subject::{Role, Subject};
+pub use subject::subject_of_pem;
 pub use token::Token;

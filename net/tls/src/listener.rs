@@ -1,7 +1,7 @@
 //! A port whose connections come with their handshakes done.
 //!
 //! Handshakes run beside each other, and take none of the places of a port's clients. When there are too
-//! many, the oldest gives way: who never finishes cannot keep out who does.
+//! many, the oldest gives way: clients that never finish cannot keep out those that do.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ const HANDSHAKES_MAX: u64 = 4096;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Handshakes that all ports of the process may have under way. Each may have as many as are still free.
-static ROOM: LazyLock<usize> = LazyLock::new(|| {
+static HANDSHAKES_IN_PROCESS_MAX: LazyLock<usize> = LazyLock::new(|| {
     let open_files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     (open_files / 8).min(HANDSHAKES_MAX) as usize
 });
@@ -85,10 +85,11 @@ impl Listener {
         };
         let Handshakes { tasks, begun } = &mut *self.handshakes.lock().await;
         loop {
-            let is_full = begun.len() + UNDER_WAY.load(Ordering::Relaxed) >= *ROOM;
-            let room_at = begun.front().filter(|_| is_full).map(|(at, _)| *at + HANDSHAKE_GRACE);
+            let is_full =
+                begun.len() + UNDER_WAY.load(Ordering::Relaxed) >= *HANDSHAKES_IN_PROCESS_MAX;
+            let free_at = begun.front().filter(|_| is_full).map(|(at, _)| *at + HANDSHAKE_GRACE);
             let next = async {
-                if let Some(at) = room_at.filter(|at| *at > Instant::now()) {
+                if let Some(at) = free_at.filter(|at| *at > Instant::now()) {
                     sleep_until(at).await;
                 }
                 self.next_socket().await

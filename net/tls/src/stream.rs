@@ -8,7 +8,8 @@ use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
-use crate::{Pass, Subject};
+use crate::subject::subject_of;
+use crate::{Revocation, Subject};
 
 /// The library reads 4 KiB at a time, which would be a system call each.
 const READ_BYTES: usize = 32 << 10;
@@ -28,7 +29,7 @@ enum Kind {
 struct Encrypted {
     tls: TlsStream<BufReader<TcpStream>>,
     subject: Option<Subject>,
-    pass: Pass,
+    revocation: Revocation,
 }
 
 impl From<TcpStream> for Stream {
@@ -40,19 +41,23 @@ impl From<TcpStream> for Stream {
 impl Stream {
     pub(crate) fn encrypted(tls: TlsStream<BufReader<TcpStream>>) -> Self {
         let subject =
-            tls.get_ref().1.peer_certificates().and_then(|chain| Subject::of(chain.first()?));
-        Self(Kind::Encrypted(Box::new(Encrypted { tls, subject, pass: Pass::default() })))
+            tls.get_ref().1.peer_certificates().and_then(|chain| subject_of(chain.first()?));
+        Self(Kind::Encrypted(Box::new(Encrypted {
+            tls,
+            subject,
+            revocation: Revocation::default(),
+        })))
     }
 
-    /// Nothing if the other side has a certificate and gets no pass for it.
-    pub(crate) fn with_pass(
+    /// Nothing if the other side has a certificate that was revoked.
+    pub(crate) fn authenticated(
         mut self,
-        admit: impl FnOnce(&Subject) -> Option<Pass>,
+        authenticate: impl FnOnce(&Subject) -> Option<(Subject, Revocation)>,
     ) -> Option<Self> {
         if let Kind::Encrypted(encrypted) = &mut self.0
-            && let Some(subject) = &encrypted.subject
+            && let Some(subject) = &mut encrypted.subject
         {
-            encrypted.pass = admit(subject)?;
+            (*subject, encrypted.revocation) = authenticate(subject)?;
         }
         Some(self)
     }
@@ -92,7 +97,7 @@ macro_rules! either {
         match &mut $stream.get_mut().0 {
             Kind::Plain(socket) => Pin::new(socket).$method($($argument),*),
             Kind::Encrypted(encrypted) => {
-                encrypted.pass.check()?;
+                encrypted.revocation.check()?;
                 Pin::new(&mut encrypted.tls).$method($($argument),*)
             }
         }

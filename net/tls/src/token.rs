@@ -6,7 +6,7 @@ use std::str::FromStr;
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
 use sha2::{Digest, Sha256};
 
-use crate::{Authority, TlsError};
+use crate::{CertificateAuthority, TlsError};
 
 const PREFIX: &str = "onefold1_";
 
@@ -22,7 +22,7 @@ pub struct Token {
 
 impl Token {
     /// One with a new secret.
-    pub fn generate(authority: &Authority, addresses: Vec<String>) -> Self {
+    pub fn generate(authority: &CertificateAuthority, addresses: Vec<String>) -> Self {
         Self { authority: authority.fingerprint(), secret: rand::random(), addresses }
     }
 
@@ -32,7 +32,7 @@ impl Token {
     }
 
     /// Whether it is of this authority's cluster.
-    pub fn is_of(&self, authority: &Authority) -> bool {
+    pub fn is_of(&self, authority: &CertificateAuthority) -> bool {
         self.authority == authority.fingerprint()
     }
 

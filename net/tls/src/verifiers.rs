@@ -14,7 +14,8 @@ use rustls::{
 use sha2::{Digest, Sha256};
 
 use crate::keys::PROVIDER;
-use crate::{Doorkeeper, Protocol, Subject};
+use crate::subject::subject_of;
+use crate::{Authenticator, Protocol};
 
 /// The methods that both traits have.
 macro_rules! signatures {
@@ -59,15 +60,15 @@ impl ServerCertVerifier for Pinned {
     signatures!(verify_tls12_signature, verify_tls13_signature);
 }
 
-/// Asks the doorkeeper within the handshake, so that any client is told why it is refused.
+/// Asks the authenticator within the handshake, so that any client is told why it is refused.
 #[derive(Debug)]
-pub(crate) struct Vetted {
+pub(crate) struct ClientVerifier {
     pub(crate) chains: Arc<dyn ClientCertVerifier>,
     pub(crate) protocol: Protocol,
-    pub(crate) keeper: Arc<dyn Doorkeeper>,
+    pub(crate) authenticator: Arc<dyn Authenticator>,
 }
 
-impl ClientCertVerifier for Vetted {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.protocol != Protocol::Peer
     }
@@ -83,8 +84,8 @@ impl ClientCertVerifier for Vetted {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.chains.verify_client_cert(client, chain, now)?;
-        let subject = Subject::of(client).ok_or(CertificateError::BadEncoding)?;
-        self.keeper.admit(self.protocol, &subject).ok_or(CertificateError::Revoked)?;
+        let subject = subject_of(client).ok_or(CertificateError::BadEncoding)?;
+        self.authenticator.authenticate(&subject).ok_or(CertificateError::Revoked)?;
         Ok(verified)
     }
 

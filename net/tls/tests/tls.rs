@@ -12,22 +12,22 @@ use tokio::net::{TcpListener, TcpStream};
 const HOUR: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Default)]
-struct AllButEve(Pass);
+struct AllButEve(Revocation);
 
-impl Doorkeeper for AllButEve {
-    fn admit(&self, _: Protocol, subject: &Subject) -> Option<Pass> {
-        (subject.name != "eve").then(|| self.0.clone())
+impl Authenticator for AllButEve {
+    fn authenticate(&self, subject: &Subject) -> Option<(Subject, Revocation)> {
+        (subject.name != "eve").then(|| (subject.clone(), self.0.clone()))
     }
 
     fn refused(&self, _: SocketAddr, _: u16, _: &str) {}
 }
 
-fn authority() -> Authority {
-    let made = Authority::generate().expect("an authority");
-    Authority::from_pem(&made.secret_pem()).expect("it reads back")
+fn authority() -> CertificateAuthority {
+    let made = CertificateAuthority::generate().expect("an authority");
+    CertificateAuthority::from_pem(&made.secret_pem()).expect("it reads back")
 }
 
-fn issue(authority: &Authority, name: &str, lifetime: Duration) -> String {
+fn issue(authority: &CertificateAuthority, name: &str, lifetime: Duration) -> String {
     let hosts = ["127.0.0.1".to_owned()];
     authority.issue(&Subject::new(name, Role::Node), &hosts, lifetime).expect("a certificate")
 }
@@ -43,7 +43,7 @@ fn client(text: &str) -> Connector {
 struct Echo {
     address: String,
     acceptor: Acceptor,
-    pass: Pass,
+    pass: Revocation,
 }
 
 impl Echo {
@@ -52,7 +52,8 @@ impl Echo {
         let few = Rlimit { current: Some(1024), ..getrlimit(Resource::Nofile) };
         setrlimit(Resource::Nofile, few).expect("a lower limit");
         let socket = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let (address, pass) = (socket.local_addr().expect("bound").to_string(), Pass::default());
+        let (address, pass) =
+            (socket.local_addr().expect("bound").to_string(), Revocation::default());
         let acceptor = Acceptor::new(protocol, &keys(text), Arc::new(AllButEve(pass.clone())))
             .expect("a server");
         let listener = Listener::new(socket, Some(acceptor.clone()));
@@ -92,8 +93,12 @@ async fn each_bad_certificate_is_refused_with_its_reason() {
     let server = Echo::start(Protocol::Grpc, &issue(&ours, "server", HOUR)).await;
     let good = client(&issue(&ours, "ann", HOUR));
     assert_eq!(
-        server.visit(&good).await.expect("served").subject(),
-        Some(&Subject::new("server", Role::Node))
+        server.visit(&good).await.expect("served").subject().map(|it| (
+            it.name.as_str(),
+            it.role,
+            it.login.is_some()
+        )),
+        Some(("server", Some(Role::Node), true))
     );
 
     let foreign = issue(&theirs, "ann", HOUR);

@@ -10,12 +10,13 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use crate::complaints::SharedComplaints;
 use crate::frame::{DecodeError, Frame, HEADER_BYTES, Header, Kind};
 use crate::link::Context;
+use crate::log_throttle::SharedLogThrottle;
+use crate::sync::lock;
 use crate::wire::{
-    Activity, End, FrameReader, OutQueue, Outgoing, Outlet, ReadHalf, WeakOutQueue, lock,
-    out_queue, watch_silence,
+    Activity, End, FrameReader, OutQueue, Outgoing, Outlet, ReadHalf, WeakOutQueue, out_queue,
+    watch_silence,
 };
 use crate::{
     CallError, Class, Identity, Limits, MethodId, NodeTraffic, RemoteError, TransportStatus,
@@ -45,7 +46,7 @@ struct Shared {
     traffic: Option<Arc<NodeTraffic>>,
     /// When a sign of life was asked for that has not come yet.
     pinged: Mutex<Option<Instant>>,
-    complaints: Arc<SharedComplaints>,
+    log_throttle: Arc<SharedLogThrottle>,
 }
 
 #[derive(Default)]
@@ -101,7 +102,7 @@ pub(crate) struct Established {
 impl Connection {
     /// Takes over a socket after its handshake and starts the task that drives it.
     pub(crate) fn start(socket: Established, context: &Context) -> Arc<Self> {
-        let Context { limits, status, complaints, .. } = context;
+        let Context { limits, status, log_throttle, .. } = context;
         let (queue, receiver) = out_queue(limits.queued_bytes_max);
         let shared = Arc::new(Shared {
             calls: Mutex::default(),
@@ -109,7 +110,7 @@ impl Connection {
             status: Arc::clone(status),
             traffic: socket.traffic.clone(),
             pinged: Mutex::default(),
-            complaints: Arc::clone(complaints),
+            log_throttle: Arc::clone(log_throttle),
         });
         let connection = Self {
             address: socket.address.clone(),
@@ -345,7 +346,7 @@ async fn drive(
     match &end {
         End::Malformed(error) => {
             status.frames_malformed_total.increment(error.kind());
-            if shared.complaints.is_news(address, error.kind()) {
+            if shared.log_throttle.should_log(address, error.kind()) {
                 tracing::warn!(
                     %address, %peer, ?class, reason = %end,
                     "closed a connection; more of this kind from there is only counted"

@@ -7,7 +7,7 @@ use thiserror::Error;
 use crate::frame::VERSION;
 use crate::{Class, IdentityCell};
 
-/// Most bytes of a hello or a refusal: nothing larger is read from a stranger.
+/// Most bytes of a hello or a refusal: nothing larger is read from an unknown peer.
 pub(crate) const HELLO_BYTES_MAX: usize = 4 << 10;
 
 /// The first frame of each side.

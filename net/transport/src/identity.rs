@@ -7,7 +7,7 @@ use onefold_tls::{Acceptor, Connector};
 use onefold_types::{ClusterId, NodeId};
 use tokio::sync::watch;
 
-use crate::wire::lock;
+use crate::sync::lock;
 
 /// What a process is known as. A command-line client has neither part; a node that is being formed
 /// may have no cluster yet.

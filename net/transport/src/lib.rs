@@ -16,12 +16,8 @@
 //! use bytes::Bytes;
 //! use onefold_transport::*;
 //!
-//! struct Greet;
-//! impl Method for Greet {
-//!     const ID: MethodId = MethodId(1);
-//!     const NAME: &'static str = "example.greet";
-//!     type Request = String;
-//!     type Response = String;
+//! methods! {
+//!     1 Greet "example.greet" String => String, Discover on Cluster;
 //! }
 //!
 //! # #[tokio::main(flavor = "current_thread")]
@@ -46,19 +42,20 @@
 //!
 //! Callers that outlive a node do so with [`AnyNode`], [`LeaderSearch`] and [`Sessions`].
 //!
-//! What this room must never do: retry a call unasked (only the caller knows whether that is
+//! What this crate must never do: retry a call unasked (only the caller knows whether that is
 //! safe; see [`CallError::is_unsent`]), hold an unbounded queue, or let a malformed frame do more
 //! than end the connection that it came on.
 
-mod complaints;
 mod connection;
 mod error;
 mod frame;
-mod guard;
 mod hello;
 mod identity;
+mod in_process;
+mod interceptor;
 mod limits;
 mod link;
+mod log_throttle;
 mod method;
 mod peers;
 mod reach;
@@ -67,17 +64,18 @@ mod router;
 mod server;
 mod session;
 mod status;
+mod sync;
 mod traffic;
 mod wire;
-mod within;
 
-pub use complaints::Complaints;
 pub use error::{CallError, RemoteCode, RemoteError, ServeError};
-pub use guard::{Guard, HeldAnswer, HeldCall, Visitor};
 pub use hello::Refusal;
 pub use identity::{Identity, IdentityCell};
+pub use interceptor::{EncodedAnswer, Interceptor, PendingCall};
 pub use limits::Limits;
+pub use log_throttle::LogThrottle;
 pub use method::{Class, Method, MethodId};
+pub use onefold_authz::{Action, RequestContext, ResourceKind};
 pub use peers::{Peers, Routes};
 pub use reach::{AnyNode, Attempts, LeaderSearch, Persistence, Reply, Sessions, Turn};
 pub use router::{Caller, Router};

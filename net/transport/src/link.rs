@@ -10,18 +10,18 @@ use tokio::net::TcpStream;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout};
 
-use crate::complaints::SharedComplaints;
 use crate::connection::{Connection, Established};
 use crate::frame::{
     DecodeError, Frame, HEADER_BYTES, Header, Kind, PAYLOAD_BYTES_MAX, empty_head,
     head_after_header,
 };
 use crate::hello::{self, HELLO_BYTES_MAX, Hello, Refusal};
+use crate::interceptor::client_context;
+use crate::log_throttle::SharedLogThrottle;
 use crate::peers::Routes;
-use crate::wire::{Activity, End, FrameReader, Outgoing, Outlet, lock};
-use crate::{
-    CallError, Class, IdentityCell, Limits, MethodId, NodeTraffic, TransportStatus, Visitor,
-};
+use crate::sync::lock;
+use crate::wire::{Activity, End, FrameReader, Outgoing, Outlet};
+use crate::{CallError, Class, IdentityCell, Limits, MethodId, NodeTraffic, TransportStatus};
 
 /// Most bytes of a message of consensus that its sender writes itself. That spares waking a thread, which costs
 /// more than such a write.
@@ -33,7 +33,7 @@ pub(crate) struct Context {
     pub(crate) limits: Limits,
     pub(crate) routes: Routes,
     pub(crate) status: Arc<TransportStatus>,
-    pub(crate) complaints: Arc<SharedComplaints>,
+    pub(crate) log_throttle: Arc<SharedLogThrottle>,
     pub(crate) runtime: tokio::runtime::Handle,
 }
 
@@ -285,14 +285,14 @@ impl Link {
 
     /// Counts a failed attempt, and logs a refusal that is news.
     fn report(&self, error: &ConnectError) {
-        let Context { status, complaints, .. } = &*self.context;
+        let Context { status, log_throttle, .. } = &*self.context;
         let (address, class) = (&self.address, self.class);
         match error {
             ConnectError::Refused(reason) => {
                 status.handshakes_refused_total.increment(reason.kind());
                 if reason.is_of_a_start() {
                     tracing::debug!(%address, ?class, %reason, "a connection was refused");
-                } else if complaints.is_news(address, reason.kind()) {
+                } else if log_throttle.should_log(address, reason.kind()) {
                     tracing::warn!(%address, ?class, %reason, "a connection was refused");
                 }
             }
@@ -332,7 +332,7 @@ impl Link {
             Some(connector) => connector.connect(&self.address, stream).await?,
             None => stream.into(),
         };
-        if Visitor::at(&stream, peer).is_some() {
+        if client_context(&stream, peer).is_some() {
             return Err(ConnectError::Refused(Refusal::no_node("there")));
         }
         let activity = Arc::new(Activity::default());
@@ -371,7 +371,7 @@ pub(crate) fn hello_frame<T: serde::Serialize>(kind: Kind, head: &T) -> Frame {
 async fn read_welcome<R: tokio::io::AsyncRead + Unpin>(
     reader: &mut FrameReader<R>,
 ) -> Result<Hello, ConnectError> {
-    let stranger = |message: &str| ConnectError::unreachable(io::ErrorKind::InvalidData, message);
+    let bad_answer = |message: &str| ConnectError::unreachable(io::ErrorKind::InvalidData, message);
     let answer = async {
         let header = reader.header().await?;
         let (head, _) = reader.payload(&header).await?;
@@ -379,14 +379,14 @@ async fn read_welcome<R: tokio::io::AsyncRead + Unpin>(
     };
     match answer.await {
         Ok((Kind::Hello, head)) => postcard::from_bytes(&head)
-            .map_err(|error| stranger(&format!("its hello does not decode: {error}"))),
+            .map_err(|error| bad_answer(&format!("its hello does not decode: {error}"))),
         Ok((Kind::Refusal, head)) => {
             let refusal = postcard::from_bytes(&head);
             Err(ConnectError::Refused(
                 refusal.unwrap_or_else(|error| Refusal::Unknown(error.to_string())),
             ))
         }
-        Ok((kind, _)) => Err(stranger(&format!("it answered the hello with {kind:?}"))),
+        Ok((kind, _)) => Err(bad_answer(&format!("it answered the hello with {kind:?}"))),
         Err(End::Malformed(DecodeError::Version(listener))) => {
             Err(ConnectError::Refused(Refusal::version_of_listener(listener)))
         }
@@ -395,6 +395,6 @@ async fn read_welcome<R: tokio::io::AsyncRead + Unpin>(
             io::ErrorKind::ConnectionReset,
             &format!("{end} before it said hello"),
         )),
-        Err(end) => Err(stranger(&end.to_string())),
+        Err(end) => Err(bad_answer(&end.to_string())),
     }
 }

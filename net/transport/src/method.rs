@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use onefold_authz::{Action, ResourceKind};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -20,15 +21,19 @@ impl fmt::Display for MethodId {
 ///
 /// The request and the response are sent as postcard in the frame's head. Bulk bytes belong in the
 /// body that travels beside them: it is not copied between the socket and the handler.
-pub trait Method {
+pub trait Method: 'static {
     /// The method's number, unique among all services of a node.
     const ID: MethodId;
     /// The method's name in errors and traces, as in `files.append`.
     const NAME: &'static str;
+    /// What a client has to be allowed. Where that depends on the request, the most that the call can need.
+    const ACTION: Action;
+    /// What that action is on.
+    const RESOURCE: ResourceKind;
     /// What the caller asks.
-    type Request: Serialize + DeserializeOwned + Send;
+    type Request: Serialize + DeserializeOwned + Send + 'static;
     /// What the handler answers.
-    type Response: Serialize + DeserializeOwned + Send;
+    type Response: Serialize + DeserializeOwned + Send + 'static;
 }
 
 /// The kind of traffic, which chooses the TCP connection: bulk data never delays a heartbeat.
@@ -54,20 +59,42 @@ impl Class {
     }
 }
 
-/// Declares methods, one a line: what it does, its number, its type, its name, what is asked and what
-/// is answered.
+/// Declares methods, one a line: what it does, its number, its type, its name, what is asked, what is
+/// answered, and the [action](Action) on a [kind of resource](ResourceKind) that a client has to be allowed.
 ///
 /// ```
 /// onefold_transport::methods! {
-///     /// Says what it is told.
+///     /// Answers with its request.
+///     9 pub Echo "test.echo" String => String, Monitor on Cluster;
+/// }
+/// ```
+///
+/// A method without an action does not compile:
+///
+/// ```compile_fail
+/// onefold_transport::methods! {
+///     /// Answers with its request.
 ///     9 pub Echo "test.echo" String => String;
+/// }
+/// ```
+///
+/// Nor does one that is written out:
+///
+/// ```compile_fail,E0046
+/// struct Echo;
+/// impl onefold_transport::Method for Echo {
+///     const ID: onefold_transport::MethodId = onefold_transport::MethodId(9);
+///     const NAME: &'static str = "test.echo";
+///     type Request = String;
+///     type Response = String;
 /// }
 /// ```
 #[macro_export]
 macro_rules! methods {
     ($(
         $(#[$doc:meta])*
-        $number:literal $visible:vis $type:ident $name:literal $request:ty => $response:ty;
+        $number:literal $visible:vis $type:ident $name:literal $request:ty => $response:ty,
+            $action:ident on $resource:ident;
     )*) => {
         $(
             $(#[$doc])*
@@ -76,6 +103,8 @@ macro_rules! methods {
             impl $crate::Method for $type {
                 const ID: $crate::MethodId = $crate::MethodId($number);
                 const NAME: &'static str = $name;
+                const ACTION: $crate::Action = $crate::Action::$action;
+                const RESOURCE: $crate::ResourceKind = $crate::ResourceKind::$resource;
                 type Request = $request;
                 type Response = $response;
             }

@@ -6,17 +6,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_authz::RequestContext;
 use onefold_types::NodeId;
 use tokio::time::{Instant, timeout_at};
 
 use crate::connection::Request;
 use crate::frame::head_after_header;
+use crate::in_process::InProcess;
 use crate::link::{Context, Link};
-use crate::wire::lock;
-use crate::within::Within;
-use crate::{
-    CallError, Class, IdentityCell, Limits, Method, MethodId, Router, TransportStatus, Visitor,
-};
+use crate::sync::lock;
+use crate::{CallError, Class, IdentityCell, Limits, Method, MethodId, Router, TransportStatus};
 
 /// Most addresses without a node that are remembered; the one unused for longest is forgotten.
 const ADDRESS_LINKS_MAX: usize = 256;
@@ -32,7 +31,7 @@ pub type Routes = BTreeMap<String, String>;
 pub struct Peers {
     context: Arc<Context>,
     book: Arc<Mutex<Book>>,
-    within: Option<Arc<Within>>,
+    in_process: Option<Arc<InProcess>>,
 }
 
 #[derive(Default)]
@@ -69,18 +68,18 @@ impl Peers {
             limits,
             routes,
             status: Arc::default(),
-            complaints: Arc::default(),
+            log_throttle: Arc::default(),
             runtime: tokio::runtime::Handle::current(),
         };
-        Self { context: Arc::new(context), book: Arc::default(), within: None }
+        Self { context: Arc::new(context), book: Arc::default(), in_process: None }
     }
 
-    /// Peers that know no node, and for which every address is `router`. Its guard judges each call as
-    /// one that `visitor` made over an encrypted connection.
+    /// Peers that know no node, and for which every address is `router`. Its interceptor sees each call as
+    /// one that `client` made over an encrypted connection.
     #[must_use]
-    pub fn within(&self, router: Arc<Router>, visitor: Visitor) -> Self {
-        let within = Some(Arc::new(Within { router, visitor }));
-        Self { context: Arc::clone(&self.context), book: Arc::default(), within }
+    pub fn in_process(&self, router: Arc<Router>, client: RequestContext) -> Self {
+        let in_process = Some(Arc::new(InProcess { router, client }));
+        Self { context: Arc::clone(&self.context), book: Arc::default(), in_process }
     }
 
     /// Enters or changes a node's address, `host:port`. A change closes the connections to the old
@@ -188,8 +187,8 @@ impl Peers {
         body: Bytes,
         timeout: Duration,
     ) -> Result<(M::Response, Bytes), CallError> {
-        if let Some(within) = &self.within {
-            return within.call::<M>(request, body, timeout).await;
+        if let Some(in_process) = &self.in_process {
+            return in_process.call::<M>(request, body, timeout).await;
         }
         let link = self.address_link(address, class);
         call::<M>(&link, request, body, timeout).await

@@ -15,7 +15,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use crate::frame::{Frame, Header, Kind};
-use crate::wire::{WeakOutQueue, lock};
+use crate::sync::lock;
+use crate::wire::WeakOutQueue;
 
 /// How long a process waits for the connections of its node's former process to end.
 const FORMER_PROCESS_GRACE: Duration = Duration::from_millis(500);

@@ -6,11 +6,14 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use futures::FutureExt;
+use onefold_authz::{Action, ResourceKind};
 use onefold_types::NodeId;
 
-use crate::{Guard, Method, MethodId, RemoteCode, RemoteError};
+use crate::{Interceptor, Method, MethodId, RemoteCode, RemoteError};
 
 /// Who made a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +33,8 @@ pub(crate) type OneWayHandler = Arc<dyn Fn(NodeId, Bytes) + Send + Sync>;
 /// What answers one method's calls.
 pub(crate) struct CallHandler {
     pub(crate) name: &'static str,
+    pub(crate) action: Action,
+    pub(crate) resource: ResourceKind,
     handle: Box<Handle>,
     /// The largest of the responses lately, which fades with each smaller one.
     response_bytes: AtomicUsize,
@@ -71,12 +76,42 @@ pub(crate) fn encode_response<M: Method>(response: &M::Response) -> Result<Vec<u
     })
 }
 
+type Responding<R> = Pin<Box<dyn Future<Output = Result<(R, Bytes), RemoteError>> + Send>>;
+type TypedHandle<Q, R> = Box<dyn Fn(Caller, Q, Bytes) -> Responding<R> + Send + Sync>;
+
+/// A handler's response on its way to being encoded. Methods with the same response share this type.
+struct Encoding<R> {
+    response: Responding<R>,
+    encode: fn(&R) -> Result<Vec<u8>, RemoteError>,
+}
+
+impl<R> Future for Encoding<R> {
+    type Output = Answer;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Answer> {
+        let (response, body) = ready!(self.response.as_mut().poll(context))?;
+        Poll::Ready(Ok(((self.encode)(&response)?, body)))
+    }
+}
+
+fn failed<R: Send + 'static>(error: RemoteError) -> Responding<R> {
+    Box::pin(std::future::ready(Err(error)))
+}
+
+fn without_body<R>(response: Result<R, RemoteError>) -> Result<(R, Bytes), RemoteError> {
+    Ok((response?, Bytes::new()))
+}
+
+fn only_for_nodes(method: &str) -> RemoteError {
+    RemoteError::new(RemoteCode::Denied, format!("only nodes of the cluster may call {method}"))
+}
+
 /// The handlers of a server.
 #[derive(Clone, Default)]
 pub struct Router {
     calls: BTreeMap<MethodId, Arc<CallHandler>>,
     one_ways: BTreeMap<MethodId, OneWayHandler>,
-    guard: Option<Arc<dyn Guard>>,
+    interceptor: Option<Arc<dyn Interceptor>>,
 }
 
 impl Router {
@@ -98,18 +133,29 @@ impl Router {
         F: Fn(Caller, M::Request, Bytes) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<(M::Response, Bytes), RemoteError>> + Send + 'static,
     {
-        let handle: Box<Handle> = Box::new(move |caller, head: Bytes, body| {
-            let future = decode_request::<M>(&head).map(|request| handler(caller, request, body));
-            Box::pin(async move {
-                let (response, body) = future?.await?;
-                Ok((encode_response::<M>(&response)?, body))
-            })
-        });
-        self.insert(M::ID, M::NAME, handle);
+        self.register::<M>(Box::new(move |caller, request, body| {
+            Box::pin(handler(caller, request, body))
+        }));
     }
 
-    fn insert(&mut self, method: MethodId, name: &'static str, handle: Box<Handle>) {
-        let handler = CallHandler { name, handle, response_bytes: AtomicUsize::new(0) };
+    /// Takes a boxed handler, so that decoding and encoding are compiled once for a method, and no future of this
+    /// crate contains a handler's.
+    fn register<M: Method>(&mut self, handler: TypedHandle<M::Request, M::Response>) {
+        let handle: Box<Handle> =
+            Box::new(move |caller, head, body| match decode_request::<M>(&head) {
+                Ok(request) => {
+                    let response = handler(caller, request, body);
+                    Box::pin(Encoding { response, encode: encode_response::<M> }) as AnswerFuture
+                }
+                Err(error) => failed(error),
+            });
+        let (name, action, resource, response_bytes) =
+            (M::NAME, M::ACTION, M::RESOURCE, AtomicUsize::new(0));
+        self.insert(M::ID, CallHandler { name, action, resource, handle, response_bytes });
+    }
+
+    fn insert(&mut self, method: MethodId, handler: CallHandler) {
+        let name = handler.name;
         let before = self.calls.insert(method, Arc::new(handler));
         assert!(before.is_none(), "method {method} ({name}) has two handlers");
     }
@@ -127,10 +173,9 @@ impl Router {
         Fut: Future<Output = Result<M::Response, RemoteError>> + Send + 'static,
     {
         let service = service.clone();
-        self.call::<M, _, _>(move |_, request, _| {
-            let response = handler(service.clone(), request);
-            async move { Ok((response.await?, Bytes::new())) }
-        });
+        self.register::<M>(Box::new(move |_, request, _| {
+            Box::pin(handler(service.clone(), request).map(without_body))
+        }));
     }
 
     /// Has `handler` answer the calls of the method `M` that nodes of the cluster make, with the node
@@ -145,16 +190,10 @@ impl Router {
         F: Fn(NodeId, M::Request, Bytes) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<(M::Response, Bytes), RemoteError>> + Send + 'static,
     {
-        self.call::<M, _, _>(move |caller, request, body| {
-            let answer = caller.node.map(|node| handler(node, request, body));
-            async move {
-                let denied = || {
-                    let reason = format!("only nodes of the cluster may call {}", M::NAME);
-                    RemoteError::new(RemoteCode::Denied, reason)
-                };
-                answer.ok_or_else(denied)?.await
-            }
-        });
+        self.register::<M>(Box::new(move |caller, request, body| match caller.node {
+            Some(node) => Box::pin(handler(node, request, body)) as Responding<M::Response>,
+            None => failed(only_for_nodes(M::NAME)),
+        }));
     }
 
     /// As [`answer`](Self::answer), for the calls that [only nodes](Self::node_call) may make.
@@ -170,8 +209,7 @@ impl Router {
     {
         let service = service.clone();
         self.node_call::<M, _, _>(move |from, request, _| {
-            let response = handler(service.clone(), from, request);
-            async move { Ok((response.await?, Bytes::new())) }
+            handler(service.clone(), from, request).map(without_body)
         });
     }
 
@@ -191,13 +229,14 @@ impl Router {
         assert!(before.is_none(), "one-way message {method} has two handlers");
     }
 
-    /// Has `guard` decide about visitors. Without one, an encrypted port answers only nodes.
-    pub fn set_guard(&mut self, guard: Arc<dyn Guard>) {
-        self.guard = Some(guard);
+    /// Passes the calls of clients on encrypted connections through `interceptor`. Without one,
+    /// an encrypted port answers only nodes.
+    pub fn set_interceptor(&mut self, interceptor: Arc<dyn Interceptor>) {
+        self.interceptor = Some(interceptor);
     }
 
-    pub(crate) fn guard(&self) -> Result<Arc<dyn Guard>, RemoteError> {
-        self.guard
+    pub(crate) fn interceptor(&self) -> Result<Arc<dyn Interceptor>, RemoteError> {
+        self.interceptor
             .clone()
             .ok_or_else(|| RemoteError::new(RemoteCode::Denied, "only nodes are answered here"))
     }

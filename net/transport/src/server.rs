@@ -13,23 +13,24 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::complaints::SharedComplaints;
 use crate::frame::{DecodeError, Kind, PAYLOAD_BYTES_MAX, VERSION};
 use crate::hello::{self, HELLO_BYTES_MAX, Hello, Refusal};
+use crate::interceptor::client_context;
 use crate::link::hello_frame;
+use crate::log_throttle::SharedLogThrottle;
 use crate::registry::{Registered, Registry};
 use crate::session::{self, Accepted};
 use crate::wire::{Activity, End, FrameReader, ReadHalf, WriteHalf};
-use crate::{IdentityCell, Limits, Router, ServeError, TransportStatus, Visitor};
+use crate::{IdentityCell, Limits, Router, ServeError, TransportStatus};
 
 /// Connections beyond [`Limits::connections_max`] that are being told so; more are just closed.
 const REFUSALS_MAX: usize = 64;
 /// How long a refused peer may take to read why.
 const REFUSAL_LINGER: Duration = Duration::from_secs(1);
 /// Connections without a certificate that gives a role. They take no place of the others.
-const STRANGERS_MAX: usize = 64;
+const ANONYMOUS_MAX: usize = 64;
 /// How long one of them may stay: it has only a token to show.
-const STRANGER_STAY: Duration = Duration::from_secs(15);
+const ANONYMOUS_LIFETIME: Duration = Duration::from_secs(15);
 
 /// A listener on the peer port.
 pub struct Server {
@@ -88,7 +89,7 @@ impl Server {
             handler_bytes: permits(self.limits.handler_bytes_max),
             handlers: permits(self.limits.handlers_max),
             registry: Registry::default(),
-            complaints: SharedComplaints::default(),
+            log_throttle: SharedLogThrottle::default(),
             identity,
             router,
             limits: self.limits,
@@ -115,14 +116,14 @@ pub(crate) struct Shared {
     /// Handlers that may still be started.
     pub(crate) handlers: Arc<Semaphore>,
     registry: Registry,
-    complaints: SharedComplaints,
+    log_throttle: SharedLogThrottle,
     shutdown: CancellationToken,
 }
 
 async fn accept_until_shutdown(listener: &Listener, shared: &Arc<Shared>) {
     let connections = Arc::new(Semaphore::new(shared.limits.connections_max));
     let refusals = Arc::new(Semaphore::new(REFUSALS_MAX));
-    let strangers = Arc::new(Semaphore::new(STRANGERS_MAX));
+    let anonymous = Arc::new(Semaphore::new(ANONYMOUS_MAX));
     let mut tasks = JoinSet::new();
     loop {
         let (stream, address) = tokio::select! {
@@ -134,22 +135,23 @@ async fn accept_until_shutdown(listener: &Listener, shared: &Arc<Shared>) {
             accepted = listener.accept() => accepted,
         };
         let shared = Arc::clone(shared);
-        if Visitor::at(&stream, address).is_some_and(|visitor| visitor.role().is_none()) {
-            let Ok(permit) = Arc::clone(&strangers).try_acquire_owned() else { continue };
+        if client_context(&stream, address).is_some_and(|client| client.role().is_none()) {
+            let Ok(permit) = Arc::clone(&anonymous).try_acquire_owned() else { continue };
             tasks.spawn(async move {
-                let _ = timeout(STRANGER_STAY, attend(stream, address, &shared, None)).await;
+                let _ = timeout(ANONYMOUS_LIFETIME, run_connection(stream, address, &shared, None))
+                    .await;
                 drop(permit);
             });
         } else if let Ok(permit) = Arc::clone(&connections).try_acquire_owned() {
             tasks.spawn(async move {
-                attend(stream, address, &shared, None).await;
+                run_connection(stream, address, &shared, None).await;
                 drop(permit);
             });
         } else if let Ok(permit) = Arc::clone(&refusals).try_acquire_owned() {
             let connections_max = shared.limits.connections_max as u64;
             let full = Refusal::Full { connections_max };
             tasks.spawn(async move {
-                attend(stream, address, &shared, Some(full)).await;
+                run_connection(stream, address, &shared, Some(full)).await;
                 drop(permit);
             });
         }
@@ -167,7 +169,7 @@ fn note_panic(ended: Result<(), tokio::task::JoinError>, status: &TransportStatu
 }
 
 /// The whole life of one connection. `refusal` is given when it must not stay in any case.
-async fn attend(
+async fn run_connection(
     stream: Stream,
     address: SocketAddr,
     shared: &Arc<Shared>,
@@ -175,12 +177,12 @@ async fn attend(
 ) {
     let end = tokio::select! {
         () = shared.shutdown.cancelled() => End::ShuttingDown,
-        end = greet_and_serve(stream, address, shared, refusal) => end,
+        end = handshake_and_serve(stream, address, shared, refusal) => end,
     };
     match &end {
         End::Malformed(error) => {
             shared.status.frames_malformed_total.increment(error.kind());
-            if shared.complaints.is_news(&address.ip().to_string(), error.kind()) {
+            if shared.log_throttle.should_log(&address.ip().to_string(), error.kind()) {
                 tracing::warn!(
                     %address, reason = %end,
                     "closed a connection; more of this kind from there is only counted"
@@ -195,14 +197,14 @@ async fn attend(
     }
 }
 
-async fn greet_and_serve(
+async fn handshake_and_serve(
     stream: Stream,
     address: SocketAddr,
     shared: &Arc<Shared>,
     refusal: Option<Refusal>,
 ) -> End {
-    let greeting = greet(stream, address, shared, refusal);
-    match timeout(shared.limits.handshake_timeout, greeting).await {
+    let accepting = handshake(stream, address, shared, refusal);
+    match timeout(shared.limits.handshake_timeout, accepting).await {
         Ok(Ok(accepted)) => {
             let _open = Open::new(&shared.status);
             session::serve(accepted, shared).await
@@ -213,13 +215,13 @@ async fn greet_and_serve(
 }
 
 /// The listener's half of the handshake.
-async fn greet(
+async fn handshake(
     stream: Stream,
     address: SocketAddr,
     shared: &Arc<Shared>,
     refusal: Option<Refusal>,
 ) -> Result<Accepted, End> {
-    let visitor = Visitor::at(&stream, address);
+    let client = client_context(&stream, address);
     let activity = Arc::new(Activity::default());
     let status = Arc::clone(&shared.status);
     let (reader, mut writer) = tokio::io::split(stream);
@@ -230,7 +232,7 @@ async fn greet(
     let verdict = match read_hello(&mut reader).await {
         Ok(hello) => match refusal {
             Some(refusal) => Err(refusal),
-            None if visitor.is_some() && (hello.node.is_some() || hello.expected.is_some()) => {
+            None if client.is_some() && (hello.node.is_some() || hello.expected.is_some()) => {
                 Err(Refusal::no_node("that connected"))
             }
             None => hello::check(&shared.identity, &hello, hello.expected, false).map(|()| hello),
@@ -253,10 +255,10 @@ async fn greet(
         Hello { cluster: identity.cluster, node: identity.node, process, ..hello.clone() };
     writer.write_all(&hello_frame(Kind::Hello, &welcome).prefix).await?;
     writer.flush().await?;
-    if visitor.as_ref().is_none_or(|visitor| visitor.role().is_some()) {
+    if client.as_ref().is_none_or(|client| client.role().is_some()) {
         reader.set_payload_max(PAYLOAD_BYTES_MAX);
     }
-    Ok(Accepted { address, hello, visitor, reader, writer, activity, registered })
+    Ok(Accepted { address, hello, client, reader, writer, activity, registered })
 }
 
 async fn read_hello(reader: &mut FrameReader<ReadHalf>) -> Result<Hello, End> {
@@ -291,17 +293,17 @@ impl Shared {
         self.status.handshakes_refused_total.increment(refusal.kind());
         if refusal.is_of_a_start() {
             tracing::debug!(%address, reason = %refusal, "refused a connection");
-        } else if self.complaints.is_news(&address.ip().to_string(), refusal.kind()) {
+        } else if self.log_throttle.should_log(&address.ip().to_string(), refusal.kind()) {
             tracing::warn!(%address, reason = %refusal, "refused a connection");
         }
-        let farewell = async {
+        let goodbye = async {
             writer.write_all(&hello_frame(Kind::Refusal, &refusal).prefix).await?;
             writer.shutdown().await?;
             // Closing with unread bytes would reset the connection and take the reason along.
             reader.drain().await
         };
         // Whether the peer stayed to hear the reason changes nothing.
-        let _ = timeout(REFUSAL_LINGER, farewell).await;
+        let _ = timeout(REFUSAL_LINGER, goodbye).await;
         End::Refused(refusal)
     }
 }

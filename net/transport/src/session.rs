@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{AbortHandle, Abortable};
+use onefold_authz::RequestContext;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::frame::{DecodeError, Frame, HEADER_BYTES, Header, Kind, head_after_header};
@@ -16,17 +17,18 @@ use crate::hello::{self, Hello};
 use crate::registry::Registered;
 use crate::router::CallHandler;
 use crate::server::Shared;
+use crate::sync::lock;
 use crate::wire::{
     Activity, End, FrameReader, OutQueue, Outgoing, Outlet, ReadHalf, Share, Tally, WriteHalf,
-    lock, out_queue, watch_silence,
+    out_queue, watch_silence,
 };
-use crate::{Caller, HeldCall, NodeTraffic, RemoteCode, RemoteError, TransportStatus, Visitor};
+use crate::{Caller, NodeTraffic, PendingCall, RemoteCode, RemoteError, TransportStatus};
 
 /// A connection whose handshake succeeded.
 pub(crate) struct Accepted {
     pub(crate) address: SocketAddr,
     pub(crate) hello: Hello,
-    pub(crate) visitor: Option<Visitor>,
+    pub(crate) client: Option<RequestContext>,
     pub(crate) reader: FrameReader<ReadHalf>,
     pub(crate) writer: WriteHalf,
     pub(crate) activity: Arc<Activity>,
@@ -36,9 +38,9 @@ pub(crate) struct Accepted {
 
 /// Serves the connection until it ends; then drops the handlers that still run.
 pub(crate) async fn serve(accepted: Accepted, server: &Shared) -> End {
-    let Accepted { address, hello, visitor, reader, writer, activity, registered } = accepted;
+    let Accepted { address, hello, client, reader, writer, activity, registered } = accepted;
     let status = &server.status;
-    let is_small = visitor.as_ref().is_some_and(|visitor| visitor.role().is_none());
+    let is_small = client.as_ref().is_some_and(|client| client.role().is_none());
     let queued_bytes_max =
         if is_small { hello::HELLO_BYTES_MAX } else { server.limits.queued_bytes_max };
     let (queue, mut receiver) = out_queue(queued_bytes_max);
@@ -55,7 +57,7 @@ pub(crate) async fn serve(accepted: Accepted, server: &Shared) -> End {
         caller: Caller { node: hello.node, address },
         running: Running::new(Arc::clone(status)),
         hello,
-        visitor,
+        client,
         reader,
         queue,
         responses: Arc::default(),
@@ -100,7 +102,7 @@ struct Session<'a> {
     /// Counts for the node at the other end.
     traffic: Option<Arc<NodeTraffic>>,
     caller: Caller,
-    visitor: Option<Visitor>,
+    client: Option<RequestContext>,
     hello: Hello,
     reader: FrameReader<ReadHalf>,
     queue: OutQueue,
@@ -194,8 +196,8 @@ impl Session<'_> {
     /// The request's shares of the server's bounds, before a byte of its payload is read.
     fn admit(&self, header: &Header, expected_bytes: usize) -> Option<Admitted> {
         let Shared { limits, status, handlers, handler_bytes, .. } = self.server;
-        let is_stranger = self.visitor.as_ref().is_some_and(|visitor| visitor.role().is_none());
-        let calls_max = if is_stranger { 1 } else { self.hello.class.calls_in_flight_max() };
+        let is_anonymous = self.client.as_ref().is_some_and(|client| client.role().is_none());
+        let calls_max = if is_anonymous { 1 } else { self.hello.class.calls_in_flight_max() };
         if self.running.len() >= calls_max {
             return None;
         }
@@ -218,21 +220,22 @@ impl Session<'_> {
         body: Bytes,
         admitted: Admitted,
     ) {
-        let call = HeldCall {
+        let call = PendingCall {
             method: header.method,
             head,
             body,
             caller: self.caller,
             handler: handler.clone(),
         };
-        let guarded = self.visitor.clone().map(|visitor| (visitor, self.server.router.guard()));
+        let intercepted =
+            self.client.clone().map(|client| (client, self.server.router.interceptor()));
         let (queue, responses) = (self.queue.clone(), Arc::clone(&self.responses));
         let status = Arc::clone(&self.server.status);
         let (entry, registration) = self.running.enter(header.request);
         let work = async move {
             let call = AssertUnwindSafe(async {
-                match guarded {
-                    Some((visitor, guard)) => guard?.pass(&visitor, call).await,
+                match intercepted {
+                    Some((client, interceptor)) => interceptor?.intercept(&client, call).await,
                     None => call.run().await,
                 }
             });

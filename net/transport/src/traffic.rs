@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use onefold_types::{DurationHistogram, NodeId};
 
 use crate::Counter;
-use crate::wire::lock;
+use crate::sync::lock;
 
 /// Most nodes that are counted for.
 const NODES_MAX: usize = 1024;

@@ -5,7 +5,6 @@ mod silence;
 mod writer;
 
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use thiserror::Error;
 
@@ -40,10 +39,4 @@ pub(crate) enum End {
     IdentityChanged,
     #[error("this process is shutting down")]
     ShuttingDown,
-}
-
-/// Locks a mutex whose data stays consistent when a holder panics: every critical section of this
-/// crate completes its change before it calls anything that could.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::records::{self, USERS};
 use crate::{ImageError, Source};
 
-/// In front of the name of an administrator who was removed. The value is the number of that user's record.
+/// In front of the name of an administrator who was removed, or given another role. The value is the number of that user's record.
 pub const REMOVED: &str = "security/user-removed/";
 
 type Records = BTreeMap<Bytes, Bytes>;
@@ -45,7 +45,10 @@ fn kept(source: &Records, target: &Records, are_partners: bool) -> BTreeSet<Stri
     }
     // The source has not heard of a removal in the target, and must not undo it.
     for (name, number) in &theirs {
-        if removed(target, name) == Some(*number) {
+        // A demotion leaves the same note. If both have it, and the user, then the source has promoted her again.
+        let is_promoted =
+            removed(source, name) == Some(*number) && number_of(target, name) == Some(*number);
+        if removed(target, name) == Some(*number) && !is_promoted {
             kept.extend([format!("{USERS}{name}"), format!("{REMOVED}{name}")]);
         }
     }
@@ -60,6 +63,12 @@ fn admins(records: &Records) -> BTreeMap<&str, u64> {
         (record["user"]["role"] == "admin").then_some((name, record["number"].as_u64()?))
     });
     admins.collect()
+}
+
+/// The number of the user of this name, whatever its role.
+fn number_of(records: &Records, name: &str) -> Option<u64> {
+    let record = records.get(format!("{USERS}{name}").as_bytes())?;
+    serde_json::from_slice::<Value>(record).ok()?["number"].as_u64()
 }
 
 /// The number of the last administrator of this name who was removed.
@@ -96,6 +105,8 @@ mod tests {
             ("that was before they met", site(None, Some(2)), site(Some(1), None), false, 1),
             ("that is no news", site(None, Some(2)), site(Some(1), Some(2)), true, 1),
             ("removed at the target", site(Some(1), None), site(None, Some(1)), true, 2),
+            ("demoted and promoted again", site(Some(1), Some(1)), site(Some(1), Some(1)), true, 0),
+            ("then removed at the target", site(Some(1), Some(1)), site(None, Some(1)), true, 2),
         ] {
             assert_eq!(kept(&source, &target, are_partners).len(), kept_keys, "{case}");
         }

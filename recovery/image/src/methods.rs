@@ -15,21 +15,21 @@ use crate::{Blob, Manifest, Part, Step};
 
 methods! {
     /// Takes an image; the request says whether that is a round of a standby or a look of a loader.
-    520 pub Take "image.take" bool => Taken;
+    520 pub Take "image.take" bool => Taken, Administer on Cluster;
     /// The next pages of a part.
-    521 pub Read "image.read" ReadRequest => Pages;
+    521 pub Read "image.read" ReadRequest => Pages, Administer on Cluster;
     /// Has these nodes hold an image for another while, or with `false` let go of it.
-    522 pub Hold "image.hold" (u64, Vec<NodeId>, bool) => ();
+    522 pub Hold "image.hold" (u64, Vec<NodeId>, bool) => (), Administer on Cluster;
     /// The bytes of a blob, in the body.
-    523 pub ReadBlob "image.read_blob" Blob => ();
+    523 pub ReadBlob "image.read_blob" Blob => (), Administer on Cluster;
     /// An epoch that is greater than all before.
-    524 pub Claim "image.claim" () => u64;
+    524 pub Claim "image.claim" () => u64, Administer on Cluster;
     /// Stores the body, for files to come.
-    525 pub Store "image.store" () => Vec<Extent>;
+    525 pub Store "image.store" () => Vec<Extent>, Administer on Cluster;
     /// Keeps what was stored in these chunks for another while.
-    526 pub Keep "image.keep" Vec<ChunkId> => ();
+    526 pub Keep "image.keep" Vec<ChunkId> => (), Administer on Cluster;
     /// Takes a step under an epoch, once for this tag. False if it is to be repeated.
-    527 pub Apply "image.apply" (u64, SessionTag, Step) => bool;
+    527 pub Apply "image.apply" (u64, SessionTag, Step) => bool, Administer on Cluster;
 }
 
 /// The node that holds a group's view.

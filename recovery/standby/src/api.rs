@@ -11,19 +11,19 @@ use serde::{Deserialize, Serialize};
 
 methods! {
     /// What the cluster is to another one.
-    540 pub GetStandby "standby.status" () => Status;
+    540 pub GetStandby "standby.status" () => Status, Monitor on Cluster;
     /// Makes the cluster a standby, or changes how it follows.
-    541 pub Follow "standby.follow" Following => ();
+    541 pub Follow "standby.follow" Following => (), Administer on Cluster;
     /// Has a standby and its primary exchange their parts; the link is how that one will reach this one.
-    542 pub Switch "standby.switch" Link => ();
+    542 pub Switch "standby.switch" Link => (), Administer on Cluster;
     /// Has a standby take writes with what it has; with `true` even if its primary answers.
-    543 pub Promote "standby.promote" bool => ();
+    543 pub Promote "standby.promote" bool => (), Administer on Cluster;
     /// Has a primary forget a standby, and its bound.
-    544 pub Forget "standby.forget" ClusterId => ();
+    544 pub Forget "standby.forget" ClusterId => (), Administer on Cluster;
     /// From a standby to its primary: how far it is.
-    545 pub Report "standby.report" Standby => ();
+    545 pub Report "standby.report" Standby => (), Administer on Cluster;
     /// From a standby to its primary: refuse writes, and follow.
-    546 pub GiveWay "standby.give_way" Following => ();
+    546 pub GiveWay "standby.give_way" Following => (), Administer on Cluster;
 }
 
 /// The shortest time from one round to the next, in milliseconds.

@@ -26,15 +26,15 @@ const SCRUB_TIMEOUT: Duration = Duration::from_secs(3);
 
 methods! {
     /// Chunkserver to leader, about every second. The answer is the leader's term.
-    144 pub(crate) Heartbeat "files.heartbeat" HeartbeatRequest => u64;
+    144 pub(crate) Heartbeat "files.heartbeat" HeartbeatRequest => u64, Peer on Cluster;
     /// Writer's node to leader: a new chunk, please.
-    145 pub(crate) Allocate "files.allocate" NodeId => Result<Grant, FilesError>;
+    145 pub(crate) Allocate "files.allocate" NodeId => Result<Grant, FilesError>, Peer on Cluster;
     /// Writer's node to leader: these chunks get no more appends.
-    146 pub(crate) SealChunks "files.seal" Vec<ChunkId> => ();
+    146 pub(crate) SealChunks "files.seal" Vec<ChunkId> => (), Peer on Cluster;
     /// Any node to leader.
-    147 pub(crate) GetUsage "files.usage" () => Result<Usage, FilesError>;
+    147 pub(crate) GetUsage "files.usage" () => Result<Usage, FilesError>, Peer on Cluster;
     /// Any node to leader: have all chunkservers verify what they hold; answers when each began.
-    148 pub(crate) ScrubAll "files.scrub" () => BTreeMap<NodeId, Timestamp>;
+    148 pub(crate) ScrubAll "files.scrub" () => BTreeMap<NodeId, Timestamp>, Peer on Cluster;
 }
 
 /// The leader as any node reaches it.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use onefold_raft::{MembershipChange, SnapshotMark};
-use onefold_transport::{Method, MethodId, RemoteCode, RemoteError};
+use onefold_transport::{Action, Method, MethodId, RemoteCode, RemoteError, ResourceKind};
 use onefold_types::{GroupId, LogIndex};
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +46,8 @@ pub(crate) struct ProposeManyResponse {
 impl Method for ProposeMany {
     const ID: MethodId = MethodId(24);
     const NAME: &'static str = "replica.propose";
+    const ACTION: Action = Action::Peer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     type Request = ProposeManyRequest;
     type Response = ProposeManyResponse;
 }
@@ -76,6 +78,8 @@ pub(crate) struct ReadIndexRequest {
 impl Method for ReadIndex {
     const ID: MethodId = MethodId(18);
     const NAME: &'static str = "replica.read_index";
+    const ACTION: Action = Action::Peer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     type Request = ReadIndexRequest;
     type Response = LogIndex;
 }
@@ -104,6 +108,8 @@ pub(crate) enum SnapshotBegun {
 impl Method for SnapshotBegin {
     const ID: MethodId = MethodId(19);
     const NAME: &'static str = "replica.snapshot_begin";
+    const ACTION: Action = Action::Peer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     type Request = SnapshotBeginRequest;
     type Response = SnapshotBegun;
 }
@@ -126,6 +132,8 @@ pub(crate) struct SnapshotPieceRequest {
 impl Method for SnapshotPiece {
     const ID: MethodId = MethodId(20);
     const NAME: &'static str = "replica.snapshot_piece";
+    const ACTION: Action = Action::Peer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     type Request = SnapshotPieceRequest;
     type Response = ();
 }
@@ -144,6 +152,8 @@ pub(crate) struct ChangeMembershipRequest {
 impl Method for ChangeMembership {
     const ID: MethodId = MethodId(21);
     const NAME: &'static str = "replica.change_membership";
+    const ACTION: Action = Action::Peer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     type Request = ChangeMembershipRequest;
     type Response = ();
 }

@@ -11,34 +11,34 @@ use crate::store::Deployment;
 
 methods! {
     /// From a front to the primary: a client's message, which travels in the body, for replies.
-    401 pub(crate) Exchange "service.exchange" ExchangeRequest => Vec<(u64, Reply)>;
+    401 pub(crate) Exchange "service.exchange" ExchangeRequest => Vec<(u64, Reply)>, Peer on Cluster;
     /// From a front to the primary: the client of a channel is gone.
-    402 pub(crate) CloseChannel "service.close_channel" (String, ChannelId) => ();
+    402 pub(crate) CloseChannel "service.close_channel" (String, ChannelId) => (), Peer on Cluster;
     /// From a primary to who shall become the backup: a piece of the state. The last one is answered
     /// with what was installed.
-    403 pub(crate) Install "service.install" Piece => Option<Installed>;
+    403 pub(crate) Install "service.install" Piece => Option<Installed>, Peer on Cluster;
     /// Whether a node has a replica of a service, and in which view.
-    404 pub(crate) Holds "service.holds" String => Option<View>;
+    404 pub(crate) Holds "service.holds" String => Option<View>, Peer on Cluster;
     /// What a node's replicas and ports say.
-    405 pub(crate) Report "service.report" () => Vec<MemberReport>;
+    405 pub(crate) Report "service.report" () => Vec<MemberReport>, Peer on Cluster;
     /// The log of a service whose primary is asked.
-    406 pub(crate) Lines "service.lines" String => Vec<ServiceLine>;
+    406 pub(crate) Lines "service.lines" String => Vec<ServiceLine>, Peer on Cluster;
     /// Another module for a service whose primary is asked; the answer is why that failed.
-    407 pub(crate) Replace "service.replace" (String, ModuleId) => Option<String>;
+    407 pub(crate) Replace "service.replace" (String, ModuleId) => Option<String>, Peer on Cluster;
     /// What the channels of a node's clients have in common, in the process that it is now.
-    409 pub(crate) GetFront "service.front" () => u64;
+    409 pub(crate) GetFront "service.front" () => u64, Peer on Cluster;
     /// Has a primary answer nobody, or with `false` go on. Says whether a snapshot has all that it answered.
-    410 pub(crate) Halt "service.halt" (String, bool) => bool;
+    410 pub(crate) Halt "service.halt" (String, bool) => bool, Peer on Cluster;
     /// Has a primary hand over to its backup.
-    408 pub(crate) HandOver "service.hand_over" String => ();
+    408 pub(crate) HandOver "service.hand_over" String => (), Peer on Cluster;
     /// A node's target, and what it has of a module's machine code.
-    412 pub(crate) FindCode "service.find_code" ModuleId => (String, CodeState);
+    412 pub(crate) FindCode "service.find_code" ModuleId => (String, CodeState), Peer on Cluster;
     /// A piece of that code from an offset on, in the body; an empty one at its end.
-    413 pub(crate) ReadCode "service.read_code" (ModuleId, u64) => ();
+    413 pub(crate) ReadCode "service.read_code" (ModuleId, u64) => (), Peer on Cluster;
     /// Answered when a node has a module ready to run.
-    414 pub(crate) PrepareModule "service.prepare_module" ModuleFile => ();
+    414 pub(crate) PrepareModule "service.prepare_module" ModuleFile => (), Peer on Cluster;
     /// What a node is compiling.
-    415 pub(crate) ListCompilations "service.compilations" () => Vec<Compilation>;
+    415 pub(crate) ListCompilations "service.compilations" () => Vec<Compilation>, Peer on Cluster;
 }
 
 /// A client's message on its way to the primary.

@@ -1,6 +1,6 @@
 //! What the coordinating process asks of its nodes, over the product's own transport.
 
-use onefold_transport::{Method, MethodId};
+use onefold_transport::{Action, ResourceKind, Method, MethodId};
 use serde::{Deserialize, Serialize};
 
 /// Proposes the body as a command to a group.
@@ -9,6 +9,8 @@ pub(crate) struct Propose;
 impl Method for Propose {
     const ID: MethodId = MethodId(60_001);
     const NAME: &'static str = "bench.propose";
+    const ACTION: Action = Action::Administer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     /// The group.
     type Request = u64;
     type Response = ();
@@ -20,6 +22,8 @@ pub(crate) struct Report;
 impl Method for Report {
     const ID: MethodId = MethodId(60_002);
     const NAME: &'static str = "bench.report";
+    const ACTION: Action = Action::Administer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     type Request = ();
     type Response = NodeReport;
 }
@@ -30,6 +34,8 @@ pub(crate) struct Drive;
 impl Method for Drive {
     const ID: MethodId = MethodId(60_003);
     const NAME: &'static str = "bench.drive";
+    const ACTION: Action = Action::Administer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     type Request = DriveRequest;
     type Response = crate::load::Outcome;
 }

@@ -12,11 +12,11 @@ use crate::{BackupSchedule, ClusterStatus, KeyspaceUsage, NodeInfo, ServiceInfo}
 
 methods! {
     /// Asks a node about its machine.
-    370 pub GetHealth "node.health" () => Health;
+    370 pub GetHealth "node.health" () => Health, Monitor on Cluster;
     /// Has a node ask all others. It answers without a majority, too.
-    371 pub GetFacts "node.facts" () => Facts;
+    371 pub GetFacts "node.facts" () => Facts, Monitor on Cluster;
     /// Has any node fetch what this one puts into a support bundle.
-    372 pub GetDossier "node.dossier" NodeId => Dossier;
+    372 pub GetDossier "node.dossier" NodeId => Dossier, Administer on Cluster;
 }
 
 /// All that is known of a cluster. What is missing is not judged.

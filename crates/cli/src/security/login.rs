@@ -46,10 +46,13 @@ pub async fn run(arguments: LoginArgs, named: Option<&Path>, format: Format) -> 
     write_public(&path.with_extension("ca.pem"), &keys.trusted_pem())?;
     let subject = keys.subject().context("the certificate names nobody")?;
     let text = format!("logged in as {}; the login is {}", subject.name, path.display());
+    if let (Some(id), Format::Table) = (subject.login, format) {
+        eprintln!("`onefold user logins` lists it as {id}");
+    }
     let login = path.display().to_string();
     print_outcome(
         format,
-        &serde_json::json!({ "user": subject.name, "role": subject.role, "login": login }),
+        &serde_json::json!({ "user": subject.name, "role": subject.role, "login": login, "id": subject.login }),
         &text,
     )
 }

@@ -4,6 +4,7 @@ pub mod flags;
 pub mod jobs;
 pub mod keys;
 pub mod login;
+pub mod revoke;
 pub mod users;
 
 use std::ffi::OsString;

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, ensure};
 use clap::Subcommand;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use onefold_admin::{Grant, Holder, HolderInfo, RightsChange, User};
+use onefold_admin::{Explanation, Grant, Holder, HolderInfo, RightsChange, User};
 use onefold_client::Client;
 use onefold_tls::Role;
 use serde_json::{Value, json};
 
 use super::TokenArgs;
+use super::revoke::{self, RevokeArgs};
 use crate::output::{Format, print_outcome, print_rows};
 
 /// What can be done with users.
@@ -31,6 +32,31 @@ pub enum UserCommand {
     Remove {
         /// The name.
         name: String,
+    },
+    /// Give a user another role. Its logins, access keys, grants and groups stay; its connections are closed.
+    SetRole {
+        /// The user.
+        name: String,
+        /// The new role.
+        #[arg(value_parser = roles())]
+        role: Role,
+    },
+    /// List the logins that were issued to a user.
+    Logins {
+        /// The user.
+        name: String,
+    },
+    /// Revoke a login of a user, with its connections and console sessions. Access keys stay.
+    RevokeLogin(RevokeArgs),
+    /// Say whether a user may do something, and which rule decides it. Exits with 1 if not.
+    Can {
+        /// The user.
+        name: String,
+        /// read, write, delete, own, monitor, operate, administer, or an action of S3 such as s3:PutBucketPolicy.
+        action: String,
+        /// cluster, keyspace/NAME, keyspace/NAME/KEY, bucket/NAME, bucket/NAME/KEY, service/NAME or job/ID. A key that
+        /// ends in * is a prefix.
+        resource: String,
     },
     #[command(flatten)]
     Rights(RightsCommand),
@@ -125,10 +151,39 @@ pub async fn run(command: UserCommand, client: &Client, format: Format) -> anyho
             }
         }
         UserCommand::Remove { name } => {
-            tell_removal(client.remove_user(&name).await?, "user", &name, format)
+            print_removal(client.remove_user(&name).await?, "user", &name, format)
+        }
+        UserCommand::SetRole { name, role } => {
+            client.set_role(&name, role).await?;
+            let text = format!("{name} has the role {}", role.name());
+            print_outcome(format, &json!({ "user": name, "role": role }), &text)
+        }
+        UserCommand::Logins { name } => revoke::list(client, &name, format).await,
+        UserCommand::RevokeLogin(arguments) => revoke::run(arguments, client, format).await,
+        UserCommand::Can { name, action, resource } => {
+            can(client, &name, &action, &resource, format).await
         }
         UserCommand::Rights(command) => run_rights(command, Holder::User, client, format).await,
     }
+}
+
+async fn can(
+    client: &Client,
+    user: &str,
+    action: &str,
+    resource: &str,
+    format: Format,
+) -> anyhow::Result<()> {
+    let Explanation { is_allowed, reason, notes, .. } = client.can(user, action, resource).await?;
+    let mut text =
+        if is_allowed { format!("allowed {reason}") } else { format!("denied: {reason}") };
+    text.extend(notes.iter().map(|note| format!("\nnote: {note}")));
+    let value = json!({
+        "user": user, "action": action, "resource": resource, "allowed": is_allowed, "reason": reason, "notes": notes
+    });
+    print_outcome(format, &value, &text)?;
+    ensure!(is_allowed, "{user} may not {action} {resource}");
+    Ok(())
 }
 
 /// Runs `onefold group`.
@@ -145,13 +200,13 @@ pub async fn run_group(
             Ok(client.change_rights(Holder::Group(name), RightsChange::Leave(users)).await?)
         }
         GroupCommand::Remove { name } => {
-            tell_removal(client.remove_group(&name).await?, "group", &name, format)
+            print_removal(client.remove_group(&name).await?, "group", &name, format)
         }
         GroupCommand::Rights(command) => run_rights(command, Holder::Group, client, format).await,
     }
 }
 
-fn tell_removal(was_there: bool, kind: &str, name: &str, format: Format) -> anyhow::Result<()> {
+fn print_removal(was_there: bool, kind: &str, name: &str, format: Format) -> anyhow::Result<()> {
     ensure!(was_there, "there is no {kind} {name:?}; see `onefold {kind} list`");
     print_outcome(format, &json!({ "removed": name }), &format!("{name} is removed"))
 }
@@ -175,7 +230,7 @@ async fn run_rights(
             (name, RightsChange::Policy(file.as_deref().map(read_policy).transpose()?))
         }
         RightsCommand::Revoke { name, grants } => {
-            // Else a slip of the pen would look like a right that is gone.
+            // Otherwise a typo would look like a right that is gone.
             let known =
                 client.rights().await?.into_iter().find(|it| it.holder == holder(name.clone()));
             for grant in &grants {

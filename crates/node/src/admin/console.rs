@@ -56,7 +56,7 @@ pub(crate) async fn serve(
     let backend = Backend {
         cluster: node.cluster,
         node: node.id,
-        door: access.for_console(),
+        authenticator: access.for_console(),
         router: Arc::new(router),
         peers: node.peers.clone(),
         gateway: Embedded::new(Arc::new(node.files.files()), access.for_s3(), config),

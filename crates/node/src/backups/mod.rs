@@ -38,7 +38,7 @@ const TRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 methods! {
     /// Has a node open the target of a schedule; answers why it cannot.
-    443 TryTarget "backup.try_target" Record => Option<String>;
+    443 TryTarget "backup.try_target" Record => Option<String>, Peer on Cluster;
 }
 
 /// What is stored, as JSON.

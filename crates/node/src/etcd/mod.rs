@@ -49,7 +49,7 @@ pub(crate) fn keyspace(
     let bounds = (
         EtcdOptions {
             scratch_dir,
-            warden: node.security.etcd_warden(name),
+            authorization: node.security.for_etcd(name),
             ..node.config.etcd.clone()
         },
         node.etcd_capacity.clone(),

@@ -34,7 +34,7 @@ methods! {
     ///
     /// A node that was away, or does not belong to the system group yet or any more, learns in this way
     /// what it cannot follow by itself: where the others are now, or that it was removed.
-    326 pub(crate) Exchange "node.exchange" Revision => Option<Registry>;
+    326 pub(crate) Exchange "node.exchange" Revision => Option<Registry>, Peer on Cluster;
 }
 
 /// Tells other nodes what this one knows.

@@ -23,7 +23,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(8);
 
 methods! {
     /// Takes a step in a keyspace that the node has.
-    530 pub(super) LoadHere "image.load_here" (GroupId, Load, SessionTag) => bool;
+    530 pub(super) LoadHere "image.load_here" (GroupId, Load, SessionTag) => bool, Peer on Cluster;
 }
 
 pub(super) fn register(node: &Arc<Node>, router: &mut Router) {

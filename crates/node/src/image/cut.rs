@@ -32,9 +32,9 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 methods! {
     /// Pauses those of the groups that the node leads, and says which.
-    528 pub(super) PauseGroups "image.pause" (u64, BTreeSet<GroupId>) => Vec<GroupId>;
+    528 pub(super) PauseGroups "image.pause" (u64, BTreeSet<GroupId>) => Vec<GroupId>, Peer on Cluster;
     /// Ends the pauses, and holds a view of each of these groups.
-    529 pub(super) Pin "image.pin" (u64, Vec<GroupId>) => Vec<(GroupId, Head)>;
+    529 pub(super) Pin "image.pin" (u64, Vec<GroupId>) => Vec<(GroupId, Head)>, Peer on Cluster;
 }
 
 /// How a group stands in a view.

@@ -103,9 +103,9 @@ pub enum FormationError {
 
 methods! {
     /// Asks a process who it is and which cluster it belongs to.
-    320 pub Probe "node.probe" () => ProbeAnswer;
+    320 pub Probe "node.probe" () => ProbeAnswer, Peer on Cluster;
     /// Asks a member to let a node into its cluster. Asking again gets the same answer.
-    327 pub Join "node.join" JoinRequest => Formed;
+    327 pub Join "node.join" JoinRequest => Formed, Peer on Cluster;
 }
 
 /// Who wants to join.

@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 methods! {
     /// Tells a member where the node that calls is reached now.
-    341 pub(crate) Greet "node.greet" String => ();
+    341 pub(crate) Greet "node.greet" String => (), Peer on Cluster;
 }
 
 /// Hears others on a server.

@@ -36,9 +36,9 @@ pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
 methods! {
     /// Tells a leader to have a group led by another node.
-    332 pub(crate) HandOver "node.hand_over" (GroupId, NodeId) => ();
+    332 pub(crate) HandOver "node.hand_over" (GroupId, NodeId) => (), Peer on Cluster;
     /// Tells a group's leader to change the group's members.
-    337 pub(crate) ChangeMembers "node.change_members" (GroupId, MembershipChange) => ();
+    337 pub(crate) ChangeMembers "node.change_members" (GroupId, MembershipChange) => (), Peer on Cluster;
 }
 
 /// Whether a step was taken.

@@ -19,7 +19,7 @@ use crate::process::life::{Life, Phase};
 
 methods! {
     /// Has a node that leaves the cluster end what it serves to clients; answered when that is done.
-    345 pub(crate) TakeLeave "node.take_leave" () => ();
+    345 pub(crate) TakeLeave "node.take_leave" () => (), Peer on Cluster;
 }
 
 /// The tasks of a node. One that ends unasked ends the node.

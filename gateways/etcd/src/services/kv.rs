@@ -4,7 +4,6 @@ use futures::stream::BoxStream;
 use onefold_kv::KvError;
 use tonic::{Request, Response, Status, async_trait};
 
-use crate::Need;
 use crate::convert;
 use crate::errors::status;
 use crate::gateway::{Gateway, Reply};
@@ -56,7 +55,7 @@ impl Kv for Gateway {
         let mut call = self.admit(request).await?;
         let request = convert::txn_request(std::mem::take(&mut call.request))?;
         if !request.is_read_only() {
-            call.require(Need::Write)?;
+            call.require(onefold_authz::Action::Write)?;
         }
         if request.operations() > self.options.txn_operations_max {
             return Err(status(KvError::TooManyOperations));

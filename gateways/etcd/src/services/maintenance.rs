@@ -6,7 +6,6 @@ use tonic::{Request, Response, Status, async_trait};
 use tracing::debug;
 
 use super::snapshot;
-use crate::Need;
 use crate::convert::{number, revision};
 use crate::errors::{self, control, status};
 use crate::gateway::{Gateway, Reply, current_header, identified, require};
@@ -30,7 +29,7 @@ impl Maintenance for Gateway {
         match call.request.action() {
             AlarmAction::Get => call.user().await?,
             _ => {
-                call.require(Need::Own)?;
+                call.require(onefold_authz::Action::Own)?;
                 call.root().await?;
             }
         }

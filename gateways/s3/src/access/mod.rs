@@ -9,7 +9,6 @@ pub(crate) mod query;
 mod refusals;
 mod rights;
 mod signed;
-mod user;
 
 use std::sync::Arc;
 
@@ -25,11 +24,12 @@ use crate::credentials::ConnectionAuth;
 use crate::policy::{Needed, Resource, needed};
 use crate::relaxed::Verified;
 
+pub(crate) use onefold_authz::s3::Requester;
 pub(crate) use opened::Opened;
 pub(crate) use refusals::names_subresource;
-pub(crate) use rights::{Requester, Rights};
+pub(crate) use rights::Rights;
+pub use rights::bucket_rules;
 pub(crate) use signed::check_expiry;
-pub use user::{NotAllowed, Scope, User};
 
 /// The checks behind the signature, for the requests of one connection.
 pub(crate) struct Access {

@@ -1,39 +1,21 @@
-//! Whether whoever sends a request may do what it asks for.
-//!
-//! With what is of its own account, an access key without a policy may do whatever the bucket's policy
-//! does not deny; a key with one needs a permission from one of the two. What is of another account needs
-//! more: that its owner lets the key's account in, by the bucket's policy or by a list. Whoever has no key
-//! needs only that.
+//! Gathers what a decision on a request needs, and asks `onefold-authz` for it.
 
 use std::sync::Arc;
 
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Uri};
+use onefold_authz::s3::{self, Attributes, Bucket, Level, Object, Requester};
+use onefold_authz::{self as authz, Actor, Context, Decision, Denial, decide};
 use onefold_files::{FileReader, FilesError, Setting, VersionedFiles};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::query::pairs;
-use crate::acl::{Account, Grants, Ownership, Permission};
+use crate::acl::{Account, Ownership};
 use crate::credentials::Peer;
 use crate::errors::from_files;
 use crate::gateway::convert::now;
 use crate::gateway::versions::from_read;
-use crate::policy::{Action, Facts, Level, Needed, Policy, Resource, Verdict};
-
-/// Who sends a request.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Requester {
-    /// `None` for anybody.
-    pub(crate) access_key: Option<String>,
-    /// Whose the key is; `None` for anybody.
-    pub(crate) account: Option<Account>,
-    /// How the key was shown, as `s3:authType` names it.
-    pub(crate) auth_type: Option<&'static str>,
-    /// What the key may do, where that is not everything.
-    pub(crate) policy: Option<Arc<Policy>>,
-    /// What the user may do, whose key it is. Then `access_key` is that user's name, and `policy` only narrows.
-    pub(crate) of_user: Option<Arc<Policy>>,
-}
+use crate::policy::{Action, Needed, Policy, Resource};
 
 /// What is known of a request before anybody looks at what it wants.
 pub(crate) struct Request<'a> {
@@ -50,33 +32,80 @@ pub(crate) struct Rights(Arc<Known>);
 #[derive(Debug)]
 struct Known {
     requester: Requester,
+    attributes: Attributes,
     /// Whether there is such a bucket.
     exists: bool,
     /// Whether it encrypts by default.
     encrypts: bool,
     ownership: Ownership,
-    /// `None` where neither the key nor the bucket has one.
-    policies: Option<Policies>,
-    /// The bucket's policy lets anybody in, and only its own account may make use of it.
-    is_restricted: bool,
+    bucket: Bucket,
 }
 
-#[derive(Debug)]
-struct Policies {
-    facts: Facts,
-    of_bucket: Option<Policy>,
+/// The rules of a bucket, for deciding a user's request at another port. An absent bucket has none, and belongs
+/// to the users' account.
+///
+/// # Errors
+/// [`Denial::Unavailable`] when they cannot be read now; a denial when they are damaged.
+pub async fn bucket_rules(files: &dyn VersionedFiles, bucket: &str) -> Result<Bucket, Denial> {
+    let stored = stored_settings(files, bucket, true).await;
+    let rules = stored.and_then(|stored| read_rules(bucket, stored, None));
+    rules.map(|(_, rules)| rules).map_err(|error| {
+        let reason = error.message().unwrap_or_default().to_owned();
+        match error.code() {
+            S3ErrorCode::ServiceUnavailable | S3ErrorCode::SlowDown => Denial::Unavailable(reason),
+            _ => Denial::Denied(reason),
+        }
+    })
 }
 
-/// Why something is not allowed.
-struct Refusal {
-    why: &'static str,
-    /// As whom a list may allow it all the same; `None` if nobody can.
-    grantee: Option<Option<Account>>,
+/// What [`Ownership::read`] wants, then policy and encryption; `None` where there is no bucket.
+type Stored = Option<Vec<Option<bytes::Bytes>>>;
+
+/// A linearizable read, so that a setting holds at every node from the moment at which it is acknowledged.
+async fn stored_settings(
+    files: &dyn VersionedFiles,
+    bucket: &str,
+    may_be_absent: bool,
+) -> S3Result<Stored> {
+    if bucket.is_empty() {
+        return Ok(None);
+    }
+    let mut settings = Ownership::SETTINGS.to_vec();
+    settings.extend([Setting::Policy, Setting::Encryption]);
+    match files.settings(bucket, &settings, None).await {
+        Err(FilesError::NoSuchBucket { .. }) if may_be_absent => Ok(None),
+        stored => stored.map(Some).map_err(|error| from_files(&error)),
+    }
+}
+
+/// An absent bucket counts as that of `requester`, who could create it.
+fn read_rules(
+    bucket: &str,
+    stored: Stored,
+    requester: Option<&Account>,
+) -> S3Result<(Ownership, Bucket)> {
+    let (ownership, policy) = match stored {
+        None => (Ownership::of_absent_bucket(requester.cloned().unwrap_or_default()), None),
+        Some(mut stored) => {
+            let (_encryption, policy) = (stored.pop(), stored.pop().flatten());
+            (Ownership::read(bucket, &stored)?, policy)
+        }
+    };
+    let policy = policy.map(|stored| {
+        let text = std::str::from_utf8(&stored).unwrap_or_default();
+        Policy::of_bucket(text, bucket).map_err(|error| damaged(bucket, &error))
+    });
+    let rules = Bucket {
+        owner: ownership.owner.clone(),
+        acl: ownership.grants(),
+        policy: policy.transpose()?,
+        restricts_public: ownership.public().is_restricted(),
+    };
+    Ok((ownership, rules))
 }
 
 impl Rights {
-    /// Finds out about a bucket with a linearizable read, so that a setting holds at every node from
-    /// the moment at which it is acknowledged.
+    /// Reads the rules of a bucket.
     ///
     /// # Errors
     /// `NoSuchBucket` for those who could not create it; `ServiceUnavailable` where nobody knows.
@@ -86,46 +115,20 @@ impl Rights {
         request: &Request<'_>,
     ) -> S3Result<Self> {
         let Request { requester, peer, headers, uri } = request;
-        let mut kept = match settings(files, bucket).await {
-            Err(FilesError::NoSuchBucket { .. }) if requester.access_key.is_some() => None,
-            kept => kept.map_err(|error| from_files(&error))?,
-        };
-        let exists = kept.is_some();
-        let encrypts = kept.as_mut().and_then(Vec::pop).flatten().is_some();
-        let (ownership, policy) = match kept {
-            None => {
-                (Ownership::of_absent_bucket(requester.account.clone().unwrap_or_default()), None)
-            }
-            Some(mut kept) => {
-                let policy = kept.pop().flatten();
-                (Ownership::read(bucket, &kept)?, policy)
-            }
-        };
-        let policy = policy.map(|kept| {
-            let text = std::str::from_utf8(&kept).unwrap_or_default();
-            Policy::of_bucket(text, bucket).map_err(|error| damaged(bucket, &error))
-        });
-        let policy = policy.transpose()?;
-        let is_restricted = ownership.public().is_restricted()
-            && requester.account.as_ref() != Some(&ownership.owner)
-            && policy.as_ref().is_some_and(Policy::is_public);
-        let policies = (requester.policy.is_some()
-            || requester.of_user.is_some()
-            || policy.is_some())
-        .then(|| {
-            let owner = ownership.owner.clone();
-            let facts = Facts::new(requester, owner, *peer, now(), headers, pairs(uri));
-            Policies { facts, of_bucket: policy }
-        });
+        let stored = stored_settings(files, bucket, requester.access_key.is_some()).await?;
+        let exists = stored.is_some();
+        let encrypts = stored.as_ref().and_then(|all| all.last()).is_some_and(Option::is_some);
+        let (ownership, bucket) = read_rules(bucket, stored, requester.account.as_ref())?;
+        let mut attributes = Attributes::new(peer.address, peer.is_encrypted, now().0 / 1000);
+        // Only conditions of policies look at these.
+        if requester.policy.is_some() || requester.user.is_some() || bucket.policy.is_some() {
+            let header =
+                |name: &'static str| Some((name, headers.get(name)?.to_str().ok()?.to_owned()));
+            attributes.headers = Attributes::header_names().filter_map(header).collect();
+            attributes.query = pairs(uri);
+        }
         let requester = requester.clone();
-        Ok(Self(Arc::new(Known {
-            requester,
-            exists,
-            encrypts,
-            ownership,
-            policies,
-            is_restricted,
-        })))
+        Ok(Self(Arc::new(Known { requester, attributes, exists, encrypts, ownership, bucket })))
     }
 
     /// Those that the checks behind the signature left with the request.
@@ -148,20 +151,8 @@ impl Rights {
 
     /// Whether a bucket is in the requester's list of them.
     pub(crate) fn sees(&self, bucket: &str) -> bool {
-        self.0.requester.of_user.as_ref().is_none_or(|it| it.mentions(bucket))
-    }
-
-    /// Requires an action on every key that begins with that of `resource`.
-    ///
-    /// # Errors
-    /// `AccessDenied`, with who does not allow it.
-    pub(super) fn require_below(&self, action: Action, resource: &Resource<'_>) -> S3Result<()> {
-        let judged = self.combine_verdicts(action, &self.0.ownership.owner, |policy, facts| {
-            policy.judge_below(action, resource, facts)
-        });
-        let key = format!("{}*", resource.key.unwrap_or_default());
-        judged
-            .map_err(|refusal| refusal.explain(action, &Resource { key: Some(&key), ..*resource }))
+        let (actor, bucket) = (Actor::S3Client(&self.0.requester), authz::Resource::Bucket(bucket));
+        decide(actor, authz::Action::Monitor, bucket, &Context::default()).is_allowed()
     }
 
     /// Whose the bucket is, and how it treats lists.
@@ -198,25 +189,31 @@ impl Rights {
         s3_error!(AccessDenied, "there is no such object that you may read")
     }
 
-    /// Requires an action that the bucket's owner rules over, whatever the lists of objects say.
-    ///
-    /// # Errors
-    /// `AccessDenied`, with who does not allow it.
-    pub(crate) fn require(&self, action: Action, resource: &Resource<'_>) -> S3Result<()> {
-        let ownership = &self.0.ownership;
-        let Err(refusal) = self.judge(action, resource, &ownership.owner) else { return Ok(()) };
-        let permission = match action.permission() {
-            Some((Level::Bucket, permission)) if resource.key.is_none() => Some(permission),
-            _ => None,
-        };
-        match permission.is_some_and(|asked| refusal.is_overruled(&ownership.grants(), asked)) {
-            true => Ok(()),
-            false => Err(refusal.explain(action, resource)),
+    /// Requires an action that the bucket's owner rules over, whatever the ACLs of objects say.
+    fn require(&self, action: Action, resource: &Resource<'_>) -> S3Result<()> {
+        self.decide(action, resource, Object::Unknown, false)
+    }
+
+    fn decide(
+        &self,
+        action: Action,
+        &Resource { bucket, key }: &Resource<'_>,
+        object: Object<'_>,
+        creates_object: bool,
+    ) -> S3Result<()> {
+        let Known { requester, attributes, bucket: rules, .. } = &*self.0;
+        let resource = key
+            .map_or(authz::Resource::Bucket(bucket), |key| authz::Resource::File { bucket, key });
+        let s3 = Some(s3::Context { attributes, bucket: rules, object, creates_object });
+        let context = Context { s3, ..Context::default() };
+        match decide(Actor::S3Client(requester), authz::Action::S3(action), resource, &context) {
+            Decision::Allow(_) => Ok(()),
+            Decision::Deny { reason, .. } => Err(s3_error!(AccessDenied, "{reason}")),
         }
     }
 
-    /// Requires what a request needs. Where the list of an object has a say, it is opened, and whoever
-    /// reads it is to take what this answers: another one may have come in its place.
+    /// Requires what a request needs. Where the ACL of an object has a say, the object is opened, and whoever
+    /// reads it must use the reader that this returns: another object may have taken its key since.
     ///
     /// # Errors
     /// `AccessDenied`, with who does not allow it; those of the file system.
@@ -225,160 +222,46 @@ impl Rights {
         files: &dyn VersionedFiles,
         needed: &Needed,
     ) -> S3Result<Option<FileReader>> {
-        let (action, resource) = (needed.action, needed.resource());
-        let ownership = &self.0.ownership;
-        let permission = match action.permission() {
-            _ if needed.is_new => Some((Level::Bucket, Permission::Write)),
-            permission => permission,
-        };
-        let (Some(key), Some((level, permission)), true) =
-            (resource.key, permission, ownership.has_lists())
+        let (action, resource, ownership) = (needed.action, needed.resource(), &self.0.ownership);
+        let (Some(key), Some((level, _)), true) =
+            (resource.key, action.permission_for(needed.is_new), ownership.has_lists())
         else {
             return self.require(action, &resource).map(|()| None);
         };
-        let found = async || files.open_recent(resource.bucket, key, needed.version).await;
+        let decide_on = |found: &FileReader| {
+            let attributes = &found.info().attributes;
+            let (owner, acl) = (&ownership.owner_of(attributes), &ownership.grants_of(attributes));
+            self.decide(action, &resource, Object::Present { owner, acl }, needed.is_new)
+        };
         if level == Level::Bucket {
-            let Err(refusal) = self.judge(action, &resource, &ownership.owner) else {
-                return Ok(None);
-            };
-            // Who may only write does not touch what others wrote.
-            if refusal.is_overruled(&ownership.grants(), permission)
-                && match found().await {
-                    Ok(found) => {
-                        self.account() == Some(&ownership.owner_of(&found.info().attributes))
-                    }
-                    Err(error) if is_absence(&error) => true,
-                    Err(error) => return Err(from_files(&error)),
-                }
-            {
+            if self.decide(action, &resource, Object::Unknown, needed.is_new).is_ok() {
                 return Ok(None);
             }
-            return Err(refusal.explain(action, &resource));
+            // The object is opened only if the bucket's ACL allows the request in the best case.
+            self.decide(action, &resource, Object::Absent, needed.is_new)?;
+            return match files.open_recent(resource.bucket, key, needed.version).await {
+                Ok(found) => decide_on(&found).map(|()| None),
+                Err(error) if is_absence(&error) => Ok(None),
+                Err(error) => Err(from_files(&error)),
+            };
         }
-        let found = match found().await {
-            Ok(found) => found,
-            // Who may list the bucket learns that there is no such object.
+        match files.open_recent(resource.bucket, key, needed.version).await {
+            Ok(found) => decide_on(&found).map(|()| Some(found)),
+            // Whoever may list the bucket learns that there is no such object.
             Err(error) => {
                 let of_bucket = Resource { key: None, ..resource };
                 if is_absence(&error) && !self.may(Action::LIST_BUCKET, &of_bucket) {
                     self.require(action, &resource)?;
                 }
-                return Err(self.hide_absence(from_read(&error, needed.version), resource.bucket));
-            }
-        };
-        let attributes = &found.info().attributes;
-        match self.judge(action, &resource, &ownership.owner_of(attributes)) {
-            Err(refusal) if !refusal.is_overruled(&ownership.grants_of(attributes), permission) => {
-                Err(refusal.explain(action, &resource))
-            }
-            _ => Ok(Some(found)),
-        }
-    }
-
-    /// What the policies say of an action on what an account owns.
-    fn judge(
-        &self,
-        action: Action,
-        resource: &Resource<'_>,
-        owner: &Account,
-    ) -> Result<(), Refusal> {
-        self.combine_verdicts(action, owner, |policy, facts| policy.judge(action, resource, facts))
-    }
-
-    /// Puts together what each policy `says`.
-    fn combine_verdicts(
-        &self,
-        action: Action,
-        owner: &Account,
-        says: impl Fn(&Policy, &Facts) -> Verdict,
-    ) -> Result<(), Refusal> {
-        let Known { requester, ownership, policies, is_restricted, .. } = &*self.0;
-        let has_key = requester.access_key.is_some();
-        let mut own = if has_key { Verdict::Allowed } else { Verdict::Silent };
-        let mut of_bucket = Verdict::Silent;
-        if let Some(Policies { facts, of_bucket: policy }) = policies {
-            if let Some(policy) = &requester.policy {
-                own = says(policy, facts);
-            }
-            if let Some(policy) = &requester.of_user {
-                own = if own == Verdict::Allowed { says(policy, facts) } else { Verdict::Denied };
-            }
-            if let Some(policy) = policy {
-                of_bucket = says(policy, facts);
+                Err(self.hide_absence(from_read(&error, needed.version), resource.bucket))
             }
         }
-        let refuse = |why, grantee| Err(Refusal { why, grantee });
-        let account = requester.account.as_ref();
-        let is_own = account == Some(owner);
-        let is_unlimited = has_key
-            && requester.policy.is_none()
-            && requester.of_user.as_ref().is_none_or(|it| it.is_unlimited());
-        match (own, of_bucket) {
-            (Verdict::Denied, _) if requester.of_user.is_some() => {
-                refuse("a policy of the user or of the key denies it", None)
-            }
-            (Verdict::Denied, _) => refuse("the policy of the access key denies it", None),
-            // Otherwise nobody could take back a policy that denies everything.
-            (_, Verdict::Denied) if is_unlimited && is_own && action.is_on_policy() => Ok(()),
-            (_, Verdict::Denied) => refuse("the policy of the bucket denies it", None),
-            (Verdict::Allowed, _) if is_own => Ok(()),
-            _ if *is_restricted => {
-                refuse("the bucket's public access block keeps other accounts out", None)
-            }
-            (Verdict::Silent, _) if has_key && !is_own => refuse(
-                "it is another account's, and the policy of the access key does not allow it",
-                (account == Some(&ownership.owner)).then_some(None),
-            ),
-            // Over what others own in it the bucket has no say.
-            (_, Verdict::Allowed) if *owner == ownership.owner => Ok(()),
-            _ if !has_key => refuse(
-                "the request is not signed, and neither the policy of the bucket nor an ACL allows \
-                 it to anybody",
-                Some(None),
-            ),
-            (Verdict::Allowed, _) => refuse(
-                "it is another account's, and neither the policy of the bucket nor an ACL allows it",
-                Some(account.cloned()),
-            ),
-            _ if requester.of_user.is_some() => {
-                refuse("the user has no grant or policy for it; ask an administrator", Some(None))
-            }
-            _ => refuse(
-                "neither the policy of the access key nor that of the bucket allows it",
-                Some(None),
-            ),
-        }
-    }
-}
-
-impl Refusal {
-    /// Whether a list allows what no policy does.
-    fn is_overruled(&self, grants: &Grants, permission: Permission) -> bool {
-        let grantee = self.grantee.as_ref();
-        grantee.is_some_and(|account| grants.allow(account.as_ref(), permission))
-    }
-
-    fn explain(&self, action: Action, resource: &Resource<'_>) -> S3Error {
-        s3_error!(AccessDenied, "s3:{} on {}: {}", action.name(), resource.arn(), self.why)
     }
 }
 
 fn is_absence(error: &FilesError) -> bool {
     use FilesError::{DeleteMarker, NoSuchKey, NoSuchVersion};
     matches!(error, DeleteMarker { .. } | NoSuchKey { .. } | NoSuchVersion { .. })
-}
-
-/// What [`Ownership::read`] wants, then policy and encryption; `None` for a request about no bucket.
-async fn settings(
-    files: &dyn VersionedFiles,
-    bucket: &str,
-) -> Result<Option<Vec<Option<bytes::Bytes>>>, FilesError> {
-    if bucket.is_empty() {
-        return Ok(None);
-    }
-    let mut settings = Ownership::SETTINGS.to_vec();
-    settings.extend([Setting::Policy, Setting::Encryption]);
-    files.settings(bucket, &settings, None).await.map(Some)
 }
 
 fn damaged(bucket: &str, error: &crate::PolicyError) -> S3Error {

@@ -2,8 +2,6 @@
 //! ownership of objects", S3 user guide).
 //!
 //! ```text
-//! account     whose buckets, objects and access keys are
-//! grants      a list, and what it allows
 //! requested   the list that a request asks for: canned, as headers or as a document
 //! ownership   how a bucket treats lists, and what follows for it and its objects
 //! ```
@@ -12,13 +10,25 @@
 //! from its bucket's owner having everything among its headers, where it goes with versions, snapshots
 //! and renames.
 
-mod account;
-mod grants;
 mod ownership;
 mod requested;
 
-pub use account::{Account, InvalidAccount};
-pub(crate) use grants::{Grants, Permission};
+pub(crate) use onefold_authz::s3::acl::Grants;
+pub use onefold_authz::s3::{Account, InvalidAccount};
 pub(crate) use ownership::{GRANTS_HEADER, HEADERS, OWNER_HEADER, Ownership, owner_of};
 pub use ownership::{InvalidObjectOwnership, ObjectOwnership};
 pub(crate) use requested::{Directory, RequestedAcl, document};
+
+/// An account as documents show it.
+pub(crate) trait ToOwner {
+    fn to_owner(&self) -> s3s::dto::Owner;
+}
+
+impl ToOwner for Account {
+    fn to_owner(&self) -> s3s::dto::Owner {
+        s3s::dto::Owner {
+            display_name: Some(self.name().to_owned()),
+            id: Some(self.canonical_id()),
+        }
+    }
+}

@@ -6,9 +6,9 @@ use s3s::{S3Result, s3_error};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::account::Account;
-use super::grants::Grants;
+use super::Account;
 use crate::gateway::public_access::PublicAccess;
+use onefold_authz::s3::acl::Grants;
 
 /// The header among an object's attributes that names its owner, if that is not the bucket's.
 pub(crate) const OWNER_HEADER: &str = "x-onefold-owner";

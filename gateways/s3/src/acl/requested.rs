@@ -6,9 +6,10 @@ use hyper::HeaderMap;
 use s3s::dto::{AccessControlPolicy, Grant, Grantee as GranteeDocument, Type};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
-use super::account::Account;
-use super::grants::{GRANTS_MAX, Grantee, Grants, Group, Permission};
-use crate::credentials::Credentials;
+use super::Account;
+use crate::acl::ToOwner;
+use crate::credentials::AccessKeys;
+use onefold_authz::s3::acl::{GRANTS_MAX, Grantee, Grants, Group, Permission};
 
 const CANNED_HEADER: &str = "x-amz-acl";
 /// Headers that grant, each a permission.
@@ -50,7 +51,7 @@ pub(crate) enum Named {
 
 /// The accounts that a list may name.
 pub(crate) struct Directory<'a> {
-    pub(crate) credentials: &'a dyn Credentials,
+    pub(crate) credentials: &'a dyn AccessKeys,
     /// Of what the list is for.
     pub(crate) owner: &'a Account,
     pub(crate) bucket_owner: &'a Account,
@@ -266,7 +267,7 @@ fn malformed(why: &'static str) -> S3Error {
 pub(crate) fn document(grants: &Grants) -> Vec<Grant> {
     let grants = grants.0.iter().map(|(grantee, permission)| {
         let (owner, uri, kind) = match grantee {
-            Grantee::Account(account) => (Some(account.owner()), None, Type::CANONICAL_USER),
+            Grantee::Account(account) => (Some(account.to_owner()), None, Type::CANONICAL_USER),
             Grantee::Group(group) => (None, Some(group.uri()), Type::GROUP),
         };
         let (display_name, id) = owner.map_or((None, None), |owner| (owner.display_name, owner.id));

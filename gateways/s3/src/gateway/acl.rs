@@ -14,7 +14,7 @@ use super::versions::{from_read, parse_version_id};
 use crate::access::{Opened, Rights};
 use crate::acl::{
     Account, Directory, GRANTS_HEADER, Grants, OWNER_HEADER, ObjectOwnership, Ownership,
-    RequestedAcl, document,
+    RequestedAcl, ToOwner, document,
 };
 use crate::errors::{custom, from_files};
 use crate::settings;
@@ -189,7 +189,7 @@ pub(super) async fn get_bucket_acl(
     let ownership = gateway.ownership(&request.input.bucket).await?;
     Ok(S3Response::new(GetBucketAclOutput {
         grants: Some(document(&ownership.grants())),
-        owner: Some(ownership.owner.owner()),
+        owner: Some(ownership.owner.to_owner()),
     }))
 }
 
@@ -226,7 +226,7 @@ pub(super) async fn get_object_acl(
     let attributes = &found.info().attributes;
     Ok(S3Response::new(GetObjectAclOutput {
         grants: Some(document(&ownership.grants_of(attributes))),
-        owner: Some(ownership.owner_of(attributes).owner()),
+        owner: Some(ownership.owner_of(attributes).to_owner()),
         ..GetObjectAclOutput::default()
     }))
 }

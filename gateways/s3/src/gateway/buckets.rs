@@ -10,7 +10,7 @@ use super::convert::{cursor, timestamp, token};
 use super::tagging::bucket_tags;
 use crate::REGION;
 use crate::access::Rights;
-use crate::acl::owner_of;
+use crate::acl::{ToOwner, owner_of};
 use crate::errors::from_files;
 use crate::relaxed::BucketTags;
 
@@ -57,7 +57,7 @@ pub(super) async fn list_buckets(
     Ok(S3Response::new(ListBucketsOutput {
         buckets: Some(buckets.collect()),
         continuation_token: next,
-        owner: Some(account.owner()),
+        owner: Some(account.to_owner()),
         prefix: input.prefix,
     }))
 }

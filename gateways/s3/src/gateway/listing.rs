@@ -7,7 +7,7 @@ use s3s::{S3Request, S3Response, S3Result};
 use super::Gateway;
 use super::convert::{KeyEncoding, cursor, etag, page_limit, size, timestamp, token};
 use crate::access::Rights;
-use crate::acl::Ownership;
+use crate::acl::{Ownership, ToOwner};
 use crate::attributes;
 use crate::checksums::TYPE_HEADER;
 use crate::errors::from_files;
@@ -109,7 +109,7 @@ fn entries(
         e_tag: Some(etag(&entry.info.etag)),
         key: Some(encoding.apply(entry.key)),
         last_modified: Some(timestamp(entry.info.modified)),
-        owner: ownership.map(|ownership| ownership.owner_of(&entry.info.attributes).owner()),
+        owner: ownership.map(|ownership| ownership.owner_of(&entry.info.attributes).to_owner()),
         size: Some(size(entry.info.size)),
         storage_class: Some(ObjectStorageClass::from_static(ObjectStorageClass::STANDARD)),
         ..Object::default()

@@ -33,7 +33,7 @@ use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result};
 
 use crate::admission::Admission;
-use crate::credentials::Credentials;
+use crate::credentials::AccessKeys;
 use crate::errors::from_files;
 use crate::relaxed::Verified;
 
@@ -43,14 +43,14 @@ type Answer<T> = S3Result<S3Response<T>>;
 #[derive(Clone)]
 pub(crate) struct Gateway {
     files: Arc<dyn VersionedFiles>,
-    credentials: Arc<dyn Credentials>,
+    credentials: Arc<dyn AccessKeys>,
     admission: Arc<Admission>,
 }
 
 impl Gateway {
     pub(crate) fn new(
         files: Arc<dyn VersionedFiles>,
-        credentials: Arc<dyn Credentials>,
+        credentials: Arc<dyn AccessKeys>,
         admission: Arc<Admission>,
     ) -> Self {
         Self { files, credentials, admission }

@@ -16,6 +16,7 @@ use super::listing::common_prefixes;
 use super::lock::RequestedLock;
 use super::versions::version_id;
 use crate::access::Rights;
+use crate::acl::ToOwner;
 use crate::attributes;
 use crate::checksums::{
     ALGORITHM_HEADER, Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, bad_digest, combine,
@@ -416,7 +417,7 @@ pub(super) async fn list_parts(
         .await
         .map_err(|error| from_files(&error))?;
     let wanted = UploadChecksum::from_upload(&page.options);
-    let owner = ownership.owner_of(&page.options.attributes).owner();
+    let owner = ownership.owner_of(&page.options.attributes).to_owner();
     let mut parts = page.parts;
     parts.truncate(limit);
     let parts = parts.into_iter().map(|info| {
@@ -460,7 +461,7 @@ pub(super) async fn list_multipart_uploads(
     request: S3Request<ListMultipartUploadsInput>,
 ) -> S3Result<S3Response<ListMultipartUploadsOutput>> {
     let S3Request { input, extensions, .. } = request;
-    let owner = Rights::of(&extensions)?.ownership().owner.owner();
+    let owner = Rights::of(&extensions)?.ownership().owner.to_owner();
     let encoding = KeyEncoding::parse(input.encoding_type.as_ref())?;
     let limit = page_limit(input.max_uploads, "max-uploads")?;
     let prefix = input.prefix.clone().unwrap_or_default();

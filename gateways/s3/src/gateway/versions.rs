@@ -13,7 +13,7 @@ use super::Gateway;
 use super::convert::{KeyEncoding, etag, http_date, page_limit, size, timestamp};
 use super::listing::{checksum_algorithm, checksum_type, common_prefixes};
 use crate::access::Rights;
-use crate::acl::Ownership;
+use crate::acl::{Ownership, ToOwner};
 use crate::errors::{from_files, not_implemented};
 use crate::response_patch::ResponsePatch;
 
@@ -166,8 +166,8 @@ fn document(
         output.serialize_content(xml)?;
         for entry in entries {
             let owner = match &entry.file {
-                Some(info) => ownership.owner_of(&info.attributes).owner(),
-                None => ownership.owner.owner(),
+                Some(info) => ownership.owner_of(&info.attributes).to_owner(),
+                None => ownership.owner.to_owner(),
             };
             match entry.file {
                 Some(_) => xml.content("Version", &version_of(entry, encoding, owner))?,

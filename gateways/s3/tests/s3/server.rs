@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use onefold_files::testing::MemoryFiles;
-use onefold_s3::{Account, Config, Credentials, CredentialsUnavailable, Secret, serve};
+use onefold_s3::{AccessKeys, Account, Config, KeysUnavailable, Secret, serve};
 use tokio::net::TcpListener;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -21,8 +21,8 @@ const READER: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow",
 struct Keys;
 
 #[async_trait]
-impl Credentials for Keys {
-    async fn secret(&self, access_key: &str) -> Result<Option<Secret>, CredentialsUnavailable> {
+impl AccessKeys for Keys {
+    async fn secret(&self, access_key: &str) -> Result<Option<Secret>, KeysUnavailable> {
         match access_key {
             ACCESS_KEY => Ok(Some(Secret::new(SECRET_KEY, true))),
             "remote" => Ok(Some(Secret::new(SECRET_KEY, false))),
@@ -33,12 +33,12 @@ impl Credentials for Keys {
                 let account = Account::named(access_key).unwrap();
                 Ok(Some(Secret::new(SECRET_KEY, true).with_account(account)))
             }
-            "broken" => Err(CredentialsUnavailable { reason: "no leader".to_owned() }),
+            "broken" => Err(KeysUnavailable { reason: "no leader".to_owned() }),
             _ => Ok(None),
         }
     }
 
-    async fn accounts(&self) -> Result<Vec<Account>, CredentialsUnavailable> {
+    async fn accounts(&self) -> Result<Vec<Account>, KeysUnavailable> {
         Ok(["anna", "otto"].map(|name| Account::named(name).unwrap()).into())
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use onefold_types::{SessionId, SessionTag};
 
-use crate::wire::lock;
+use crate::sync::lock;
 
 /// The sessions of one client. Another one is drawn only when all are full, so whoever bounds the
 /// commands under way bounds the sessions. Cheap to clone.

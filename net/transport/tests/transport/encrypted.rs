@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_tls::{
-    Acceptor, Authority, Connector, Doorkeeper, Keys, Pass, Protocol, Role, Subject, Token,
+    Acceptor, Authenticator, CertificateAuthority, Connector, Keys, Protocol, Revocation, Role,
+    Subject, Token,
 };
 use onefold_transport::{Class, Identity, IdentityCell, Limits, Peers, Router, Server, methods};
 use onefold_types::{ClusterId, NodeId};
@@ -13,15 +14,15 @@ use onefold_types::{ClusterId, NodeId};
 const LONG: Duration = Duration::from_secs(600);
 
 methods! {
-    1 Echo "test.echo" () => ();
+    1 Echo "test.echo" () => (), Connect on Cluster;
 }
 
 #[derive(Debug)]
 struct Open;
 
-impl Doorkeeper for Open {
-    fn admit(&self, _: Protocol, _: &Subject) -> Option<Pass> {
-        Some(Pass::default())
+impl Authenticator for Open {
+    fn authenticate(&self, subject: &Subject) -> Option<(Subject, Revocation)> {
+        Some((subject.clone(), Revocation::default()))
     }
 
     fn refused(&self, _: std::net::SocketAddr, _: u16, _: &str) {}
@@ -29,7 +30,7 @@ impl Doorkeeper for Open {
 
 #[tokio::test]
 async fn only_the_certificate_of_a_node_makes_one() {
-    let authority = Authority::generate().expect("an authority");
+    let authority = CertificateAuthority::generate().expect("an authority");
     let keys = |role| {
         let text = authority.issue(&Subject::new("test", role), &["127.0.0.1".to_owned()], LONG);
         Keys::from_pem(&text.expect("issued")).expect("good keys")

@@ -9,23 +9,23 @@ use onefold_types::{ChunkId, Timestamp};
 
 methods! {
     /// Leader to replica: create an empty replica.
-    128 pub(crate) Create "chunk.create" CreateRequest => ();
+    128 pub(crate) Create "chunk.create" CreateRequest => (), Peer on Cluster;
     /// Writer to primary: append the body; answers its offset once it is durable everywhere.
-    129 pub(crate) Append "chunk.append" At => u64;
+    129 pub(crate) Append "chunk.append" At => u64, Peer on Cluster;
     /// Primary to secondary: write the body at an offset.
-    130 pub(crate) Write "chunk.write" WriteRequest => ();
+    130 pub(crate) Write "chunk.write" WriteRequest => (), Peer on Cluster;
     /// Anyone to replica: verified bytes.
-    131 pub(crate) Read "chunk.read" ReadRequest => ();
+    131 pub(crate) Read "chunk.read" ReadRequest => (), Peer on Cluster;
     /// Leader to replica: refuse older versions from now on; answers what is durable.
-    132 pub(crate) Fence "chunk.fence" FenceRequest => ReplicaReport;
+    132 pub(crate) Fence "chunk.fence" FenceRequest => ReplicaReport, Peer on Cluster;
     /// Leader to replica: the chunk ends at this length.
-    133 pub(crate) Seal "chunk.seal" SealRequest => ();
+    133 pub(crate) Seal "chunk.seal" SealRequest => (), Peer on Cluster;
     /// Leader to a node without a replica: make one from those of other nodes.
-    134 pub(crate) Copy "chunk.copy" CopyRequest => ();
+    134 pub(crate) Copy "chunk.copy" CopyRequest => (), Peer on Cluster;
     /// Leader to replica: remove it.
-    135 pub(crate) Delete "chunk.delete" DeleteRequest => ();
+    135 pub(crate) Delete "chunk.delete" DeleteRequest => (), Peer on Cluster;
     /// Leader to replica: what do you have?
-    136 pub(crate) Stat "chunk.stat" ChunkId => Option<ReplicaReport>;
+    136 pub(crate) Stat "chunk.stat" ChunkId => Option<ReplicaReport>, Peer on Cluster;
     /// Leader to chunkserver: verify all replicas now; answers when that began.
-    137 pub(crate) ScrubNow "chunk.scrub" () => Timestamp;
+    137 pub(crate) ScrubNow "chunk.scrub" () => Timestamp, Peer on Cluster;
 }

@@ -101,27 +101,27 @@ pub struct WriteAtCall {
 
 methods! {
     /// Everything that carries no file content.
-    160 pub Call "files.call" (Request, Once) => Answer;
+    160 pub Call "files.call" (Request, Once) => Answer, Own on Files;
     /// Starts a file, to become visible by the command of this name; answers the writer's number.
-    161 pub OpenWriter "files.open_writer" (WriteTarget, Once) => Result<u64, FilesError>;
+    161 pub OpenWriter "files.open_writer" (WriteTarget, Once) => Result<u64, FilesError>, Write on Files;
     /// Appends the body to a file being written.
-    162 pub WritePiece "files.write" Piece => Result<(), FilesError>;
+    162 pub WritePiece "files.write" Piece => Result<(), FilesError>, Write on Files;
     /// Makes the file visible.
-    163 pub FinishWriter "files.finish" (u64, FinishOptions) => Result<FileInfo, FilesError>;
+    163 pub FinishWriter "files.finish" (u64, FinishOptions) => Result<FileInfo, FilesError>, Write on Files;
     /// Gives a file up.
-    164 pub AbortWriter "files.abort" u64 => ();
+    164 pub AbortWriter "files.abort" u64 => (), Write on Files;
     /// The bytes of these extents, at most `TRANSFER_BYTES_MAX`, as the body.
-    165 pub ReadExtents "files.read" Vec<Extent> => Result<(), FilesError>;
+    165 pub ReadExtents "files.read" Vec<Extent> => Result<(), FilesError>, Read on Files;
     /// Appends the body to a file, once.
-    166 pub Append "files.append" AppendCall => Result<Appended, FilesError>;
+    166 pub Append "files.append" AppendCall => Result<Appended, FilesError>, Write on Files;
     /// What became of the command of this name; after `None` it is never carried out.
-    168 pub Settle "files.settle" Once => Result<Option<FileInfo>, FilesError>;
+    168 pub Settle "files.settle" Once => Result<Option<FileInfo>, FilesError>, Write on Files;
     /// Writes the body into a file.
-    167 pub WriteAt "files.write_at" WriteAtCall => Result<FileInfo, FilesError>;
+    167 pub WriteAt "files.write_at" WriteAtCall => Result<FileInfo, FilesError>, Write on Files;
     /// As `OpenWriter`, for a file that can go on at another node.
-    169 pub ResumeWriter "files.resume_writer" ResumeCall => Result<Resumed, FilesError>;
+    169 pub ResumeWriter "files.resume_writer" ResumeCall => Result<Resumed, FilesError>, Write on Files;
     /// As `WritePiece`, for such a file. An answer is the checkpoint of all pieces before this one.
-    170 pub StorePiece "files.store" Piece => Result<Option<Advance>, FilesError>;
+    170 pub StorePiece "files.store" Piece => Result<Option<Advance>, FilesError>, Write on Files;
     /// A reader still needs the chunks of these extents; the body vouches for them.
-    171 pub KeepExtents "files.keep" Vec<Extent> => Result<(), FilesError>;
+    171 pub KeepExtents "files.keep" Vec<Extent> => Result<(), FilesError>, Read on Files;
 }

@@ -147,7 +147,7 @@ trait Envelope: Sync {
     fn is_repeatable(&self) -> bool;
 
     /// The request, and the keyspace for whom the other process asks. That is believed: on an
-    /// encrypted port the node's guard has seen to it.
+    /// encrypted port the node's authorizer has seen to it.
     fn open(self, kv: &LocalKv) -> (LocalKv, Self::Content);
 }
 

@@ -13,25 +13,25 @@ use crate::worker::{FetchRequest, FetchResponse};
 
 methods! {
     /// From a worker to the coordinator.
-    256 pub(crate) HeartbeatMethod "mapreduce.heartbeat" Heartbeat => HeartbeatReply;
+    256 pub(crate) HeartbeatMethod "mapreduce.heartbeat" Heartbeat => HeartbeatReply, Peer on Cluster;
     /// From a reducer to the worker that has a map output; the bytes travel in the body.
-    257 pub(crate) FetchMethod "mapreduce.fetch" FetchRequest => FetchResponse;
+    257 pub(crate) FetchMethod "mapreduce.fetch" FetchRequest => FetchResponse, Peer on Cluster;
     /// From any node to each worker.
-    258 pub(crate) NodeLogsMethod "mapreduce.node_logs" LogRequest => Vec<AttemptLog>;
+    258 pub(crate) NodeLogsMethod "mapreduce.node_logs" LogRequest => Vec<AttemptLog>, Peer on Cluster;
     /// From any node to each worker.
-    259 pub(crate) NodeAttemptsMethod "mapreduce.node_attempts" JobId => Vec<AttemptSpan>;
+    259 pub(crate) NodeAttemptsMethod "mapreduce.node_attempts" JobId => Vec<AttemptSpan>, Peer on Cluster;
     /// From a client to any node.
-    264 pub SubmitMethod "mapreduce.submit" SubmitRequest => JobId;
+    264 pub SubmitMethod "mapreduce.submit" SubmitRequest => JobId, Write on Job;
     /// From a client to any node.
-    265 pub StatusMethod "mapreduce.status" JobId => JobStatus;
+    265 pub StatusMethod "mapreduce.status" JobId => JobStatus, Read on Job;
     /// From a client to any node.
-    266 pub ListMethod "mapreduce.list" Option<JobId> => JobPage;
+    266 pub ListMethod "mapreduce.list" Option<JobId> => JobPage, Monitor on Job;
     /// From a client to any node.
-    267 pub CancelMethod "mapreduce.cancel" JobId => ();
+    267 pub CancelMethod "mapreduce.cancel" JobId => (), Operate on Job;
     /// From a client to any node.
-    268 pub LogsMethod "mapreduce.logs" LogRequest => Vec<AttemptLog>;
+    268 pub LogsMethod "mapreduce.logs" LogRequest => Vec<AttemptLog>, Read on Job;
     /// From a client to any node.
-    269 pub TimelineMethod "mapreduce.timeline" JobId => JobTimeline;
+    269 pub TimelineMethod "mapreduce.timeline" JobId => JobTimeline, Read on Job;
 }
 
 /// A job, and what tells its submission from another one of the same job.

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use onefold_raft::{Role, RoleChange, StepError};
 use onefold_replica_core::consensus::{Dropped, Notice};
-use onefold_transport::Complaints;
+use onefold_transport::LogThrottle;
 use onefold_types::{GroupId, NodeId};
 
 use crate::divergence::Finding;
@@ -12,13 +12,13 @@ use crate::shared::Shared;
 
 /// Remembers what was logged of what others send, so that they cannot fill the log.
 pub(super) struct Notices {
-    complaints: Complaints,
+    throttle: LogThrottle,
     started: Instant,
 }
 
 impl Notices {
     pub(super) fn new() -> Self {
-        Self { complaints: Complaints::default(), started: Instant::now() }
+        Self { throttle: LogThrottle::default(), started: Instant::now() }
     }
 
     pub(super) fn log(&mut self, shared: &Shared, notice: Notice<'_>) {
@@ -72,7 +72,7 @@ impl Notices {
 
     /// Whether it should be logged that something of this kind came from a node; it is counted always.
     fn is_news(&mut self, from: NodeId, kind: &'static str) -> bool {
-        self.complaints.is_news(&from.to_string(), kind, self.started.elapsed())
+        self.throttle.should_log(&from.to_string(), kind, self.started.elapsed())
     }
 }
 

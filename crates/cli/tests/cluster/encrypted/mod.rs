@@ -3,10 +3,12 @@
 mod at_rest;
 mod bad_input;
 mod claim;
+mod entry_points;
 mod console;
 mod https;
 mod owners;
 mod programs;
+mod revocation;
 mod rights;
 mod sandbox;
 pub mod site;

@@ -15,7 +15,7 @@ use super::Site;
 methods! {
     /// `ResumeWriter`, with a checkpoint of the caller's making.
     169 Forged "files.resume_writer"
-        (WriteTarget, (Content, Bytes), Option<String>, (SessionId, u64)) => Result<Resumed, FilesError>;
+        (WriteTarget, (Content, Bytes), Option<String>, (SessionId, u64)) => Result<Resumed, FilesError>, Write on Files;
 }
 
 #[test]

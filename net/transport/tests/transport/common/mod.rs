@@ -9,7 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use crc_fast::crc32_iscsi as crc32c;
 use onefold_transport::{
-    Identity, IdentityCell, Limits, Method, MethodId, Peers, Router, Server, TransportStatus,
+    Action, Identity, IdentityCell, Limits, Method, MethodId, Peers, ResourceKind, Router, Server,
+    TransportStatus,
 };
 use onefold_types::{ClusterId, NodeId};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -30,6 +31,8 @@ pub(crate) struct Echo;
 impl Method for Echo {
     const ID: MethodId = MethodId(7);
     const NAME: &'static str = "test.echo";
+    const ACTION: Action = Action::Administer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     type Request = u64;
     type Response = u64;
 }
@@ -40,6 +43,8 @@ pub(crate) struct Act;
 impl Method for Act {
     const ID: MethodId = MethodId(8);
     const NAME: &'static str = "test.act";
+    const ACTION: Action = Action::Administer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     type Request = u64;
     type Response = String;
 }

@@ -1,0 +1,120 @@
+//! Authentication: which certificates and access keys are valid, and whose they are. The console's is in `console`.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, Once};
+
+use async_trait::async_trait;
+use onefold_authz::{AuditEvent, AuditLog, Origin, Outcome, RequestContext, Subject};
+use onefold_s3::{AccessKeys, Account, KeysUnavailable, ObjectOwnership, Secret};
+use onefold_tls::{Authenticator, Revocation};
+use onefold_transport::RemoteCode;
+use serde_json::Value;
+
+use crate::AccessControl;
+use crate::audit::AuditFiles;
+use crate::directory::{Directory, Latest};
+
+/// Checks client certificates against the users, in the handshakes of all ports.
+#[derive(Debug)]
+pub(crate) struct Certificates {
+    pub(crate) directory: Arc<Latest>,
+    pub(crate) audit: AuditFiles,
+}
+
+impl Authenticator for Certificates {
+    fn authenticate(&self, subject: &Subject) -> Option<(Subject, Revocation)> {
+        let (is_known, is_revoked) =
+            self.directory.with(|it| (it.is_known(), it.is_revoked(subject)));
+        if let Some(admitted) = self.directory.admit(subject) {
+            return Some(admitted);
+        }
+        if !is_known {
+            // Nobody knows yet. The connection ends without a verdict, and the client turns to another node.
+            let revoked = Revocation::default();
+            revoked.revoke();
+            return Some((subject.clone(), revoked));
+        }
+        // The handshake's own line follows, with the address.
+        let context =
+            RequestContext { subject: Some(subject.clone()), user: None, origin: Origin::Unknown };
+        let reason = if is_revoked { "the login was revoked" } else { "the user was removed" };
+        self.audit.record(AuditEvent::new(
+            &context,
+            "login",
+            Value::Null,
+            Outcome::Refused(reason),
+        ));
+        None
+    }
+
+    fn refused(&self, client: SocketAddr, port: u16, reason: &str) {
+        let context = RequestContext::new(None, client);
+        self.audit.record(AuditEvent::new(
+            &context,
+            "connect",
+            port.into(),
+            Outcome::Refused(reason),
+        ));
+    }
+}
+
+/// Looks up access keys for the S3 gateway.
+pub(crate) struct S3Authenticator(pub(crate) Arc<AccessControl>);
+
+fn unavailable(error: impl ToString) -> KeysUnavailable {
+    KeysUnavailable { reason: error.to_string() }
+}
+
+#[async_trait]
+impl AccessKeys for S3Authenticator {
+    async fn secret(&self, access_key: &str) -> Result<Option<Secret>, KeysUnavailable> {
+        let Some((secret, user)) = self.0.keys.secret(access_key).await.map_err(unavailable)?
+        else {
+            return Ok(None);
+        };
+        let Some((name, number)) = user else { return Ok(Some(secret)) };
+        let find = |directory: &Directory| directory.permissions(directory.find(&name, number)?);
+        let user = match self.0.security.directory.with(find) {
+            None => find(
+                &*self
+                    .0
+                    .security
+                    .directory
+                    .load(&self.0.system, false)
+                    .await
+                    .map_err(unavailable)?,
+            ),
+            known => known,
+        };
+        Ok(user.map(|it| secret.with_user(it)))
+    }
+
+    async fn accounts(&self) -> Result<Vec<Account>, KeysUnavailable> {
+        let accounts = self.0.keys.accounts().await.map_err(unavailable)?;
+        accounts.iter().map(|it| Account::named(&it.name).map_err(unavailable)).collect()
+    }
+
+    async fn object_ownership(&self) -> Result<ObjectOwnership, KeysUnavailable> {
+        self.0.keys.usual_ownership().await.map_err(unavailable)
+    }
+
+    async fn obstacle_to_encryption(
+        &self,
+        is_managed: bool,
+    ) -> Result<Option<String>, KeysUnavailable> {
+        static WARNED: Once = Once::new();
+        if is_managed && !self.0.is_encrypted_at_rest {
+            WARNED.call_once(|| tracing::warn!("a client asks for SSE-S3, and without --encryption-key-file this node keeps the objects' keys in the clear"));
+        }
+        match self.0.cluster.require_upgrade("server-side encryption").await {
+            Err(error) if error.code == RemoteCode::Unavailable => Err(unavailable(error.message)),
+            outcome => Ok(outcome.err().map(|error| error.message)),
+        }
+    }
+
+    fn audit_log(&self) -> Option<&dyn AuditLog> {
+        let security = &self.0.security;
+        security.ports.https.as_ref()?;
+        Some(&security.audit)
+    }
+}

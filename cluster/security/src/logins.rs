@@ -1,0 +1,175 @@
+//! Changing a user's role, and listing and revoking its logins.
+//!
+//! Both changes stand in the user's record, so backups and standbys carry them. The list of logins does not: it says
+//! what this cluster's CA has issued, and a standby, whose records of users are read-only, issues logins too.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use onefold_admin::{ListLogins, LoginInfo, Logins, RevokeLogins, SetRole, User};
+use onefold_authz::{LoginId, Role, Subject};
+use onefold_kv::{DeleteRangeRequest, Kv, Operation, PutRequest, RangeRequest, TxnRequest};
+use onefold_transport::{RemoteCode, RemoteError, Router, methods};
+use serde::{Deserialize, Serialize};
+
+use crate::record::{USERS, UserRecord};
+use crate::users::{absent, check_role, current, note_removal, update_with};
+use crate::{AccessControl, PEER_TIMEOUT, invalid, json, now, propagated, unavailable};
+
+pub(crate) const LOGIN_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
+/// Of one user's listed logins, where the oldest gives way, and of its revoked ones.
+const LOGINS_MAX: usize = 1000;
+
+methods! {
+    /// Answered by every node that enforces changed roles and revoked logins; release 0.2.0 does not know it.
+    474 EnforcesRevocations "node.enforces_revocations" () => (), Peer on Cluster;
+}
+
+/// What is stored of a login, as JSON.
+#[derive(Serialize, Deserialize)]
+struct Issued {
+    id: LoginId,
+    generation: u32,
+    issued_s: u64,
+    expires_s: u64,
+}
+
+/// What the keys of a user's logins begin with.
+pub(crate) fn prefix(user: u64) -> String {
+    format!("security/logins/{user:016x}/")
+}
+
+pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
+    router.answer(SetRole, control, async |control, user| {
+        propagated(&control, set_role(&control, &user)).await
+    });
+    router.answer(RevokeLogins, control, async |control, (name, logins)| {
+        propagated(&control, revoke(&control, &name, logins)).await
+    });
+    router.answer(ListLogins, control, async |control, name| list(&control, &name).await);
+    router.answer_node(EnforcesRevocations, &(), async |(), _, ()| Ok(()));
+}
+
+/// Refuses `what` while a node runs a release that does not know it. A node that does not answer is no obstacle:
+/// revoking must work while one is down, and an old one locks the user out when it is back (see `record`).
+async fn require_support(control: &AccessControl, what: &str) -> Result<(), RemoteError> {
+    let ask = |id| async move {
+        (id, control.peers.ask::<EnforcesRevocations>(id, &(), PEER_TIMEOUT).await)
+    };
+    let others = control.cluster.members().into_iter().filter(|id| *id != control.id);
+    for (id, answer) in join_all(others.map(ask).collect::<Vec<_>>()).await {
+        if answer.is_err_and(|error| error.remote_code() == Some(RemoteCode::Unsupported)) {
+            let reason = format!(
+                "{what} needs release 0.3.0 on every node, and node {id} runs an older one or is starting; upgrade it first, or remove the user"
+            );
+            return Err(RemoteError::new(RemoteCode::Conflict, reason));
+        }
+    }
+    Ok(())
+}
+
+/// Whether the certificates come from somebody else's CA, and so name no user's number or generation.
+fn has_foreign_ca(control: &AccessControl) -> bool {
+    control.security.ca.is_none() && control.security.ports.peer.is_some()
+}
+
+async fn set_role(control: &AccessControl, user: &User) -> Result<(), RemoteError> {
+    let User { name, role } = user;
+    check_role(user)?;
+    if has_foreign_ca(control) {
+        return invalid(
+            "with your own CA the role stands in the certificate; remove the user, and issue another one",
+        );
+    }
+    require_support(control, "changing a role").await?;
+    let directory = current(control).await?;
+    let change = |known: Option<UserRecord>| {
+        let mut record = known.ok_or_else(|| absent("user", name))?;
+        // Other sites keep their administrators unless they hear that one has stopped being one.
+        let notes =
+            if *role == Role::Admin { Vec::new() } else { note_removal(&directory, &record) };
+        if record.user.role != *role {
+            record.user.role = *role;
+            record.revocations.get_or_insert_default();
+        }
+        Ok((record, notes))
+    };
+    update_with(control, format!("{USERS}{name}"), change).await.map(drop)
+}
+
+async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(), RemoteError> {
+    require_support(control, "revoking a login").await?;
+    let change = |known: Option<UserRecord>| {
+        let mut record = known.ok_or_else(|| absent("user", name))?;
+        let revoked = record.revocations.get_or_insert_default();
+        match logins {
+            Logins::One(id)
+                if revoked.logins.len() < LOGINS_MAX || revoked.logins.contains(&id) =>
+            {
+                revoked.logins.insert(id);
+            }
+            Logins::One(_) => {
+                return invalid(format!(
+                    "{name} has {LOGINS_MAX} revoked logins, which is the most; use --all"
+                ));
+            }
+            Logins::All if !has_foreign_ca(control) => {
+                revoked.generation = revoked.generation.saturating_add(1);
+                revoked.logins.clear();
+            }
+            _ => {
+                return invalid(
+                    "this cluster does not know what your CA has issued; name each with --certificate",
+                );
+            }
+        }
+        Ok((record, Vec::new()))
+    };
+    update_with(control, format!("{USERS}{name}"), change).await.map(drop)
+}
+
+/// Oldest first.
+async fn issued_to(control: &AccessControl, user: u64) -> Result<Vec<Issued>, RemoteError> {
+    let found =
+        control.system.range(RangeRequest::prefix(prefix(user))).await.map_err(unavailable)?;
+    let mut all: Vec<Issued> =
+        found.kvs.iter().filter_map(|it| serde_json::from_slice(&it.value).ok()).collect();
+    all.sort_by_key(|it| it.issued_s);
+    Ok(all)
+}
+
+async fn list(control: &AccessControl, name: &str) -> Result<Vec<LoginInfo>, RemoteError> {
+    let directory = current(control).await?;
+    let record = &directory.users.get(name).ok_or_else(|| absent("user", name))?.record;
+    let describe = |Issued { id, generation, issued_s, expires_s }| {
+        let subject = Subject { login: Some(id), generation, ..record.subject() };
+        LoginInfo::new(id, issued_s, expires_s, record.has_revoked(&subject))
+    };
+    Ok(issued_to(control, record.number).await?.into_iter().map(describe).collect())
+}
+
+/// Lists a login before its certificate is handed out, and drops those of the user that have expired.
+pub(crate) async fn note_issued(
+    control: &AccessControl,
+    user: &UserRecord,
+    id: LoginId,
+) -> Result<(), RemoteError> {
+    let (now_s, key) = (now().as_secs(), |id: LoginId| format!("{}{id}", prefix(user.number)));
+    let mut others = issued_to(control, user.number).await?;
+    others.retain(|it| it.id != id);
+    let expired = others.iter().take_while(|it| it.expires_s < now_s).count();
+    // A few at a time keep the transaction small, and are more than the one that is added.
+    let dropped = expired.max((others.len() + 1).saturating_sub(LOGINS_MAX)).min(8);
+    let delete = |it: &Issued| Operation::DeleteRange(DeleteRangeRequest::key(key(it.id)));
+    let mut success: Vec<_> = others[..dropped].iter().map(delete).collect();
+    let expires_s = now_s + LOGIN_LIFETIME.as_secs();
+    let issued = Issued { id, generation: user.generation(), issued_s: now_s, expires_s };
+    success.push(Operation::Put(PutRequest::new(key(id), json(&issued))));
+    control
+        .system
+        .txn(TxnRequest { success, ..TxnRequest::default() })
+        .await
+        .map(drop)
+        .map_err(unavailable)
+}

@@ -1,0 +1,124 @@
+//! Which calls the audit log records, and what it says of them. Never a secret.
+
+use onefold_admin::doctor::GetDossier;
+use onefold_admin::*;
+use onefold_files::Request;
+use onefold_files::methods::Call;
+use onefold_image::methods::{Claim as ClaimLoad, Take};
+use onefold_kv::methods::{ChangeAuth, Import, KeyspaceRequest};
+use onefold_kv::{AuthChange, ImportStep};
+use onefold_mapreduce::methods::{CancelMethod, SubmitMethod};
+use onefold_standby::api::{Follow, Forget, GiveWay, Promote, Switch};
+use onefold_transport::{Method, MethodId, PendingCall};
+use onefold_types::GroupId;
+use serde_json::{Value, json};
+
+use super::Answer;
+use crate::AccessControl;
+
+/// The target of a call that is recorded even if it is allowed.
+pub(super) fn target(control: &AccessControl, call: &PendingCall) -> Option<Value> {
+    macro_rules! of {
+        ($($method:ident($request:pat) => $target:expr,)*) => {
+            match call.method {
+                $($method::ID => {
+                    let $request = call.request::<$method>().ok()?;
+                    Some(json!($target))
+                })*
+                _ => None,
+            }
+        };
+    }
+    of! {
+        InviteNode(_) => (),
+        OpenConsole(()) => (),
+        Redeem(claim) => if matches!(claim.claimant, Claimant::Node(_)) { "node" } else { "login" },
+        AddNode(node) => node,
+        GetDossier(node) => node,
+        DrainNode(drain) => drain,
+        RemoveNode(removal) => removal,
+        FinishUpgrade(()) => (),
+        ScrubFiles(()) => (),
+        SetBackupSchedule(plan) => plan.target.to_string(),
+        RemoveBackupSchedule(()) => (),
+        AddUser((user, _)) => user,
+        RemoveUser(name) => name,
+        SetRole(user) => user,
+        RevokeLogins(revoked) => revoked,
+        RemoveGroup(name) => name,
+        ChangeRights(change) => change,
+        CreateKeyspace(new) => new.name,
+        SetKeyspace(change) => change,
+        DeleteKeyspace(name) => name,
+        ChangeAuth(once) => in_keyspace(control, once.keyspace(), without_password(&once.request)),
+        Import(once) => matches!(once.request, ImportStep::Begin(_)).then(|| in_keyspace(control, once.keyspace(), Value::Null))?,
+        CreateS3Key(new) => new.access_key,
+        CreateAccountKey(new) => (new.account, new.key.access_key),
+        CreateUserKey((user, new)) => (user, new.access_key),
+        RemoveS3Key(access_key) => access_key,
+        SetObjectOwnership(name) => name?,
+        Call((request, _)) => is_about_bucket(&request).then_some(request)?,
+        SubmitMethod(job) => (job.spec.name, job.spec.output),
+        CancelMethod(job) => job,
+        DeployService(new) => new.name,
+        UpgradeService(name) => name,
+        TakeOverService(name) => name,
+        MoveService(name) => name,
+        RemoveService(name) => name,
+        Take(is_routine) => (!is_routine).then_some(())?,
+        ClaimLoad(()) => (),
+        Follow(following) => following.primary.addresses,
+        GiveWay(following) => following.primary.addresses,
+        Switch(_) => (),
+        Promote(is_forced) => is_forced,
+        Forget(standby) => standby.to_string(),
+    }
+}
+
+fn in_keyspace(control: &AccessControl, group: GroupId, change: Value) -> Value {
+    json!({ "keyspace": control.keyspace_of(group), "change": change })
+}
+
+fn is_about_bucket(request: &Request) -> bool {
+    matches!(
+        request,
+        Request::CreateBucket { .. } | Request::DeleteBucket { .. } | Request::SetQuota { .. }
+    )
+}
+
+/// The kind of change, and the names in it.
+fn without_password(change: &AuthChange) -> Value {
+    let mut value = json!(change);
+    for fields in value
+        .as_object_mut()
+        .into_iter()
+        .flat_map(|it| it.values_mut())
+        .filter_map(Value::as_object_mut)
+    {
+        fields.retain(|field, _| ["name", "user", "role"].contains(&field.as_str()));
+    }
+    value
+}
+
+/// The name that a call gave to what it made.
+pub(super) fn created(method: MethodId, answer: &Answer) -> Option<String> {
+    let answer = answer.as_ref().ok()?;
+    match method {
+        CreateS3Key::ID | CreateAccountKey::ID | CreateUserKey::ID => {
+            Some(answer.response::<CreateS3Key>().ok()?.access_key)
+        }
+        SubmitMethod::ID => Some(answer.response::<SubmitMethod>().ok()?.to_string()),
+        _ => None,
+    }
+}
+
+/// Why a call failed. Those on files say so within their answer.
+pub(super) fn failure(method: MethodId, answer: &Answer) -> Option<String> {
+    match answer {
+        Err(error) => Some(error.message.clone()),
+        Ok(answer) if method == Call::ID => {
+            answer.response::<Call>().ok()?.answer.err().map(|it| it.to_string())
+        }
+        Ok(_) => None,
+    }
+}

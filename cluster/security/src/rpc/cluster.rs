@@ -1,0 +1,26 @@
+//! Calls on the cluster as a whole. The declared action alone decides them.
+
+use onefold_admin::{OpenConsole, SetBackupSchedule};
+use onefold_authz::Resource;
+use onefold_transport::{EncodedAnswer, Method, PendingCall};
+
+use super::{Answer, UserCall};
+use crate::console;
+
+impl UserCall<'_> {
+    pub(super) async fn on_cluster(&self, call: PendingCall) -> Answer {
+        self.require_on(Resource::Cluster)?;
+        // Their handlers serve a plain cluster, which knows no callers.
+        match (call.method, &self.context.subject) {
+            (OpenConsole::ID, Some(subject)) => {
+                EncodedAnswer::new::<OpenConsole>(&console::link(self.control, subject.clone()))
+            }
+            (SetBackupSchedule::ID, _) => {
+                let plan = call.request::<SetBackupSchedule>()?;
+                self.control.cluster.set_backup_schedule(plan, self.owner()).await?;
+                EncodedAnswer::new::<SetBackupSchedule>(&())
+            }
+            _ => call.run().await,
+        }
+    }
+}

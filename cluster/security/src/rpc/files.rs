@@ -1,0 +1,243 @@
+//! Calls on files, each decided as the actions of S3 that it amounts to.
+
+use std::collections::BTreeMap;
+
+use onefold_authz::Action::{Delete, Read, Write};
+use onefold_authz::{Action, Actor, Resource, s3};
+use onefold_cipher::Key;
+use onefold_files::methods::*;
+use onefold_files::vouchers::Issuer;
+use onefold_files::{FilePath, Request, Response, WriteTarget};
+use onefold_kv::PutRequest;
+use onefold_transport::{Method, PendingCall, RemoteCode, RemoteError};
+
+use super::{Answer, UserCall};
+use crate::authorizer::BucketRules;
+use crate::to_remote;
+use crate::tokens::put_first;
+
+const SECRET_KEY: &str = "security/voucher-secret";
+
+/// One thing that a request has to be allowed.
+#[derive(Clone, Copy)]
+pub(super) enum Needed<'a> {
+    /// An action on a file, or on all below a prefix.
+    One(Action, Resource<'a>),
+    /// An action on a bucket, with the prefix that a listing of it has.
+    OnBucket(s3::Action, &'a str, &'a str),
+    /// Deleting these keys of a bucket.
+    DeleteEach(&'a str, &'a [String]),
+}
+
+fn at(path: &FilePath) -> Resource<'_> {
+    if path.is_bucket() || path.is_directory() {
+        below(path)
+    } else {
+        file(path.bucket(), path.key())
+    }
+}
+
+pub(super) fn below(path: &FilePath) -> Resource<'_> {
+    files(path.bucket(), path.key())
+}
+
+fn file<'a>(bucket: &'a str, key: &'a str) -> Resource<'a> {
+    Resource::File { bucket, key }
+}
+
+fn files<'a>(bucket: &'a str, prefix: &'a str) -> Resource<'a> {
+    Resource::Files { bucket, prefix }
+}
+
+/// What a request on the namespace needs; none for what no right on buckets allows.
+fn needs(request: &Request) -> Option<Vec<Needed<'_>>> {
+    use Needed::{DeleteEach, OnBucket, One};
+    use Request::*;
+    const LIST: s3::Action = s3::Action::LIST_BUCKET;
+    Some(match request {
+        Usage | SetQuota { .. } => return None,
+        ListBuckets => Vec::new(),
+        CreateBucket { bucket } => vec![OnBucket(s3::Action::CREATE_BUCKET, bucket, "")],
+        DeleteBucket { bucket } => vec![OnBucket(s3::Action::DELETE_BUCKET, bucket, "")],
+        HeadBucket { bucket } => vec![OnBucket(LIST, bucket, "")],
+        List(list) => vec![OnBucket(LIST, &list.bucket, &list.prefix)],
+        Splits(list) => vec![OnBucket(LIST, &list.bucket, &list.prefix)],
+        ListRemoved { bucket, prefix, .. } => vec![OnBucket(LIST, bucket, prefix)],
+        Totals(path) => vec![OnBucket(LIST, path.bucket(), path.key())],
+        Open { bucket, key } | Stat { bucket, key } => vec![One(Read, file(bucket, key))],
+        Records { file, .. } | WaitForChange { file, .. } => vec![One(Read, at(file))],
+        Truncate { file, .. } => vec![One(Write, at(file))],
+        MakeDirectory { bucket, key }
+        | CreateUpload { bucket, key, .. }
+        | CompleteUpload { bucket, key, .. } => vec![One(Write, file(bucket, key))],
+        AbortUpload { bucket, key, .. } => {
+            vec![One(Action::S3(s3::Action::ABORT_UPLOAD), file(bucket, key))]
+        }
+        ListParts { bucket, key, .. } => {
+            vec![One(Action::S3(s3::Action::LIST_PARTS), file(bucket, key))]
+        }
+        ListUploads { bucket, prefix, .. } => {
+            vec![OnBucket(s3::Action::LIST_UPLOADS, bucket, prefix)]
+        }
+        Remove { bucket, keys, .. } => vec![DeleteEach(bucket, keys)],
+        RemoveSome { bucket, prefix, .. } => vec![One(Delete, files(bucket, prefix))],
+        Copy { from, to, .. } => vec![One(Read, at(from)), One(Write, at(to))],
+        Rename { from, to, .. } => {
+            vec![One(Read, at(from)), One(Delete, at(from)), One(Write, at(to))]
+        }
+        Snapshot { from, to } => vec![One(Read, below(from)), One(Write, below(to))],
+        // A file with the folder's name goes, too.
+        Replace { from, to } => vec![
+            One(Read, below(from)),
+            One(Delete, below(from)),
+            One(Write, below(to)),
+            One(Delete, files(to.bucket(), to.key().trim_end_matches('/'))),
+        ],
+        Restore { path, to } => vec![
+            One(Read, below(path)),
+            One(Write, below(path)),
+            One(Write, files(path.bucket(), to.as_deref().unwrap_or(path.key()))),
+        ],
+        Exchange(path) => vec![One(Write, below(path)), One(Delete, below(path))],
+    })
+}
+
+impl UserCall<'_> {
+    pub(super) async fn on_files(&self, call: PendingCall) -> Answer {
+        match call.method {
+            Call::ID => return self.on_namespace(call).await,
+            OpenWriter::ID => self.require_target(&call.request::<OpenWriter>()?.0).await?,
+            ResumeWriter::ID => {
+                let ResumeCall { target, checkpoint, .. } = call.request::<ResumeWriter>()?;
+                self.require_target(&target).await?;
+                if !self.issuer().await?.accepts(&checkpoint.content.extents, &call.body) {
+                    self.require_admin("a file that is made of the bytes of others")?;
+                }
+            }
+            StorePiece::ID => {
+                let issuer = self.issuer().await?;
+                let with_tokens = call.run_and_amend::<StorePiece>(|answer, body| {
+                    if let Ok(Some(advance)) = answer {
+                        *body = issuer.issue(&advance.rest.content);
+                    }
+                });
+                return with_tokens.await;
+            }
+            // Writers and sessions have random numbers that only their clients know, and that they got by a decision.
+            WritePiece::ID | AbortWriter::ID | Settle::ID => {}
+            FinishWriter::ID => self.check_headers(&call.request::<FinishWriter>()?.1.headers)?,
+            Append::ID => {
+                let request = call.request::<Append>()?.request;
+                self.check_headers(&request.options.attributes.headers)?;
+                self.require_files(Needed::One(self.action, file(&request.bucket, &request.key)))
+                    .await?;
+            }
+            WriteAt::ID => {
+                self.require_files(Needed::One(self.action, at(&call.request::<WriteAt>()?.file)))
+                    .await?
+            }
+            // Opening a file was decided, and gave the capability tokens for its extents.
+            ReadExtents::ID
+                if self.issuer().await?.accepts(&call.request::<ReadExtents>()?, &call.body) => {}
+            KeepExtents::ID
+                if self.issuer().await?.accepts(&call.request::<KeepExtents>()?, &call.body) => {}
+            _ => return self.on_everything(call).await,
+        }
+        call.run().await
+    }
+
+    async fn require_target(&self, target: &WriteTarget) -> Result<(), RemoteError> {
+        let (bucket, key) = match target {
+            WriteTarget::File { bucket, key, options }
+            | WriteTarget::Record { bucket, key, options, .. } => {
+                self.check_headers(&options.attributes.headers)?;
+                (bucket, key)
+            }
+            WriteTarget::Part { bucket, key, .. } => (bucket, key),
+        };
+        self.require_files(Needed::One(self.action, file(bucket, key))).await
+    }
+
+    async fn on_namespace(&self, call: PendingCall) -> Answer {
+        let (request, _) = call.request::<Call>()?;
+        match &request {
+            Request::Usage if self.sees(Resource::Cluster) => return call.run().await,
+            Request::HeadBucket { bucket } if self.sees(Resource::Bucket(bucket)) => {
+                return call.run().await;
+            }
+            Request::CreateUpload { options, .. } => {
+                self.check_headers(&options.attributes.headers)?
+            }
+            Request::CompleteUpload { options, .. } => self.check_headers(&options.headers)?,
+            Request::Copy { options, .. } => {
+                options.attributes.iter().try_for_each(|it| self.check_headers(&it.headers))?
+            }
+            _ => {}
+        }
+        let needs = needs(&request);
+        if needs.is_none() {
+            self.require_admin("quotas, or a look at the disks")?;
+        }
+        for needed in needs.unwrap_or_default() {
+            self.require_files(needed).await?;
+        }
+        if !matches!(request, Request::Open { .. } | Request::ListBuckets) {
+            return call.run().await;
+        }
+        let issuer = self.issuer().await?;
+        call.run_and_amend::<Call>(|it, body| match &mut it.answer {
+            Ok(Response::Opened(_, content)) => *body = issuer.issue(content),
+            Ok(Response::Buckets(all)) => all.retain(|it| self.sees(Resource::Bucket(&it.name))),
+            _ => {}
+        })
+        .await
+    }
+
+    pub(super) async fn require_files(&self, needed: Needed<'_>) -> Result<(), RemoteError> {
+        let (Needed::One(_, Resource::File { bucket, .. } | Resource::Files { bucket, .. })
+        | Needed::OnBucket(_, bucket, _)
+        | Needed::DeleteEach(bucket, _)) = needed
+        else {
+            return self.require_admin(self.operation);
+        };
+        let (actor, address) = (Actor::User(self.user), self.context.origin.address().ip());
+        let rules =
+            BucketRules::load(&self.control.files, self.user, Resource::Bucket(bucket), address)
+                .await;
+        let rules = rules.map_err(to_remote)?;
+        let decision = match needed {
+            Needed::One(action, resource) => rules.decide(actor, action, resource).into_result(),
+            Needed::OnBucket(action, _, prefix) => rules
+                .with_prefix(prefix)
+                .decide(actor, Action::S3(action), Resource::Bucket(bucket))
+                .into_result(),
+            Needed::DeleteEach(_, keys) => keys
+                .iter()
+                .try_for_each(|key| rules.decide(actor, Delete, file(bucket, key)).into_result()),
+        };
+        decision.map_err(to_remote)
+    }
+
+    /// Owners, ACLs, locks and keys stand in such headers; only the S3 gateway knows which rights they take.
+    fn check_headers(&self, headers: &BTreeMap<String, String>) -> Result<(), RemoteError> {
+        let reserved = headers.keys().find(|name| name.starts_with("x-"));
+        reserved.map_or(Ok(()), |name| self.require_admin(&format!("setting {name:?}")))
+    }
+
+    /// Issues and checks this user's capability tokens.
+    async fn issuer(&self) -> Result<Issuer, RemoteError> {
+        let agree = async || {
+            let stored =
+                put_first(self.control, PutRequest::new(SECRET_KEY, Key::random().reveal()))
+                    .await?;
+            let damaged = || {
+                RemoteError::new(
+                    RemoteCode::Internal,
+                    "the secret for capability tokens is damaged",
+                )
+            };
+            stored.and_then(|it| Key::parse(&it.value)).ok_or_else(damaged)
+        };
+        Ok(Issuer::new(self.capability_secret.get_or_try_init(agree).await?, &self.user.name))
+    }
+}

@@ -1,0 +1,71 @@
+//! Calls of users who are no administrators about their own rights, logins and access keys.
+
+use onefold_admin::{
+    CreateS3Key, CreateUserKey, Explain, ListLogins, ListRights, ListS3Accounts, ListS3Keys,
+    NewS3Key, RemoveS3Key,
+};
+use onefold_authz::Resource;
+use onefold_transport::{EncodedAnswer, Method, PendingCall};
+
+use super::{Answer, UserCall};
+use crate::users;
+
+impl UserCall<'_> {
+    pub(super) async fn on_user(&self, call: PendingCall) -> Answer {
+        self.require_on(Resource::User { is_own: true })?;
+        let name = match call.method {
+            ListLogins::ID => call.request::<ListLogins>()?,
+            Explain::ID => call.request::<Explain>()?.0,
+            ListRights::ID => {
+                let after = call.request::<ListRights>()?;
+                return EncodedAnswer::new::<ListRights>(
+                    &users::list(self.control, after, self.user.number).await?,
+                );
+            }
+            CreateS3Key::ID => {
+                return self.create_key(&self.user.name, call.request::<CreateS3Key>()?).await;
+            }
+            CreateUserKey::ID => {
+                let (name, new) = call.request::<CreateUserKey>()?;
+                return self.create_key(&name, new).await;
+            }
+            _ => return self.on_existing_keys(call).await,
+        };
+        self.require_on(Resource::User { is_own: name == self.user.name })?;
+        call.run().await
+    }
+
+    async fn create_key(&self, name: &str, new: NewS3Key) -> Answer {
+        // A chosen name could be that of somebody else's key.
+        if name != self.user.name || new.access_key.is_some() {
+            self.require_admin("choosing the name or the user of an access key")?;
+        }
+        EncodedAnswer::new::<CreateS3Key>(&users::create_key(self.control, name, new).await?)
+    }
+
+    async fn on_existing_keys(&self, call: PendingCall) -> Answer {
+        let users = self.control.keys.of_users().await?;
+        let is_own =
+            |key: &String| users.get(key).is_some_and(|user| Some(user.1) == self.user.number);
+        match call.method {
+            RemoveS3Key::ID => {
+                self.require_on(Resource::User {
+                    is_own: is_own(&call.request::<RemoveS3Key>()?),
+                })?;
+                call.run().await
+            }
+            ListS3Keys::ID => {
+                call.run_and_amend::<ListS3Keys>(|all, _| all.retain(|it| is_own(&it.access_key)))
+                    .await
+            }
+            ListS3Accounts::ID => {
+                let filtered = call.run_and_amend::<ListS3Accounts>(|all, _| {
+                    all.iter_mut().for_each(|it| it.access_keys.retain(is_own));
+                    all.retain(|it| !it.access_keys.is_empty());
+                });
+                filtered.await
+            }
+            _ => self.on_everything(call).await,
+        }
+    }
+}

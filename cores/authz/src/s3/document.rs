@@ -1,0 +1,373 @@
+//! Policies as JSON ("IAM JSON policy elements reference").
+
+use alloc::borrow::ToOwned;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use alloc::{format, vec};
+use core::fmt;
+use core::marker::PhantomData;
+
+use serde::de::value::{MapAccessDeserializer, StrDeserializer};
+use serde::de::{Error, IntoDeserializer as _, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+
+use super::Action;
+use super::conditions::Condition;
+use super::facts::{ACCOUNT_ARN, USER_NAME};
+use super::policy::{
+    ARN, Listed, POLICY_BYTES_MAX, Policy, PolicyError, Principal, Statement, fits,
+};
+
+const VERSION: &str = "2012-10-17";
+/// The version that means no version, in which there are no variables.
+const OLD_VERSION: &str = "2008-10-17";
+
+impl Policy {
+    /// The policy of a bucket.
+    ///
+    /// # Errors
+    /// [`PolicyError`] for what is malformed, about something else, or not understood.
+    pub fn of_bucket(text: &str, bucket: &str) -> Result<Self, PolicyError> {
+        Self::parse(text, Some(bucket))
+    }
+
+    /// The policy of an access key.
+    ///
+    /// # Errors
+    /// As for [`Policy::of_bucket`].
+    pub fn of_key(text: &str) -> Result<Self, PolicyError> {
+        Self::parse(text, None)
+    }
+
+    fn parse(text: &str, bucket: Option<&str>) -> Result<Self, PolicyError> {
+        if text.len() > POLICY_BYTES_MAX {
+            return refuse(format!("a policy has at most {POLICY_BYTES_MAX} bytes"));
+        }
+        let document: Document = serde_json::from_str(text)
+            .map_err(|error| PolicyError(format!("the policy is malformed: {error}")))?;
+        match document.version.as_deref().unwrap_or(OLD_VERSION) {
+            VERSION => {}
+            OLD_VERSION if text.contains("${") => {
+                return refuse(format!("a policy with variables has the version {VERSION}"));
+            }
+            OLD_VERSION => {}
+            other => return refuse(format!("the policy has the version {other}; take {VERSION}")),
+        }
+        if document.statement.0.is_empty() {
+            return refuse("the policy has no statement".to_owned());
+        }
+        let statements = document.statement.0.into_iter();
+        statements.map(|statement| statement.read(bucket)).collect::<Result<_, _>>().map(Self)
+    }
+}
+
+fn refuse<T>(why: String) -> Result<T, PolicyError> {
+    Err(PolicyError(why))
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+struct Document {
+    version: Option<String>,
+    #[serde(rename = "Id")]
+    _id: Option<String>,
+    statement: Many<RawStatement>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+struct RawStatement {
+    #[serde(rename = "Sid")]
+    _sid: Option<String>,
+    effect: String,
+    principal: Option<Principals>,
+    not_principal: Option<Principals>,
+    action: Option<Many<String>>,
+    not_action: Option<Many<String>>,
+    resource: Option<Many<String>>,
+    not_resource: Option<Many<String>>,
+    condition: Option<Pairs<Pairs<Many<Scalar>>>>,
+}
+
+impl RawStatement {
+    fn read(self, bucket: Option<&str>) -> Result<Statement, PolicyError> {
+        let allows = match self.effect.as_str() {
+            "Allow" => true,
+            "Deny" => false,
+            other => return refuse(format!("the effect {other:?} is neither Allow nor Deny")),
+        };
+        let (meant, excepted) = (self.principal, self.not_principal);
+        let principals = if bucket.is_some() {
+            let (meant, excepted) = (meant.map(|list| list.0), excepted.map(|list| list.0));
+            Some(listed("Principal", meant, excepted, |name| principal(&name))?)
+        } else if meant.is_none() && excepted.is_none() {
+            None
+        } else {
+            return refuse(
+                "the policy of a key speaks of that key and has no Principal".to_owned(),
+            );
+        };
+        let (meant, excepted) = (self.resource.map(|many| many.0), self.not_resource.map(|m| m.0));
+        let resources = listed("Resource", meant, excepted, |name| resource(name, bucket))?;
+        let (meant, excepted) = (self.action.map(|many| many.0), self.not_action.map(|m| m.0));
+        let actions = listed("Action", meant, excepted, |name| action(&name, &resources))?;
+        let mut conditions = Vec::new();
+        for (operator, keys) in self.condition.into_iter().flat_map(|pairs| pairs.0) {
+            for (key, values) in keys.0 {
+                let values: Vec<String> = values.0.into_iter().map(Scalar::into_text).collect();
+                values.iter().try_for_each(|value| check_variables(value))?;
+                conditions.push(Condition::parse(&operator, &key, &values)?);
+            }
+        }
+        Ok(Statement { allows, principals, actions, resources, conditions })
+    }
+}
+
+/// What is in `NAME`, or in `NotNAME`.
+fn listed<T>(
+    name: &str,
+    meant: Option<Vec<String>>,
+    excepted: Option<Vec<String>>,
+    read: impl FnMut(String) -> Result<T, PolicyError>,
+) -> Result<Listed<T>, PolicyError> {
+    let (items, is_exception) = match (meant, excepted) {
+        (Some(items), None) => (items, false),
+        (None, Some(items)) => (items, true),
+        _ => return refuse(format!("a statement has either {name} or Not{name}")),
+    };
+    if items.is_empty() {
+        return refuse(format!("a statement has an empty {name}"));
+    }
+    Ok(Listed { items: items.into_iter().map(read).collect::<Result<_, _>>()?, is_exception })
+}
+
+/// `"*"`, an account by its name, number or canonical id, or one of its access keys.
+fn principal(name: &str) -> Result<Principal, PolicyError> {
+    if name == "*" {
+        return Ok(Principal::Everybody);
+    }
+    let is_plain = |text: &str| {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+        !text.is_empty() && text.chars().all(is_plain)
+    };
+    let (account, who) = match name.strip_prefix(ACCOUNT_ARN) {
+        Some(rest) => rest.split_once(':').unwrap_or((rest, "")),
+        None => (name, "root"),
+    };
+    let access_key = who.strip_prefix("user/").filter(|key| is_plain(key));
+    match access_key {
+        _ if !is_plain(account) => {}
+        Some(key) => {
+            return Ok(Principal::Key { account: account.to_owned(), access_key: key.to_owned() });
+        }
+        None if who == "root" => return Ok(Principal::Account(account.to_owned())),
+        None => {}
+    }
+    refuse(format!(
+        "invalid principal {name:?}: it is \"*\", {ACCOUNT_ARN}ACCOUNT:root or \
+         {ACCOUNT_ARN}ACCOUNT:user/ACCESS-KEY"
+    ))
+}
+
+fn resource(name: String, bucket: Option<&str>) -> Result<String, PolicyError> {
+    check_variables(&name)?;
+    let inside = name.strip_prefix(ARN);
+    let is_ours = match bucket {
+        None => inside.is_some(),
+        Some(bucket) => inside
+            .and_then(|inside| inside.strip_prefix(bucket))
+            .is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '*'])),
+    };
+    if name == "*" || is_ours {
+        return Ok(name);
+    }
+    let expected = bucket.unwrap_or("BUCKET");
+    refuse(format!("invalid resource {name:?}: it is {ARN}{expected} or {ARN}{expected}/KEY"))
+}
+
+/// The pattern of an action in lower case, without its `s3:`. A statement that could never speak of
+/// anything is a mistake.
+fn action(name: &str, resources: &Listed<String>) -> Result<String, PolicyError> {
+    let lower = name.to_ascii_lowercase();
+    let pattern = if lower == "*" { Some("*") } else { lower.strip_prefix("s3:") };
+    let pattern = pattern.unwrap_or_default();
+    let (on_buckets, on_objects) = Action::kinds(|name| fits(pattern, &name.to_ascii_lowercase()));
+    if !on_buckets && !on_objects {
+        return refuse(format!("invalid action {name:?}"));
+    }
+    let names_bucket = |name: &String| !name.contains('/');
+    let names_object = |name: &String| name.contains(['/', '*']);
+    let applies = resources.is_exception
+        || on_buckets && resources.items.iter().any(names_bucket)
+        || on_objects && resources.items.iter().any(names_object);
+    if !applies {
+        return refuse(format!(
+            "the action {name:?} does not apply to any resource in its statement"
+        ));
+    }
+    Ok(pattern.to_owned())
+}
+
+fn check_variables(text: &str) -> Result<(), PolicyError> {
+    if text.replace(USER_NAME, "").contains("${") {
+        return refuse(format!("{text:?} has another variable than {USER_NAME}"));
+    }
+    Ok(())
+}
+
+/// `"*"`, or names by kind.
+#[derive(Deserialize)]
+#[serde(try_from = "PrincipalsForm")]
+struct Principals(Vec<String>);
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum PrincipalsForm {
+    All(String),
+    Kinds(Pairs<Many<String>>),
+}
+
+impl TryFrom<PrincipalsForm> for Principals {
+    type Error = String;
+
+    fn try_from(form: PrincipalsForm) -> Result<Self, String> {
+        let kinds = match form {
+            PrincipalsForm::All(name) if name == "*" => return Ok(Self(vec![name])),
+            PrincipalsForm::All(name) => return Err(format!("invalid principal {name:?}")),
+            PrincipalsForm::Kinds(kinds) => kinds.0,
+        };
+        let mut names = Vec::new();
+        for (kind, some) in kinds {
+            if kind != "AWS" && kind != "CanonicalUser" {
+                return Err(format!("there are no principals of the kind {kind:?} here"));
+            }
+            names.extend(some.0);
+        }
+        Ok(Self(names))
+    }
+}
+
+/// A value of a condition.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Scalar {
+    Text(String),
+    Flag(bool),
+    Number(serde_json::Number),
+}
+
+impl Scalar {
+    fn into_text(self) -> String {
+        match self {
+            Self::Text(text) => text,
+            Self::Flag(flag) => flag.to_string(),
+            Self::Number(number) => number.to_string(),
+        }
+    }
+}
+
+/// The members of an object in their order. None is lost when a name comes twice.
+struct Pairs<T>(Vec<(String, T)>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Pairs<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Members<T>(PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Members<T> {
+            type Value = Pairs<T>;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("an object")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Pairs<T>, A::Error> {
+                let mut pairs = Vec::new();
+                while let Some(pair) = map.next_entry()? {
+                    pairs.push(pair);
+                }
+                Ok(Pairs(pairs))
+            }
+        }
+        deserializer.deserialize_map(Members(PhantomData))
+    }
+}
+
+/// One value or a list of them.
+struct Many<T>(Vec<T>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Many<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Items<T>(PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Items<T> {
+            type Value = Many<T>;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a value or a list of values")
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Many<T>, A::Error> {
+                let mut items = Vec::new();
+                while let Some(item) = list.next_element()? {
+                    items.push(item);
+                }
+                Ok(Many(items))
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Many<T>, A::Error> {
+                T::deserialize(MapAccessDeserializer::new(map)).map(|item| Many(vec![item]))
+            }
+
+            fn visit_str<E: Error>(self, text: &str) -> Result<Many<T>, E> {
+                T::deserialize(StrDeserializer::new(text)).map(|item| Many(vec![item]))
+            }
+
+            fn visit_bool<E: Error>(self, flag: bool) -> Result<Many<T>, E> {
+                T::deserialize(flag.into_deserializer()).map(|item| Many(vec![item]))
+            }
+
+            fn visit_u64<E: Error>(self, number: u64) -> Result<Many<T>, E> {
+                T::deserialize(number.into_deserializer()).map(|item| Many(vec![item]))
+            }
+        }
+        deserializer.deserialize_any(Items(PhantomData))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_policy_says_in_vain_is_refused() {
+        let good = r#"{"Version":"2012-10-17","Statement":{"Sid":"a","Effect":"Deny","Principal":"*",
+            "Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*",
+            "Condition":{"Bool":{"aws:SecureTransport":false},"NumericLessThan":{"s3:max-keys":[1,"2"]}}}}"#;
+        assert_eq!(Policy::of_bucket(good, "b").map(|policy| policy.0[0].conditions.len()), Ok(2));
+        for (from, to) in [
+            ("2012-10-17", "2026-01-01"),
+            ("Sid", "Side"),
+            ("Deny", "Refuse"),
+            ("\"Principal\":\"*\",", ""),
+            ("\"Principal\":\"*\"", "\"Principal\":{\"Service\":\"logging.amazonaws.com\"}"),
+            ("\"Principal\":\"*\"", "\"Principal\":{\"AWS\":\"arn:aws:iam::onefold:role/a\"}"),
+            ("s3:GetObject", "s3:GetObjekt"),
+            ("s3:GetObject", "ec2:RunInstances"),
+            ("s3:GetObject", "s3:ListBucket"),
+            (":::b/*", ":::b"),
+            (":::b/*", ":::bb/*"),
+            (":::b/*", ":::b/${aws:userid}/*"),
+            ("Bool", "Boole"),
+            ("\"Resource\"", "\"NotResource\":\"*\",\"Resource\""),
+        ] {
+            let bad = good.replace(from, to);
+            assert!(bad != good && Policy::of_bucket(&bad, "b").is_err(), "{from} {to}");
+        }
+    }
+
+    #[test]
+    fn the_policy_of_a_key_names_no_principal() {
+        let text = r#"{"Statement":[{"Effect":"Allow","Action":["s3:List*"],"Resource":["*"]}]}"#;
+        assert!(Policy::of_key(text).is_ok() && Policy::of_bucket(text, "b").is_err());
+        let with_principal = text.replace("\"Action\"", "\"Principal\":\"*\",\"Action\"");
+        assert!(Policy::of_key(&with_principal).is_err());
+    }
+}

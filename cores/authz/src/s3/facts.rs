@@ -1,0 +1,150 @@
+//! What conditions can ask about a request ("Condition keys for Amazon S3", "AWS global condition context
+//! keys").
+
+use alloc::borrow::{Cow, ToOwned};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::net::{IpAddr, Ipv4Addr};
+
+use super::account::{Account, FIRST_ACCOUNT};
+
+/// The properties of a request, besides its sender, that conditions can test.
+#[derive(Clone, Debug)]
+pub struct Attributes {
+    /// `aws:SourceIp`.
+    pub address: IpAddr,
+    /// `aws:SecureTransport`.
+    pub is_encrypted: bool,
+    /// Seconds since 1970.
+    pub now_s: u64,
+    /// Those of the [headers that matter](Self::header_names) that the request has.
+    pub headers: Vec<(&'static str, String)>,
+    /// The request's parameters, decoded; for a listing at any port, its `prefix`.
+    pub query: Vec<(String, String)>,
+}
+
+impl Attributes {
+    /// Those of a request without headers and parameters.
+    pub const fn new(address: IpAddr, is_encrypted: bool, now_s: u64) -> Self {
+        Self { address, is_encrypted, now_s, headers: Vec::new(), query: Vec::new() }
+    }
+
+    /// The headers that conditions can name, in lower case.
+    pub fn header_names() -> impl Iterator<Item = &'static str> {
+        let others = ["referer", "user-agent", "if-match", "if-none-match"];
+        HEADERS.into_iter().map(|key| &key[3..]).chain(others)
+    }
+}
+
+/// One request, as far as policies look at it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Facts<'a> {
+    /// The account, and the access key or the user's name.
+    pub(super) requester: Option<(&'a Account, &'a str)>,
+    /// The bucket's owner.
+    pub(super) owner: &'a Account,
+    pub(super) auth_type: Option<&'static str>,
+    pub(super) attributes: &'a Attributes,
+}
+
+impl<'r> Facts<'r> {
+    /// A request of which only the access key is known.
+    pub(super) fn of_key(access_key: Option<&'r str>) -> Self {
+        static LOCAL: Attributes = Attributes::new(IpAddr::V4(Ipv4Addr::LOCALHOST), false, 0);
+        let requester = access_key.map(|key| (&FIRST_ACCOUNT, key));
+        Self { requester, owner: &FIRST_ACCOUNT, auth_type: None, attributes: &LOCAL }
+    }
+
+    /// Whose key it is, and which.
+    pub(super) fn requester(&self) -> Option<(&Account, &str)> {
+        self.requester
+    }
+
+    /// Whether the key is of the account that owns the bucket.
+    pub(super) fn is_of_owner(&self) -> bool {
+        self.requester.is_some_and(|(account, _)| account == self.owner)
+    }
+
+    /// A pattern with the access key where it wants it. `None`, which fits nothing, without a key.
+    pub(super) fn fill_in<'a>(&self, pattern: &'a str) -> Option<Cow<'a, str>> {
+        if !pattern.contains(USER_NAME) {
+            return Some(Cow::Borrowed(pattern));
+        }
+        self.requester().map(|(_, key)| Cow::Owned(pattern.replace(USER_NAME, key)))
+    }
+
+    /// The value of a condition key in lower case: outside `None` for a key that we do not know, inside
+    /// for one that this request does not have.
+    #[expect(clippy::option_option, reason = "the two are different answers")]
+    pub(super) fn value(&self, key: &str) -> Option<Option<String>> {
+        let (account, user) = self.requester().unzip();
+        Some(match key {
+            "aws:sourceip" => Some(self.attributes.address.to_canonical().to_string()),
+            "aws:securetransport" => Some(self.attributes.is_encrypted.to_string()),
+            "aws:viaawsservice" => Some("false".to_owned()),
+            "aws:currenttime" | "aws:epochtime" => Some(self.attributes.now_s.to_string()),
+            "aws:username" | "aws:userid" => user.map(str::to_owned),
+            "aws:principalarn" => {
+                let parts = account.zip(user);
+                parts.map(|(account, user)| format!("{ACCOUNT_ARN}{}:user/{user}", account.name()))
+            }
+            "aws:principalaccount" => account.map(|account| account.name().to_owned()),
+            "aws:principaltype" => Some(user.map_or("Anonymous", |_| "User").to_owned()),
+            "aws:resourceaccount" | "s3:resourceaccount" => Some(self.owner.name().to_owned()),
+            "aws:referer" => self.header("referer"),
+            "aws:useragent" => self.header("user-agent"),
+            // There is nothing here that has them.
+            "aws:multifactorauthage"
+            | "aws:multifactorauthpresent"
+            | "aws:principalorgid"
+            | "aws:sourcevpc"
+            | "aws:sourcevpce"
+            | "aws:vpcsourceip" => None,
+            "s3:prefix" | "s3:delimiter" | "s3:max-keys" => self.query(&key[3..]),
+            "s3:versionid" => self.query("versionId"),
+            "s3:if-match" | "s3:if-none-match" => self.header(&key[3..]),
+            "s3:authtype" => self.auth_type.map(str::to_owned),
+            "s3:signatureversion" => user.map(|_| "AWS4-HMAC-SHA256".to_owned()),
+            _ if HEADERS.contains(&key) => self.header(&key[3..]),
+            _ => return None,
+        })
+    }
+
+    fn header(&self, name: &str) -> Option<String> {
+        self.attributes
+            .headers
+            .iter()
+            .find(|(found, _)| *found == name)
+            .map(|(_, value)| value.clone())
+    }
+
+    fn query(&self, name: &str) -> Option<String> {
+        let mut pairs = self.attributes.query.iter();
+        pairs.find(|(found, _)| found == name).map(|(_, value)| value.clone())
+    }
+}
+
+/// The variable that stands for an access key.
+pub(super) const USER_NAME: &str = "${aws:username}";
+/// What the names of an account and of its access keys as principals begin with.
+pub(super) const ACCOUNT_ARN: &str = "arn:aws:iam::";
+
+/// Condition keys that are headers.
+const HEADERS: [&str; 15] = [
+    "s3:x-amz-acl",
+    "s3:x-amz-content-sha256",
+    "s3:x-amz-copy-source",
+    "s3:x-amz-grant-full-control",
+    "s3:x-amz-grant-read",
+    "s3:x-amz-grant-read-acp",
+    "s3:x-amz-grant-write",
+    "s3:x-amz-grant-write-acp",
+    "s3:x-amz-metadata-directive",
+    "s3:x-amz-object-ownership",
+    "s3:x-amz-server-side-encryption",
+    "s3:x-amz-server-side-encryption-aws-kms-key-id",
+    "s3:x-amz-server-side-encryption-customer-algorithm",
+    "s3:x-amz-storage-class",
+    "s3:x-amz-website-redirect-location",
+];

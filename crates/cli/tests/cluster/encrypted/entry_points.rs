@@ -1,0 +1,128 @@
+//! Every kind of principal against every entry point of a real node. The rules alone are tested in `onefold-authz`,
+//! and what running services and jobs may do in `owners`.
+
+use super::{Site, has};
+
+/// Each is a login, an access key and a session of the console, as far as it can have them. `grantee` is a member
+/// who owns the keyspace `default`, the bucket `data` and the service `shop`. `revoked` was an administrator.
+const PRINCIPALS: [(char, &str); 9] = [
+    ('A', "admin"),
+    ('O', "operator"),
+    ('R', "reader"),
+    ('C', "client"),
+    ('M', "member"),
+    ('G', "grantee"),
+    ('K', "key"),
+    ('X', "revoked"),
+    ('N', "nobody"),
+];
+
+/// The clients, which act as `$who`. `nobody` and `key` have no certificate.
+const CLIENTS: &str = r#"
+    login() { if [ -e $who ]; then echo $who; else echo none; fi; }
+    peer() { onefold --endpoint $PEER1 --login $(login) "$@"; }
+    web() { /usr/bin/curl -sS --fail-with-body --cacert n1/tls/ca.pem "$@"; }
+    etcd() { web $([ ! -e $who ] || echo --cert $who) https://$ETCD1/v3/$1 -d "$2"; }
+    s3() {
+        sign=; [ $who = nobody ] || sign="--aws-sigv4 aws:amz:us-east-1:s3 -u $who:$who-secret"
+        web $sign -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' -X $1 "https://$S31/$2" "${@:3}"
+    }
+    console() {
+        web -b $who.jar -c $who.jar -H 'content-type: application/json' \
+            -H "onefold-proof: $(cut -d'"' -f4 $who.proof)" "https://$HTTP1/api/$1" "${@:2}"
+    }
+    # Past the authorizer, the call finds that there is no such thing.
+    finds_no() { if "${@:2}" 2>said; then return 1; fi; cat said; grep -q "no $1" said; };"#;
+
+const SET_UP: &str = r#"
+    onefold fs mkdir /data; echo a b >text; onefold fs put text /data/a; onefold kv put a 1
+    for who in admin operator reader client member grantee revoked; do
+        role=$who; [ $who != grantee ] || role=member; [ $who != revoked ] || role=admin
+        onefold user add $who --role $role | onefold --login $who login
+        [ $who = revoked ] || onefold s3 key create --user $who --access-key $who --secret-key $who-secret
+        touch $who.proof; console session -d "{\"link\": \"$(peer console | cut -d= -f2)\"}" >made; mv made $who.proof
+    done
+    onefold user grant grantee own:keyspace/default own:bucket/data own:service/shop
+    onefold user revoke-login revoked --all
+    onefold s3 key create --access-key key --secret-key key-secret; touch key.proof nobody.proof; who=key
+    console session -d '{"key": {"access_key": "key", "secret_key": "key-secret"}}' >made; mv made key.proof"#;
+
+/// A request, and who may make it.
+const TABLE: &[(&str, &str)] = &[
+    ("peer console", "AORCMG---"),
+    ("peer node list", "AOR------"),
+    ("peer fs scrub", "AO-------"),
+    ("peer node invite", "A--------"),
+    ("peer user set-role member member", "A--------"),
+    ("peer user can $who discover cluster", "AORCMG---"),
+    ("peer user logins member", "A---M----"),
+    ("peer kv get a", "A-RC-G---"),
+    ("peer kv put a 1", "A--C-G---"),
+    ("peer fs cat /data/a", "A-R--G---"),
+    ("peer fs cp /data/a /data/$who", "A----G---"),
+    ("finds_no service peer service logs shop", "A-R--G---"),
+    ("finds_no service peer service move shop", "AO---G---"),
+    ("finds_no service peer service take-over shop", "A----G---"),
+    ("peer mr run wordcount /data/a /data/out-$who", "A----G---"),
+    ("peer mr status job-000001", "A-R------"),
+    ("etcd cluster/member/list {}", "AORCMG---"),
+    (r#"etcd kv/range '{"key":"YQ=="}'"#, "A-RC-G---"),
+    (r#"etcd kv/put '{"key":"Yg=="}'"#, "A--C-G---"),
+    (r#"etcd kv/txn '{"success":[{"request_put":{"key":"Yg=="}}]}'"#, "A--C-G---"),
+    ("etcd auth/user/list {}", "A----G---"),
+    ("s3 GET data/a", "A-R--GK--"),
+    ("s3 PUT data/b -T text", "A----GK--"),
+    ("s3 DELETE data/b", "A----GK--"),
+    ("s3 PUT new-$who", "A-----K--"),
+    ("console session", "AORCMGK--"),
+    ("console call/keyspace.list -d null", "AORCMG---"),
+    ("console call/node.scrub_files -d null", "AO-------"),
+    ("console 's3?bucket=data&key=a'", "A-R--GK--"),
+    ("web https://$HTTP1/metrics", "AORCMGKXN"),
+    ("onefold user can $who write keyspace/default/a", "A--C-G-X-"),
+    ("onefold user can $who delete bucket/data/a", "A----G-X-"),
+];
+
+#[test]
+fn every_kind_of_principal_gets_at_each_entry_point_what_the_table_says() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let mut site = Site::new();
+    site.start(1, "--tls");
+    site.until("grep 'is ready' n1.log");
+    site.must(&format!("{CLIENTS} {SET_UP}"));
+    let mut wrong = Vec::new();
+    for (request, expected) in TABLE {
+        let attempt = |(mark, name): &(char, &str)| {
+            format!(
+                "who={name}; if ({request}) >{name}.said 2>&1; then printf {mark}; else printf -- -; fi;"
+            )
+        };
+        let found =
+            site.must(&format!("{CLIENTS} {}", PRINCIPALS.iter().map(attempt).collect::<String>()));
+        if found != *expected {
+            wrong.push(format!(
+                "{request}: {found}, not {expected}\n{}",
+                site.must("tail -n2 *.said")
+            ));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+
+    site.must(
+        r#"echo '{"Statement":{"Effect":"Deny","Action":"s3:DeleteObject","Resource":"arn:aws:s3:::data/keep/*"}}' >policy
+           onefold group add team grantee; onefold group policy team policy
+           (onefold user can grantee delete /data/keep/a --output json || true) >said
+           grep '"allowed": false' said; grep 'the policy of the group team' said"#,
+    );
+    site.must(&format!(
+        r#"{CLIENTS} who=admin; etcd auth/user/add '{{"name":"root","password":"x"}}'; etcd auth/role/add '{{"name":"r"}}'
+           etcd auth/user/grant '{{"user":"root","role":"root"}}'; etcd auth/user/add '{{"name":"client","password":"x"}}'
+           etcd auth/role/grant '{{"name":"r","perm":{{"permType":"READ","key":"YQ=="}}}}'
+           etcd auth/user/grant '{{"user":"client","role":"r"}}'; etcd auth/enable {{}}
+           onefold user can client read keyspace/default/a | grep 'roles of the etcd user client'
+           (onefold user can client write keyspace/default/a || true) | grep 'denied: as the etcd user client'"#
+    ));
+    site.refuses("onefold --login client kv put a 2", "permission denied");
+}

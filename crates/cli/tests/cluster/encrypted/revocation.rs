@@ -1,0 +1,63 @@
+//! What is taken away has ended at every node when the command returns: no step here waits or tries again.
+
+use super::{S3, Site, has};
+
+/// `everywhere LOGIN ARGUMENTS` needs a command to succeed at each node, `nowhere WORDS LOGIN ARGUMENTS` to fail so.
+const AT_EACH_NODE: &str = r#"
+    everywhere() { for at in $PEER1 $PEER2 $PEER3; do onefold --endpoint $at --login "$@"; done; }
+    nowhere() {
+        for at in $PEER1 $PEER2 $PEER3; do
+            if onefold --endpoint $at --login "${@:2}" 2>said; then echo "allowed at $at: $*"; exit 1; fi
+            grep "$1" said || { cat said; exit 1; }
+        done
+    };"#;
+
+#[test]
+fn a_withdrawn_grant_key_role_or_login_ends_at_every_node() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let site = Site::of_three("");
+    let must = |commands: &str| site.must(&format!("{S3} {AT_EACH_NODE} {commands}"));
+    let each_s3 = "for S32 in $S31 $S32 $S33; do";
+    must(
+        r#"onefold user add ann --role admin | onefold --login laptop login --output json | grep '"id"' | cut -d'"' -f4 >id
+           for login in desktop phone; do onefold user add ann | onefold --login $login login; done
+           onefold user grant ann read:keyspace/default read:bucket/data; onefold fs mkdir /data; onefold kv put a 1
+           onefold s3 key create --user ann --access-key ann --secret-key ann-secret"#,
+    );
+    site.until(&format!("{AT_EACH_NODE} everywhere laptop kv put a 2"));
+
+    must(
+        "onefold user set-role ann member
+         nowhere 'role member does not allow' laptop node list; everywhere laptop kv get a
+         onefold user can ann read keyspace/default | grep 'allowed by the grant read:keyspace/default'",
+    );
+    must(&format!(
+        r#"onefold --login laptop console >link
+           api() {{ /usr/bin/curl -sS --cacert n1/tls/ca.pem -b jar -c jar -H 'content-type: application/json' -H "onefold-proof: $(cut -d'"' -f4 proof)" https://$HTTP3/api/session "$@"; }}
+           touch proof; api -d "{{\"link\": \"$(cut -d= -f2 link)\"}}" >made; mv made proof; api | grep '"role":"member"'
+           onefold user revoke-login ann $(<id)
+           nowhere revoked laptop kv get a; everywhere desktop kv get a; api | grep 'has ended'
+           onefold user logins ann | grep $(<id) | grep yes; {each_s3} s3 ann GET data; done"#
+    ));
+    site.refuses("onefold user revoke-login ann 0123456789abcdef", "has no login");
+    must("onefold user revoke-login ann --certificate phone; nowhere revoked phone kv get a");
+    must(
+        "onefold user add ann >token; onefold user revoke-login ann --all; nowhere revoked desktop kv get a
+         onefold user add ann | onefold --login new login; everywhere new kv get a",
+    );
+    site.refuses("onefold --login late login <token", "withdrawn");
+
+    must("onefold user revoke ann read:keyspace/default; nowhere 'permission denied' new kv get a");
+    must(&format!(
+        "onefold s3 key remove ann; {each_s3} (s3 ann GET data || true) | grep InvalidAccessKeyId; done"
+    ));
+    must(
+        "onefold user set-role ann reader; everywhere new kv get a; nowhere revoked laptop kv get a",
+    );
+    site.until(
+        r#"cat n?/audit/changes.jsonl >changes; grep user.set_role changes; grep user.revoke_login changes
+           grep -h node.list n?/audit/refusals.jsonl | grep '"role":"member"'; grep 'login was revoked' n?/audit/refusals.jsonl"#,
+    );
+}
