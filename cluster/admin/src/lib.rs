@@ -2,12 +2,13 @@
 //! keyspaces, services and S3 access keys there are.
 //!
 //! The types and the numbers of the calls are here, and in [`doctor`] what their answers mean;
-//! `onefold-node` answers them and `onefold-client` makes them.
+//! nodes answer them and `onefold-client` makes them.
 
 mod access;
 mod backups;
 mod cluster;
 mod console;
+mod details;
 pub mod doctor;
 mod keys;
 mod logins;
@@ -32,6 +33,7 @@ pub use cluster::{
     SetKeyspace,
 };
 pub use console::{ConsoleLink, OpenConsole};
+pub use details::{ForcedCluster, GetStatusDetails, GetWorkers, Ownerless, StatusDetails};
 pub use keys::{
     CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewAccountKey, NewS3Key,
     RemoveS3Key, S3Account, S3Key, S3KeyName, SetObjectOwnership,
@@ -41,6 +43,7 @@ pub use onefold_authz::LoginId;
 pub use onefold_authz::grants::{Access, Grant, Kind, Rights};
 pub use onefold_node_core::api::*;
 pub use onefold_pair::{Epoch, Mode, ModuleId, Position};
+pub use onefold_worker::{WorkerError, WorkerState, WorkerStatus};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
 pub use services::{
     Compilation, DeployService, GetCompilation, GetServiceLog, ListServices, MoveService,

@@ -152,7 +152,7 @@ enum Command {
     /// Run one node of a cluster.
     Start(Box<start::StartArgs>),
     /// Show the cluster's nodes, groups and files at a glance.
-    Status,
+    Status(status::StatusArgs),
     /// Say what is wrong or soon will be, one line each with the remedy.
     Doctor(doctor::DoctorArgs),
     /// Print a link that signs a browser in to the web console, once.
@@ -283,7 +283,9 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         Command::Demo(arguments) => return demo::run(arguments).await,
         Command::Dev(arguments) => dev::run(arguments, global.format()).await?,
         Command::Start(arguments) => start::run(*arguments, global.config.clone()).await?,
-        Command::Status => return status::run(&global.client().await?, global.format()).await,
+        Command::Status(arguments) => {
+            return status::run(arguments, &global.client().await?, global.format()).await;
+        }
         Command::Doctor(arguments) => return doctor::run(arguments, global).await,
         Command::Console => console::run(&global.client().await?, global.format()).await?,
         Command::Node(command) => node::run(command, global).await?,

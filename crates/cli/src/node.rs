@@ -8,7 +8,7 @@ use clap::Subcommand;
 use onefold_admin::{NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat, group_name};
 use onefold_client::Client;
 use onefold_node::{
-    Repair, RepairOptions, SecurityConfig, connector_of_encrypted_folder, repair_as,
+    Repair, RepairOptions, SecurityConfig, connector_of_encrypted_data_dir, repair,
 };
 use onefold_tls::{Connector, Protocol};
 use onefold_types::NodeId;
@@ -151,9 +151,9 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
             if login.is_none()
                 && let Some(key) = key.key()?
             {
-                login = connector_of_encrypted_folder(&data_dir, key)?;
+                login = connector_of_encrypted_data_dir(&data_dir, &key)?;
             }
-            let repaired = repair_as(login, &data_dir, RepairOptions { renew, force }).await?;
+            let repaired = repair(login, &data_dir, RepairOptions { renew, force }).await?;
             print_repair(format, &data_dir, &repaired)
         }
         NodeCommand::Inspect(arguments) => recovery::inspect(arguments, format).await,

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::path::PathBuf;
 
 use clap::Args;
-use onefold_node::recovery::{Candidate, Inspection, Missing, Recovery, StoppedNodes};
+use onefold_disaster::{Candidate, Inspection, Missing, Recovery, StoppedNodes};
 
 use crate::output::{Format, plain, print_json, print_outcome, print_rows, time};
 use crate::security::keys::KeyArgs;

@@ -1,26 +1,26 @@
-//! What a node has to know, what it tells the person who runs it, and why it cannot run.
+//! A node's configuration, the events that it reports, and why it cannot run.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_data_dir::DataDirError;
+use onefold_disaster::{Recovery, RecoveryError};
 use onefold_etcd::Options as EtcdOptions;
 use onefold_files::StoreError;
 use onefold_kv::KvOptions;
 use onefold_log::LogError;
 use onefold_mapreduce::MapReduceError;
+use onefold_membership::joining::formation::FormationError;
+use onefold_repair::RepairError;
 use onefold_replica::HostError;
+use onefold_security::{SecurityConfig, SecurityError};
 use onefold_services::Engine;
 use onefold_table::TableError;
 use onefold_transport::{Routes, ServeError};
 use onefold_types::{ClusterId, Location, NodeId};
 
-use crate::folder::FolderError;
-use crate::formation::FormationError;
-use crate::recovery::{Recovery, RecoveryError};
-use onefold_security::{SecurityConfig, SecurityError};
-
-/// What a node has to know.
+/// A node's configuration.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
     /// Where it keeps its data.
@@ -70,7 +70,7 @@ pub struct NodeConfig {
     pub engine: Option<Arc<dyn Engine>>,
 }
 
-/// What a person should be told.
+/// What the operator should be shown.
 #[derive(Clone, Debug)]
 pub enum NodeEvent {
     /// Every part answers.
@@ -99,13 +99,16 @@ pub enum NodeEvent {
 /// Why a node can't run, or no longer.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// The data folder.
+    /// The data directory.
     #[error(transparent)]
-    Folder(#[from] FolderError),
+    DataDir(#[from] DataDirError),
     /// The cluster.
     #[error(transparent)]
     Formation(#[from] FormationError),
-    /// The last resort.
+    /// The repair of a damaged log or table.
+    #[error(transparent)]
+    Repair(#[from] RepairError),
+    /// `--force-new-cluster`.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
     /// Its keys.
@@ -139,7 +142,7 @@ pub enum NodeError {
     /// The chunks.
     #[error(transparent)]
     Chunks(#[from] StoreError),
-    /// MapReduce's folder.
+    /// MapReduce's directory.
     #[error(transparent)]
     MapReduce(#[from] MapReduceError),
     /// The first access key.
@@ -147,25 +150,12 @@ pub enum NodeError {
     FirstKey(String),
     /// Another process runs as this node.
     #[error(
-        "another process runs as node {node}: this data folder is a copy of its folder, or the \
+        "another process runs as node {node}: this data directory is a copy of its directory, or the \
          other way round. The members know that one, so this one stops. Stop and delete the copy"
     )]
     Duplicate {
         /// The node.
         node: NodeId,
-    },
-    /// A data folder needs what nobody else has.
-    #[error(
-        "{path} is left as it is, since its node can only come back as a new one and {reason}. What is \
-         wrong with it: {damage}"
-    )]
-    NotRepaired {
-        /// The folder.
-        path: PathBuf,
-        /// What is wrong with it.
-        damage: String,
-        /// What the others lack.
-        reason: String,
     },
     /// A part ended that should run for as long as the node.
     #[error("{part} ended unexpectedly{reason}; start the node again")]

@@ -1,65 +1,41 @@
-//! One node: every role of Onefold in one process.
+//! One node: every role of Onefold in one process. This crate only puts the parts together, starts them and
+//! stops them; what a part does is in its own crate.
 //!
-//! ```text
-//! etcd gateway   s3 gateway   http          sockets that clients know
-//! kv   files   mapreduce   services   admin  the systems
-//! host ── log, table                        consensus and storage
-//! transport                                 the peer port
-//! ```
-//!
-//! `node` has the parts, and each folder is one job that is done with them:
-//!
-//! | folder | job |
+//! | file | job |
 //! | --- | --- |
-//! | `process` | putting the parts together, and taking them apart in the right order |
-//! | `joining` | becoming a node of a cluster |
-//! | `security` | wiring `onefold-security` to the other parts |
-//! | `registry` | who is in the cluster |
-//! | `placement` | who is where: the members and the leader of each group |
-//! | `following` | learning both, and doing this node's part of it |
-//! | `upgrade` | using new forms only once every node knows them |
-//! | `image` | giving all data at one moment, and taking that of another cluster |
-//! | `backups` | making backups by the cluster's schedule |
-//! | [`recovery`] | going on when a majority of the nodes is lost; reading the folders of stopped nodes |
-//! | `standby` | following another cluster, and being followed |
-//! | [`folder`] | whose the data folder is, and mending it |
-//! | `admin`, `etcd` | what operators and etcd clients see of all that |
-//!
-//! The decisions of registry and placement are pure, in `onefold-node-core`. This room must never decide
-//! who votes: the groups do.
+//! | `run` | the life of the process: join, open, serve, stop |
+//! | `open` | opening storage, groups and systems, the lowest first |
+//! | `parts` | giving each further part what it needs, and the peer port its router |
+//! | `start` | the list of all ports and background workers |
+//! | `tasks`, `stop` | running those, and graceful shutdown |
+//! | `security`, `repair`, `settings` | what these need of the configuration |
+//! | `listening`, `open_files` | binding ports; dividing the limit of open files |
 
-mod admin;
-mod backups;
 mod config;
-mod etcd;
-pub mod folder;
-mod following;
-mod image;
-mod joining;
-mod node;
-mod placement;
-mod process;
-pub mod recovery;
-mod registry;
+mod listening;
+mod open;
+mod open_files;
+mod parts;
+mod repair;
+mod run;
 mod security;
-mod standby;
-mod upgrade;
+mod settings;
+mod start;
+mod stop;
+mod tasks;
 
 /// Directives for the process's log filter: a library below the S3 gateway logs every request that a
 /// client gets wrong as an error of its own, and the one below the table each of its larger merges.
 pub const QUIET_DIRECTIVES: [&str; 2] =
     [onefold_s3::TRACING_DIRECTIVE, onefold_table::TRACING_DIRECTIVE];
 
-pub use onefold_etcd::Options as EtcdOptions;
-
-pub use admin::doctor::dossier::RecentLog;
-pub use admin::doctor::machine::disk_of;
 pub use config::{NodeConfig, NodeError, NodeEvent};
-pub use folder::key::{LockError, MasterKeys};
-pub use folder::mending::{Repair, RepairOptions, repair, repair_as};
-pub use joining::formation;
-pub use onefold_security::{Encryption, SecurityConfig, SecurityError};
-pub use process::listening::client_address;
-pub use process::run;
-pub use process::stop::STOP_TIME_MAX;
-pub use security::connector_of_encrypted_folder;
+pub use onefold_etcd::Options as EtcdOptions;
+pub use onefold_membership::addresses::client_address;
+pub use onefold_monitoring::bundle::RecentLog;
+pub use onefold_monitoring::machine::disk_of;
+pub use onefold_repair::{Repair, RepairOptions};
+pub use onefold_security::{Encryption, MasterKeys, SecurityConfig, SecurityError};
+pub use repair::{connector_of_encrypted_data_dir, repair};
+pub use run::run;
+pub use stop::STOP_TIME_MAX;

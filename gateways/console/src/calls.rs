@@ -67,9 +67,15 @@ impl Calls {
         let files = RemoteFiles::new(peers, addresses);
         match name {
             "health" => {
-                let facts = self.ask::<doctor::GetFacts>(&()).await?;
-                let (findings, status, members) =
-                    (doctor::judge(&facts), facts.status, facts.members);
+                let (facts, details) = tokio::join!(
+                    self.ask::<doctor::GetFacts>(&()),
+                    self.ask::<onefold_admin::GetStatusDetails>(&())
+                );
+                let facts = facts?;
+                let mut findings = doctor::judge(&facts);
+                findings.extend(details.iter().flat_map(doctor::judge_workers));
+                findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+                let (status, members) = (facts.status, facts.members);
                 json(&json!({ "findings": findings, "status": status, "members": members }))
             }
             "files.buckets" => json(&files.list_buckets().await.map_err(Refusal::unavailable)?),

@@ -7,8 +7,9 @@
 //!
 //! Packs never change, and backups share them. The head is written last, so a backup exists whole or
 //! not at all. `docs/formats/backup.md` has the bytes; what an image holds is `onefold-image`'s matter.
+//! The [`scheduler`] runs on every node, and makes the backups of the cluster's own schedule.
 //!
-//! What this room must never do: hand out a byte that does not match its digest, remove a pack that a
+//! What this crate must never do: hand out a byte that does not match its digest, remove a pack that a
 //! backup may refer to, or show a secret in an error.
 
 mod create;
@@ -17,6 +18,7 @@ mod head;
 mod index;
 mod lock;
 mod meter;
+mod name;
 mod pack;
 mod piece;
 mod prune;
@@ -24,13 +26,15 @@ mod repository;
 mod restore;
 mod retention;
 mod schedule;
+pub mod scheduler;
 mod store;
 mod verify;
 
 pub use create::CreateOptions;
 pub use error::Error;
-pub use head::{Backup, BackupName, Choice, Found};
+pub use head::{Backup, Choice, Found};
 pub use meter::Meter;
+pub use name::BackupName;
 pub use prune::Pruned;
 pub use repository::Repository;
 pub use restore::Stored;

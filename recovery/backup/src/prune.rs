@@ -9,7 +9,8 @@ use serde::Serialize;
 use crate::index::read_entries;
 use crate::lock::{GRACE, Lock, Purpose};
 use crate::piece::PackId;
-use crate::repository::{BACKUPS, DAMAGED, PACKS, UNFINISHED, UNNAMED_PREFIX};
+use crate::repository::{BACKUPS, DAMAGED, PACKS, UNFINISHED};
+use crate::store::UNNAMED_PREFIX;
 use crate::{Backup, BackupName, Error, Found, Repository, retention};
 
 const REMOVALS_AT_ONCE: usize = 8;

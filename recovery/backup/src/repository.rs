@@ -24,8 +24,6 @@ pub(crate) const UNFINISHED: &str = "unfinished";
 pub(crate) const PACKS: &str = "packs";
 pub(crate) const DAMAGED: &str = "damaged";
 pub(crate) const LOCKS: &str = "locks";
-/// Of files that are being written, or were when their process ended.
-pub(crate) const UNNAMED_PREFIX: &str = ".unnamed-";
 
 /// What tells a repository from any other place, and a wrong key from damage. Backups can be read
 /// without it.

@@ -1,4 +1,4 @@
-//! The way to a cluster.
+//! Calls to a cluster, repeated at one node after the other.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::ImageError;
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long nodes are asked that cannot answer now: elections are over by then.
-const PATIENCE: Duration = Duration::from_secs(15);
+const RETRY_TIME: Duration = Duration::from_secs(15);
 
 /// A cluster, seen by an administrator or by one of its nodes. Cheap to clone.
 #[derive(Clone)]
@@ -52,7 +52,7 @@ impl Cluster {
         let attempts = Attempts {
             class,
             timeout: CALL_TIMEOUT,
-            persistence: Persistence::AtLeast { rounds: 2, time: PATIENCE },
+            persistence: Persistence::AtLeast { rounds: 2, time: RETRY_TIME },
             is_final: |error| {
                 !matches!(error.code, RemoteCode::Unavailable | RemoteCode::Overloaded)
             },

@@ -32,7 +32,10 @@ impl From<CallError> for ImageError {
             Some(RemoteCode::Stale) => Self::Lost(error.to_string()),
             None
             | Some(
-                RemoteCode::Unavailable | RemoteCode::Overloaded | RemoteCode::DeadlineExceeded,
+                RemoteCode::Unavailable
+                | RemoteCode::NotLeader
+                | RemoteCode::Overloaded
+                | RemoteCode::DeadlineExceeded,
             ) => Self::Cluster(error.to_string()),
             Some(_) => Self::Refused(error.to_string()),
         }

@@ -9,10 +9,10 @@
 //! ```
 //!
 //! Loading is comparing: what the target has already is not copied. So a load that was interrupted is simply run
-//! again, and a standby is a load that is run again and again. Everything here is a client of the cluster;
-//! `onefold-node` answers the [`methods`].
+//! again, and a standby is a load that is run again and again. The [`server`] on each node answers the
+//! [`methods`]; everything else here is their client.
 //!
-//! This room must never let a part that is half loaded be read, nor take a step for a loader that another one has
+//! This crate must never let a part that is half loaded be read, nor take a step for a loader that another one has
 //! replaced.
 
 pub mod admins;
@@ -26,6 +26,7 @@ pub mod pages;
 mod plan;
 pub mod records;
 mod restore;
+pub mod server;
 mod take;
 
 pub use cluster::Cluster;

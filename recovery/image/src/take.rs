@@ -25,7 +25,7 @@ const HOLD_INTERVAL: Duration = Duration::from_secs(15);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long the end of a standby's round is waited for, and the pause between two looks.
-const ROUND_PATIENCE: Duration = Duration::from_secs(60);
+const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
 const ROUND_PAUSE: Duration = Duration::from_millis(300);
 
 /// An image that a cluster's nodes hold, with the bytes of its files, for as long as this lives.
@@ -42,7 +42,7 @@ impl Image {
     /// # Errors
     /// When a group has no leader, or the cluster is half loaded itself.
     pub async fn take(cluster: &Cluster) -> Result<Self, ImageError> {
-        let give_up = Instant::now() + ROUND_PATIENCE;
+        let give_up = Instant::now() + ROUND_TIMEOUT;
         loop {
             let image = Self::hold(cluster, cluster.ask::<Take>(&false).await?);
             match image.condition().unfinished {

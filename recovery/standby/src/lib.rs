@@ -10,7 +10,7 @@
 //! A round is staged whole before its first step is taken. So whenever the primary is lost, the standby has, or can
 //! complete by itself, one moment of it. All that a follower knows is in the cluster; the next one goes on.
 //!
-//! This room must never copy from a cluster that is a standby itself, but for one that has just given way to it; nor
+//! This crate must never copy from a cluster that is a standby itself, but for one that has just given way to it; nor
 //! take writes after a planned switch before the other site refuses them and all of its data is here.
 
 pub mod api;
@@ -18,18 +18,16 @@ mod bound;
 mod follower;
 pub mod missing;
 pub mod orders;
+mod server;
 mod site;
 mod stage;
 
 use std::time::Duration;
 
 use async_trait::async_trait;
-use onefold_image::{Cluster, ImageError};
-use onefold_kv::Kv;
 
+pub use server::StandbyServer;
 pub use site::{current_status, status};
-
-use crate::site::Site;
 
 /// How often the records are looked at.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
@@ -43,40 +41,4 @@ pub trait Services: Sync {
     /// Has those that keep their state in memory answer nobody, and waits until that state is in the cluster's files;
     /// with `false`, has them answer again.
     async fn halt(&self, halts: bool) -> Result<(), String>;
-}
-
-/// Does the cluster's part, as a standby or as the primary of one, for as long as it is polled. `system` is the system
-/// keyspace on this node.
-pub async fn run(cluster: &Cluster, system: &dyn Kv, services: &dyn Services) {
-    loop {
-        let pause = match act(cluster, system, services).await {
-            Ok(()) => LOOK_INTERVAL,
-            Err(error) => {
-                tracing::warn!("the work for the other site begins anew: {error}");
-                RETRY_PAUSE
-            }
-        };
-        tokio::time::sleep(pause).await;
-    }
-}
-
-async fn act(
-    cluster: &Cluster,
-    system: &dyn Kv,
-    services: &dyn Services,
-) -> Result<(), ImageError> {
-    let site = Site::read_here(system).await?;
-    if site.order.is_none() {
-        return bound::keep(cluster, &site).await;
-    }
-    let changed = async {
-        while Site::read_here(system).await?.ordered == site.ordered {
-            tokio::time::sleep(LOOK_INTERVAL).await;
-        }
-        Ok(())
-    };
-    tokio::select! {
-        done = follower::obey(cluster, site.ordered, services) => done,
-        changed = changed => changed,
-    }
 }

@@ -9,8 +9,8 @@ use anyhow::{Context, bail, ensure};
 use futures::future::try_join_all;
 use onefold_admin::{NewNode, NewS3Key, NodeInfo, NodeRemoval};
 use onefold_client::Client;
+use onefold_data_dir::DataDir;
 use onefold_kv::RangeRequest;
-use onefold_node::folder::Folder;
 use onefold_types::NodeId;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -308,8 +308,9 @@ impl LocalCluster {
             slot.entry.pid = 0;
         }
         if !ended.is_empty() {
-            self.slots
-                .retain(|slot| slot.process.is_some() || !Folder::is_removed(&slot.entry.data_dir));
+            self.slots.retain(|slot| {
+                slot.process.is_some() || !DataDir::is_removed(&slot.entry.data_dir)
+            });
             self.save()?;
         }
         Ok(ended)
@@ -419,7 +420,7 @@ fn ids_before(
 
 /// Whether a node was removed from the cluster by somebody else than `dev`.
 fn is_removed(folder: &Path, id: u64) -> bool {
-    Folder::is_removed(&NodeEntry::data_dir_of(folder, id))
+    DataDir::is_removed(&NodeEntry::data_dir_of(folder, id))
 }
 
 /// Fails with the name of the first port that something else keeps.

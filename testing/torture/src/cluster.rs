@@ -13,7 +13,7 @@ use onefold_checker::history::Nanos;
 use onefold_client::Client;
 use onefold_local::retry_for;
 use onefold_local::{NodeEntry, check_ports};
-use onefold_node::SecurityConfig;
+use onefold_security::SecurityConfig;
 use onefold_tls::{Connector, Keys, Login, NewKey, Protocol, Role, write_secret};
 use onefold_types::NodeId;
 use parking_lot::Mutex;

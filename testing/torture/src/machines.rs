@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use futures::future::{join_all, try_join_all};
+use onefold_data_dir::DataDir;
 use onefold_local::{NodeEntry, NodeProcess, PORT_STRIDE};
-use onefold_node::SecurityConfig;
-use onefold_node::folder::Folder;
+use onefold_security::SecurityConfig;
 use parking_lot::Mutex;
 
 use crate::disks;
@@ -178,7 +178,7 @@ impl Machines {
         for (id, installed) in self.installed.lock().iter_mut() {
             if let Some(reason) = installed.process.as_mut().and_then(NodeProcess::ended) {
                 installed.process = None;
-                if !Folder::is_removed(&self.entry(*id).data_dir) {
+                if !DataDir::is_removed(&self.entry(*id).data_dir) {
                     ended.push((*id, reason));
                 }
             }

@@ -16,7 +16,7 @@ methods! {
     /// Has a node ask all others. It answers without a majority, too.
     371 pub GetFacts "node.facts" () => Facts, Monitor on Cluster;
     /// Has any node fetch what this one puts into a support bundle.
-    372 pub GetDossier "node.dossier" NodeId => Dossier, Administer on Cluster;
+    372 pub GetSupportBundle "node.dossier" NodeId => SupportBundle, Administer on Cluster;
 }
 
 /// All that is known of a cluster. What is missing is not judged.
@@ -96,7 +96,7 @@ pub struct Health {
 /// What can be known of a machine without a node on it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Machine {
-    /// The disk of the data folder, if the system tells.
+    /// The disk of the data directory, if the system tells.
     pub disk: Option<Disk>,
     /// How much less is free there than some time before, and how long before.
     pub filled: Option<(u64, Duration)>,
@@ -197,7 +197,7 @@ pub struct ClosedPort {
 
 /// A node's part of a support bundle. Never a secret, nor what users have stored.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Dossier {
+pub struct SupportBundle {
     /// Its system, and what it was started with.
     pub settings: BTreeMap<String, String>,
     /// Its page of metrics.

@@ -15,6 +15,7 @@ mod machines;
 mod status;
 #[cfg(test)]
 mod tests;
+mod workers;
 mod writes;
 
 use std::cmp::Reverse;
@@ -24,11 +25,20 @@ use onefold_types::NodeId;
 use serde::Serialize;
 
 pub use facts::{
-    Certificate, ClosedPort, Disk, Dossier, Examined, Facts, GetDossier, GetFacts, GetHealth,
-    Health, Machine, OpenFiles, Syncs, Visitor,
+    Certificate, ClosedPort, Disk, Examined, Facts, GetFacts, GetHealth, GetSupportBundle, Health,
+    Machine, OpenFiles, SupportBundle, Syncs, Visitor,
 };
 pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, SLOW_SYNC, judge_machine};
 pub use status::judge_status;
+pub use workers::judge_workers;
+
+/// The former name of [`SupportBundle`].
+#[deprecated(since = "0.3.0", note = "use `SupportBundle`")]
+pub type Dossier = SupportBundle;
+
+/// The former name of [`GetSupportBundle`].
+#[deprecated(since = "0.3.0", note = "use `GetSupportBundle`")]
+pub use facts::GetSupportBundle as GetDossier;
 
 /// All that is wrong, the worst first.
 pub fn judge(facts: &Facts) -> Vec<Finding> {
@@ -95,6 +105,8 @@ pub enum Check {
     Backups,
     /// Whether they are taken, or followed from a primary.
     Writes,
+    /// Whether background workers get their work done.
+    Workers,
 }
 
 impl Check {
@@ -113,6 +125,7 @@ impl Check {
         Self::Services,
         Self::Backups,
         Self::Writes,
+        Self::Workers,
     ];
 
     /// What a person calls it.
@@ -131,6 +144,7 @@ impl Check {
             Self::Services => "services",
             Self::Backups => "backups",
             Self::Writes => "writes",
+            Self::Workers => "workers",
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Which calls the audit log records, and what it says of them. Never a secret.
 
-use onefold_admin::doctor::GetDossier;
+use onefold_admin::doctor::GetSupportBundle;
 use onefold_admin::*;
 use onefold_files::Request;
 use onefold_files::methods::Call;
@@ -34,7 +34,7 @@ pub(super) fn target(control: &AccessControl, call: &PendingCall) -> Option<Valu
         OpenConsole(()) => (),
         Redeem(claim) => if matches!(claim.claimant, Claimant::Node(_)) { "node" } else { "login" },
         AddNode(node) => node,
-        GetDossier(node) => node,
+        GetSupportBundle(node) => node,
         DrainNode(drain) => drain,
         RemoveNode(removal) => removal,
         FinishUpgrade(()) => (),

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::ensure;
 use clap::Args;
-use onefold_node::recovery::{StoppedImage, StoppedNodes};
+use onefold_disaster::{StoppedImage, StoppedNodes};
 
 use crate::recovery::missing_lines;
 use crate::security::keys;

@@ -7,7 +7,7 @@ use std::time::UNIX_EPOCH;
 use anyhow::{Context, ensure};
 use flate2::write::GzEncoder;
 use futures::{StreamExt, stream};
-use onefold_admin::doctor::{Dossier, Facts};
+use onefold_admin::doctor::{Facts, SupportBundle};
 use onefold_client::{Client, ClientError};
 use onefold_types::NodeId;
 use tempfile::NamedTempFile;
@@ -66,7 +66,7 @@ impl Bundle {
         // The number does not fit into what many readers of JSON take for numbers.
         value["status"]["cluster"] = facts.status.cluster.to_string().into();
         self.add("facts.json", &serde_json::to_vec_pretty(&value)?)?;
-        let ask = async |node| (node, client.dossier(node).await);
+        let ask = async |node| (node, client.support_bundle(node).await);
         let nodes = stream::iter(facts.status.nodes.iter().map(|node| node.node));
         let mut answers = nodes.map(ask).buffered(NODES_AT_ONCE_MAX);
         let mut missing = Vec::new();
@@ -79,14 +79,14 @@ impl Bundle {
     fn add_node(
         &mut self,
         node: NodeId,
-        answer: Result<Dossier, ClientError>,
+        answer: Result<SupportBundle, ClientError>,
     ) -> io::Result<Option<String>> {
         let mut add = |name, bytes: &[u8]| self.add(&format!("node-{node}/{name}"), bytes);
         match answer {
-            Ok(dossier) => {
-                add("settings.json", &serde_json::to_vec_pretty(&dossier.settings)?)?;
-                add("metrics.txt", dossier.metrics.as_bytes())?;
-                add("log.txt", dossier.log.as_bytes())?;
+            Ok(part) => {
+                add("settings.json", &serde_json::to_vec_pretty(&part.settings)?)?;
+                add("metrics.txt", part.metrics.as_bytes())?;
+                add("log.txt", part.log.as_bytes())?;
                 Ok(None)
             }
             Err(error) => {

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
-use onefold_admin::ServiceOwner;
-use onefold_admin::doctor::{Check, Facts, Finding, Severity, judge};
+use onefold_admin::doctor::{Check, Facts, Finding, Severity, judge, judge_workers};
+use onefold_admin::{ServiceOwner, StatusDetails};
 use serde::Serialize;
 
 use crate::Global;
@@ -73,7 +73,7 @@ impl Report {
         Self { subject, passed: checks.iter().copied().filter(is_passed).collect(), findings }
     }
 
-    fn of_cluster(facts: &Facts, owners: &[ServiceOwner]) -> Self {
+    fn of_cluster(facts: &Facts, owners: &[ServiceOwner], details: Option<&StatusDetails>) -> Self {
         let status = &facts.status;
         let answering = status.nodes.iter().filter(|node| node.status.is_some()).count();
         let subject = format!(
@@ -87,8 +87,12 @@ impl Report {
         };
         let mut findings = judge(facts);
         findings.extend(owners.iter().filter_map(ServiceOwner::finding));
+        findings.extend(details.into_iter().flat_map(judge_workers));
         findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
         let mut report = Self::new(subject, findings, checks);
+        if details.is_none() {
+            report.passed.retain(|check| *check != Check::Workers);
+        }
         if !report.passed.contains(&Check::Leaders) {
             // What the nodes know of these may be out of date.
             report
@@ -141,7 +145,10 @@ pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitC
                     // As with other facts, what is missing is not judged.
                     false => client.service_owners().await.unwrap_or_default(),
                 };
-                (Report::of_cluster(&facts, &owners), Some((client, facts)))
+                let details =
+                    crate::status::details(&client, client.status_details().await, &facts.status)
+                        .await;
+                (Report::of_cluster(&facts, &owners, details.as_ref()), Some((client, facts)))
             }
             Err(error) => (Report::of_silence(&error), None),
         },

@@ -200,3 +200,37 @@ fn the_schedule_outlives_the_node_that_runs_it_and_tells_of_failures() {
     run(&cluster, block(PAGE, "schedule remove"));
     assert_eq!(shown(&cluster), Value::Null);
 }
+
+#[test]
+fn a_backup_names_the_keyspace_that_has_lost_its_majority_and_status_shows_the_failing_worker() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut cluster = LocalCluster::start(&folder.path().join("cluster"), 5);
+    let target = |name: &str| folder.path().join(name).display().to_string();
+    cluster.must(&["kv", "keyspace", "create", "team"]);
+    let keyspaces = json(&cluster.must(&["kv", "keyspace", "list", "--output", "json"]));
+    let team = keyspaces.as_array().expect("a list").iter().find(|it| it["name"] == "team");
+    let holders = team.and_then(|it| it["members"].as_array()).expect("its nodes");
+    for node in &holders[1..] {
+        cluster.act("kill", node.as_u64().expect("a number"));
+    }
+    cluster.wait_for("only the keyspace lacks a leader", |cluster| {
+        let status = String::from_utf8_lossy(&cluster.run(&["status"]).stdout).into_owned();
+        status.contains("team has no leader") && status.matches("has no leader").count() == 1
+    });
+
+    cluster.must(&["backup", "schedule", "set", &target("scheduled"), "--every", "1h"]);
+    let refused = cluster.run(&["backup", "create", &target("once")]);
+    let error = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success(), "{error}");
+    for words in ["the keyspace team has no leader", "kv keyspace delete team --force"] {
+        assert!(error.contains(words), "{error}");
+    }
+    cluster.wait_for("the schedule's worker fails", |cluster| {
+        let shown = cluster.run(&["status", "--workers"]).stdout;
+        let words = ["backup-schedule", "failing", "the keyspace team"];
+        String::from_utf8_lossy(&shown).lines().any(|it| words.iter().all(|word| it.contains(word)))
+    });
+
+    cluster.must(&["kv", "keyspace", "delete", "team", "--force"]);
+    cluster.must(&["backup", "create", &target("once")]);
+}

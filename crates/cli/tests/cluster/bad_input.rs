@@ -62,7 +62,7 @@ fn a_folder_or_port_that_belongs_to_something_else_is_left_alone() {
     let data = data_dir.to_str().expect("plain");
     let dev = ["dev", "--nodes", "1", "--base-port", &base, "--data-dir", data];
     let line = error_line(&run(&dev), 1);
-    assert!(line.contains("not a data folder"), "{line}");
+    assert!(line.contains("not a data directory"), "{line}");
     let thesis = std::fs::read(data_dir.join("node1/thesis")).expect("it is still there");
     assert_eq!(thesis, b"mine");
 

@@ -113,6 +113,9 @@ fn one_survivor_serves_everything_grows_again_and_ignores_a_flag_that_is_left_in
         assert!(said.contains(words), "{words}: {said}");
     }
     site.must(&at(1, IS_FILLED));
+    site.must(&at(1, "(onefold status || true) | grep 'forced with .* from node 1 of cluster'"));
+    let status = json_of(&site, &at(1, "onefold status --output json || true"));
+    assert_eq!(status["forced"]["survivor"], 1, "{status}");
     site.must(&at(
         1,
         "onefold mr run wordcount --reducers 1 /data/numbers /data/counted

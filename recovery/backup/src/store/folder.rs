@@ -10,9 +10,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_disk::{Staged, create_private_folder};
 
-use super::{Listed, OBJECT_BYTES_MAX, Store};
+use super::{Listed, OBJECT_BYTES_MAX, Store, UNNAMED_PREFIX};
 use crate::Error;
-use crate::repository::UNNAMED_PREFIX;
 
 pub(super) struct Folder(PathBuf);
 

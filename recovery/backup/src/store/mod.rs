@@ -17,6 +17,9 @@ pub use aws::{S3Flags, parse_target};
 
 use crate::Error;
 
+/// Of files that are being written, or were when their process ended.
+pub(crate) const UNNAMED_PREFIX: &str = ".unnamed-";
+
 /// No object is larger, whatever a target says.
 pub(crate) const OBJECT_BYTES_MAX: usize = 64 << 20;
 

@@ -127,6 +127,7 @@ fn a_service_without_an_owner_goes_on_until_it_is_taken_over_and_then_obeys_etcd
     copies(&site, "first");
     site.until("onefold service status copier | grep 'has no owner'");
     site.until("(onefold doctor || true) | grep 'copier has no owner'");
+    site.until("onefold status | grep 'services without an owner.*: copier'");
 
     add_user(&site, "ann", "client");
     site.must("onefold user grant ann own:service/copier write:bucket/data; onefold --login ann service take-over copier");

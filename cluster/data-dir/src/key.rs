@@ -1,0 +1,98 @@
+//! The key of an encrypted data directory. It lies there, wrapped in the operator's key, so that changing
+//! that one rewrites two small files.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use onefold_cipher::{Key, Vault};
+use onefold_tls::write_secret;
+
+use super::blank::is_blank;
+use super::{DataDir, DataDirError, LEVEL_2_FORMAT};
+
+/// The key is stored twice, since all data depends on it.
+const FILES: [&str; 2] = ["data.key", "data.copy.key"];
+
+/// Why a data directory and a key do not go together.
+#[derive(Debug, thiserror::Error)]
+pub enum UnlockError {
+    /// No key was given.
+    #[error(
+        "{0} is encrypted; give its key with --encryption-key-file or --encryption-key-command"
+    )]
+    Locked(PathBuf),
+    /// Another key was given.
+    #[error(
+        "this key does not open {0}; give the right one, or, to change keys, the former one with --old-encryption-key-file"
+    )]
+    WrongKey(PathBuf),
+    /// The directory's own key is gone.
+    #[error(
+        "{0} is encrypted, and its data.key is gone; put it back, or run `onefold node remove` for the node and start on an empty --data-dir"
+    )]
+    Lost(PathBuf),
+    /// It has plain data.
+    #[error(
+        "{0} has data that is not encrypted; start without a key, or run `onefold node repair --renew` first, so that it gets all anew from the other nodes"
+    )]
+    Plain(PathBuf),
+}
+
+/// The directory's key from one of its files, if `master` opens that.
+fn unwrap(data_dir: &Path, name: &str, master: &Key) -> Option<Key> {
+    master.unwrap_key(&fs::read_to_string(data_dir.join(name)).ok()?)
+}
+
+/// What opens the data of an encrypted directory. Writes nothing.
+pub(crate) fn read_vault(data_dir: &Path, master: Option<&Key>) -> Result<Vault, UnlockError> {
+    let master = master.ok_or_else(|| UnlockError::Locked(data_dir.to_owned()))?;
+    let key = FILES.iter().find_map(|name| unwrap(data_dir, name, master));
+    key.map(Vault::new).ok_or_else(|| UnlockError::WrongKey(data_dir.to_owned()))
+}
+
+impl DataDir {
+    fn is_encrypted(&self) -> bool {
+        self.identity.encrypted || FILES.iter().any(|name| self.part(name).exists())
+    }
+
+    /// Finds the directory's key, or makes one for a directory without data. `current` is the operator's key;
+    /// `old` is the one that it replaces.
+    ///
+    /// # Errors
+    /// When the keys do not fit the directory, or its key cannot be written.
+    pub fn unlock(&mut self, current: Option<&Key>, old: Option<&Key>) -> Result<(), DataDirError> {
+        let refuse =
+            |error: fn(PathBuf) -> UnlockError| DataDirError::from(error(self.path.clone()));
+        let Some(current) = current else {
+            return if self.is_encrypted() { Err(refuse(UnlockError::Locked)) } else { Ok(()) };
+        };
+        let open = |name: &str, master: &Key| unwrap(&self.path, name, master);
+        let found = [current]
+            .into_iter()
+            .chain(old)
+            .find_map(|master| FILES.iter().find_map(|name| open(name, master)));
+        let key = match found {
+            Some(key) => key,
+            None if FILES.iter().any(|name| self.part(name).exists()) => {
+                return Err(refuse(UnlockError::WrongKey));
+            }
+            None if self.is_encrypted() => return Err(refuse(UnlockError::Lost)),
+            None if self.is_log_begun() || !is_blank(&self.part("log")) => {
+                return Err(refuse(UnlockError::Plain));
+            }
+            None => Key::random(),
+        };
+        for name in FILES.into_iter().filter(|name| open(name, current).is_none()) {
+            write_secret(&self.part(name), &current.wrap(&key))?;
+            tracing::info!("{name} opens with the given key from now on");
+        }
+        if !self.identity.encrypted {
+            self.change(|identity| {
+                (identity.format, identity.encrypted) = (LEVEL_2_FORMAT, true);
+            })?;
+        }
+        assert!(Vault::encrypt_scratch(), "an encrypted node is the first in its process");
+        self.vault = Vault::new(key);
+        Ok(())
+    }
+}

@@ -1,0 +1,224 @@
+//! What etcd clients may change in the cluster: its members, its leader, a noted downgrade.
+//!
+//! Everything goes through what `onefold node` uses: the registry and the controller.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use onefold_admin::{NewNode, NodeRemoval, NodeState};
+use onefold_etcd::{ClusterControl, ControlError};
+use onefold_kv::{DeleteRangeRequest, Kv, KvError, PutRequest, RangeRequest};
+use onefold_membership::error::MembershipError;
+use onefold_membership::placement::controller::TRANSFER_TIMEOUT;
+use onefold_membership::placement::pinned::PinnedLeaders;
+use onefold_membership::placement::{Placement, nodes};
+use onefold_membership::records::RecordsError;
+use onefold_node_core::placement::CAUGHT_UP_ENTRIES;
+use onefold_node_core::registry::{ChangeRefused, Registry, change};
+use onefold_replica::{Group, TransferError};
+use onefold_types::{GroupId, NodeId};
+use tokio::time::{Instant, sleep};
+
+use crate::votes::{Votes, is_active_voter, unhealthy};
+
+/// Where the noted downgrade is, in the system keyspace.
+const DOWNGRADE_KEY: &str = "etcd/downgrade";
+
+/// How long the controller may take to give a promoted learner its vote.
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How often the voters are checked meanwhile.
+const PROMOTION_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// What the clients of one keyspace may change.
+pub(crate) struct Control {
+    pub(crate) placement: Arc<Placement>,
+    /// The keyspace's replica, if this node holds one.
+    pub(crate) group: Option<Group>,
+}
+
+#[async_trait]
+impl ClusterControl for Control {
+    async fn refresh(&self) -> Result<(), ControlError> {
+        self.latest().await.map(drop)
+    }
+
+    async fn add_member(&self, address: String, as_learner: bool) -> Result<u64, ControlError> {
+        self.may_change_cluster()?;
+        let world = nodes::world(&self.placement).await.map_err(from_membership)?;
+        let registry = &world.registry;
+        let is_there = |state: NodeState| state != NodeState::Removed;
+        if registry.having(is_there).any(|record| record.address == address) {
+            return Err(ControlError::AddressTaken);
+        }
+        Votes::count(&world, GroupId::KV)?.may_add(as_learner)?;
+        let new = NewNode { address, replaces: None };
+        let invitation =
+            nodes::invite(&self.placement, new, as_learner).await.map_err(from_membership)?;
+        self.refresh().await?;
+        Ok(invitation.node.get())
+    }
+
+    async fn remove_member(&self, member: u64) -> Result<(), ControlError> {
+        self.may_change_cluster()?;
+        let world = nodes::world(&self.placement).await.map_err(from_membership)?;
+        let (node, group) = (present(&world.registry, member)?, GroupId::KV);
+        if is_active_voter(&world, group, node) {
+            Votes::count(&world, group)?.may_remove()?;
+        }
+        let removal = NodeRemoval { node, force: false };
+        nodes::remove(&self.placement, removal).await.map_err(from_membership)?;
+        self.refresh().await
+    }
+
+    async fn move_member(&self, member: u64, address: String) -> Result<(), ControlError> {
+        self.may_change_cluster()?;
+        let node = present(&self.latest().await?, member)?;
+        nodes::relocate(&self.placement, node, &address).await.map_err(from_membership)?;
+        self.refresh().await
+    }
+
+    async fn promote_member(&self, member: u64) -> Result<(), ControlError> {
+        self.may_change_cluster()?;
+        let node = present(&self.latest().await?, member)?;
+        let group = GroupId::KV;
+        let world = nodes::world(&self.placement).await.map_err(from_membership)?;
+        let view = world.group(group);
+        let view = view.ok_or_else(|| unhealthy("the group has no leader"))?;
+        if view.members.voters.contains(&node) || view.members.joining.contains(&node) {
+            return Err(ControlError::NotLearner);
+        }
+        let lag = view.lag.get(&node).filter(|_| view.members.learners.contains(&node));
+        if lag.is_none_or(|lag| *lag > CAUGHT_UP_ENTRIES) {
+            return Err(ControlError::LearnerNotReady);
+        }
+        let decide = |registry: &Registry| change::promote(registry, node);
+        let promoted = self.placement.member.registry.change(decide).await;
+        promoted.map_err(|error| from_membership(error.into()))?;
+        self.refresh().await?;
+        self.until_votes(node).await
+    }
+
+    async fn move_leader(&self, to: u64) -> Result<(), ControlError> {
+        transfer(self.group.as_ref().ok_or(ControlError::NotLeader)?, to, &self.placement.pinned)
+            .await
+    }
+
+    async fn set_downgrade(&self, target: Option<String>) -> Result<(), ControlError> {
+        self.may_change_cluster()?;
+        let written = match target {
+            Some(target) => self
+                .placement
+                .member
+                .system
+                .put(PutRequest::new(DOWNGRADE_KEY, target))
+                .await
+                .map(drop),
+            None => {
+                let deletion =
+                    DeleteRangeRequest { key: DOWNGRADE_KEY.into(), ..Default::default() };
+                self.placement.member.system.delete_range(deletion).await.map(drop)
+            }
+        };
+        written.map_err(from_kv)
+    }
+
+    async fn downgrade(&self) -> Result<Option<String>, ControlError> {
+        let found = self
+            .placement
+            .member
+            .system
+            .range(RangeRequest::key(DOWNGRADE_KEY))
+            .await
+            .map_err(from_kv)?;
+        let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
+        Ok(found.kvs.first().map(|record| text(&record.value)))
+    }
+}
+
+impl Control {
+    /// The root user of another keyspace than the default one is not one of the cluster.
+    fn may_change_cluster(&self) -> Result<(), ControlError> {
+        if self.group.as_ref().is_some_and(|group| group.id() == GroupId::KV) {
+            return Ok(());
+        }
+        let text = "the cluster is not changed through a keyspace; ask at the port of the default \
+                    keyspace, or use onefold node";
+        Err(ControlError::Refused(text.to_owned()))
+    }
+
+    /// The registry as it is now, which this node then knows.
+    async fn latest(&self) -> Result<Registry, ControlError> {
+        self.placement.member.registry.read().await.map_err(|error| from_membership(error.into()))
+    }
+
+    /// Waits until a node votes in the group.
+    async fn until_votes(&self, node: NodeId) -> Result<(), ControlError> {
+        let until = Instant::now() + PROMOTION_TIMEOUT;
+        while !self.placement.member.group(GroupId::KV).status().voters.contains(&node) {
+            if Instant::now() > until {
+                let text = "the learner has a vote as soon as the group has a seat for it";
+                return Err(ControlError::TimedOut(text.to_owned()));
+            }
+            sleep(PROMOTION_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+}
+
+/// Hands the leadership of a group from this node to a member, at an operator's request.
+async fn transfer(group: &Group, to: u64, pinned: &PinnedLeaders) -> Result<(), ControlError> {
+    let to = NodeId(to);
+    let status = group.status();
+    if status.leader == Some(to) {
+        pinned.pin(group.id());
+        return Ok(());
+    }
+    if !status.voters.contains(&to) {
+        return Err(ControlError::BadTransferee);
+    }
+    // Before it is moved, so that it is not moved back in between.
+    pinned.pin(group.id());
+    let transfer = group.transfer_leadership(to, TRANSFER_TIMEOUT).await;
+    transfer.map_err(|error| match error {
+        TransferError::NotLeader { .. } => ControlError::NotLeader,
+        TransferError::Refused { .. } => ControlError::BadTransferee,
+        error @ TransferError::TimedOut { .. } => ControlError::TimedOut(error.to_string()),
+        error => ControlError::Unavailable(error.to_string()),
+    })
+}
+
+/// A member that is in the cluster or expected, and not on its way out.
+fn present(registry: &Registry, member: u64) -> Result<NodeId, ControlError> {
+    let node = NodeId(member);
+    match registry.state(node) {
+        None | Some(NodeState::Removed | NodeState::Removing) => Err(ControlError::MemberNotFound),
+        Some(_) => Ok(node),
+    }
+}
+
+fn from_membership(error: MembershipError) -> ControlError {
+    match error {
+        MembershipError::Registry(RecordsError::Refused(refused)) => match refused {
+            ChangeRefused::Unknown(_) | ChangeRefused::Removed(_) => ControlError::MemberNotFound,
+            ChangeRefused::AddressTaken { .. } => ControlError::AddressTaken,
+            ChangeRefused::Last(_) => ControlError::TooFewStarted,
+            ChangeRefused::NotReady => ControlError::Unavailable(refused.to_string()),
+            other => ControlError::Refused(other.to_string()),
+        },
+        MembershipError::Registry(RecordsError::Kv { source, .. }) => from_kv(source),
+        MembershipError::MajorityLost(_) => ControlError::Unavailable(error.to_string()),
+        MembershipError::AnotherProcess(_)
+        | MembershipError::Unreachable { .. }
+        | MembershipError::Copied { .. } => ControlError::Refused(error.to_string()),
+        other => ControlError::Unavailable(other.to_string()),
+    }
+}
+
+fn from_kv(error: KvError) -> ControlError {
+    match error {
+        KvError::TimedOut { .. } => ControlError::TimedOut(error.to_string()),
+        other => ControlError::Unavailable(other.to_string()),
+    }
+}

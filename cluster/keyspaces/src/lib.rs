@@ -1,0 +1,29 @@
+//! The keyspaces on a node: it holds the replicas that the catalog assigns to it, and serves the etcd clients
+//! of all keyspaces.
+//!
+//! ```text
+//! reconcile     creates and destroys replicas, and opens and closes ports, as the catalog says
+//! frontend      makes what the etcd gateway serves of one keyspace, from these two:
+//!  ├ view       what etcd clients are shown of the cluster
+//!  └ control    what they may change in it; `votes` is etcd's strict reconfiguration check
+//! ports         the keyspaces' own ports
+//! served        what is served now, for the default port and the node's status
+//! service_logs  the keyspace in which durable services keep their logs
+//! ```
+//!
+//! Which node holds which keyspace is decided in `onefold-membership`, never here.
+
+mod control;
+mod frontend;
+mod ports;
+mod reconcile;
+mod served;
+mod service_logs;
+mod view;
+mod votes;
+
+pub use frontend::EtcdFrontend;
+pub use reconcile::{ReconcileConfig, reconcile};
+pub use served::ServedKeyspaces;
+pub use service_logs::journals;
+pub use view::NodeStatistics;

@@ -1,0 +1,251 @@
+//! What the etcd clients of one keyspace are shown of the cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use onefold_admin::{GroupReport, NodeState};
+use onefold_etcd::{Alarm, AlarmKind, ClusterView, Member, PeerView, StatusView};
+use onefold_kv::LocalKv;
+use onefold_log::Log;
+use onefold_membership::Membership;
+use onefold_membership::placement::Placement;
+use onefold_node_core::registry::NodeRecord;
+use onefold_replica::Group;
+use onefold_table::Table;
+use onefold_transport::{Class, TransportStatus};
+use onefold_types::{ClusterId, GroupId, NodeId};
+use parking_lot::RwLock;
+
+/// What etcd's status, member list and metrics show of this node beside its keyspaces.
+pub struct NodeStatistics {
+    /// For the durations of its syncs.
+    pub log: Log,
+    /// For the durations of its writes.
+    pub table: Arc<dyn Table>,
+    /// The traffic on the peer port.
+    pub inbound: Arc<TransportStatus>,
+    /// Whether the peer port is encrypted.
+    pub has_peer_tls: bool,
+    /// Whether the etcd ports are.
+    pub has_client_tls: bool,
+    /// Renders the node's own metrics.
+    pub metrics: Box<dyn Fn() -> String + Send + Sync>,
+}
+
+/// What other nodes say of groups that are not on this one.
+pub(crate) type Reports = Arc<RwLock<BTreeMap<GroupId, GroupReport>>>;
+
+/// The cluster as the clients of one keyspace see it.
+pub(crate) struct KeyspaceView {
+    pub(crate) placement: Arc<Placement>,
+    pub(crate) statistics: Arc<NodeStatistics>,
+    pub(crate) id: GroupId,
+    /// The replica and the store over it, if this node holds one.
+    pub(crate) replica: Option<(Group, LocalKv)>,
+    pub(crate) reports: Reports,
+}
+
+impl KeyspaceView {
+    fn report(&self) -> Option<GroupReport> {
+        self.reports.read().get(&self.id).cloned()
+    }
+}
+
+impl ClusterView for KeyspaceView {
+    fn cluster_id(&self) -> u64 {
+        match self.id {
+            GroupId::KV => self.placement.member.cluster.0,
+            group => cluster_id(self.placement.member.cluster, group),
+        }
+    }
+
+    fn member_id(&self) -> u64 {
+        self.placement.member.id.get()
+    }
+
+    fn members(&self) -> Vec<Member> {
+        match self.id {
+            GroupId::KV => members_of_cluster(self),
+            group => members_of_keyspace(self, group),
+        }
+    }
+
+    fn leader(&self) -> Option<u64> {
+        let leader = match &self.replica {
+            Some((group, _)) => group.leadership().borrow().leader,
+            None => self.report().and_then(|report| report.leader),
+        };
+        leader.map(NodeId::get)
+    }
+
+    fn status(&self) -> StatusView {
+        if let Some((group, kv)) = &self.replica {
+            return replica_status(self, group, kv);
+        }
+        let Some(report) = self.report() else { return StatusView::default() };
+        StatusView {
+            raft_index: report.commit.get(),
+            raft_term: report.term.get(),
+            applied: report.applied.get(),
+            ..StatusView::default()
+        }
+    }
+
+    fn peers(&self) -> Vec<PeerView> {
+        traffic(self)
+    }
+
+    /// Those of this node's replica: nobody asks the others.
+    fn alarms(&self) -> Vec<Alarm> {
+        let here = self.replica.as_ref();
+        here.map(|(group, kv)| alarms(&self.placement.member, group, kv)).unwrap_or_default()
+    }
+
+    fn own_metrics(&self) -> String {
+        (self.statistics.metrics)()
+    }
+}
+
+/// The nodes that stay or are expected, as clients of the default keyspace see them.
+fn members_of_cluster(view: &KeyspaceView) -> Vec<Member> {
+    let voters = view.placement.member.group(GroupId::KV).status().voters;
+    let describe = |record: &NodeRecord| match record.state {
+        // One that has not come yet has no name, as in etcd.
+        NodeState::Invited => {
+            Member { name: String::new(), ..member(view, record, None, record.is_learner) }
+        }
+        _ => member(
+            view,
+            record,
+            view.placement.addresses.of_default(record.id),
+            !voters.contains(&record.id),
+        ),
+    };
+    let registry = view.placement.member.registry.get();
+    registry
+        .having(|state| state == NodeState::Invited || state.is_staying())
+        .map(describe)
+        .collect()
+}
+
+/// Every node answers. Those that hold no replica are shown as learners, so that clients prefer the
+/// others.
+fn members_of_keyspace(view: &KeyspaceView, group: GroupId) -> Vec<Member> {
+    let catalog = view.placement.member.catalog.get();
+    let Some(keyspace) = catalog.of_group(group) else { return Vec::new() };
+    let describe = |record: &NodeRecord| {
+        // Without a port of its own it is chosen by user, where the default one is served.
+        let address = match keyspace.port {
+            Some(port) => view.placement.addresses.of_keyspace(record.id, port),
+            None => view.placement.addresses.of_default(record.id),
+        };
+        member(view, record, address, !keyspace.members.contains(&record.id))
+    };
+    view.placement.member.registry.get().members().map(describe).collect()
+}
+
+fn member(
+    view: &KeyspaceView,
+    record: &NodeRecord,
+    clients_at: Option<String>,
+    is_learner: bool,
+) -> Member {
+    let NodeStatistics { has_peer_tls, has_client_tls, .. } = *view.statistics;
+    let url = |has_tls, address: &String| {
+        format!("{}://{address}", if has_tls { "https" } else { "http" })
+    };
+    Member {
+        id: record.id.get(),
+        name: format!("node{}", record.id),
+        peer_urls: vec![url(has_peer_tls, &record.address)],
+        client_urls: clients_at.iter().map(|address| url(has_client_tls, address)).collect(),
+        is_learner,
+    }
+}
+
+/// The status of this node's replica of a keyspace.
+fn replica_status(view: &KeyspaceView, group: &Group, kv: &LocalKv) -> StatusView {
+    let status = group.status();
+    let store = kv.status_here().unwrap_or_default();
+    let host = view.placement.member.host.metrics();
+    let counted = host.groups.get(&kv.group()).copied().unwrap_or_default();
+    let (puts, deletions) = kv.written_here();
+    StatusView {
+        // The table is all groups'; what is free in it goes to whichever needs it.
+        db_size: store.bytes(),
+        db_size_in_use: store.bytes(),
+        db_size_quota: store.quota_bytes,
+        keys: store.keys,
+        puts,
+        deletions,
+        revision: store.header.revision.get(),
+        compacted: store.compacted.get(),
+        raft_index: status.commit.get(),
+        raft_term: status.term.get(),
+        applied: status.applied.get(),
+        proposals_pending: host.node.proposals_waiting,
+        proposals_failed: counted.proposals_refused_total
+            + counted.proposals_too_large_total
+            + counted.proposals_unknown_total,
+        leader_changes: counted.leader_changes_total,
+        fsync_durations: view.statistics.log.status().fsync_durations,
+        commit_durations: view.statistics.table.write_durations(),
+    }
+}
+
+/// What goes between this node and the others, whatever it is for.
+fn traffic(view: &KeyspaceView) -> Vec<PeerView> {
+    let outbound = view.placement.member.peers.status();
+    let others = view.placement.member.others().into_iter();
+    let peer = |id: NodeId| {
+        let dialled = outbound.nodes.of(id);
+        let served = view.statistics.inbound.nodes.of(id);
+        let both = [&dialled, &served].into_iter().flatten();
+        PeerView {
+            id: id.get(),
+            is_connected: view.placement.member.peers.is_connected(id, Class::Consensus),
+            sent_bytes: both.clone().map(|traffic| traffic.sent_bytes.get()).sum(),
+            received_bytes: both.map(|traffic| traffic.received_bytes.get()).sum(),
+            send_failures: dialled.as_ref().map_or(0, |it| it.failures_total.get()),
+            round_trips: dialled.map(|it| it.round_trips.counts()).unwrap_or_default(),
+        }
+    };
+    others.map(peer).collect()
+}
+
+/// The alarms of this node's replica of a keyspace.
+fn alarms(own: &Membership, group: &Group, kv: &LocalKv) -> Vec<Alarm> {
+    let is_wrong = group.status().is_state_lost;
+    let is_full = kv.status_here().is_ok_and(|store| store.is_full);
+    let kinds = [(is_full, AlarmKind::NoSpace), (is_wrong, AlarmKind::Corrupt)];
+    let raised = kinds.into_iter().filter(|(is_raised, _)| *is_raised);
+    raised.map(|(_, kind)| Alarm { member: own.id.get(), kind }).collect()
+}
+
+/// The number by which clients tell one keyspace from another: each group of each cluster has its
+/// own. The steps are those of a mixer that maps no two numbers to one.
+fn cluster_id(cluster: ClusterId, group: GroupId) -> u64 {
+    let mut mixed = cluster.0 ^ group.get().wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    for _ in 0..2 {
+        mixed ^= mixed >> 32;
+        mixed = mixed.wrapping_mul(0xd6e8_feb8_6659_fd93);
+    }
+    mixed ^ (mixed >> 32)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn every_keyspace_of_a_cluster_has_a_number_of_its_own() {
+        for cluster in [0, 7, u64::MAX].map(ClusterId) {
+            let mut ids: BTreeSet<u64> =
+                (16..2000).map(|group| cluster_id(cluster, GroupId(group))).collect();
+            ids.insert(cluster.0);
+            assert_eq!(ids.len(), 2000 - 16 + 1);
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! Where the etcd clients of each node connect.
+//!
+//! A member's peer address is in the registry. Where its etcd clients connect is its own choice, so
+//! each node writes it into the system keyspace when it starts, and watches what the others wrote:
+//! the address and, if it is not 0, what the node adds to the ports of keyspaces.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use onefold_kv::{Event, EventKind, Kv, KvError, PutRequest, RangeRequest, WatchRequest};
+use onefold_node_core::registry::Registry;
+use onefold_types::{NodeId, address};
+use onefold_worker::Worker;
+use parking_lot::RwLock;
+
+use crate::member::Membership;
+use crate::records::RETRY_PAUSE;
+
+const PREFIX: &str = "nodes/etcd/";
+
+/// Where a node's etcd clients connect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ClientAddress {
+    /// The default keyspace's port.
+    etcd: String,
+    /// What the node adds to a keyspace's own port.
+    port_offset: u16,
+}
+
+impl ClientAddress {
+    fn parse(text: &str) -> Option<Self> {
+        let (etcd, port_offset) = match text.split_once(' ') {
+            Some((etcd, offset)) => (etcd, offset.parse().ok()?),
+            None => (text, 0),
+        };
+        Some(Self { etcd: etcd.to_owned(), port_offset })
+    }
+
+    fn text(&self) -> String {
+        match self.port_offset {
+            0 => self.etcd.clone(),
+            offset => format!("{} {offset}", self.etcd),
+        }
+    }
+
+    /// Where a keyspace's clients connect that has this port.
+    fn of_keyspace(&self, port: u16) -> Option<String> {
+        let (host, _) = address::split(&self.etcd)?;
+        Some(format!("{host}:{}", port.checked_add(self.port_offset)?))
+    }
+}
+
+/// The client addresses of all nodes, as far as this one knows them.
+#[derive(Default)]
+pub struct ClientAddresses(RwLock<BTreeMap<NodeId, ClientAddress>>);
+
+impl ClientAddresses {
+    /// Publishes this node's address and port offset, and watches those of the others. Never ends.
+    pub async fn watch(
+        &self,
+        member: &Membership,
+        etcd: String,
+        port_offset: u16,
+        worker: &Worker,
+    ) {
+        let (key, own) =
+            (format!("{PREFIX}{}", member.id), ClientAddress { etcd, port_offset }.text());
+        loop {
+            if let Err(error) = self.watch_once(&member.system, &key, &own, worker).await {
+                worker.fail(&error);
+                tracing::debug!("watching the members' addresses: {error}");
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn watch_once(
+        &self,
+        kv: &dyn Kv,
+        key: &str,
+        own: &str,
+        worker: &Worker,
+    ) -> Result<(), KvError> {
+        let known = kv.range(RangeRequest::key(key.to_owned())).await?;
+        if known.kvs.first().is_none_or(|record| record.value != own.as_bytes()) {
+            kv.put(PutRequest::new(key.to_owned(), own.to_owned())).await?;
+        }
+        let found = kv.range(RangeRequest::prefix(PREFIX)).await?;
+        for kv in found.kvs {
+            self.apply(&Event { kind: EventKind::Put, kv, prev_kv: None });
+        }
+        let from_revision = found.header.revision.next();
+        let request = WatchRequest { from_revision, ..WatchRequest::prefix(PREFIX) };
+        let mut watcher = kv.watch(request).await?;
+        worker.recover();
+        loop {
+            let batch = watcher.next().await?;
+            if batch.compacted.is_some() {
+                return Ok(());
+            }
+            batch.events.iter().for_each(|event| self.apply(event));
+        }
+    }
+
+    fn apply(&self, event: &Event) {
+        let name = std::str::from_utf8(&event.kv.key[PREFIX.len()..]);
+        let address = std::str::from_utf8(&event.kv.value);
+        let (Ok(Ok(node)), Ok(address)) = (name.map(str::parse), address) else { return };
+        let Some(address) = ClientAddress::parse(address) else { return };
+        if event.kind == EventKind::Put {
+            let mut etcd = self.0.write();
+            etcd.insert(NodeId(node), address);
+        }
+    }
+
+    /// Where a node's etcd clients connect, if that is known.
+    pub fn of_default(&self, node: NodeId) -> Option<String> {
+        self.0.read().get(&node).map(|address| address.etcd.clone())
+    }
+
+    /// Where a node's clients of a keyspace with this port connect, if that is known.
+    pub fn of_keyspace(&self, node: NodeId, port: u16) -> Option<String> {
+        self.0.read().get(&node)?.of_keyspace(port)
+    }
+
+    /// The most that a node adds to the ports of keyspaces.
+    pub fn port_offset_max(&self, registry: &Registry) -> u16 {
+        let members: BTreeSet<_> = registry.members().map(|record| record.id).collect();
+        let addresses = self.0.read();
+        let present = addresses.iter().filter(|(node, _)| members.contains(node));
+        present.map(|(_, address)| address.port_offset).max().unwrap_or_default()
+    }
+}
+
+/// Where clients of another machine connect: a gateway that listens everywhere is found at the
+/// host that the peers use.
+pub fn client_address(advertise: &str, listen: &str) -> String {
+    let everywhere = listen.parse::<SocketAddr>().is_ok_and(|a| a.ip().is_unspecified());
+    match (address::split(advertise), address::split(listen)) {
+        (Some((host, _)), Some((_, port))) if everywhere => format!("{host}:{port}"),
+        _ => listen.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gateway_that_listens_everywhere_is_found_at_the_peers_host() {
+        assert_eq!(client_address("10.0.0.1:7000", "0.0.0.0:2379"), "10.0.0.1:2379");
+        assert_eq!(client_address("10.0.0.1:7000", "10.0.0.2:2379"), "10.0.0.2:2379");
+    }
+
+    #[test]
+    fn a_client_address_is_the_same_after_it_was_stored() {
+        for (etcd, port_offset) in [("h:2379", 0), ("h:2379", 8), ("[::1]:2379", 1)] {
+            let address = ClientAddress { etcd: etcd.to_owned(), port_offset };
+            assert_eq!(ClientAddress::parse(&address.text()), Some(address));
+        }
+        assert_eq!(ClientAddress::parse("h:1 x"), None);
+    }
+
+    #[test]
+    fn a_keyspaces_port_is_its_own_and_the_nodes_offset() {
+        let address = ClientAddress::parse("10.0.0.1:2379 2").unwrap();
+        assert_eq!(address.of_keyspace(4000).as_deref(), Some("10.0.0.1:4002"));
+        assert_eq!(address.of_keyspace(65_535), None);
+    }
+}

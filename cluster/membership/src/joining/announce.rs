@@ -1,0 +1,88 @@
+//! How members find each other again that are at other addresses than the registry says.
+//!
+//! A node that has moved has that noted in the registry, which takes a majority. When so many have
+//! moved at once that none is left, each of them announces its address to the others.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use onefold_node_core::registry::Member;
+use onefold_transport::{Class, Peers, Router, methods};
+use onefold_types::NodeId;
+
+use super::probe::{ProbeResponder, probe};
+
+/// Pause between two rounds.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long one node may take to answer.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+methods! {
+    /// Tells a member where the node that calls is reached now.
+    341 pub(crate) AnnounceAddress "node.greet" String => (), Peer on Cluster;
+}
+
+/// Accepts the announcements of other members.
+pub fn register(peers: &Peers, responder: &ProbeResponder, router: &mut Router) {
+    let state = (peers.clone(), responder.clone());
+    router.answer_node(AnnounceAddress, &state, async |(peers, responder), from, address| {
+        accept(&peers, &responder, from, address).await;
+        Ok(())
+    });
+}
+
+/// Notes where a member is, once it is found there and not at its former address.
+async fn accept(peers: &Peers, responder: &ProbeResponder, from: NodeId, address: String) {
+    let known = peers.address(from);
+    if known.as_ref() == Some(&address) {
+        return;
+    }
+    let members = responder.get().formed.map(|formed| formed.members);
+    let member = members.into_iter().flatten().find(|member| member.id == from);
+    let Some(Member { incarnation, .. }) = member else { return };
+    let is_at = async |address: &str| {
+        let found = probe(peers, address, PROBE_TIMEOUT).await;
+        found.is_ok_and(|found| found.incarnation == incarnation && found.address == address)
+    };
+    let is_copy = match &known {
+        Some(former) => is_at(former).await,
+        None => false,
+    };
+    if !is_copy && is_at(&address).await {
+        tracing::info!("node {from} is found at {address} now");
+        peers.set_address(from, address);
+    }
+}
+
+/// Announces this node's address for as long as the registry has another one, and once in any
+/// case: the others may have found it elsewhere before it came back to the recorded one. Never ends.
+pub async fn announce(peers: &Peers, responder: &ProbeResponder) {
+    let mut has_announced = false;
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let own = responder.get();
+        let members = own.formed.map(|formed| formed.members).unwrap_or_default();
+        let is_noted = |member: &Member| {
+            member.incarnation == own.incarnation && member.address == own.address
+        };
+        if std::mem::replace(&mut has_announced, true) && members.iter().any(is_noted) {
+            continue;
+        }
+        let address = &own.address;
+        let mut others = own.founders;
+        others.extend(peers.addresses().into_values());
+        others.remove(address);
+        join_all(others.into_iter().map(|other| send(peers, other, address))).await;
+    }
+}
+
+async fn send(peers: &Peers, other: String, address: &String) {
+    let (class, body) = (Class::Call, Bytes::new());
+    let call =
+        peers.call_address::<AnnounceAddress>(&other, class, address, body, 3 * PROBE_TIMEOUT);
+    if let Err(error) = call.await {
+        tracing::debug!("telling {other} where this node is: {error}");
+    }
+}

@@ -1,0 +1,174 @@
+//! The cluster's level. Until it is raised, nodes write nothing that the release before cannot read.
+//!
+//! A new cluster raises it by itself; in an older one an administrator does, when there shall be no way back.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use futures::future::join_all;
+use onefold_admin::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, Upgrade};
+use onefold_data_dir::{DataDir, SharedDataDir};
+use onefold_kv::{Kv, KvError, LocalKv, PutRequest, RangeRequest};
+use onefold_node_core::registry::NodeRecord;
+use onefold_transport::{CallError, Peers, RemoteCode, RemoteError, Router};
+use onefold_types::NodeId;
+use onefold_worker::Worker;
+use tokio::sync::watch;
+
+use crate::records::WatchedRecords;
+
+/// How long another node may take to report its status or its level.
+pub const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+const KEY: &str = "cluster/level";
+/// Of clusters and builds that do not know of levels.
+const FIRST_LEVEL: u32 = 1;
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// What a node knows of the cluster's level. Cheap to clone; clones share that knowledge.
+#[derive(Clone)]
+pub struct Level {
+    node: NodeId,
+    peers: Peers,
+    system: LocalKv,
+    registry: Arc<WatchedRecords<NodeRecord>>,
+    /// It never falls.
+    seen: Arc<AtomicU32>,
+    /// Whether this process founded the cluster.
+    is_founding: bool,
+    is_raised: watch::Sender<Option<bool>>,
+}
+
+impl Level {
+    pub(crate) fn new(
+        node: NodeId,
+        peers: Peers,
+        system: LocalKv,
+        registry: Arc<WatchedRecords<NodeRecord>>,
+        is_founding: bool,
+    ) -> Self {
+        let (seen, is_raised) = (Arc::new(FIRST_LEVEL.into()), watch::Sender::new(None));
+        Self { node, peers, system, registry, seen, is_founding, is_raised }
+    }
+
+    /// Answers `onefold upgrade`.
+    pub fn register(&self, router: &mut Router) {
+        router.answer(GetUpgrade, self, async |level, ()| level.status().await);
+        router.answer(FinishUpgrade, self, async |level, ()| {
+            let finished = level.raise().await?;
+            // What the caller does next may go to any node.
+            tokio::time::sleep(2 * POLL_INTERVAL).await;
+            Ok(finished)
+        });
+    }
+
+    /// Whether the cluster uses the level of this build; none until the leader has answered once.
+    pub fn is_raised(&self) -> watch::Receiver<Option<bool>> {
+        self.is_raised.subscribe()
+    }
+
+    /// The level that the cluster uses.
+    ///
+    /// # Errors
+    /// When the system keyspace does not answer.
+    pub async fn current(&self, serializable: bool) -> Result<u32, RemoteError> {
+        if self.seen.load(Ordering::Relaxed) < LEVEL {
+            let request = RangeRequest { serializable, ..RangeRequest::key(KEY) };
+            let found = self.system.range(request).await.map_err(unavailable)?;
+            let stored =
+                found.kvs.first().and_then(|it| str::from_utf8(&it.value).ok()?.parse().ok());
+            self.seen.fetch_max(stored.unwrap_or(FIRST_LEVEL), Ordering::Relaxed);
+        }
+        Ok(self.seen.load(Ordering::Relaxed))
+    }
+
+    /// Checks that the cluster uses the level of this build, which the feature `what` needs.
+    ///
+    /// # Errors
+    /// When it does not, or the system keyspace does not answer.
+    pub async fn require(&self, what: &str) -> Result<(), RemoteError> {
+        if Box::pin(self.is_reached(false)).await? {
+            return Ok(());
+        }
+        let reason = format!(
+            "{what} is off, so that nodes can go back to the release before; when all are upgraded, run `onefold upgrade finish`"
+        );
+        Err(RemoteError::new(RemoteCode::Conflict, reason))
+    }
+
+    /// Closes the data directory to older builds once the level is raised. Never ends.
+    pub async fn watch(&self, data_dir: &SharedDataDir, worker: &Worker) {
+        loop {
+            match self.poll().await {
+                Ok(true) => match data_dir.write(DataDir::raise_format).await {
+                    Ok(()) => break,
+                    Err(error) => worker.fail(&error),
+                },
+                outcome => worker.record(&outcome),
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        worker.recover();
+        std::future::pending().await
+    }
+
+    /// Asks this node's replica; and the leader, until that has answered once.
+    async fn poll(&self) -> Result<bool, RemoteError> {
+        let is_known = self.is_raised.borrow().is_some();
+        Ok(self.is_reached(true).await? || !is_known && self.is_reached(false).await?)
+    }
+
+    async fn is_reached(&self, serializable: bool) -> Result<bool, RemoteError> {
+        let is_reached = self.current(serializable).await? >= LEVEL
+            || self.is_founding && self.raise().await.is_ok();
+        // A replica that lags may not have heard of it.
+        if is_reached || !serializable {
+            self.is_raised.send_modify(|known| *known = (*known).max(Some(is_reached)));
+        }
+        Ok(is_reached)
+    }
+
+    async fn status(&self) -> Result<Upgrade, RemoteError> {
+        let (level, registry) = (self.current(false).await?, self.registry.get());
+        let ask = |id| async move {
+            if id == self.node {
+                return (id, Some(LEVEL));
+            }
+            (id, level_of_build(self.peers.ask::<GetLevel>(id, &(), STATUS_TIMEOUT).await).ok())
+        };
+        let nodes = join_all(registry.members().map(|it| ask(it.id))).await;
+        Ok(Upgrade { level, nodes: nodes.into_iter().collect() })
+    }
+
+    async fn raise(&self) -> Result<Upgrade, RemoteError> {
+        let status = self.status().await?;
+        if status.level >= LEVEL {
+            return Ok(status);
+        }
+        if let Some((id, level)) = status.nodes.iter().find(|(_, level)| **level < Some(LEVEL)) {
+            let reason = level.map_or(
+                "does not answer; start or remove it",
+                |_| "runs an older release; upgrade it",
+            );
+            return Err(RemoteError::new(
+                RemoteCode::Conflict,
+                format!("node {id} {reason} first"),
+            ));
+        }
+        self.system.put(PutRequest::new(KEY, LEVEL.to_string())).await.map_err(unavailable)?;
+        Ok(Upgrade { level: LEVEL, ..status })
+    }
+}
+
+/// The level of a build, by its answer to [`GetLevel`].
+pub(crate) fn level_of_build(answer: Result<u32, CallError>) -> Result<u32, CallError> {
+    match answer {
+        Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => Ok(FIRST_LEVEL),
+        answer => answer,
+    }
+}
+
+fn unavailable(error: KvError) -> RemoteError {
+    RemoteError::new(RemoteCode::Unavailable, error.to_string())
+}

@@ -1,0 +1,27 @@
+//! Membership: who is in a cluster, and which nodes hold each group.
+//!
+//! ```text
+//! placement   operators' calls about nodes and keyspaces; the controller that carries them out
+//! sync        applies the registry to this node: peers' addresses, removals, the data directory
+//! joining     founding or joining a cluster; nodes that move, or run twice
+//! member      `Membership`: this node's handle on its cluster, which most other parts take
+//! level       the cluster's feature level, for rolling upgrades
+//! records     the registry and the catalog, as watched from any node
+//! groups      how a replica is started; `addresses`: where each node's etcd clients connect
+//! ```
+//!
+//! Each module uses only those below it. The decisions are pure, in `onefold-node-core`. This crate must never
+//! decide who votes: the groups do.
+
+pub mod addresses;
+pub mod error;
+pub mod groups;
+pub mod joining;
+pub mod level;
+pub mod member;
+pub mod placement;
+pub mod records;
+pub mod sync;
+
+pub use level::STATUS_TIMEOUT;
+pub use member::Membership;

@@ -1,0 +1,113 @@
+//! The details of `onefold status`: background workers, a forced cluster, and work without an owner.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use onefold_admin::{ForcedCluster, GetStatusDetails, GetWorkers, Ownerless, StatusDetails};
+use onefold_backup::scheduler::Scheduler;
+use onefold_disaster::Fence;
+use onefold_membership::STATUS_TIMEOUT;
+use onefold_transport::Router;
+use onefold_worker::{Worker, WorkerStatus};
+use parking_lot::Mutex;
+
+use crate::status::LocalStatus;
+
+/// How often the owners of services are read for the metrics.
+const OWNERS_INTERVAL: Duration = Duration::from_secs(30);
+
+/// What the details are read from.
+pub struct Details {
+    local: Arc<LocalStatus>,
+    fence: Arc<Fence>,
+    backups: Arc<Scheduler>,
+    /// On a plain cluster nothing has an owner.
+    has_logins: bool,
+    ownerless_services: Mutex<Vec<String>>,
+    /// All but those of keyspaces, which come and go.
+    workers: Mutex<Vec<Worker>>,
+}
+
+impl Details {
+    /// Without workers yet. `has_logins` says whether the cluster authenticates its users.
+    pub fn new(
+        local: Arc<LocalStatus>,
+        fence: Arc<Fence>,
+        backups: Arc<Scheduler>,
+        has_logins: bool,
+    ) -> Self {
+        let (ownerless_services, workers) = Default::default();
+        Self { local, fence, backups, has_logins, ownerless_services, workers }
+    }
+
+    /// Shows a worker from now on.
+    pub fn add_worker(&self, worker: Worker) {
+        self.workers.lock().push(worker);
+    }
+
+    /// Enters the methods into the node's router.
+    pub fn register(self: &Arc<Self>, router: &mut Router) {
+        router.answer(GetWorkers, self, async |details, ()| Ok(details.workers()));
+        router.answer(GetStatusDetails, self, async |details, ()| Ok(details.gather().await));
+    }
+
+    /// Keeps the services without an owner current. Never ends.
+    pub async fn watch_owners(&self, worker: &Worker) {
+        loop {
+            worker.record(&self.read_owners().await);
+            tokio::time::sleep(OWNERS_INTERVAL).await;
+        }
+    }
+
+    pub(crate) fn forced(&self) -> Option<ForcedCluster> {
+        self.fence.forced()
+    }
+
+    pub(crate) fn ownerless(&self) -> Ownerless {
+        let mut ownerless = Ownerless::default();
+        ownerless.services = self.ownerless_services.lock().clone();
+        ownerless.backup_schedule = self.backups.is_ownerless();
+        ownerless
+    }
+
+    async fn read_owners(&self) -> Result<(), onefold_kv::KvError> {
+        if let Some(services) = self.local.services.as_ref().filter(|_| self.has_logins) {
+            let ownerless =
+                services.owners().await?.into_iter().filter(|(_, owner)| owner.is_none());
+            *self.ownerless_services.lock() = ownerless.map(|(name, _)| name).collect();
+        }
+        Ok(())
+    }
+
+    /// This node's workers by name. Those that every keyspace has are merged, so that the list stays short.
+    fn workers(&self) -> Vec<WorkerStatus> {
+        let all: Vec<_> = self.workers.lock().iter().map(Worker::status).collect();
+        let mut by_name = BTreeMap::<String, WorkerStatus>::new();
+        for status in all {
+            let merged = match by_name.remove(&status.name) {
+                Some(other) => other.merge(status),
+                None => status,
+            };
+            by_name.insert(merged.name.clone(), merged);
+        }
+        by_name.into_values().collect()
+    }
+
+    async fn gather(&self) -> StatusDetails {
+        let member = &self.local.member;
+        let ask = |id| async move {
+            Some((id, member.peers.ask::<GetWorkers>(id, &(), STATUS_TIMEOUT).await.ok()?))
+        };
+        // Without a majority, the owners that were read last are shown.
+        let owners = tokio::time::timeout(STATUS_TIMEOUT, self.read_owners());
+        let (others, _) = tokio::join!(join_all(member.others().into_iter().map(ask)), owners);
+        let mut details = StatusDetails::default();
+        details.workers =
+            others.into_iter().flatten().chain([(member.id, self.workers())]).collect();
+        details.forced = self.forced();
+        details.ownerless = self.ownerless();
+        details
+    }
+}

@@ -1,0 +1,96 @@
+//! The samples behind the console's charts.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures::future::join_all;
+use onefold_console::history::{
+    Chart, Counts, GetHistory, GetSamples, History, Question, SAMPLE_SECONDS, Window,
+};
+use onefold_etcd::Capacity;
+use onefold_membership::STATUS_TIMEOUT;
+use onefold_s3::Traffic;
+use onefold_transport::{Router, TransportStatus};
+use parking_lot::Mutex;
+
+use crate::status::LocalStatus;
+
+/// Takes a node's samples, and keeps them.
+pub struct Sampler {
+    /// Its groups and its storage.
+    pub local: Arc<LocalStatus>,
+    /// Its etcd calls.
+    pub etcd: Capacity,
+    /// Its S3 calls.
+    pub s3: Arc<Traffic>,
+    /// Its peer port.
+    pub inbound: Arc<TransportStatus>,
+    /// The samples so far.
+    pub history: Mutex<History>,
+}
+
+/// Enters the methods into the node's router.
+pub fn register(sampler: &Arc<Sampler>, router: &mut Router) {
+    router
+        .answer(GetHistory, sampler, async |sampler, question| Ok(chart(&sampler, question).await));
+    router.answer_node(GetSamples, sampler, async |sampler, _, window| {
+        Ok(sampler.history.lock().within(window))
+    });
+}
+
+fn now() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
+/// Takes the samples. Never ends.
+pub async fn sample(sampler: Arc<Sampler>) {
+    loop {
+        // Into the second that is due, by the clock that the other nodes have, too.
+        tokio::time::sleep(Duration::from_secs(SAMPLE_SECONDS - now().as_secs() % SAMPLE_SECONDS))
+            .await;
+        let sampler = sampler.clone();
+        // It fails only when the runtime shuts down.
+        drop(tokio::task::spawn_blocking(move || take_sample(&sampler)).await);
+    }
+}
+
+fn take_sample(sampler: &Sampler) {
+    let local = &sampler.local;
+    let (log, s3) = (local.storage.log.status(), &sampler.s3);
+    let counts = Counts {
+        etcd: sampler.etcd.durations().buckets,
+        s3: s3.durations.counts().buckets,
+        syncs: log.fsync_durations.buckets,
+        commands: local
+            .member
+            .host
+            .metrics()
+            .groups
+            .values()
+            .map(|it| it.proposals_accepted_total)
+            .sum(),
+        s3_received: s3.received_bytes.load(Relaxed),
+        s3_sent: s3.sent_bytes.load(Relaxed),
+        peer_bytes: sampler.inbound.bytes_received_total.get()
+            + sampler.inbound.bytes_sent_total.get(),
+    };
+    let used_bytes =
+        log.bytes + local.storage.table.size_bytes() + local.files.metrics().replica_bytes;
+    sampler.history.lock().note(now().as_secs(), local.started.elapsed(), counts, used_bytes);
+}
+
+async fn chart(sampler: &Sampler, question: Question) -> Chart {
+    let member = &sampler.local.member;
+    let (window, registry) =
+        (Window::last(question.seconds, now().as_secs()), member.registry.get());
+    let ask = |id| async move {
+        if id == member.id {
+            return (id, Some(sampler.history.lock().within(window)));
+        }
+        (id, member.peers.ask::<GetSamples>(id, &window, STATUS_TIMEOUT).await.ok())
+    };
+    let asked =
+        registry.members().map(|it| it.id).filter(|id| question.node.is_none_or(|it| it == *id));
+    Chart::new(window, join_all(asked.map(ask).collect::<Vec<_>>()).await)
+}

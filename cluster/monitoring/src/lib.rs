@@ -1,0 +1,24 @@
+//! What operators and probes see of a node.
+//!
+//! ```text
+//! http, not_ready   the HTTP port; the answers of the other ports before the node serves
+//! lifecycle         whether the node starts, joins, serves or stops
+//! bundle            its part of a support bundle
+//! metrics           its Prometheus metrics; `history` keeps the console's charts
+//! doctor, machine   the facts that `onefold doctor` judges
+//! details           background workers, a forced cluster, work without an owner
+//! status            `onefold status`, and what placement learns of this node
+//! ```
+//!
+//! This crate only reads the other parts. It must answer without a majority.
+
+pub mod bundle;
+pub mod details;
+pub mod doctor;
+pub mod history;
+pub mod http;
+pub mod lifecycle;
+pub mod machine;
+pub mod metrics;
+pub mod not_ready;
+pub mod status;

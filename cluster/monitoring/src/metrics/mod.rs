@@ -1,0 +1,158 @@
+//! A node's metrics. Each file collects those of one subject, from that subject's status alone.
+//!
+//! A name ends in its unit; only counters end in `_total`. Released names, types and labels never
+//! change. `docs/metrics.md` lists them all, and a test keeps that list true.
+
+mod backup;
+mod files;
+mod kv;
+mod log;
+mod node;
+mod replica;
+mod services;
+mod standby;
+#[cfg(test)]
+mod tests;
+mod transport;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use onefold_admin::doctor::Disk;
+use onefold_admin::{BackupSchedule, KeyspaceUsage, Ownerless, ServiceReport};
+use onefold_backup::scheduler::Scheduler;
+use onefold_files::FilesMetrics;
+use onefold_log::LogStatus;
+use onefold_membership::placement::LocalNode;
+use onefold_metrics::{Scrape, process};
+use onefold_replica::{GroupStatus, HostMetrics};
+use onefold_services::ServicesNode;
+use onefold_standby::StandbyServer;
+use onefold_transport::TransportStatus;
+use onefold_types::{GroupId, NodeId};
+
+use crate::details::Details;
+use crate::machine::{CertificateExpiry, clock_ms, disk_of};
+use crate::status::LocalStatus;
+
+/// What a node's metrics are read from.
+pub struct Metrics {
+    /// Its storage, groups and systems.
+    pub local: Arc<LocalStatus>,
+    /// Whether the cluster was forced, and what has no owner.
+    pub details: Arc<Details>,
+    /// The schedule of backups.
+    pub backups: Arc<Scheduler>,
+    /// The replication from or to another site.
+    pub standby: Arc<StandbyServer>,
+    /// When its certificates expire.
+    pub certificate_expiry: CertificateExpiry,
+    /// Its peer port.
+    pub inbound: Arc<TransportStatus>,
+}
+
+impl Metrics {
+    /// The `onefold_` metrics, for the etcd port, which adds those of the process itself.
+    pub fn render(&self) -> String {
+        render(&self.read())
+    }
+
+    /// The `onefold_` and `process_` metrics, for the HTTP port and the support bundle.
+    pub fn render_with_process(&self) -> String {
+        render_with_process(&self.read())
+    }
+
+    fn read(&self) -> Reading {
+        let LocalStatus { member, started, files, services, storage, .. } = &*self.local;
+        Reading {
+            node: member.id,
+            uptime_s: started.elapsed().as_secs(),
+            certificate_expiry_s: (self.certificate_expiry)(),
+            clock_s: clock_ms() / 1000,
+            disk: disk_of(storage.data_dir.path()),
+            log: storage.log.status(),
+            table_bytes: storage.table.size_bytes(),
+            host: member.host.metrics(),
+            groups: member.host.status(),
+            names: self.local.keyspace_names(),
+            keyspaces: self.local.keyspace_usage(),
+            files: files.metrics(),
+            services: services.as_ref().map(ServicesNode::running).unwrap_or_default(),
+            compilations: services.as_ref().map_or(0, ServicesNode::compilations_total),
+            backups: self.backups.schedule(),
+            standby: self.standby.status(),
+            is_forced: self.details.forced().is_some(),
+            ownerless: self.details.ownerless(),
+            inbound: Some(Arc::clone(&self.inbound)),
+            outbound: member.peers.status(),
+        }
+    }
+}
+
+/// The status of every subject, read for one scrape.
+struct Reading {
+    node: NodeId,
+    uptime_s: u64,
+    certificate_expiry_s: Option<u64>,
+    clock_s: u64,
+    disk: Option<Disk>,
+    log: LogStatus,
+    table_bytes: u64,
+    host: HostMetrics,
+    groups: Vec<GroupStatus>,
+    /// The names of the keyspaces, by their groups.
+    names: BTreeMap<GroupId, String>,
+    /// The usage of the keyspaces on this node, the cluster's own included.
+    keyspaces: Vec<KeyspaceUsage>,
+    files: FilesMetrics,
+    /// The services that this node is the primary of.
+    services: Vec<(String, ServiceReport)>,
+    compilations: u64,
+    backups: Option<BackupSchedule>,
+    /// The cluster's role as a primary or a standby.
+    standby: Option<onefold_standby::api::Status>,
+    /// Whether the cluster came from `--force-new-cluster`.
+    is_forced: bool,
+    ownerless: Ownerless,
+    /// Connections that other processes opened; none before the peer port is served.
+    inbound: Option<Arc<TransportStatus>>,
+    /// Connections that this process opened.
+    outbound: Arc<TransportStatus>,
+}
+
+fn render(reading: &Reading) -> String {
+    collect(reading).encode()
+}
+
+fn render_with_process(reading: &Reading) -> String {
+    let mut scrape = collect(reading);
+    process::collect(&mut scrape.root());
+    scrape.encode()
+}
+
+fn collect(reading: &Reading) -> Scrape {
+    let mut scrape = Scrape::default();
+    let mut root = scrape.root();
+    let mut onefold = root.prefixed("onefold");
+    let scope = &mut onefold.labelled(&[("node", &reading.node)]);
+
+    node::collect(scope, reading.uptime_s, reading.clock_s, reading.certificate_expiry_s);
+    node::collect_disk(scope, reading.disk, reading.table_bytes);
+    node::collect_cluster(scope, reading.is_forced, &reading.ownerless);
+    log::collect(scope, &reading.log);
+    if let Some(inbound) = &reading.inbound {
+        transport::collect(scope, inbound, "inbound");
+    }
+    transport::collect(scope, &reading.outbound, "outbound");
+    replica::collect(scope, &reading.host, &reading.groups, &reading.names);
+    kv::collect(scope, &reading.keyspaces, &reading.names);
+    files::collect(scope, &reading.files);
+    services::collect(scope, &reading.services, reading.compilations);
+    if let Some(schedule) = &reading.backups {
+        backup::collect(scope, schedule, reading.node);
+    }
+    if let Some(status) = &reading.standby {
+        standby::collect(scope, status);
+    }
+    scrape
+}

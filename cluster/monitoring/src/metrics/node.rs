@@ -1,0 +1,38 @@
+//! `onefold_node_*`, `onefold_table_*` and `onefold_cluster_*`: the node as a whole, its disk and its cluster.
+
+use onefold_admin::doctor::Disk;
+use onefold_admin::{LEVEL, Ownerless};
+use onefold_metrics::Scope;
+
+pub(super) fn collect(
+    scope: &mut Scope,
+    uptime_s: u64,
+    clock_s: u64,
+    certificate_expiry_s: Option<u64>,
+) {
+    let mut scope = scope.prefixed("node");
+    scope.gauge("uptime_seconds", "Seconds since the process started.", uptime_s);
+    scope.gauge("time_seconds", "The node's clock, as Unix time.", clock_s);
+    scope.gauge("level", "The newest feature level that this build supports.", u64::from(LEVEL));
+    if let Some(expiry_s) = certificate_expiry_s {
+        let help = "When the first of the certificates in use expires, as Unix time.";
+        scope.gauge("certificate_expiry_seconds", help, expiry_s);
+    }
+}
+
+pub(super) fn collect_disk(scope: &mut Scope, disk: Option<Disk>, table_bytes: u64) {
+    scope.gauge("table_size_bytes", "Size of the ordered table on disk.", table_bytes);
+    let Some(Disk { size_bytes, free_bytes }) = disk else { return };
+    scope.prefixed("node_disk").table(&[
+        ("size_bytes", "Size of the file system that holds the data directory.", size_bytes),
+        ("free_bytes", "Free space of the file system that holds the data directory.", free_bytes),
+    ]);
+}
+
+pub(super) fn collect_cluster(scope: &mut Scope, is_forced: bool, ownerless: &Ownerless) {
+    let ownerless = ownerless.services.len() as u64 + u64::from(ownerless.backup_schedule);
+    scope.prefixed("cluster").table(&[
+        ("forced", "1 if the cluster was made with --force-new-cluster.", is_forced.into()),
+        ("ownerless", "Services and backup schedules that run without an owner.", ownerless),
+    ]);
+}

@@ -1,0 +1,193 @@
+//! The status of this node and of the cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use onefold_admin::{
+    ClusterStatus, GetClusterStatus, GetKeyspaceUsage, GetMembers, GetNodeStatus, GroupMembers,
+    GroupReport, KeyspaceUsage, Members, NodeReport, NodeState, NodeStatus, Role, ScrubFiles,
+};
+use onefold_data_dir::SharedDataDir;
+use onefold_files::{FileSystem, LocalFiles, Usage};
+use onefold_keyspaces::ServedKeyspaces;
+use onefold_kv::{Keyspaces, LocalKv};
+use onefold_log::Log;
+use onefold_membership::placement::pinned::PinnedLeaders;
+use onefold_membership::placement::{LocalNode, Placement};
+use onefold_membership::{Membership, STATUS_TIMEOUT};
+use onefold_node_core::registry::Registry;
+use onefold_services::ServicesNode;
+use onefold_table::Table;
+use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_types::{GroupId, NodeId};
+
+/// What a node keeps on its disk.
+#[derive(Clone)]
+pub struct Storage {
+    /// The write-ahead log.
+    pub log: Log,
+    /// The table.
+    pub table: Arc<dyn Table>,
+    /// Declared last, so that it stays locked until the other two are closed.
+    pub data_dir: SharedDataDir,
+}
+
+/// Where a node listens for clients.
+pub struct ListenAddresses {
+    /// For etcd clients.
+    pub etcd: String,
+    /// For S3 clients.
+    pub s3: String,
+    /// For probes, metrics and the console.
+    pub http: String,
+}
+
+/// What this node's status is read from.
+pub struct LocalStatus {
+    /// Its groups.
+    pub member: Arc<Membership>,
+    /// When it began to open its data.
+    pub started: Instant,
+    /// Its ports.
+    pub listens: ListenAddresses,
+    /// Its replicas of keyspaces.
+    pub stores: Keyspaces,
+    /// The keyspaces whose clients it serves.
+    pub served: ServedKeyspaces,
+    /// The leaders that operators have moved through it.
+    pub pinned: Arc<PinnedLeaders>,
+    /// Its file system.
+    pub files: LocalFiles,
+    /// Its services, if it runs any.
+    pub services: Option<ServicesNode>,
+    /// Its log and table.
+    pub storage: Storage,
+}
+
+/// Enters the methods into the node's router.
+pub fn register(local: &Arc<LocalStatus>, placement: &Arc<Placement>, router: &mut Router) {
+    router.answer(GetNodeStatus, local, async |local, ()| Ok(local.status()));
+    router.answer(
+        GetClusterStatus,
+        &(local.clone(), placement.clone()),
+        async |(local, placement), ()| Ok(cluster_status(&local, &placement).await),
+    );
+    router.answer(GetMembers, &local.member, async |member, ()| {
+        let addresses = member.registry.get().members().map(|it| it.address.clone()).collect();
+        Ok(Members { cluster: member.cluster, addresses })
+    });
+    router.answer(GetKeyspaceUsage, local, async |local, ()| Ok(local.keyspace_usage()));
+    router.answer(ScrubFiles, local, async |local, ()| {
+        let began = local.files.scrub().await;
+        began.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
+    });
+}
+
+#[async_trait]
+impl LocalNode for LocalStatus {
+    fn status(&self) -> NodeStatus {
+        let report = |status: onefold_replica::GroupStatus| GroupReport {
+            group: status.group,
+            role: match status.role {
+                onefold_replica::Role::Leader => Role::Leader,
+                onefold_replica::Role::Follower => Role::Follower,
+                onefold_replica::Role::Candidate | onefold_replica::Role::PreCandidate => {
+                    Role::Candidate
+                }
+            },
+            term: status.term,
+            leader: status.leader,
+            commit: status.commit,
+            applied: status.applied,
+            members: GroupMembers {
+                voters: status.voters,
+                outgoing: status.outgoing,
+                learners: status.learners,
+                joining: status.joining,
+            },
+            is_state_lost: status.is_state_lost,
+        };
+        let log = self.storage.log.status();
+        NodeStatus {
+            node: self.member.id,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            uptime_s: self.started.elapsed().as_secs(),
+            etcd: self.listens.etcd.clone(),
+            s3: self.listens.s3.clone(),
+            http: self.listens.http.clone(),
+            groups: self.member.host.status().into_iter().map(report).collect(),
+            client_ports: self.served.ports(),
+            serving: self.served.groups(),
+            held: self.pinned.held(),
+            log_bytes: log.bytes,
+            log_writing_s: log.writing_for.as_secs(),
+            table_bytes: self.storage.table.size_bytes(),
+        }
+    }
+
+    /// A store that cannot be read is left out.
+    fn keyspace_usage(&self) -> Vec<KeyspaceUsage> {
+        let usage = |kv: &LocalKv| {
+            let status = kv.status_here().ok()?;
+            Some(KeyspaceUsage {
+                group: kv.group(),
+                keys: status.keys,
+                revision: status.header.revision.get(),
+                compacted: status.compacted.get(),
+                live_bytes: status.live_bytes,
+                history_bytes: status.history_bytes,
+                quota_bytes: status.quota_bytes,
+                is_full: status.is_full,
+                watchers: kv.watchers_here() as u64,
+                leases: kv.leases_here() as u64,
+            })
+        };
+        self.stores.all_local().iter().filter_map(usage).collect()
+    }
+
+    async fn chunks_left(&self, registry: &Registry) -> BTreeMap<NodeId, u64> {
+        let goes = |state| matches!(state, NodeState::Draining | NodeState::Removing);
+        let going: Vec<NodeId> = registry.having(goes).map(|record| record.id).collect();
+        if going.is_empty() {
+            return BTreeMap::new();
+        }
+        let Some(usage) = self.files_usage().await else { return BTreeMap::new() };
+        let is_needed = |id| {
+            registry.state(id) == Some(NodeState::Removing)
+                && self.services.as_ref().is_some_and(|services| services.needs(id))
+        };
+        usage.leaving.into_iter().filter(|(id, _)| going.contains(id) && !is_needed(*id)).collect()
+    }
+
+    fn check_writable(&self) -> Result<(), RemoteError> {
+        onefold_image::server::check_writable(&self.member)
+    }
+}
+
+impl LocalStatus {
+    pub(crate) fn keyspace_names(&self) -> BTreeMap<GroupId, String> {
+        let catalog = self.member.catalog.get();
+        catalog.all.values().map(|record| (record.group, record.name.clone())).collect()
+    }
+
+    /// What the file system holds, if it says so in time.
+    async fn files_usage(&self) -> Option<Usage> {
+        tokio::time::timeout(STATUS_TIMEOUT, self.files.usage()).await.ok()?.ok()
+    }
+}
+
+/// The status of every node.
+pub(crate) async fn cluster_status(local: &LocalStatus, placement: &Placement) -> ClusterStatus {
+    let registry = local.member.registry.get();
+    let reports = registry.members().map(|record| async move {
+        let status = placement.status_of(record.id, STATUS_TIMEOUT).await;
+        let error = status.as_ref().err().map(ToString::to_string);
+        NodeReport { node: record.id, address: record.address.clone(), status: status.ok(), error }
+    });
+    let (nodes, files) = tokio::join!(join_all(reports), local.files_usage());
+    let (cluster, answered_by) = (local.member.cluster, local.member.id);
+    ClusterStatus { cluster, answered_by, nodes, files, keyspaces: local.keyspace_names() }
+}

@@ -1,0 +1,251 @@
+//! Opening the storage, the groups and the systems of a node, the lowest first.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use onefold_data_dir::{DataDir, SharedDataDir, blocking, decrypted};
+use onefold_files::{FilesConfig, FilesNode, Namespace};
+use onefold_keyspaces::journals;
+use onefold_kv::{
+    AutoCompaction, Feed, Keyspaces, KvOptions, KvStore, LEASE_CHECKPOINT_INTERVAL_DEFAULT,
+    LocalKv, RETENTION_DEFAULT,
+};
+use onefold_log::{Log, Recovered};
+use onefold_mapreduce::{MapReduceNode, Protection};
+use onefold_membership::Membership;
+use onefold_membership::groups::{common_group, group_spec, stored_keyspaces};
+use onefold_membership::joining::Joined;
+use onefold_monitoring::lifecycle::{Lifecycle, Phase};
+use onefold_monitoring::status::Storage;
+use onefold_repair::open_or_replace_table;
+use onefold_replica::{Formation, Group, GroupSpec, Host, HostConfig};
+use onefold_sandbox::{Mode, Sandbox};
+use onefold_security::Security;
+use onefold_services::{ServicesNode, SystemLeader};
+use onefold_table::Table;
+use onefold_transport::Peers;
+use onefold_types::{GroupId, LogIndex};
+
+use crate::config::{NodeConfig, NodeError};
+use crate::open_files::OpenFiles;
+
+/// The system group holds the cluster's own records: nothing may refuse them.
+const SYSTEM_OPTIONS: KvOptions = KvOptions {
+    quota_bytes: 0,
+    auto_compaction: AutoCompaction::Periodic { retention: RETENTION_DEFAULT },
+    lease_checkpoint_interval: LEASE_CHECKPOINT_INTERVAL_DEFAULT,
+};
+
+/// Longest wait for the logs to be applied again, and the time between two checks.
+const REPLAY_MAX: Duration = Duration::from_secs(30);
+const REPLAY_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// What each key-value store on the node tells its watchers.
+type Feeds = BTreeMap<GroupId, Feed>;
+
+/// What users' data and programs are in.
+pub(crate) struct Systems {
+    /// The default keyspace.
+    pub(crate) kv: LocalKv,
+    /// Where calls of other processes find each keyspace.
+    pub(crate) stores: Keyspaces,
+    pub(crate) files: FilesNode,
+    pub(crate) mapreduce: Arc<MapReduceNode>,
+    pub(crate) services: Option<ServicesNode>,
+}
+
+/// A member whose groups and systems run, and that serves nobody yet.
+pub(crate) struct Opened {
+    pub(crate) started: Instant,
+    pub(crate) member: Arc<Membership>,
+    pub(crate) systems: Systems,
+    pub(crate) storage: Storage,
+}
+
+pub(crate) async fn open(
+    config: &NodeConfig,
+    mut data_dir: DataDir,
+    joined: &Joined,
+    security: &Security,
+    open_files: OpenFiles,
+    lifecycle: &Lifecycle,
+) -> Result<Opened, NodeError> {
+    let (started, Joined { id, formed, peers, .. }) = (Instant::now(), joined);
+    lifecycle.set(Phase::Opening("reading the log"));
+    let (log, recovered) = data_dir.open_log().await?;
+    let is_founding = !data_dir.is_log_begun() && formed.founders().contains(id);
+    data_dir.begin_log()?;
+
+    lifecycle.set(Phase::Opening("opening the table"));
+    let logged = recovered.keys().copied().collect();
+    let table =
+        open_or_replace_table(&mut data_dir, open_files.table, formed, logged, peers).await?;
+    let table = decrypted(table, data_dir.vault());
+
+    lifecycle.set(Phase::Opening("restoring the groups from the log"));
+    let (host, feeds) = start_groups(config, joined, &log, recovered, &table).await?;
+    let (system, kv, stores) = start_stores(config, peers, &host, feeds);
+    let address = config.advertise.clone();
+    let member =
+        Membership::new(*id, address, formed.clone(), is_founding, peers.clone(), host, system);
+
+    lifecycle.set(Phase::Opening("looking through the chunks"));
+    let files = start_files(config, &data_dir, &member).await?;
+    let mapreduce = start_mapreduce(config, &data_dir, &member, security, &kv, &files).await?;
+    let services = start_services(config, &data_dir, &member, security, &kv, &files);
+    data_dir.close_to_others();
+
+    Ok(Opened {
+        started,
+        member: Arc::new(member),
+        systems: Systems { kv, stores, files, mapreduce: Arc::new(mapreduce), services },
+        storage: Storage { log, table, data_dir: SharedDataDir::new(data_dir) },
+    })
+}
+
+/// Starts the groups that are on every node, and the keyspaces that were on this one.
+async fn start_groups(
+    config: &NodeConfig,
+    joined: &Joined,
+    log: &Log,
+    recovered: Recovered,
+    table: &Arc<dyn Table>,
+) -> Result<(Host, Feeds), NodeError> {
+    let founders = joined.formed.founders();
+    let members = joined.formed.members.iter().map(|member| member.id).collect();
+    let mut feeds = Feeds::new();
+    let mut store = |group| Box::new(KvStore::new(feeds.entry(group).or_default().clone()));
+    let mut groups = vec![
+        group_spec(GroupId::SYSTEM, joined.id, &founders, &members, store(GroupId::SYSTEM)),
+        group_spec(GroupId::KV, joined.id, &founders, &members, store(GroupId::KV)),
+        group_spec(GroupId::NAMESPACE, joined.id, &founders, &members, Box::new(Namespace)),
+    ];
+    for group in stored_keyspaces(table, &recovered)? {
+        // The formation counts only for a group whose root is lost: its leader tells the members.
+        groups.push(GroupSpec::new(group, Formation::Joining, store(group)));
+    }
+    let (log, table, peers) = (log.clone(), Arc::clone(table), joined.peers.clone());
+    let config = HostConfig { lease_reads: config.lease_reads, ..HostConfig::new(joined.id) };
+    let logged = recovered.iter().filter_map(|(id, it)| Some((*id, it.hard_state?.commit)));
+    let logged: Vec<_> = logged.collect();
+    let host = blocking(move || Host::start(config, log, recovered, table, peers, groups)).await?;
+    replayed(&host, &logged).await;
+    Ok((host, feeds))
+}
+
+/// Waits until the groups have applied what their logs knew to be committed. The table of a process that was
+/// killed lacks all since its last flush, and nobody shall be shown that state or let in by it.
+async fn replayed(host: &Host, logged: &[(GroupId, LogIndex)]) {
+    let (until, failure) = (Instant::now() + REPLAY_MAX, host.failure());
+    for &(id, commit) in logged {
+        let is_behind = |group: Group| group.applied() < commit && !group.status().is_state_lost;
+        while host.group(id).is_some_and(is_behind)
+            && failure.borrow().is_none()
+            && Instant::now() < until
+        {
+            tokio::time::sleep(REPLAY_POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Starts a key-value store over each group that has one: the system's, the default one, and all.
+fn start_stores(
+    config: &NodeConfig,
+    peers: &Peers,
+    host: &Host,
+    feeds: Feeds,
+) -> (LocalKv, LocalKv, Keyspaces) {
+    let start = |group, options| {
+        LocalKv::start(common_group(host, group), feeds[&group].clone(), peers.clone(), options)
+    };
+    let (system, kv) = (start(GroupId::SYSTEM, SYSTEM_OPTIONS), start(GroupId::KV, config.kv));
+    let stores = Keyspaces::default();
+    stores.set_local(system.clone());
+    stores.set_local(kv.clone());
+    for (group, feed) in feeds.into_iter().filter(|(group, _)| group.is_keyspace()) {
+        // What was chosen for it is known once the catalog is.
+        let (group, interval) = (common_group(host, group), config.kv.lease_checkpoint_interval);
+        stores.set_local(LocalKv::start_unconfigured(group, feed, peers.clone(), interval));
+    }
+    (system, kv, stores)
+}
+
+async fn start_files(
+    config: &NodeConfig,
+    data_dir: &DataDir,
+    member: &Membership,
+) -> Result<FilesNode, NodeError> {
+    let cluster = data_dir.chunk_cluster().unwrap_or(member.cluster);
+    let config = FilesConfig {
+        copy_bytes_per_second: config.copy_bytes_per_second,
+        undelete_grace: config.undelete_grace,
+        ..FilesConfig::new(member.id, cluster, data_dir.part("chunks"))
+    };
+    Ok(FilesNode::start_in(
+        data_dir.vault().clone(),
+        member.level.is_raised(),
+        config,
+        member.group(GroupId::NAMESPACE),
+        member.peers.clone(),
+    )
+    .await?)
+}
+
+async fn start_mapreduce(
+    config: &NodeConfig,
+    data_dir: &DataDir,
+    member: &Membership,
+    security: &Security,
+    kv: &LocalKv,
+    files: &FilesNode,
+) -> Result<MapReduceNode, NodeError> {
+    let authorizer = security.authorizer(&member.system, kv, files);
+    let (system, files) = (Arc::new(member.system.clone()), Arc::new(files.files()));
+    let folder = data_dir.part("mapreduce");
+    // Where everybody is believed, commands come from people who could read all anyway.
+    let usual = if security.ports.peer.is_some() { Mode::Strict } else { Mode::Relaxed };
+    let sandbox = config.security.jobs.clone().map(|jobs| Arc::new(Sandbox::new(jobs, usual)));
+    let protection = Protection { vault: data_dir.vault().clone(), sandbox };
+    Ok(MapReduceNode::start_authorized(
+        protection,
+        authorizer,
+        member.id,
+        folder,
+        system,
+        files,
+        member.peers.clone(),
+    )
+    .await?)
+}
+
+/// None if the node has no engine to run their modules.
+fn start_services(
+    config: &NodeConfig,
+    data_dir: &DataDir,
+    member: &Membership,
+    security: &Security,
+    kv: &LocalKv,
+    files: &FilesNode,
+) -> Option<ServicesNode> {
+    let Membership { peers, host, system, catalog, .. } = member;
+    let (node, leadership) = (member.id, member.group(GroupId::SYSTEM).leadership());
+    Some(ServicesNode::start(onefold_services::Parts {
+        node,
+        peers: peers.clone(),
+        system: Arc::new(system.clone()),
+        kv: Arc::new(kv.clone()),
+        files: Arc::new(files.files()),
+        authorizer: security.authorizer(system, kv, files),
+        engine: config.engine.clone()?,
+        lives: host.lives(),
+        leader: Box::new(move || match leadership.borrow().leader {
+            Some(leader) if leader == node => SystemLeader::This,
+            Some(_) => SystemLeader::Other,
+            None => SystemLeader::Unknown,
+        }),
+        journals: journals(node, peers.clone(), catalog.subscribe(), host.lives()),
+        folder: data_dir.part("services"),
+        vault: data_dir.vault().clone(),
+    }))
+}

@@ -1,0 +1,236 @@
+//! Gives each part of a serving node what it needs. No part sees [`Parts`].
+
+use std::sync::Arc;
+
+use onefold_backup::scheduler::Scheduler;
+use onefold_disaster::Fence;
+use onefold_etcd::{Capacity, Options as EtcdOptions};
+use onefold_image::server::ImageServer;
+use onefold_keyspaces::{EtcdFrontend, NodeStatistics};
+use onefold_membership::Membership;
+use onefold_membership::joining::{Joined, admission, announce};
+use onefold_membership::placement::Placement;
+use onefold_membership::sync::RegistrySync;
+use onefold_monitoring::details::Details;
+use onefold_monitoring::doctor::Doctor;
+use onefold_monitoring::history::{self, Sampler};
+use onefold_monitoring::machine::CertificateExpiry;
+use onefold_monitoring::metrics::Metrics;
+use onefold_monitoring::status::{self, ListenAddresses, LocalStatus};
+use onefold_security::{AccessControl, Security};
+use onefold_standby::StandbyServer;
+use onefold_transport::{Router, TransportStatus};
+
+use crate::config::NodeConfig;
+use crate::open::{Opened, Systems};
+use crate::open_files::OpenFiles;
+use crate::{security, settings};
+
+/// The parts of a serving node, for starting and stopping them.
+pub(crate) struct Parts {
+    pub(crate) member: Arc<Membership>,
+    pub(crate) joined: Joined,
+    pub(crate) registry_sync: Arc<RegistrySync>,
+    pub(crate) placement: Arc<Placement>,
+    pub(crate) systems: Systems,
+    pub(crate) etcd: Arc<EtcdFrontend>,
+    pub(crate) access: Arc<AccessControl>,
+    pub(crate) recovery: RecoveryParts,
+    pub(crate) monitoring: MonitoringParts,
+}
+
+pub(crate) struct RecoveryParts {
+    pub(crate) images: Arc<ImageServer>,
+    pub(crate) backups: Arc<Scheduler>,
+    pub(crate) standby: Arc<StandbyServer>,
+    pub(crate) fence: Arc<Fence>,
+}
+
+pub(crate) struct MonitoringParts {
+    pub(crate) local: Arc<LocalStatus>,
+    pub(crate) details: Arc<Details>,
+    pub(crate) doctor: Arc<Doctor>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) sampler: Arc<Sampler>,
+}
+
+/// What a process has before it joins its cluster.
+pub(crate) struct Process {
+    pub(crate) config: NodeConfig,
+    pub(crate) open_files: OpenFiles,
+    pub(crate) security: Security,
+}
+
+impl Parts {
+    pub(crate) async fn assemble(
+        process: &Process,
+        joined: Joined,
+        Opened { started, member, systems, storage }: Opened,
+        fence: Arc<Fence>,
+        inbound: Arc<TransportStatus>,
+    ) -> Self {
+        let Process { config, security, .. } = process;
+        let (identity, responder) = (joined.identity.clone(), joined.responder.clone());
+        let registry_sync = Arc::new(RegistrySync::new(
+            member.clone(),
+            identity,
+            responder,
+            storage.data_dir.clone(),
+        ));
+        let local = Arc::new(LocalStatus {
+            member: member.clone(),
+            started,
+            listens: ListenAddresses {
+                etcd: config.etcd_listen.clone(),
+                s3: config.s3_listen.clone(),
+                http: config.http_listen.clone(),
+            },
+            stores: systems.stores.clone(),
+            served: Default::default(),
+            pinned: Default::default(),
+            files: systems.files.files(),
+            services: systems.services.clone(),
+            storage,
+        });
+        let placement = Arc::new(Placement {
+            member: member.clone(),
+            addresses: Default::default(),
+            pinned: local.pinned.clone(),
+            local: local.clone(),
+        });
+        let recovery = recovery(security, &placement, &systems, fence);
+        let monitoring = monitoring(process, local, &placement, &recovery, inbound);
+        let etcd = Arc::new(etcd_frontend(process, &placement, &monitoring));
+        let access = security::access_control(config, security, &member, &systems).await;
+        Self {
+            member,
+            joined,
+            registry_sync,
+            placement,
+            systems,
+            etcd,
+            access,
+            recovery,
+            monitoring,
+        }
+    }
+
+    /// All that the peer port answers.
+    pub(crate) fn router(&self, Process { config, open_files, security }: &Process) -> Router {
+        let Self { member, joined, systems, recovery, monitoring, .. } = self;
+        let mut router = Router::default();
+        self.access.register(&mut router);
+
+        member.host.register(&mut router);
+        onefold_kv::register(&systems.stores, &member.peers, &mut router);
+        systems.files.register(&mut router);
+        systems.mapreduce.register(&mut router);
+        if let Some(services) = &systems.services {
+            services.register(&mut router);
+        }
+
+        joined.responder.register(&mut router);
+        admission::register(member, &mut router);
+        announce::register(&member.peers, &joined.responder, &mut router);
+        self.registry_sync.register(&mut router);
+        self.placement.register(&mut router);
+        member.level.register(&mut router);
+
+        recovery.images.register(&mut router);
+        recovery.backups.register(&mut router);
+        recovery.standby.register(&mut router);
+
+        status::register(&monitoring.local, &self.placement, &mut router);
+        monitoring.details.register(&mut router);
+        monitoring.doctor.register(&mut router);
+        history::register(&monitoring.sampler, &mut router);
+        let settings = settings::for_bundle(config, *open_files, security.ports.peer.is_some());
+        onefold_monitoring::bundle::register(&monitoring.metrics, settings, &mut router);
+        router
+    }
+}
+
+fn recovery(
+    security: &Security,
+    placement: &Arc<Placement>,
+    systems: &Systems,
+    fence: Arc<Fence>,
+) -> RecoveryParts {
+    let (member, Systems { kv, stores, files, .. }) = (&placement.member, systems);
+    let images = ImageServer::new(placement.clone(), kv.clone(), stores.clone(), files.files());
+    let authorizer = security.authorizer(&member.system, kv, files);
+    let security = security.clone();
+    let backups = Scheduler::new(
+        member.clone(),
+        authorizer,
+        Box::new(move |request, error| security.audit(request, error)),
+    );
+    let standby = StandbyServer::new(member.clone());
+    RecoveryParts { images: images.into(), backups: backups.into(), standby: standby.into(), fence }
+}
+
+fn monitoring(
+    Process { config, open_files, security }: &Process,
+    local: Arc<LocalStatus>,
+    placement: &Arc<Placement>,
+    RecoveryParts { backups, standby, fence, .. }: &RecoveryParts,
+    inbound: Arc<TransportStatus>,
+) -> MonitoringParts {
+    let ports = security.ports.clone();
+    let has_logins = ports.peer.is_some();
+    let certificate_expiry: CertificateExpiry = Arc::new(move || ports.expiry());
+    let details = Arc::new(Details::new(local.clone(), fence.clone(), backups.clone(), has_logins));
+    let doctor = Arc::new(Doctor {
+        local: local.clone(),
+        placement: placement.clone(),
+        backups: backups.clone(),
+        standby: standby.clone(),
+        certificate_expiry: certificate_expiry.clone(),
+        certificate_lifetime: config.security.certificate_lifetime,
+        disk: Default::default(),
+    });
+    let sampler = Arc::new(Sampler {
+        local: local.clone(),
+        etcd: Capacity::new(open_files.etcd),
+        s3: Default::default(),
+        inbound: inbound.clone(),
+        history: Default::default(),
+    });
+    let metrics = Arc::new(Metrics {
+        local: local.clone(),
+        details: details.clone(),
+        backups: backups.clone(),
+        standby: standby.clone(),
+        certificate_expiry,
+        inbound,
+    });
+    MonitoringParts { local, details, doctor, metrics, sampler }
+}
+
+fn etcd_frontend(
+    Process { config, security, .. }: &Process,
+    placement: &Arc<Placement>,
+    MonitoringParts { local, metrics, sampler, .. }: &MonitoringParts,
+) -> EtcdFrontend {
+    let metrics = metrics.clone();
+    let statistics = NodeStatistics {
+        log: local.storage.log.clone(),
+        table: local.storage.table.clone(),
+        inbound: metrics.inbound.clone(),
+        has_peer_tls: security.ports.peer.is_some(),
+        has_client_tls: security.ports.etcd.is_some(),
+        metrics: Box::new(move || metrics.render()),
+    };
+    let common = EtcdOptions { scratch_dir: config.data_dir.clone(), ..config.etcd.clone() };
+    let security = security.clone();
+    EtcdFrontend {
+        placement: placement.clone(),
+        statistics: Arc::new(statistics),
+        options: Box::new(move |name| EtcdOptions {
+            authorization: security.for_etcd(name),
+            ..common.clone()
+        }),
+        capacity: sampler.etcd.clone(),
+        served: local.served.clone(),
+    }
+}

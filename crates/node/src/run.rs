@@ -1,0 +1,269 @@
+//! The life of a node's process: join, open the parts, serve, stop.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+use onefold_admin::S3Key;
+use onefold_console::Console;
+use onefold_data_dir::{DataDir, blocking};
+use onefold_disaster::{Fence, ForceOptions, begin_forcing, finish_forcing};
+use onefold_etcd::Directory;
+use onefold_membership::joining::duplicate::until_duplicated;
+use onefold_membership::joining::{Joined, PeerConfig, join};
+use onefold_monitoring::http::HttpPort;
+use onefold_monitoring::lifecycle::{Lifecycle, Phase};
+use onefold_monitoring::not_ready;
+use onefold_node_core::registry::Registry;
+use onefold_replica::{GroupStatus, HostError};
+use onefold_services::Topology;
+use onefold_tls::Listener;
+use onefold_transport::Server;
+use tokio_util::sync::CancellationToken;
+
+use crate::config::{NodeConfig, NodeError, NodeEvent};
+use crate::listening::{Listeners, listen};
+use crate::open::{Opened, Systems, open};
+use crate::open_files::OpenFiles;
+use crate::parts::{Parts, Process};
+use crate::tasks::Tasks;
+use crate::{security, start, stop};
+
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Gets the events for the operator.
+type Notify<'a> = &'a dyn Fn(NodeEvent);
+
+/// Runs a node until `shutdown` is cancelled, then shuts it down gracefully.
+///
+/// # Errors
+/// When the node can't start, or had to stop because a part of it failed.
+pub async fn run(
+    config: NodeConfig,
+    shutdown: CancellationToken,
+    notify: impl Fn(NodeEvent),
+) -> Result<(), NodeError> {
+    run_boxed(config, shutdown, &notify).await
+}
+
+/// Boxed, so that the caller's crate does not compile the node's future again.
+fn run_boxed(
+    config: NodeConfig,
+    shutdown: CancellationToken,
+    notify: Notify<'_>,
+) -> LocalBoxFuture<'_, Result<(), NodeError>> {
+    run_with_http_port(config, shutdown, notify).boxed_local()
+}
+
+async fn run_with_http_port(
+    config: NodeConfig,
+    shutdown: CancellationToken,
+    notify: Notify<'_>,
+) -> Result<(), NodeError> {
+    let open_files = OpenFiles::claim();
+    let path = config.data_dir.clone();
+    let mut data_dir = blocking(move || DataDir::open(&path)).await?;
+    let keys = config.security.at_rest.as_ref();
+    data_dir.unlock(keys.map(|it| &it.current), keys.and_then(|it| it.old.as_ref()))?;
+    // Ports first: one that is taken is the commonest mistake, and cheap to find.
+    drop(listen(&config.listen, "other nodes").await?);
+    let etcd = listen(&config.etcd_listen, "etcd clients").await?;
+    let s3 = listen(&config.s3_listen, "S3 clients").await?;
+    let http = listen(&config.http_listen, "HTTP").await?;
+    let security = shutdown.run_until_cancelled(security::open(&config, &data_dir)).await;
+    let Some(security) = security.transpose()? else { return Ok(()) };
+    let ports = &security.ports;
+    let listeners = Listeners {
+        etcd: Listener::new(etcd, ports.etcd.clone()),
+        s3: Listener::new(s3, ports.https.clone()),
+    };
+    let lifecycle = Lifecycle::new(Phase::Opening("reading the data directory"));
+    // The other half of the connections is left to probes.
+    let console = Console::new(security::hosts(&config), open_files.http.div_ceil(2));
+    let http = HttpPort::open(
+        http,
+        ports.https.clone(),
+        (lifecycle.clone(), console.clone()),
+        open_files.http,
+    )
+    .map_err(|error| NodeError::Ended { part: "the HTTP port", reason: format!(": {error}") })?;
+    let process = Process { config, open_files, security };
+    let outcome =
+        serve(&process, data_dir, listeners, console, &lifecycle, &shutdown, notify).await;
+    http.close().await;
+    outcome
+}
+
+/// Everything between the opening and the closing of the HTTP port.
+async fn serve(
+    process: &Process,
+    data_dir: DataDir,
+    listeners: Listeners,
+    console: Console,
+    lifecycle: &Lifecycle,
+    shutdown: &CancellationToken,
+    notify: Notify<'_>,
+) -> Result<(), NodeError> {
+    let opening =
+        AssertUnwindSafe(join_and_open(process, data_dir, lifecycle, notify).boxed_local());
+    let (server, joined, opened, fence) = tokio::select! {
+        // The panic's own message is in the log.
+        opened = opening.catch_unwind() => {
+            opened.map_err(|_| NodeError::Ended { part: "opening", reason: String::new() })??
+        }
+        () = not_ready::answer(&listeners.etcd, &listeners.s3, lifecycle, shutdown) => return Ok(()),
+    };
+    let inbound = server.status();
+    let parts = Parts::assemble(process, joined, opened, fence, inbound.clone()).await;
+    let mut tasks = Tasks::new(parts.monitoring.details.clone());
+    let mut router = parts.router(process);
+    tasks.register(&parts.registry_sync, lifecycle, &mut router);
+    let (identity, close_peer_port) = (parts.joined.identity.clone(), CancellationToken::new());
+    let mut peer_port =
+        tokio::spawn(server.serve(identity, router.clone(), close_peer_port.clone()));
+    start::console(&parts, console, router, &mut tasks);
+    start::etcd(process, &parts, listeners.etcd, &mut tasks);
+    start::s3(process, &parts, listeners.s3, &mut tasks);
+    start::services(process, &parts, &mut tasks);
+    start::workers(&process.config, &parts, &mut tasks);
+    lifecycle.set(Phase::Serving(parts.monitoring.metrics.clone()));
+
+    let outcome = tokio::select! {
+        outcome = until_stop(&process.config, &parts, &mut tasks, shutdown, notify) => outcome,
+        _ = &mut peer_port => Err(NodeError::Ended { part: "the peer port", reason: String::new() }),
+    };
+
+    notify(NodeEvent::Stopping { within: stop::time_allowed(&parts.systems) });
+    let data_dir = &parts.monitoring.local.storage.data_dir;
+    if let Err(NodeError::Host(HostError::Table(error))) = &outcome
+        && error.is_damage()
+        && let Err(error) = data_dir.write(DataDir::note_table_damage).await
+    {
+        tracing::warn!("the next start will not know of the damage: {error}");
+    }
+    lifecycle.begin_stopping();
+    stop::stop(&parts.member.host, &parts.systems, &parts.etcd.served, &mut tasks).await;
+    drop(tasks);
+    // The last to go: until here the node needs the answers of the others, and they need its own.
+    stop::until_answered(&inbound).await;
+    close_peer_port.cancel();
+    if !peer_port.is_finished() && peer_port.await.is_err() {
+        tracing::debug!("the peer port ended early while the node stopped");
+    }
+    outcome
+}
+
+/// Makes the node a member, of a new cluster if one is forced, and opens its data.
+async fn join_and_open(
+    Process { config, open_files, security }: &Process,
+    mut data_dir: DataDir,
+    lifecycle: &Lifecycle,
+    notify: Notify<'_>,
+) -> Result<(Server, Joined, Opened, Arc<Fence>), NodeError> {
+    let peer = PeerConfig {
+        listen: config.listen.clone(),
+        advertise: config.advertise.clone(),
+        join: config.join.clone(),
+        routes: config.routes.clone(),
+        connector: security.ports.connector.clone(),
+        acceptor: security.ports.peer.clone(),
+        connections_max: open_files.peers,
+    };
+    let force = ForceOptions {
+        has_flag: config.force_new_cluster,
+        peer: &peer,
+        table_open_files: open_files.table,
+    };
+    begin_forcing(force, &mut data_dir, &|| lifecycle.set(Phase::Opening("forcing a new cluster")))
+        .await?;
+    let joined =
+        join(&peer, &mut data_dir, &|responder| lifecycle.set(Phase::Joining(responder))).await?;
+    let server = peer.bind().await?;
+    tracing::info!(
+        "listens at {} for nodes and `onefold`, at {} for etcd clients, at {} for S3 clients, at {} \
+         for health and metrics, and the console",
+        config.listen,
+        config.etcd_listen,
+        config.s3_listen,
+        config.http_listen
+    );
+    let forcing = data_dir.forcing().cloned();
+    let opened = open(config, data_dir, &joined, security, *open_files, lifecycle).await?;
+    let fence = Arc::new(Fence::new(opened.member.clone(), joined.identity.clone()));
+    if let Some(forcing) = forcing {
+        lifecycle.set(Phase::Opening("looking for what the new cluster lacks"));
+        let finishing =
+            finish_forcing(&opened.member, &opened.storage.data_dir, forcing, |recovery| {
+                fence.refuse_former(recovery.clone());
+                notify(NodeEvent::Forced(Box::new(recovery)));
+            });
+        finishing.await?;
+    }
+    Ok((server, joined, opened, fence))
+}
+
+/// Reports when the node is ready, and waits until it shall or must stop.
+async fn until_stop(
+    config: &NodeConfig,
+    parts: &Parts,
+    tasks: &mut Tasks,
+    shutdown: &CancellationToken,
+    notify: Notify<'_>,
+) -> Result<(), NodeError> {
+    let Parts { member, registry_sync, systems, .. } = parts;
+    let on_change = |registry: &Registry| update_systems(systems, registry);
+    let mut failure = member.host.failure();
+    tokio::select! {
+        () = shutdown.cancelled() => Ok(()),
+        never = report_ready(config, parts, notify).then(|()| std::future::pending()) => never,
+        removed = registry_sync.until_removed(&on_change) => {
+            removed?;
+            onefold_security::delete_credentials(&config.data_dir);
+            Err(registry_sync.mark_removed().await.into())
+        }
+        () = until_duplicated(member.id, &member.peers) => Err(NodeError::Duplicate { node: member.id }),
+        error = tasks.first_to_end() => Err(error),
+        failed = failure.wait_for(Option::is_some) => {
+            let error = failed.ok().and_then(|failed| failed.clone());
+            Err(error.map_or_else(
+                || NodeError::Ended { part: "the group host", reason: String::new() },
+                NodeError::Host,
+            ))
+        }
+    }
+}
+
+/// Files and services place their own data, among the nodes that stay.
+fn update_systems(systems: &Systems, registry: &Registry) {
+    let (leaving, locations) = (registry.leaving(), registry.locations());
+    systems.files.set_leaving(leaving.clone());
+    systems.files.set_locations(locations.clone());
+    if let Some(services) = &systems.services {
+        let nodes = registry.members().map(|member| member.id).collect();
+        services.set_topology(Topology { nodes, leaving, locations });
+    }
+}
+
+async fn report_ready(config: &NodeConfig, parts: &Parts, notify: Notify<'_>) {
+    let member = &parts.member;
+    let is_leaderless = |it: &GroupStatus| !it.group.is_keyspace() && it.leader.is_none();
+    while member.host.status().iter().any(is_leaderless) || !parts.etcd.served.is_complete() {
+        tokio::time::sleep(READY_POLL_INTERVAL).await;
+    }
+    notify(NodeEvent::Ready { node: member.id, cluster: member.cluster });
+    if !config.create_initial_s3_key {
+        return;
+    }
+    loop {
+        match parts.access.keys.create_first().await {
+            Ok(Some(S3Key { access_key, secret_key, .. })) => {
+                return notify(NodeEvent::FirstS3Key { access_key, secret_key });
+            }
+            Ok(None) => return,
+            Err(error) => tracing::warn!("creating the first S3 access key: {error}"),
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}

@@ -1,0 +1,186 @@
+//! Starts the ports and the background workers of a node. The systems start their own workers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::FutureExt;
+use onefold_console::{Backend, Console};
+use onefold_image::server::check_writable;
+use onefold_keyspaces::{ReconcileConfig, reconcile};
+use onefold_membership::addresses::client_address;
+use onefold_membership::joining::announce::announce;
+use onefold_membership::placement::controller;
+use onefold_membership::sync::{publish_location, watch_registry};
+use onefold_monitoring::history;
+use onefold_s3::Embedded;
+use onefold_services::front::{self, Front};
+use onefold_services::{Listening, ServicesNode};
+use onefold_tls::Listener;
+use onefold_transport::Router;
+use onefold_types::address;
+
+use crate::config::NodeConfig;
+use crate::parts::{Parts, Process};
+use crate::tasks::Tasks;
+
+/// Of the files that go through the console, in memory at once.
+const CONSOLE_BODY_BYTES_MAX: usize = 128 << 20;
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Starts the workers. Their names are those of `onefold status --workers`, and of `docs/doctor.md`.
+pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
+    let Parts { member, placement, recovery, monitoring, .. } = parts;
+    tasks.worker("registry-watch", member, async |member, worker| {
+        watch_registry(&member, &worker).await
+    });
+    tasks.worker("catalog-watch", member, async |member, worker| {
+        member.catalog.watch(None, &worker).await
+    });
+    tasks.worker("user-watch", &parts.access, async |access, _| access.follow_users().await);
+    let state = (member.clone(), monitoring.local.storage.data_dir.clone());
+    tasks.worker("level-watch", &state, async |(member, data_dir), worker| {
+        member.level.watch(&data_dir, &worker).await
+    });
+
+    let etcd = config.etcd_advertise.clone();
+    let etcd = etcd.unwrap_or_else(|| client_address(&config.advertise, &config.etcd_listen));
+    let offset = config.keyspace_port_offset;
+    tasks.worker("address-watch", placement, async move |placement, worker| {
+        placement.addresses.watch(&placement.member, etcd, offset, &worker).await;
+    });
+    let state = (member.peers.clone(), parts.joined.responder.clone());
+    tasks.worker("address-announcement", &state, async |(peers, responder), _| {
+        announce(&peers, &responder).await
+    });
+    let location = config.location.clone();
+    tasks.worker("location-update", member, async move |member, worker| {
+        publish_location(&member, &location, &worker).await
+    });
+    tasks.worker("placement-controller", placement, async |placement, worker| {
+        controller::run(&placement, &worker).await
+    });
+
+    tasks.worker("backup-schedule", &recovery.backups, async |backups, worker| {
+        backups.run(&worker).await
+    });
+    tasks.worker("image-retention", &recovery.images, async |images, worker| {
+        images.retain_chunks(&worker).await
+    });
+    let services = AllServices(parts.systems.services.clone());
+    tasks.worker("standby-replication", &recovery.standby, async move |standby, worker| {
+        standby.run(&services, &worker).await
+    });
+    tasks.worker("former-cluster-fence", &recovery.fence, async |fence, worker| {
+        fence.run(&worker).await
+    });
+
+    tasks.worker("owner-check", &monitoring.details, async |details, worker| {
+        details.watch_owners(&worker).await
+    });
+    tasks.worker("disk-sampler", &monitoring.doctor, async |doctor, _| doctor.sample_disk().await);
+    tasks.worker("chart-sampler", &monitoring.sampler, |sampler, _| history::sample(sampler));
+}
+
+/// Starts the ports of etcd clients: the default one, and those of keyspaces.
+pub(crate) fn etcd(process: &Process, parts: &Parts, listener: Listener, tasks: &mut Tasks) {
+    let (frontend, kv) = (parts.etcd.clone(), parts.systems.kv.clone());
+    tasks.for_clients("the etcd port", async move |until| {
+        frontend.serve_default(listener, kv, until).await.map_err(|error| error.to_string())
+    });
+    let config = ReconcileConfig {
+        kv: process.config.kv,
+        host: address::host(&process.config.etcd_listen).to_owned(),
+        port_offset: process.config.keyspace_port_offset,
+        acceptor: process.security.ports.etcd.clone(),
+    };
+    let (frontend, stores) = (parts.etcd.clone(), parts.systems.stores.clone());
+    let worker = tasks.new_worker("keyspace-reconciler");
+    tasks.for_clients("serving the keyspaces", |until| {
+        reconcile(frontend, stores, config, worker, until).map(Ok)
+    });
+}
+
+/// Starts the S3 port, and the expiry of objects by their buckets' lifecycle rules.
+pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &mut Tasks) {
+    let (files, keys) = (parts.systems.files.files(), parts.access.for_s3());
+    let config = onefold_s3::Config {
+        domain: process.config.s3_domain.clone(),
+        connections_max: process.open_files.s3,
+        traffic: parts.monitoring.sampler.s3.clone(),
+        ..Default::default()
+    };
+    let for_gateway = Arc::new(files.clone().for_gateway());
+    tasks.for_clients("the S3 port", |until| {
+        onefold_s3::serve(listener, for_gateway, keys, config, until).map(Ok)
+    });
+    let (member, leader) = (parts.member.clone(), files.clone());
+    let is_due = move || leader.leads() && check_writable(&member).is_ok();
+    tasks.stopping_itself("the removal of what expired", |stop| {
+        onefold_s3::expire(Arc::new(files), is_due, stop).map(Ok)
+    });
+}
+
+/// Starts the ports of services.
+pub(crate) fn services(
+    Process { config, open_files, security }: &Process,
+    parts: &Parts,
+    tasks: &mut Tasks,
+) {
+    let Some(services) = parts.systems.services.clone() else { return };
+    let listening = Listening {
+        host: address::host(&config.etcd_listen).to_owned(),
+        advertised: address::host(&client_address(&config.advertise, &config.etcd_listen))
+            .to_owned(),
+        offset: config.keyspace_port_offset,
+        acceptor: security.ports.https.clone(),
+    };
+    let limits = front::Limits { connections_max: open_files.services, ..front::Limits::default() };
+    tasks.for_clients("serving the services", async move |until| {
+        services.serve(listening, Front::new(limits), until).map(Ok).await
+    });
+}
+
+/// Gives the console, which the HTTP port already shows, the node to ask.
+pub(crate) fn console(parts: &Parts, console: Console, router: Router, tasks: &mut Tasks) {
+    let (member, access) = (parts.member.clone(), parts.access.clone());
+    let (files, traffic) = (parts.systems.files.files(), parts.monitoring.sampler.s3.clone());
+    tasks.for_clients("the console", async move |until| {
+        let config = onefold_s3::Config {
+            traffic,
+            body_bytes_max: CONSOLE_BODY_BYTES_MAX,
+            ..Default::default()
+        };
+        let backend = Backend {
+            cluster: member.cluster,
+            node: member.id,
+            authenticator: access.for_console(),
+            router: Arc::new(router),
+            peers: member.peers.clone(),
+            gateway: Embedded::new(Arc::new(files), access.for_s3(), config),
+            runtime: tokio::runtime::Handle::current(),
+            until: until.clone(),
+        };
+        // Now, since the first user may sign in because the majority is gone.
+        let agree_on_secret = async {
+            while access.for_console().secret().await.is_err() {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        };
+        tokio::join!(console.serve(backend), until.run_until_cancelled(agree_on_secret));
+        Ok(())
+    });
+}
+
+/// The services, as a switch between sites halts them.
+struct AllServices(Option<ServicesNode>);
+
+#[async_trait]
+impl onefold_standby::Services for AllServices {
+    async fn halt(&self, halts: bool) -> Result<(), String> {
+        match &self.0 {
+            Some(services) => services.halt(halts).await,
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,252 @@
+//! Scheduled backups. The schedule is one record in the system group; the node that leads that group starts
+//! a backup when one is due (`run`).
+
+mod run;
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use crate::{Repository, next_run};
+use futures::future::join_all;
+use onefold_admin::{
+    BackupFailure, BackupPlan, BackupSchedule, BackupSuccess, GetBackupSchedule,
+    RemoveBackupSchedule, SetBackupSchedule,
+};
+use onefold_authz::{Authorizer, Principal, Request};
+use onefold_cipher::Key;
+use onefold_kv::{
+    DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
+};
+use onefold_membership::Membership;
+use onefold_transport::{CallError, RemoteCode, RemoteError, Router, methods};
+use onefold_types::{NodeId, Revision, Timestamp};
+use onefold_worker::Worker;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+const PREFIX: &str = "backup/";
+const SCHEDULE: &str = "backup/schedule";
+/// Who set the schedule. Beside its record, which earlier releases rewrite and send to each other.
+const OWNER: &str = "backup/owner";
+/// The number of the node that makes a backup, under a lease.
+const RUNNING: &str = "backup/running";
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// How long a node may try a target before a schedule is set.
+const TRY_TIMEOUT: Duration = Duration::from_secs(30);
+
+methods! {
+    /// Has a node open the target of a schedule; answers why it cannot.
+    443 TryTarget "backup.try_target" Record => Option<String>, Peer on Cluster;
+}
+
+/// What is stored, as JSON.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Record {
+    plan: BackupPlan,
+    /// The repository that was in the target when the schedule was set.
+    repository: Option<String>,
+    since: Timestamp,
+    last_success: Option<BackupSuccess>,
+    last_failure: Option<BackupFailure>,
+}
+
+/// What is stored of the owner, as JSON.
+#[derive(Serialize, Deserialize)]
+struct Owner {
+    /// That of the schedule: an earlier release replaces the schedule and leaves this record.
+    since: Timestamp,
+    principal: Principal,
+}
+
+/// The schedule at one revision.
+struct Found {
+    record: Record,
+    /// Of the record's last change.
+    revision: Revision,
+    running_on: Option<NodeId>,
+    /// None if it was set on a plain cluster, or by an earlier release.
+    owner: Option<Principal>,
+}
+
+/// Writes to the audit log how a run ended that the authorizer had allowed.
+pub type Audit = Box<dyn Fn(Request<'_>, Option<&str>) + Send + Sync>;
+
+/// A node's part in scheduled backups.
+pub struct Scheduler {
+    member: Arc<Membership>,
+    /// None on a plain cluster, which authenticates nobody.
+    authorizer: Option<Arc<dyn Authorizer>>,
+    audit: Audit,
+    /// As this node's replica had it last.
+    latest: Mutex<Option<Found>>,
+}
+
+impl Scheduler {
+    /// A scheduler that does nothing until it is [run](Self::run).
+    pub fn new(
+        member: Arc<Membership>,
+        authorizer: Option<Arc<dyn Authorizer>>,
+        audit: Audit,
+    ) -> Self {
+        Self { member, authorizer, audit, latest: Mutex::default() }
+    }
+
+    /// Answers `onefold backup schedule`.
+    pub fn register(&self, router: &mut Router) {
+        let member = &self.member;
+        router.answer(GetBackupSchedule, member, async |member, ()| {
+            Ok(read(&member, false).await?.map(|found| found.schedule()))
+        });
+        router
+            .answer(SetBackupSchedule, member, async |member, plan| set(&member, plan, None).await);
+        router.answer(RemoveBackupSchedule, member, async |member, ()| {
+            let removed = member.system.delete_range(DeleteRangeRequest::key(SCHEDULE)).await;
+            Ok(removed.map_err(unavailable)?.deleted > 0)
+        });
+        router.answer_node(TryTarget, &(), async |(), _, record| Ok(record.open().await.err()));
+    }
+
+    /// The schedule as this node saw it last.
+    pub fn schedule(&self) -> Option<BackupSchedule> {
+        self.latest.lock().as_ref().map(Found::schedule)
+    }
+
+    /// Whether a cluster with logins has a schedule that runs without any user's rights being checked.
+    pub fn is_ownerless(&self) -> bool {
+        self.authorizer.is_some()
+            && self.latest.lock().as_ref().is_some_and(|it| it.owner.is_none())
+    }
+
+    /// Keeps up with the schedule, and makes its backups while this node leads. Never ends.
+    pub async fn run(&self, worker: &Worker) {
+        let poll = async {
+            loop {
+                if let Ok(found) = read(&self.member, true).await {
+                    *self.latest.lock() = found;
+                }
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::join!(poll, run::when_due(self, worker));
+    }
+}
+
+impl Record {
+    /// Never makes a repository: a folder that is not mounted must fail, not fill the node's disk.
+    async fn open(&self) -> Result<Repository, String> {
+        let repository = Repository::open(&self.plan.target, key(&self.plan)?.as_ref()).await;
+        let repository = repository.map_err(|error| error.to_string())?;
+        match repository.id() == self.repository.as_deref() {
+            true => Ok(repository),
+            false => Err("it holds other backups than when the schedule was set".into()),
+        }
+    }
+
+    fn put(&self) -> PutRequest {
+        PutRequest::new(SCHEDULE, serde_json::to_vec(self).expect("it has only text and numbers"))
+    }
+}
+
+impl Found {
+    fn schedule(&self) -> BackupSchedule {
+        let Record { plan, since, last_success, last_failure, .. } = self.record.clone();
+        let succeeded = last_success.as_ref().map(|success| success.began);
+        let failed = last_failure.as_ref().map(|failure| failure.at);
+        BackupSchedule {
+            target: plan.target.to_string(),
+            encrypted: plan.key.is_some(),
+            interval_seconds: plan.interval.as_secs(),
+            retention: plan.retention,
+            bytes_per_second: plan.bytes_per_second,
+            since,
+            next: next_run(plan.first.unwrap_or(since), plan.interval, succeeded, failed),
+            running_on: self.running_on,
+            last_success,
+            last_failure,
+        }
+    }
+}
+
+fn key(plan: &BackupPlan) -> Result<Option<Key>, &'static str> {
+    plan.key.as_ref().map(|key| Key::parse(key.0.as_bytes()).ok_or("its key is none")).transpose()
+}
+
+fn now() -> Timestamp {
+    Timestamp(SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64))
+}
+
+fn unavailable(error: KvError) -> RemoteError {
+    RemoteError::new(RemoteCode::Unavailable, error.to_string())
+}
+
+async fn read(member: &Membership, serializable: bool) -> Result<Option<Found>, RemoteError> {
+    let request = RangeRequest { serializable, ..RangeRequest::prefix(PREFIX) };
+    let found = member.system.range(request).await.map_err(unavailable)?.kvs;
+    let find = |key: &str| found.iter().find(|it| it.key == key.as_bytes());
+    let Some(stored) = find(SCHEDULE) else { return Ok(None) };
+    let corrupt = |_| {
+        RemoteError::new(RemoteCode::Corrupt, "the schedule of backups cannot be read; set it anew")
+    };
+    let record: Record = serde_json::from_slice(&stored.value).map_err(corrupt)?;
+    let owner = find(OWNER).map(|it| serde_json::from_slice::<Owner>(&it.value)).transpose();
+    let owner =
+        owner.map_err(corrupt)?.filter(|it| it.since == record.since).map(|it| it.principal);
+    let running_on = find(RUNNING).and_then(|it| serde_json::from_slice(&it.value).ok());
+    Ok(Some(Found { record, revision: stored.mod_revision, running_on, owner }))
+}
+
+/// Sets the schedule, which makes backups for as long as its owner is an administrator.
+///
+/// # Errors
+/// When a node that answers cannot use the target, or the system keyspace does not answer.
+pub async fn set(
+    member: &Membership,
+    plan: BackupPlan,
+    owner: Option<Principal>,
+) -> Result<(), RemoteError> {
+    member.level.require("a schedule of backups").await?;
+    if plan.interval < INTERVAL_MIN {
+        return Err(RemoteError::new(RemoteCode::Invalid, "backups are at least a second apart"));
+    }
+    let target = plan.target.to_string();
+    let unusable = |id: NodeId, why: &dyn std::fmt::Display| {
+        RemoteError::new(RemoteCode::Invalid, format!("node {id} cannot use {target}: {why}"))
+    };
+    let key = key(&plan).map_err(|why| unusable(member.id, &why))?;
+    let opened = tokio::time::timeout(TRY_TIMEOUT, async {
+        let repository = Repository::open_or_make(&plan.target, key.as_ref()).await?;
+        repository.check_owner(member.cluster).await.map(|()| repository)
+    });
+    let opened = opened.await.map_err(|_| unusable(member.id, &"it does not answer"))?;
+    let repository = opened.map_err(|error| unusable(member.id, &error))?.id().map(Into::into);
+    let before = read(member, false).await.ok().flatten().map(|found| found.record);
+    let last_success =
+        before.filter(|it| it.repository == repository).and_then(|it| it.last_success);
+    let record = Record { plan, repository, since: now(), last_success, last_failure: None };
+
+    let others = member.others();
+    let tries = others.iter().map(|id| member.peers.ask::<TryTarget>(*id, &record, TRY_TIMEOUT));
+    for (id, tried) in others.iter().zip(join_all(tries).await) {
+        match tried {
+            Ok(Some(why)) => {
+                return Err(unusable(*id, &format!("{why} (every node needs the same target)")));
+            }
+            Err(CallError::Remote(error)) => return Err(error),
+            // One that is down must not keep a cluster from being backed up.
+            Ok(None) | Err(_) => {}
+        }
+    }
+    let owner = owner.map(|principal| {
+        let owner = serde_json::to_vec(&Owner { since: record.since, principal });
+        PutRequest::new(OWNER, owner.expect("it has only text and numbers"))
+    });
+    let success = owner.into_iter().chain([record.put()]).map(Operation::Put).collect();
+    member
+        .system
+        .txn(TxnRequest { success, ..TxnRequest::default() })
+        .await
+        .map(drop)
+        .map_err(unavailable)
+}

@@ -1,0 +1,189 @@
+//! One run of the schedule. It holds a key with a lease, so that no second one begins beside it, and
+//! another node makes the backup when this one dies.
+
+use std::time::Duration;
+
+use crate::{CreateOptions, Error, Meter};
+use onefold_admin::{BackupFailure, BackupSchedule, BackupSuccess};
+use onefold_authz::{Action, Agent, Denial, Principal, Request, Resource};
+use onefold_image::server::own_cluster;
+use onefold_kv::{
+    Compare, CompareResult, CompareTarget, Kv, LeaseGrantRequest, LeaseId, Operation, PutRequest,
+    TxnRequest,
+};
+use onefold_membership::Membership;
+use onefold_transport::RemoteError;
+use onefold_types::{GroupId, Revision, Timestamp};
+use onefold_worker::Worker;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::{Found, POLL_INTERVAL, RUNNING, Record, SCHEDULE, Scheduler, now, read, unavailable};
+
+const LEASE: Duration = Duration::from_secs(10);
+const RENEW_INTERVAL: Duration = Duration::from_secs(1);
+
+fn is_due(schedule: &BackupSchedule) -> bool {
+    schedule.running_on.is_none() && schedule.next <= now()
+}
+
+/// Starts each backup that is due while this node leads. Never ends. A run goes on when the leadership moves.
+pub(super) async fn when_due(scheduler: &Scheduler, worker: &Worker) {
+    let member = &scheduler.member;
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let is_leader = member.host.group(GroupId::SYSTEM).is_some_and(|system| system.is_leader());
+        let Some(schedule) = scheduler.schedule().filter(|_| is_leader) else {
+            worker.recover();
+            continue;
+        };
+        if is_due(&schedule)
+            && let Err(error) = claim_and_run(scheduler, worker).await
+        {
+            worker.fail(&error);
+            tracing::warn!("the scheduled backup has to wait: {error}");
+            sleep(LEASE).await;
+        }
+    }
+}
+
+async fn claim_and_run(scheduler: &Scheduler, worker: &Worker) -> Result<(), RemoteError> {
+    let (member, _busy) = (&*scheduler.member, worker.busy());
+    let found = read(member, false).await?.filter(|found| is_due(&found.schedule()));
+    let Some(Found { mut record, revision, owner, .. }) = found else { return Ok(()) };
+    let granted = Instant::now();
+    let request = LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds: LEASE.as_secs() as i64 };
+    let lease = member.system.lease_grant(request).await.map_err(unavailable)?.id;
+    let put_if_unchanged = async |put: PutRequest, also: Option<Compare>| {
+        let target = CompareTarget::ModRevision(revision.get() as i64);
+        let unchanged = Compare::new(SCHEDULE, CompareResult::Equal, target);
+        let compare = also.into_iter().chain([unchanged]).collect();
+        let txn = TxnRequest { compare, success: vec![Operation::Put(put)], failure: Vec::new() };
+        member.system.txn(txn).await.map(|answer| answer.succeeded).map_err(unavailable)
+    };
+    let claim = PutRequest { lease, ..PutRequest::new(RUNNING, member.id.to_string()) };
+    if put_if_unchanged(claim, Some(Compare::absent(RUNNING))).await? {
+        let ended = tokio::select! {
+            () = run(scheduler, &mut record, owner.as_ref(), worker) => Ok(()),
+            why = hold(member, lease, granted, revision) => Err(why),
+        };
+        match ended {
+            Ok(()) => drop(put_if_unchanged(record.put(), None).await?),
+            Err(why) => tracing::warn!("the scheduled backup is given up here: {why}"),
+        }
+    }
+    member.system.lease_revoke(lease).await.map(drop).map_err(unavailable)
+}
+
+/// Keeps the lease alive; returns when the run has to end, before the lease can have run out.
+async fn hold(
+    member: &Membership,
+    lease: LeaseId,
+    mut renewed: Instant,
+    revision: Revision,
+) -> &'static str {
+    loop {
+        let renew = async {
+            sleep(RENEW_INTERVAL).await;
+            (Instant::now(), member.system.lease_keep_alive(lease).await)
+        };
+        match timeout_at(renewed + LEASE - RENEW_INTERVAL, renew).await {
+            Ok((asked, Ok(answer))) if answer.ttl_seconds > 0 => renewed = asked,
+            Ok((_, Err(_))) => {}
+            Ok(_) | Err(_) => return "its lease was lost",
+        }
+        if read(member, true)
+            .await
+            .is_ok_and(|found| found.is_none_or(|it| it.revision != revision))
+        {
+            return "the schedule was changed";
+        }
+    }
+}
+
+/// Makes one backup, and enters the outcome into the record.
+async fn run(
+    scheduler: &Scheduler,
+    record: &mut Record,
+    owner: Option<&Principal>,
+    worker: &Worker,
+) {
+    let member = &*scheduler.member;
+    let outcome = match owner {
+        Some(owner) => back_up_as(scheduler, record, owner).await,
+        None => back_up_and_prune(member, record, now()).await,
+    };
+    worker.record(&outcome);
+    if let Err(reason) = outcome {
+        tracing::error!("the scheduled backup to {} failed: {reason}", record.plan.target);
+        record.last_failure = Some(BackupFailure { at: now(), node: member.id, reason });
+    }
+}
+
+/// Begins only if the owner may read the whole cluster, and ends early if the owner loses that right.
+async fn back_up_as(
+    scheduler: &Scheduler,
+    record: &mut Record,
+    owner: &Principal,
+) -> Result<(), String> {
+    let member = &*scheduler.member;
+    let Some(authorizer) = &scheduler.authorizer else {
+        return back_up_and_prune(member, record, now()).await;
+    };
+    let request = Request {
+        principal: owner,
+        agent: Agent::BackupSchedule,
+        action: Action::Read,
+        resource: Resource::Cluster,
+    };
+    let explain = |denial| match denial {
+        Denial::Denied(_) => format!("{denial}; an administrator has to set the schedule again"),
+        Denial::Unavailable(_) => denial.to_string(),
+    };
+    authorizer.authorize(request).await.map_err(explain)?;
+    let denied = async {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            if let Err(denial) = authorizer.authorize(request).await {
+                return explain(denial);
+            }
+        }
+    };
+    let outcome = tokio::select! {
+        outcome = back_up_and_prune(member, record, now()) => outcome,
+        reason = denied => Err(reason),
+    };
+    (scheduler.audit)(request, outcome.as_ref().err().map(String::as_str));
+    outcome
+}
+
+async fn back_up_and_prune(
+    member: &Membership,
+    record: &mut Record,
+    began: Timestamp,
+) -> Result<(), String> {
+    let (repository, plan) = (record.open().await?, &record.plan);
+    let (cluster, meter) = (own_cluster(member), Meter::new(plan.bytes_per_second));
+    let made = Box::pin(repository.back_up(&cluster, CreateOptions::default(), &meter)).await;
+    // Else what the attempt left would fill the target for good.
+    if matches!(made, Err(Error::Full(_)))
+        && let Err(error) = repository.prune(Vec::new()).await
+    {
+        tracing::warn!("what the backup left in the full target stays: {error}");
+    }
+    let backup = made.map_err(|error| error.to_string())?;
+    tracing::info!("backup {} is in {}", backup.name, plan.target);
+    record.last_success = Some(BackupSuccess {
+        backup: backup.name.to_string(),
+        began,
+        duration_ms: backup.duration_ms,
+        stored_bytes: backup.stored_bytes,
+    });
+    if plan.retention.is_none() {
+        return Ok(());
+    }
+    let pruned = async { repository.prune(repository.expired(plan.retention, &[]).await?).await };
+    pruned
+        .await
+        .map(drop)
+        .map_err(|error| format!("the backup is whole, but pruning failed: {error}"))
+}

@@ -1,0 +1,97 @@
+//! Why recovery is refused or fails.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use onefold_types::{ClusterId, NodeId};
+
+/// Why a cluster is not forced, or the directories of stopped nodes are not read.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoveryError {
+    /// The cluster is not lost.
+    #[error(
+        "--force-new-cluster is refused, since cluster {cluster} is not lost: it has a majority with \
+         the nodes that answer ({}). Start this node without the flag, and remove dead nodes with \
+         `onefold node remove`",
+        answering.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+    )]
+    MajorityAnswers {
+        /// The cluster.
+        cluster: ClusterId,
+        /// Its other nodes that answer.
+        answering: BTreeSet<NodeId>,
+    },
+    /// The cluster went on without this node.
+    #[error(
+        "--force-new-cluster is refused: the node at {address} has gone on without this one. Let this \
+         machine join it as a new node, on an empty --data-dir"
+    )]
+    Superseded {
+        /// Who says so.
+        address: String,
+    },
+    /// A member runs, and does not say how the cluster is.
+    #[error(
+        "--force-new-cluster is refused, since the cluster may not be lost: a node runs at {address}, \
+         and says: {reason}"
+    )]
+    Refused {
+        /// Where.
+        address: String,
+        /// What it says.
+        reason: onefold_transport::Refusal,
+    },
+    /// One of the groups that are on every node has no data here.
+    #[error(
+        "the data of the group {group} is not in {paths}: it was not received yet, or lost with the \
+         table. Use another node's directory (`onefold node inspect` compares them), or restore a backup"
+    )]
+    NoState {
+        /// The directories.
+        paths: String,
+        /// The group.
+        group: String,
+    },
+    /// The copies could not be opened.
+    #[error("{path} cannot be used; leave it out. In the copy that was made of it, {reason}")]
+    Unusable {
+        /// The data directory.
+        path: PathBuf,
+        /// What is wrong.
+        reason: String,
+    },
+    /// Two directories do not go together.
+    #[error("{one} and {other} {reason}; leave one of them out")]
+    Mismatch {
+        /// One directory.
+        one: PathBuf,
+        /// The other.
+        other: PathBuf,
+        /// What they are.
+        reason: &'static str,
+    },
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    DataDir(#[from] onefold_data_dir::DataDirError),
+    /// Its log cannot be opened or written.
+    #[error(transparent)]
+    Log(#[from] onefold_log::LogError),
+    /// Its table cannot be opened.
+    #[error(transparent)]
+    Table(#[from] onefold_table::TableError),
+    /// A replica cannot be restored from them.
+    #[error(transparent)]
+    Host(#[from] onefold_replica::HostError),
+    /// The peer port cannot be opened.
+    #[error(transparent)]
+    Serve(#[from] onefold_transport::ServeError),
+    /// The data could not be read, or a record could not be written.
+    #[error("{0}")]
+    Data(String),
+}
+
+impl RecoveryError {
+    pub(crate) fn data(error: impl ToString) -> Self {
+        Self::Data(error.to_string())
+    }
+}

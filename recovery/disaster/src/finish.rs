@@ -1,0 +1,152 @@
+//! `--force-new-cluster`, from where the groups run to where the node may serve.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use onefold_data_dir::{DataDir, Forcing, SharedDataDir, blocking};
+use onefold_files::StoredChunks;
+use onefold_kv::{Kv, PutRequest, RangeRequest, StoreImage};
+use onefold_membership::Membership;
+use onefold_node_core::catalog::{Catalog, DEFAULT_NAME};
+use onefold_node_core::recovery::{keep_held, keep_only};
+use onefold_node_core::registry::Member;
+use onefold_replica::{Consistency, ReadError};
+use onefold_table::SpaceView;
+use onefold_types::{ClusterId, GroupId, NodeId, Revision, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::error::RecoveryError;
+use crate::missing::{FILES_NAMED, Missing};
+
+/// Where the system keyspace has the latest [`Recovery`], as JSON.
+const KEY: &str = "cluster/recovery";
+
+/// How long a group may take to apply its log.
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// How a cluster was forced, and what it may lack.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recovery {
+    /// The new cluster.
+    pub cluster: ClusterId,
+    /// The clusters that it replaces, the latest one last.
+    pub former: Vec<ClusterId>,
+    /// The node that it began with.
+    pub survivor: NodeId,
+    /// The other members of the former cluster.
+    pub lost: BTreeSet<NodeId>,
+    /// When the last command was proposed that the survivor got.
+    pub newest_entry: Timestamp,
+    /// The revision from which each keyspace goes on.
+    pub revisions: BTreeMap<String, Revision>,
+    /// What the survivor knew of and did not have.
+    pub missing: Missing,
+}
+
+impl Recovery {
+    /// The latest one of the node's cluster, if that was ever forced.
+    pub(crate) async fn read(
+        member: &Membership,
+        serializable: bool,
+    ) -> Result<Option<Self>, RecoveryError> {
+        let request = RangeRequest { serializable, ..RangeRequest::key(KEY) };
+        let found = member.system.range(request).await.map_err(RecoveryError::data)?;
+        let record = found.kvs.first().map(|record| serde_json::from_slice(&record.value));
+        record.transpose().map_err(|error| RecoveryError::data(format!("{KEY}: {error}")))
+    }
+}
+
+/// Makes registry and catalog those of the new cluster that [`begin_forcing`](crate::begin_forcing) began.
+/// Gives `report` what that cluster lacks, before the data directory forgets that it was being forced.
+///
+/// # Errors
+/// When the data cannot be read, or the records cannot be written.
+pub async fn finish_forcing(
+    member: &Membership,
+    data_dir: &SharedDataDir,
+    forcing: Forcing,
+    report: impl FnOnce(Recovery),
+) -> Result<(), RecoveryError> {
+    let views = views(member).await.map_err(RecoveryError::data)?;
+    let held = views.keys().copied().collect();
+    // The report is stored first: once the catalog has changed, nothing tells which keyspaces were lost.
+    let recovery = match Recovery::read(member, false).await? {
+        Some(stored) if stored.cluster == member.cluster => stored,
+        earlier => {
+            let recovery = assess(member, data_dir, forcing, earlier, views).await?;
+            let record = serde_json::to_vec(&recovery).expect("plain data always serializes");
+            member.system.put(PutRequest::new(KEY, record)).await.map_err(RecoveryError::data)?;
+            recovery
+        }
+    };
+    let incarnation = data_dir.lock().incarnation();
+    rewrite_records(member, incarnation, &recovery.lost, &held).await?;
+    report(recovery);
+    Ok(data_dir.write(DataDir::end_forcing).await?)
+}
+
+/// The states of the groups that go on, with their whole logs applied.
+async fn views(member: &Membership) -> Result<BTreeMap<GroupId, SpaceView>, ReadError> {
+    let mut views = BTreeMap::new();
+    for status in member.host.status().into_iter().filter(|it| it.voters == [member.id].into()) {
+        if let Some(group) = member.host.group(status.group) {
+            views.insert(group.id(), group.read(Consistency::Linearizable, REPLAY_TIMEOUT).await?);
+        }
+    }
+    Ok(views)
+}
+
+async fn assess(
+    member: &Membership,
+    data_dir: &SharedDataDir,
+    Forcing { former, lost, newest_entry }: Forcing,
+    earlier: Option<Recovery>,
+    views: BTreeMap<GroupId, SpaceView>,
+) -> Result<Recovery, RecoveryError> {
+    let catalog = member.catalog.read().await.map_err(RecoveryError::data)?;
+    let chunks = {
+        let data_dir = data_dir.lock();
+        let cluster = data_dir.chunk_cluster().unwrap_or(member.cluster);
+        StoredChunks::new(data_dir.vault().clone(), data_dir.part("chunks"), cluster, member.id)
+    };
+    let namespace = member.group(GroupId::NAMESPACE).view();
+    let (missing, revisions) = blocking(move || {
+        let held = views.keys().copied().collect();
+        let missing = Missing::find(&catalog, &held, &namespace, &[chunks], FILES_NAMED)?;
+        Ok::<_, RecoveryError>((missing, revisions(&catalog, &views)?))
+    })
+    .await?;
+    let former = earlier.into_iter().flat_map(|it| it.former).chain([former]).collect();
+    let (cluster, survivor) = (member.cluster, member.id);
+    Ok(Recovery { cluster, former, survivor, lost, newest_entry, revisions, missing })
+}
+
+fn revisions(
+    catalog: &Catalog,
+    views: &BTreeMap<GroupId, SpaceView>,
+) -> Result<BTreeMap<String, Revision>, RecoveryError> {
+    let named = catalog.all.values().map(|record| (record.name.as_str(), record.group));
+    let mut revisions = BTreeMap::new();
+    for (name, group) in named.chain([(DEFAULT_NAME, GroupId::KV)]) {
+        if let Some(view) = views.get(&group) {
+            let head = StoreImage(view).head().map_err(RecoveryError::data)?;
+            revisions.insert(name.to_owned(), head.revision);
+        }
+    }
+    Ok(revisions)
+}
+
+async fn rewrite_records(
+    member: &Membership,
+    incarnation: u64,
+    lost: &BTreeSet<NodeId>,
+    held: &BTreeSet<GroupId>,
+) -> Result<(), RecoveryError> {
+    let own = Member { id: member.id, address: member.address.clone(), incarnation };
+    let (registry, catalog) = (&member.registry, &member.catalog);
+    registry.change(|it| Ok(keep_only(it, &own, lost))).await.map_err(RecoveryError::data)?;
+    catalog.change(|it| Ok(keep_held(it, member.id, held))).await.map_err(RecoveryError::data)?;
+    // The node's tasks begin with what was read last.
+    registry.read().await.map_err(RecoveryError::data)?;
+    catalog.read().await.map(drop).map_err(RecoveryError::data)
+}

@@ -1,0 +1,139 @@
+//! `--force-new-cluster`, up to where the node can open.
+//!
+//! One write of the identity file decides. Before it, nothing has changed that a normal start would not
+//! change. Every step after it can be repeated, and is, by each start until the last one is done.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::mpsc;
+
+use onefold_data_dir::{DataDir, DataDirError, Forcing, blocking, decrypted};
+use onefold_log::{Log, LogError};
+use onefold_membership::joining::PeerConfig;
+use onefold_node_core::recovery::is_quorum;
+use onefold_node_core::registry::{Formed, Member};
+use onefold_replica::StoredReplica;
+use onefold_types::{ClusterId, GroupId, NodeId};
+
+use crate::error::RecoveryError;
+use crate::peers;
+use crate::replicas::{lacking_common_group, open_replicas};
+
+type Replicas = BTreeMap<GroupId, StoredReplica>;
+
+/// What a start was asked to do, and with what.
+pub struct ForceOptions<'a> {
+    /// Whether it has `--force-new-cluster`.
+    pub has_flag: bool,
+    /// How the other nodes are looked for.
+    pub peer: &'a PeerConfig,
+    /// Most files that the table keeps open.
+    pub table_open_files: usize,
+}
+
+/// Makes the directory's node the only member of a new cluster, if that is asked for or was begun. Calls
+/// `on_start` first in that case.
+///
+/// # Errors
+/// When the cluster is not lost, or the directory lacks what a cluster needs.
+pub async fn begin_forcing(
+    ForceOptions { has_flag, peer: config, table_open_files }: ForceOptions<'_>,
+    data_dir: &mut DataDir,
+    on_start: &(dyn Fn() + Sync),
+) -> Result<(), RecoveryError> {
+    let is_begun = data_dir.forcing().is_some();
+    if !is_begun && !is_asked(has_flag, config, data_dir)? {
+        return Ok(());
+    }
+    let (Some(node), Some(formed), true) =
+        (data_dir.node(), data_dir.formed().cloned(), data_dir.is_log_begun())
+    else {
+        return Err(DataDirError::NoData(data_dir.path().to_owned()).into());
+    };
+    on_start();
+    let (log, replicas) = open(data_dir, node, formed.clone(), table_open_files).await?;
+    if let Some(group) = lacking_common_group(&replicas) {
+        let paths = data_dir.path().display().to_string();
+        return Err(RecoveryError::NoState { paths, group });
+    }
+    if !is_begun {
+        let found = peers::look_for(config, data_dir, &formed).await?;
+        found.refuse_if_majority(formed.cluster, node, &replicas)?;
+        if replicas.values().all(|it| is_quorum(it.membership(), &[node].into())) {
+            tracing::warn!(
+                "--force-new-cluster changes nothing: this node is a majority by itself"
+            );
+            return Ok(data_dir.set_force_flag_spent(true)?);
+        }
+        for other in found.answering {
+            tracing::warn!("node {other} still runs; it is removed like the others, and stops");
+        }
+        leave_cluster(config, data_dir, node, &formed, &replicas)?;
+    }
+    Ok(blocking(move || force_groups(&log, replicas)).await?)
+}
+
+/// Whether the flag is to act at this start.
+fn is_asked(
+    has_flag: bool,
+    config: &PeerConfig,
+    data_dir: &mut DataDir,
+) -> Result<bool, DataDirError> {
+    if !has_flag {
+        data_dir.set_force_flag_spent(false)?;
+        return Ok(false);
+    }
+    if data_dir.is_force_flag_spent() {
+        tracing::warn!(
+            "--force-new-cluster changes nothing, since the start before had it too; remove it. To \
+             force a new cluster once more, start this node once without the flag first"
+        );
+        return Ok(false);
+    }
+    // New nodes are likely to get a copy of the survivor's unit file.
+    let is_new = data_dir.formed().is_none() && !data_dir.is_log_begun();
+    if is_new && config.join.iter().chain(data_dir.rejoins()).any(|it| *it != config.advertise) {
+        tracing::warn!("--force-new-cluster changes nothing for a new node; remove it");
+        data_dir.set_force_flag_spent(true)?;
+        return Ok(false);
+    }
+    Ok(true)
+}
+
+async fn open(
+    data_dir: &DataDir,
+    node: NodeId,
+    formed: Formed,
+    open_files: usize,
+) -> Result<(Log, Replicas), RecoveryError> {
+    let (log, recovered) = data_dir.open_log().await?;
+    let table = decrypted(data_dir.open_table(open_files).await?, data_dir.vault());
+    let replicas = blocking(move || open_replicas(node, &formed, recovered, &table));
+    Ok((log, replicas.await?))
+}
+
+/// Gives the directory a new cluster identity, which no node of the former cluster gets past.
+fn leave_cluster(
+    config: &PeerConfig,
+    data_dir: &mut DataDir,
+    node: NodeId,
+    former: &Formed,
+    replicas: &Replicas,
+) -> Result<(), DataDirError> {
+    let mut lost: BTreeSet<_> = former.members.iter().map(|member| member.id).collect();
+    lost.extend(replicas.values().flat_map(|replica| replica.membership().members()));
+    lost.remove(&node);
+    let newest_entry = replicas.values().map(StoredReplica::time).max().unwrap_or_default();
+    let (address, incarnation) = (config.advertise.clone(), data_dir.incarnation());
+    let own = Member { id: node, address, incarnation };
+    // The logs begin with the same founders as before.
+    let formed = Formed::joined(ClusterId(rand::random()), vec![own], former.founders());
+    data_dir.begin_forcing(formed, Forcing { former: former.cluster, lost, newest_entry })
+}
+
+/// Makes this node the only member of all groups whose data it has, in one durable append.
+fn force_groups(log: &Log, replicas: Replicas) -> Result<(), LogError> {
+    let writes = replicas.into_values().flat_map(StoredReplica::force_sole_member).collect();
+    let (sender, outcome) = mpsc::channel();
+    log.append(writes, Box::new(move |appended| drop(sender.send(appended))))?;
+    outcome.recv().unwrap_or(Err(LogError::Closed))
+}

@@ -1,0 +1,162 @@
+//! The image of a cluster whose nodes are stopped, from their data directories.
+//!
+//! Each group is as its most up-to-date replica among them has it. That is one moment of the cluster only if
+//! these nodes were not behind.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use onefold_files::StoredChunks;
+use onefold_files::image::{BucketEntry, HIDDEN, Slot};
+use onefold_image::methods::ReadRequest;
+use onefold_image::records::Unfinished;
+use onefold_image::server::{self, Contents, Head, contents};
+use onefold_image::{Blob, ImageError, Manifest, Part, Source};
+use onefold_node_core::catalog::KeyspaceRecord;
+use onefold_types::{GroupId, NodeId};
+
+use crate::error::RecoveryError;
+use crate::missing::ShortChunks;
+use crate::stopped::StoppedNodes;
+
+/// The keys and sequence numbers of the versions of a bucket that are left out.
+type Omitted = BTreeSet<(String, Option<u64>)>;
+
+/// All that some stopped nodes have, without [what they lack](StoppedNodes::missing).
+pub struct StoppedImage {
+    manifest: Manifest,
+    keyspaces: BTreeMap<String, GroupId>,
+    omitted: BTreeMap<String, Arc<Omitted>>,
+    chunks: Arc<[StoredChunks]>,
+    nodes: StoppedNodes,
+}
+
+impl StoppedImage {
+    /// The image of these nodes. Blocks.
+    ///
+    /// # Errors
+    /// When their data cannot be read, or they were stopped in the middle of a load.
+    pub fn of(nodes: StoppedNodes) -> Result<Self, RecoveryError> {
+        let mut heads = BTreeMap::new();
+        for (group, view) in &nodes.views {
+            let mut head = server::head(*group, view, (0, 0)).map_err(RecoveryError::data)?;
+            if let Head::System(_, catalog) = &mut head {
+                catalog.retain(|record| {
+                    let record = serde_json::from_slice::<KeyspaceRecord>(record);
+                    record.is_ok_and(|record| nodes.views.contains_key(&record.group))
+                });
+            }
+            heads.insert(*group, head);
+        }
+        let Contents { mut manifest, keyspaces, condition } =
+            contents(nodes.cluster, nodes.newest_entry(), heads).map_err(RecoveryError::data)?;
+        if !matches!(condition.unfinished, None | Some(Unfinished::Opening)) {
+            return Err(RecoveryError::data(
+                "these nodes were stopped while a restore or a standby's round filled them, so their \
+                 data is not whole; use the backup or the cluster that they were filled from",
+            ));
+        }
+        manifest.buckets.retain(|bucket| !bucket.name.starts_with(HIDDEN));
+        let chunks = nodes.chunks();
+        let omitted = omit_incomplete(&nodes, &chunks, &mut manifest)?;
+        Ok(Self { manifest, keyspaces, omitted, chunks: chunks.into(), nodes })
+    }
+}
+
+/// Finds the versions that lack bytes, and takes them out of the manifest's totals. A file's older versions
+/// go with its latest one: none of them may pass for it.
+fn omit_incomplete(
+    nodes: &StoppedNodes,
+    chunks: &[StoredChunks],
+    manifest: &mut Manifest,
+) -> Result<BTreeMap<String, Arc<Omitted>>, RecoveryError> {
+    let mut all: BTreeMap<String, Omitted> = BTreeMap::new();
+    let short = ShortChunks::find(nodes.namespace(), chunks)?;
+    short.visit(nodes.namespace(), &mut |bucket, version, is_incomplete| {
+        let Slot { key, sequence } = &version.slot;
+        let lacks_latest = all.get(bucket).is_some_and(|it| it.contains(&(key.clone(), None)));
+        if !is_incomplete && !lacks_latest {
+            return;
+        }
+        all.entry(bucket.to_owned()).or_default().insert((key.clone(), *sequence));
+        if let Some(totals) = manifest.buckets.iter_mut().find(|it| it.name == bucket) {
+            totals.files = totals.files.saturating_sub(version.info.is_some().into());
+            totals.bytes = totals.bytes.saturating_sub(version.content.size());
+        }
+    })?;
+    Ok(all.into_iter().map(|(bucket, omitted)| (bucket, Arc::new(omitted))).collect())
+}
+
+fn is_omitted(omitted: &Omitted, entry: &BucketEntry) -> bool {
+    let slot = match entry {
+        BucketEntry::Settings(_) => return false,
+        BucketEntry::Version(version) => &version.slot,
+        BucketEntry::Records(records) => &records.slot,
+    };
+    omitted.contains(&(slot.key.clone(), slot.sequence))
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, ImageError> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|error| Err(error.to_string())).map_err(ImageError::Source)
+}
+
+#[async_trait]
+impl Source for StoppedImage {
+    fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+
+    fn pages(&self, part: &Part) -> BoxStream<'_, Result<Bytes, ImageError>> {
+        let (group, omitted) = match part {
+            Part::Records => (Some(GroupId::SYSTEM), None),
+            Part::Keyspace(name) => (self.keyspaces.get(name).copied(), None),
+            Part::Bucket(name) => (Some(GroupId::NAMESPACE), self.omitted.get(name)),
+        };
+        let Some(group) = group else {
+            let lacking = ImageError::Refused(format!("the image lacks {part}"));
+            return stream::iter([Err(lacking)]).boxed();
+        };
+        let holder = (NodeId::default(), group);
+        let first = ReadRequest { id: 0, holder, part: part.clone(), since: None, cursor: None };
+        let answers = stream::try_unfold(Some(first), move |request| async move {
+            let Some(request) = request else { return Ok::<_, ImageError>(None) };
+            let (view, asked) = (self.nodes.views[&group].clone(), request.clone());
+            let omitted = omitted.cloned();
+            let answer = blocking(move || {
+                let is_wanted =
+                    |it: &BucketEntry| omitted.as_ref().is_none_or(|o| !is_omitted(o, it));
+                server::pages(&view, asked, &is_wanted).map_err(|error| error.message)
+            });
+            let answer = answer.await?;
+            let next = answer.next.map(|cursor| ReadRequest { cursor: Some(cursor), ..request });
+            Ok(Some((stream::iter(answer.pages).map(Ok), next)))
+        });
+        answers.try_flatten().boxed()
+    }
+
+    async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
+        let data_dirs = Arc::clone(&self.chunks);
+        blocking(move || {
+            let mut problems = Vec::new();
+            for data_dir in data_dirs.iter() {
+                match data_dir.read(blob.extent()) {
+                    Ok(bytes) => return Ok(bytes),
+                    Err(error) => problems.push(error.to_string()),
+                }
+            }
+            Err(format!(
+                "{}; add another node's directory, or move the damaged file away, so that its chunk \
+                 counts as missing",
+                problems.join("; ")
+            ))
+        })
+        .await
+    }
+}

@@ -1,0 +1,121 @@
+//! The keyspaces and files that a cluster's records name, and that some of its nodes lack. Blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use onefold_admin::KeyspaceState;
+use onefold_files::image::{BucketEntry, HIDDEN, StoredVersion};
+use onefold_files::{Extent, Query, StoredChunks};
+use onefold_node_core::catalog::Catalog;
+use onefold_table::SpaceView;
+use onefold_types::{ChunkId, GroupId};
+use serde::{Deserialize, Serialize};
+
+use crate::error::RecoveryError;
+
+/// How many incomplete files a report names unless it is asked for more.
+pub(crate) const FILES_NAMED: usize = 10;
+
+/// Chunks that are read from the namespace at once.
+const CHUNKS_PAGE: usize = 1_000;
+
+/// What is known to have existed and is not there.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Missing {
+    /// Keyspaces without a replica.
+    pub keyspaces: Vec<String>,
+    /// Chunks that are referred to, and have no replica with all those bytes.
+    pub chunks: u64,
+    /// Files and versions with bytes in these chunks.
+    pub files: u64,
+    /// The paths of the first of them.
+    pub paths: Vec<String>,
+}
+
+impl Missing {
+    /// What nodes lack that have the groups in `held` and these chunks. Names up to `paths_max` files.
+    pub(crate) fn find(
+        catalog: &Catalog,
+        held: &BTreeSet<GroupId>,
+        namespace: &SpaceView,
+        chunks: &[StoredChunks],
+        paths_max: usize,
+    ) -> Result<Self, RecoveryError> {
+        let active = catalog.all.values().filter(|it| it.state == KeyspaceState::Active);
+        let keyspaces = active.filter(|it| !held.contains(&it.group)).map(|it| it.name.clone());
+        let short = ShortChunks::find(namespace, chunks)?;
+        let mut missing = Self {
+            keyspaces: keyspaces.collect(),
+            chunks: short.0.len() as u64,
+            ..Self::default()
+        };
+        short.visit(namespace, &mut |bucket, version, is_incomplete| {
+            missing.files += u64::from(is_incomplete);
+            if is_incomplete && missing.paths.len() < paths_max {
+                let older = if version.slot.sequence.is_some() { " (older version)" } else { "" };
+                missing.paths.push(format!("/{bucket}/{}{older}", version.slot.key));
+            }
+        })?;
+        Ok(missing)
+    }
+}
+
+/// The chunks of which bytes are missing, each with the bytes that are there.
+pub(crate) struct ShortChunks(BTreeMap<ChunkId, u64>);
+
+impl ShortChunks {
+    /// Compares the namespace with the headers of the chunk files in some directories.
+    pub(crate) fn find(
+        namespace: &SpaceView,
+        data_dirs: &[StoredChunks],
+    ) -> Result<Self, RecoveryError> {
+        let (query, mut short, mut after) = (Query(namespace), BTreeMap::new(), None);
+        loop {
+            let page = query.chunks(after, CHUNKS_PAGE).map_err(RecoveryError::data)?;
+            let Some(last) = page.last() else { return Ok(Self(short)) };
+            after = Some(*last);
+            for chunk in page {
+                let record = query.chunk(chunk).map_err(RecoveryError::data)?;
+                let needed = record.filter(|it| it.references > 0).map_or(0, |it| it.committed_end);
+                let mut length = 0;
+                for data_dir in data_dirs {
+                    if length < needed {
+                        length = length.max(data_dir.length(chunk).map_err(RecoveryError::data)?);
+                    }
+                }
+                if length < needed {
+                    short.insert(chunk, length);
+                }
+            }
+        }
+    }
+
+    /// Shows each version of each bucket in order, and whether it lacks bytes. Shows nothing if no chunk
+    /// does.
+    pub(crate) fn visit(
+        &self,
+        namespace: &SpaceView,
+        visitor: &mut dyn FnMut(&str, &StoredVersion, bool),
+    ) -> Result<(), RecoveryError> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let query = Query(namespace);
+        let buckets = query.bucket_images().map_err(RecoveryError::data)?;
+        for bucket in buckets.iter().filter(|bucket| !bucket.name.starts_with(HIDDEN)) {
+            let visiting = query.visit(&bucket.name, None, &mut |entry| {
+                if let BucketEntry::Version(version) = entry {
+                    let is_incomplete = version.content.extents.iter().any(|it| self.lacks(it));
+                    visitor(&bucket.name, &version, is_incomplete);
+                }
+                true
+            });
+            visiting.map_err(RecoveryError::data)?;
+        }
+        Ok(())
+    }
+
+    fn lacks(&self, extent: &Extent) -> bool {
+        let end = u64::from(extent.offset) + u64::from(extent.length);
+        !extent.is_zeros() && self.0.get(&extent.chunk).is_some_and(|length| *length < end)
+    }
+}

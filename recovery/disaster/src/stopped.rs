@@ -1,0 +1,148 @@
+//! The data of stopped nodes of one cluster, read from their directories without changing them. Blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use onefold_cipher::Key;
+use onefold_data_dir::{ReadOnlyDataDir, decrypted};
+use onefold_files::StoredChunks;
+use onefold_kv::{KeySpan, StoreImage};
+use onefold_log::{Log, LogOptions};
+use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
+use onefold_node_core::records::Record;
+use onefold_node_core::recovery::{Positions, newest};
+use onefold_table::{FjallTable, SpaceView, Table, TableOptions};
+use onefold_types::{ClusterId, GroupId, Timestamp};
+use tempfile::TempDir;
+
+use crate::error::RecoveryError;
+use crate::missing::Missing;
+use crate::replicas::{lacking_common_group, open_replicas};
+
+/// One node, with its whole log applied to a copy of its table.
+pub(crate) struct StoppedNode {
+    pub(crate) data_dir: ReadOnlyDataDir,
+    pub(crate) positions: Positions,
+    pub(crate) newest_entry: Timestamp,
+    views: BTreeMap<GroupId, SpaceView>,
+    // The table has to be closed before its files are removed: fields are dropped in this order.
+    _table: Arc<dyn Table>,
+    _copy: TempDir,
+}
+
+impl StoppedNode {
+    fn open(data_dir: ReadOnlyDataDir) -> Result<Self, RecoveryError> {
+        let (path, copy) = (data_dir.path.clone(), data_dir.copy_log_and_table()?);
+        Self::replay(data_dir, copy)
+            .map_err(|error| RecoveryError::Unusable { path, reason: error.to_string() })
+    }
+
+    fn replay(data_dir: ReadOnlyDataDir, copy: TempDir) -> Result<Self, RecoveryError> {
+        let (owner, vault) = (data_dir.incarnation, &data_dir.vault);
+        let options = LogOptions { owner, must_exist: true, ..LogOptions::default() };
+        let (_, recovered) = Log::open_in(vault.clone(), &copy.path().join("log"), options)?;
+        let options = TableOptions { owner, ..TableOptions::default() };
+        let table = decrypted(FjallTable::open(&copy.path().join("table"), options)?, vault);
+        let replicas = open_replicas(data_dir.node, &data_dir.formed, recovered, &table)?;
+        let positions = replicas.iter().map(|(group, replica)| (*group, replica.last())).collect();
+        let newest_entry = replicas.values().map(|it| it.time()).max().unwrap_or_default();
+        let mut views = BTreeMap::new();
+        for (group, replica) in replicas {
+            views.insert(group, replica.replay()?);
+        }
+        Ok(Self { data_dir, positions, newest_entry, views, _table: table, _copy: copy })
+    }
+
+    pub(crate) fn chunks(&self) -> StoredChunks {
+        let ReadOnlyDataDir { path, vault, chunk_cluster, node, .. } = &self.data_dir;
+        StoredChunks::new(vault.clone(), path.join("chunks"), *chunk_cluster, *node)
+    }
+}
+
+/// Some stopped nodes of a cluster. Of each group the most up-to-date replica counts, and a chunk is read
+/// wherever it is. No node starts on their directories while this lives.
+pub struct StoppedNodes {
+    pub(crate) cluster: ClusterId,
+    /// The newest state of each group; the three that are on every node are there.
+    pub(crate) views: BTreeMap<GroupId, SpaceView>,
+    pub(crate) catalog: Catalog,
+    pub(crate) nodes: Vec<StoppedNode>,
+}
+
+impl StoppedNodes {
+    /// Reads these data directories; `key` opens those that are encrypted. Needs room for their logs and tables
+    /// in the system's temporary directory.
+    ///
+    /// # Errors
+    /// When a directory is in use, unreadable or of another cluster, or when all lack one of the groups that
+    /// every node has.
+    pub fn open(paths: &[PathBuf], key: Option<&Key>) -> Result<Self, RecoveryError> {
+        let mut data_dirs: Vec<ReadOnlyDataDir> = Vec::new();
+        for path in paths {
+            let data_dir = ReadOnlyDataDir::open(path, key)?;
+            data_dirs.iter().try_for_each(|earlier| check_pair(earlier, &data_dir))?;
+            data_dirs.push(data_dir);
+        }
+        let nodes: Vec<_> =
+            data_dirs.into_iter().map(StoppedNode::open).collect::<Result<_, _>>()?;
+        let mut views = BTreeMap::new();
+        for (group, position) in newest(nodes.iter().map(|node| &node.positions)) {
+            let holder = nodes.iter().find(|node| node.positions.get(&group) == Some(&position));
+            views.extend(holder.map(|node| (group, node.views[&group].clone())));
+        }
+        if let Some(group) = lacking_common_group(&views) {
+            let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
+            return Err(RecoveryError::NoState { paths: paths.join(", "), group });
+        }
+        let (cluster, catalog) =
+            (nodes[0].data_dir.formed.cluster, catalog(&views[&GroupId::SYSTEM])?);
+        Ok(Self { cluster, views, catalog, nodes })
+    }
+
+    /// What none of them has. Names up to `paths_max` files.
+    ///
+    /// # Errors
+    /// When a table or a chunk file cannot be read.
+    pub fn missing(&self, paths_max: usize) -> Result<Missing, RecoveryError> {
+        let held: BTreeSet<_> = self.views.keys().copied().collect();
+        Missing::find(&self.catalog, &held, self.namespace(), &self.chunks(), paths_max)
+    }
+
+    pub(crate) fn namespace(&self) -> &SpaceView {
+        &self.views[&GroupId::NAMESPACE]
+    }
+
+    pub(crate) fn chunks(&self) -> Vec<StoredChunks> {
+        self.nodes.iter().map(StoppedNode::chunks).collect()
+    }
+
+    /// When the last command was proposed that any of them got.
+    pub(crate) fn newest_entry(&self) -> Timestamp {
+        self.nodes.iter().map(|node| node.newest_entry).max().unwrap_or_default()
+    }
+}
+
+fn check_pair(one: &ReadOnlyDataDir, other: &ReadOnlyDataDir) -> Result<(), RecoveryError> {
+    let reason = if one.formed.cluster != other.formed.cluster {
+        "belong to different clusters"
+    } else if one.node == other.node {
+        "are of the same node"
+    } else {
+        return Ok(());
+    };
+    Err(RecoveryError::Mismatch { one: one.path.clone(), other: other.path.clone(), reason })
+}
+
+fn catalog(system: &SpaceView) -> Result<Catalog, RecoveryError> {
+    let prefix = KeyspaceRecord::PREFIX;
+    let span =
+        KeySpan::Between { start: prefix.into(), end: KeySpan::prefix_end(prefix.as_bytes()) };
+    let mut catalog = Catalog::default();
+    for found in StoreImage(system).currents(&span) {
+        let value = found.map_err(RecoveryError::data)?.value;
+        let record: KeyspaceRecord = serde_json::from_slice(&value).map_err(RecoveryError::data)?;
+        catalog.all.insert(record.key(), record);
+    }
+    Ok(catalog)
+}

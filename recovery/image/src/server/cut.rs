@@ -1,0 +1,258 @@
+//! One moment across all groups. [`onefold_replica::Pause`] says why it is one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use crate::methods::{Condition, Take, Taken};
+use crate::{BucketImage, DEFAULT_KEYSPACE, FORMAT, KeyspaceImage, Manifest};
+use futures::StreamExt;
+use futures::future::try_join_all;
+use futures::stream::FuturesUnordered;
+use onefold_admin::{KeyspaceState, group_name};
+use onefold_kv::StoreHead;
+use onefold_node_core::catalog::KeyspaceRecord;
+use onefold_transport::{RemoteCode, RemoteError, Router, methods};
+use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use super::{ImageServer, blocking, from_call, pins, read, unavailable};
+
+/// The longest that writes wait for one attempt.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// How long a node may take to say how its groups stand. They take writes meanwhile.
+const PIN_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The time between two attempts, in which writes go on; and for how long attempts are made.
+const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
+const TAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+methods! {
+    /// Pauses those of the groups that the node leads, and says which.
+    528 pub(super) PauseGroups "image.pause" (u64, BTreeSet<GroupId>) => Vec<GroupId>, Peer on Cluster;
+    /// Ends the pauses, and holds a view of each of these groups.
+    529 pub(super) Pin "image.pin" (u64, Vec<GroupId>) => Vec<(GroupId, Head)>, Peer on Cluster;
+}
+
+/// The state of a group in a view. Nodes send it to each other, so it is a format.
+#[derive(Serialize, Deserialize)]
+pub enum Head {
+    /// The system group, with the records of the catalog as JSON.
+    System(Condition, Vec<bytes::Bytes>),
+    /// The namespace.
+    Files {
+        /// Its buckets.
+        buckets: Vec<BucketImage>,
+        /// The last identifier that it gave out.
+        last_number: u64,
+        /// Whether it refuses writes.
+        is_closed: bool,
+        /// The log indexes between which the view lies.
+        between: (u64, u64),
+    },
+    /// A keyspace.
+    Keyspace(StoreHead),
+}
+
+pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
+    router.answer(Take, server, async |server, _| take(&server).await);
+    router.answer_node(PauseGroups, server, async |server, _, (id, groups)| {
+        let pause = |group| Some((group, server.member.host.group(group)?.pause(PAUSE_MAX)?));
+        let pauses: BTreeMap<_, _> = groups.into_iter().filter_map(pause).collect();
+        let paused = pauses.keys().copied().collect();
+        server.pins.begin(id, pauses).map(|()| paused)
+    });
+    router.answer_node(Pin, server, async |server, _, (id, groups)| pin(&server, id, groups).await);
+}
+
+async fn pin(
+    server: &ImageServer,
+    id: u64,
+    groups: Vec<GroupId>,
+) -> Result<Vec<(GroupId, Head)>, RemoteError> {
+    let (mut pauses, files) =
+        (server.pins.take_pauses(id), server.member.group(GroupId::NAMESPACE));
+    let wanted: Vec<_> = groups.into_iter().map(|group| (group, pauses.remove(&group))).collect();
+    drop(pauses);
+    let applied = files.applied().get();
+    let views = try_join_all(wanted.into_iter().map(async |(group, pause)| {
+        let late = || {
+            unavailable(format!("{} was too slow, or changed its leader", describe(server, group)))
+        };
+        let view = pause.ok_or_else(late)?.view().await.map_err(unavailable)?;
+        Ok::<_, RemoteError>((group, view.ok_or_else(late)?))
+    }));
+    let views = views.await?;
+    let between = (applied, files.status().last.get());
+    server.pins.pin(id, views.iter().cloned().collect());
+    blocking(move || {
+        views.iter().map(|(group, view)| Ok((*group, read::head(*group, view, between)?))).collect()
+    })
+    .await
+}
+
+async fn take(server: &ImageServer) -> Result<Taken, RemoteError> {
+    let give_up = Instant::now() + TAKE_TIMEOUT;
+    loop {
+        let (id, nodes) = (
+            rand::random(),
+            server.member.registry.get().members().map(|it| it.id).collect::<Vec<_>>(),
+        );
+        let error = match attempt(server, id, &nodes).await {
+            Ok(taken) => return Ok(taken),
+            Err(error) => error,
+        };
+        pins::hold(server, id, nodes, false).await;
+        let may_pass = matches!(error.code, RemoteCode::Unavailable | RemoteCode::NotLeader);
+        if !may_pass || Instant::now() >= give_up {
+            return Err(RemoteError {
+                message: format!("no image can be taken: {error}"),
+                ..error
+            });
+        }
+        sleep(ATTEMPT_PAUSE).await;
+    }
+}
+
+async fn attempt(server: &ImageServer, id: u64, nodes: &[NodeId]) -> Result<Taken, RemoteError> {
+    let catalog = server.member.catalog.read().await?;
+    let named =
+        catalog.all.values().filter(|it| it.state == KeyspaceState::Active).map(|it| it.group);
+    let groups = named.chain([GroupId::SYSTEM, GroupId::KV, GroupId::NAMESPACE]).collect();
+    let taken = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let leaders = pause(server, id, nodes, groups).await?;
+    let pinning = nodes.iter().filter_map(|&holder| {
+        let led: Vec<_> =
+            leaders.iter().filter(|(_, it)| **it == holder).map(|(group, _)| *group).collect();
+        (!led.is_empty()).then_some(async move {
+            server.member.peers.ask::<Pin>(holder, &(id, led), PIN_TIMEOUT).await
+        })
+    });
+    let heads = try_join_all(pinning.collect::<Vec<_>>()).await.map_err(from_call)?;
+    let taken = Timestamp(taken.as_millis() as u64);
+    let Contents { manifest, keyspaces, condition } =
+        contents(server.member.cluster, taken, heads.into_iter().flatten().collect())?;
+    let holder = |group: GroupId| (leaders[&group], group);
+    Ok(Taken {
+        id,
+        manifest,
+        system: holder(GroupId::SYSTEM),
+        files: holder(GroupId::NAMESPACE),
+        keyspaces: keyspaces.into_iter().map(|(name, group)| (name, holder(group))).collect(),
+        condition,
+    })
+}
+
+/// What an image has.
+pub struct Contents {
+    /// Its keyspaces and buckets.
+    pub manifest: Manifest,
+    /// The group of each keyspace.
+    pub keyspaces: BTreeMap<String, GroupId>,
+    /// Whether the cluster was a standby, closed, or half loaded.
+    pub condition: Condition,
+}
+
+/// Puts the heads of all groups together.
+///
+/// # Errors
+/// When the head of a group that the catalog names is missing.
+pub fn contents(
+    cluster: ClusterId,
+    taken: Timestamp,
+    mut heads: BTreeMap<GroupId, Head>,
+) -> Result<Contents, RemoteError> {
+    let (
+        Some(Head::System(mut condition, catalog)),
+        Some(Head::Files { buckets, last_number, is_closed, between }),
+    ) = (heads.remove(&GroupId::SYSTEM), heads.remove(&GroupId::NAMESPACE))
+    else {
+        return Err(RemoteError::new(RemoteCode::Internal, "a node answered for another group"));
+    };
+    let mut named = vec![(
+        GroupId::KV,
+        KeyspaceImage { name: DEFAULT_KEYSPACE.to_owned(), ..Default::default() },
+    )];
+    for record in catalog {
+        let KeyspaceRecord { name, group, state, port, limits, .. } =
+            serde_json::from_slice(&record).map_err(unavailable)?;
+        if state == KeyspaceState::Active {
+            named.push((group, KeyspaceImage { name, port, limits, head: StoreHead::default() }));
+        }
+    }
+    let (mut keyspaces, mut groups) = (Vec::new(), BTreeMap::new());
+    for (group, keyspace) in named {
+        let Some(Head::Keyspace(mut head)) = heads.remove(&group) else {
+            return Err(unavailable("a keyspace was created meanwhile"));
+        };
+        // Clusters are numbered at random, and a cluster numbers no two groups alike.
+        head.line.get_or_insert(cluster.0.wrapping_add(group.get()));
+        condition.is_closed &= head.is_closed;
+        groups.insert(keyspace.name.clone(), group);
+        keyspaces.push(KeyspaceImage { head, ..keyspace });
+    }
+    Ok(Contents {
+        manifest: Manifest { format: FORMAT, cluster, taken, keyspaces, buckets, last_number },
+        keyspaces: groups,
+        condition: Condition {
+            is_closed: condition.is_closed && is_closed,
+            files: between,
+            ..condition
+        },
+    })
+}
+
+/// Says who has paused each group. A node that leads none is not waited for.
+async fn pause(
+    server: &ImageServer,
+    id: u64,
+    nodes: &[NodeId],
+    groups: BTreeSet<GroupId>,
+) -> Result<BTreeMap<GroupId, NodeId>, RemoteError> {
+    let request = &(id, groups);
+    let ask = |&other: &NodeId| async move {
+        (other, server.member.peers.ask::<PauseGroups>(other, request, PAUSE_MAX).await)
+    };
+    let mut answers: FuturesUnordered<_> = nodes.iter().map(ask).collect();
+    let (mut leaders, mut refusal) = (BTreeMap::new(), None);
+    while let Some(&missing) = request.1.iter().find(|group| !leaders.contains_key(*group)) {
+        match answers.next().await {
+            Some((other, Ok(paused))) => {
+                leaders.extend(paused.into_iter().map(|group| (group, other)))
+            }
+            Some((_, Err(error))) if error.remote_code().is_some() => {
+                refusal = Some(from_call(error))
+            }
+            Some((_, Err(error))) => tracing::debug!("a node pauses nothing: {error}"),
+            None => return Err(refusal.unwrap_or_else(|| leaderless(server, missing))),
+        }
+    }
+    Ok(leaders)
+}
+
+fn describe(server: &ImageServer, group: GroupId) -> String {
+    match server.member.catalog.get().of_group(group) {
+        Some(record) => format!("the keyspace {}", record.name),
+        None => format!("the group {}", group_name(group)),
+    }
+}
+
+/// The error for a group that no node leads. That of a keyspace has a code of its own, so that the caller asks
+/// no other node: this one has a majority of the system group, so the others would pause all writes for as long
+/// again, and find the same.
+fn leaderless(server: &ImageServer, group: GroupId) -> RemoteError {
+    let catalog = server.member.catalog.get();
+    let Some(KeyspaceRecord { name, members, .. }) = catalog.of_group(group) else {
+        return unavailable(format!("{} has no leader", describe(server, group)));
+    };
+    let nodes: Vec<_> = members.iter().map(ToString::to_string).collect();
+    let reason = format!(
+        "the keyspace {name} has no leader, since a majority of its nodes ({}) does not answer; start \
+         them, or, if they are gone for good, run `onefold kv keyspace delete {name} --force` and \
+         restore it from an earlier backup",
+        nodes.join(", ")
+    );
+    RemoteError::new(RemoteCode::NotLeader, reason)
+}

@@ -1,0 +1,157 @@
+//! A node's side of images: it answers the [`methods`](crate::methods).
+//!
+//! ```text
+//! cut     takes one: pauses every group at its leader, then has each leader pin a view
+//! pins    the views that this node holds
+//! read    pages of a view
+//! apply   the steps of a load, each at a node that has its group
+//! ```
+
+mod apply;
+mod cut;
+mod pins;
+mod read;
+
+use std::sync::Arc;
+
+use onefold_files::limits::PIECE_BYTES_MAX;
+use onefold_files::{FilesError, LocalFiles, Query};
+use onefold_kv::{Keyspaces, Kv, KvError, LocalKv, PutRequest};
+use onefold_membership::Membership;
+use onefold_membership::placement::Placement;
+use onefold_transport::{AnyNode, CallError, RemoteCode, RemoteError, Router};
+use onefold_types::GroupId;
+use onefold_worker::Worker;
+
+pub use self::cut::{Contents, Head, contents};
+use self::pins::Pins;
+pub use self::read::{head, pages};
+use crate::methods::{Claim, Keep, ReadBlob, Store};
+use crate::{Cluster, records};
+
+/// Takes images of the cluster, serves their pages, and applies the steps of loads.
+pub struct ImageServer {
+    member: Arc<Membership>,
+    /// Creates the keyspaces that a load brings.
+    placement: Arc<Placement>,
+    /// The default keyspace.
+    kv: LocalKv,
+    stores: Keyspaces,
+    files: LocalFiles,
+    pins: Pins,
+}
+
+impl ImageServer {
+    /// The server of a node with this default keyspace, these keyspaces in all, and these files.
+    pub fn new(
+        placement: Arc<Placement>,
+        kv: LocalKv,
+        stores: Keyspaces,
+        files: LocalFiles,
+    ) -> Self {
+        Self {
+            member: placement.member.clone(),
+            placement,
+            kv,
+            stores,
+            files,
+            pins: Pins::default(),
+        }
+    }
+
+    /// Enters the methods into the node's router.
+    pub fn register(self: &Arc<Self>, router: &mut Router) {
+        register(self, router);
+    }
+
+    /// Keeps the chunks of files that were removed since an image was taken. Never ends.
+    pub async fn retain_chunks(&self, worker: &Worker) {
+        pins::retain_chunks(self, worker).await;
+    }
+}
+
+/// A member's own cluster, reached through that member.
+pub fn own_cluster(member: &Membership) -> Cluster {
+    let address = member.peers.address(member.id).unwrap_or_else(|| member.address.clone());
+    Cluster::new(AnyNode::new(member.peers.clone(), vec![address]))
+}
+
+/// Checks that the cluster takes writes, as this node knows it.
+///
+/// # Errors
+/// While it is a standby, or a restore fills it.
+pub fn check_writable(member: &Membership) -> Result<(), RemoteError> {
+    Query(&member.group(GroupId::NAMESPACE).view()).check_open().map_err(from_files)
+}
+
+fn register(server: &Arc<ImageServer>, router: &mut Router) {
+    cut::register(server, router);
+    pins::register(server, router);
+    read::register(server, router);
+    apply::register(server, router);
+    router.answer(Claim, server, async |server, ()| {
+        require_level(&server.member).await?;
+        let claimed =
+            server.member.system.put(PutRequest::new(records::EPOCH, "")).await.map_err(from_kv)?;
+        Ok(claimed.header.revision.get())
+    });
+    router.answer(Keep, server, async |server, chunks| {
+        server.files.keep(&chunks).await.map_err(from_files)
+    });
+    let files = server.files.clone();
+    router.call::<Store, _, _>(move |_, (), bytes| {
+        let files = files.clone();
+        async move { Ok((files.store(bytes).await.map_err(from_files)?, bytes::Bytes::new())) }
+    });
+    let files = server.files.clone();
+    router.call::<ReadBlob, _, _>(move |_, blob, _| {
+        let files = files.clone();
+        async move {
+            if !(1..=PIECE_BYTES_MAX).contains(&(blob.length as usize)) {
+                return Err(RemoteError::new(RemoteCode::Invalid, "a blob has 1 byte to 1 MiB"));
+            }
+            Ok(((), files.read_piece(blob.extent()).await.map_err(from_files)?))
+        }
+    });
+}
+
+/// Checks that every node understands the commands of a load.
+///
+/// # Errors
+/// Until `onefold upgrade finish` has been run.
+pub async fn require_level(member: &Membership) -> Result<(), RemoteError> {
+    member.level.require("restoring and following another cluster").await
+}
+
+fn unavailable(reason: impl ToString) -> RemoteError {
+    RemoteError::new(RemoteCode::Unavailable, reason.to_string())
+}
+
+fn from_kv(error: KvError) -> RemoteError {
+    let code =
+        if error.is_worth_another_try() { RemoteCode::Unavailable } else { RemoteCode::Conflict };
+    RemoteError::new(code, error.to_string())
+}
+
+fn from_files(error: FilesError) -> RemoteError {
+    let may_pass = error.is_retryable() || matches!(error, FilesError::Unknown { .. });
+    RemoteError::new(
+        if may_pass { RemoteCode::Unavailable } else { RemoteCode::Conflict },
+        error.to_string(),
+    )
+}
+
+/// Passes on another node's error to this node's caller.
+fn from_call(error: CallError) -> RemoteError {
+    match error {
+        CallError::Remote(error) => error,
+        error => unavailable(error),
+    }
+}
+
+/// Runs long reads of the table on a blocking thread.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, RemoteError> + Send + 'static,
+) -> Result<T, RemoteError> {
+    tokio::task::spawn_blocking(work).await.map_err(unavailable)?
+}

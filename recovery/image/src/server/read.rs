@@ -1,0 +1,154 @@
+//! What the views of an image show.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::Part;
+use crate::methods::{Condition, Cursor, Pages, Read, ReadRequest};
+use crate::pages::Pager;
+use crate::records::{CARRIED, HELD, ORDER, UNFINISHED, WORK, is_among};
+use bytes::Bytes;
+use onefold_files::Query;
+use onefold_files::image::BucketEntry;
+use onefold_kv::{KeySpan, KeyValue, KvError, StoreImage};
+use onefold_node_core::catalog::KeyspaceRecord;
+use onefold_node_core::records::Record;
+use onefold_table::SpaceView;
+use onefold_transport::{Class, RemoteCode, RemoteError, Router};
+use onefold_types::GroupId;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::cut::Head;
+use super::{ImageServer, blocking, from_call, from_files, from_kv};
+
+/// How long the node that holds a view may take for some pages.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+
+pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
+    router.answer(Read, server, async |server, request| {
+        let (holder, group) = request.holder;
+        if holder != server.member.id {
+            let passed = server.member.peers.call::<Read>(
+                holder,
+                Class::Bulk,
+                &request,
+                Bytes::new(),
+                READ_TIMEOUT,
+            );
+            return Ok(passed.await.map_err(from_call)?.0);
+        }
+        let view = server.pins.view(request.id, group)?;
+        blocking(move || pages(&view, request, &|_| true)).await
+    });
+}
+
+/// The head of a group in a view. `between` bounds the namespace's applied index when the view was pinned.
+///
+/// # Errors
+/// When the table cannot be read.
+pub fn head(group: GroupId, view: &SpaceView, between: (u64, u64)) -> Result<Head, RemoteError> {
+    match group {
+        GroupId::SYSTEM => system(&StoreImage(view)).map_err(from_kv),
+        GroupId::NAMESPACE => Ok(Head::Files {
+            buckets: Query(view).bucket_images().map_err(from_files)?,
+            last_number: Query(view).counters().map_err(from_files)?.last_id,
+            is_closed: Query(view).check_open().is_err(),
+            between,
+        }),
+        _ => StoreImage(view).head().map(Head::Keyspace).map_err(from_kv),
+    }
+}
+
+fn system(store: &StoreImage<'_>) -> Result<Head, KvError> {
+    let value = |key: &'static str| store.currents(&KeySpan::One(key.into())).next().transpose();
+    let unfinished = value(UNFINISHED)?.map(|it| serde_json::from_slice(&it.value)).transpose();
+    let mut condition = Condition {
+        is_standby: value(ORDER)?.is_some(),
+        is_closed: store.head()?.is_closed,
+        unfinished: unfinished
+            .map_err(|error| KvError::Internal { reason: format!("{UNFINISHED}: {error}") })?,
+        ..Condition::default()
+    };
+    for record in records(store, Bytes::new()) {
+        let record = record?;
+        let key = carried_key(&record);
+        condition.has_work |= is_among(&key, &WORK);
+        condition.records =
+            condition.records.wrapping_add(xxh3_64_with_seed(&record.value, xxh3_64(&key)));
+    }
+    let catalog =
+        store.currents(&span(KeyspaceRecord::PREFIX, &Bytes::new())).map(|it| Ok(it?.value));
+    Ok(Head::System(condition, catalog.collect::<Result<_, KvError>>()?))
+}
+
+/// The keys with a prefix, from one on.
+fn span(prefix: &'static str, from: &Bytes) -> KeySpan {
+    KeySpan::Between {
+        start: Bytes::from(prefix).max(from.clone()),
+        end: KeySpan::prefix_end(prefix.as_bytes()),
+    }
+}
+
+/// The records that an image has, from a key on.
+fn records<'a>(
+    store: &'a StoreImage<'_>,
+    from: Bytes,
+) -> impl Iterator<Item = Result<KeyValue, KvError>> + 'a {
+    [HELD].into_iter().chain(CARRIED).flat_map(move |prefix| store.currents(&span(prefix, &from)))
+}
+
+fn carried_key(record: &KeyValue) -> Bytes {
+    record.key.slice(if is_among(&record.key, &[HELD]) { HELD.len() } else { 0 }..)
+}
+
+/// The next pages of a part; of a bucket, with the entries that `is_wanted` picks.
+///
+/// # Errors
+/// When the table cannot be read, or the group lacks that part.
+pub fn pages(
+    view: &SpaceView,
+    request: ReadRequest,
+    is_wanted: &dyn Fn(&BucketEntry) -> bool,
+) -> Result<Pages, RemoteError> {
+    let (mut pager, mut next) = (Pager::default(), None);
+    match (request.part, request.holder.1, request.cursor) {
+        (Part::Records, GroupId::SYSTEM, cursor) => {
+            let from = match cursor {
+                Some(Cursor::Records(last)) => [&last[..], &[0]].concat().into(),
+                _ => Bytes::new(),
+            };
+            for record in records(&StoreImage(view), from) {
+                let record = record.map_err(from_kv)?;
+                if !pager.push(&(carried_key(&record), &record.value)) {
+                    next = Some(Cursor::Records(record.key));
+                    break;
+                }
+            }
+        }
+        (Part::Bucket(bucket), GroupId::NAMESPACE, cursor) => {
+            let from = if let Some(Cursor::Bucket(place)) = &cursor { Some(place) } else { None };
+            let visiting = Query(view).visit(&bucket, from, &mut |entry| {
+                let is_full = is_wanted(&entry) && !pager.push(&entry);
+                next = is_full.then(|| Cursor::Bucket(entry.place()));
+                next.is_none()
+            });
+            visiting.map_err(from_files)?;
+        }
+        (Part::Keyspace(_), group, cursor) if group == GroupId::KV || group.is_keyspace() => {
+            let after =
+                if let Some(Cursor::Keyspace(entry)) = &cursor { Some(entry) } else { None };
+            let visiting = StoreImage(view).visit(request.since, after, &mut |entry| {
+                next = (!pager.push(&entry)).then(|| Cursor::Keyspace(entry.place()));
+                next.is_none()
+            });
+            visiting.map_err(from_kv)?;
+        }
+        (part, group, _) => {
+            return Err(RemoteError::new(
+                RemoteCode::Invalid,
+                format!("group {group} lacks {part}"),
+            ));
+        }
+    }
+    Ok(Pages { pages: pager.finish(), next })
+}

@@ -1,0 +1,283 @@
+//! Repair of a data directory whose log or table is damaged, while the other nodes have everything.
+//!
+//! The table only holds what follows from the log, so a node gets another one by itself: from its log
+//! and from the groups' leaders. The log holds promises (votes, acknowledged entries). A node that lost
+//! them can only come back as a new node. That gives up a member, and the chunks that only it held, so an
+//! operator asks for it with [`repair`].
+//!
+//! Both need healthy peers. If all nodes gave up their tables at once, nobody could send
+//! anything; and nothing is deleted, so that an operator can undo a repair.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use onefold_admin::{ClusterStatus, GetClusterStatus, GetNodeStatus, NodeStatus, group_name};
+use onefold_data_dir::{DataDir, DataDirError, blocking};
+use onefold_log::LogError;
+use onefold_node_core::placement::{COMMON_GROUPS, GroupView, views};
+use onefold_node_core::registry::Formed;
+use onefold_table::{FjallTable, KeyRange, Order, TableError, TableOptions, View};
+use onefold_tls::Connector;
+use onefold_transport::{Class, Identity, IdentityCell, Limits, Peers};
+use onefold_types::{GroupId, NodeId};
+use tokio::time::Instant;
+
+/// How long the other nodes may take to become healthy: they may be starting, too.
+const OTHERS_TIMEOUT: Duration = Duration::from_secs(20);
+/// Pause between two questions to them.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long one of them may take to answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Why a data directory is not repaired.
+#[derive(Debug, thiserror::Error)]
+pub enum RepairError {
+    /// The directory cannot be used.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// Its log cannot be opened.
+    #[error(transparent)]
+    Log(#[from] LogError),
+    /// Its table cannot be opened.
+    #[error(transparent)]
+    Table(#[from] TableError),
+    /// No client certificate can be made to ask the other nodes with.
+    #[error("{0}")]
+    Connector(String),
+    /// It holds what no other node has.
+    #[error(
+        "{path} is left as it is, since its node can only come back as a new one and {reason}. What is \
+         wrong with it: {damage}"
+    )]
+    Unsafe {
+        /// The directory.
+        path: PathBuf,
+        /// What is wrong with it.
+        damage: String,
+        /// What the others lack.
+        reason: String,
+    },
+}
+
+/// Opens the table. A damaged one is replaced by an empty one if the others can fill it; `groups` are
+/// those that the log knows.
+///
+/// # Errors
+/// When it cannot be opened, and is not replaced.
+pub async fn open_or_replace_table(
+    data_dir: &mut DataDir,
+    open_files: usize,
+    formed: &Formed,
+    groups: BTreeSet<GroupId>,
+    peers: &Peers,
+) -> Result<FjallTable, RepairError> {
+    let opened = data_dir.open_table(open_files).await.map_err(RepairError::from);
+    let damage = match &opened {
+        Ok(_) if !data_dir.is_table_damaged() => return opened,
+        Ok(_) => "the node met damage in it before it stopped".to_owned(),
+        Err(RepairError::Table(error)) if error.is_damage() => error.to_string(),
+        Err(_) => return opened,
+    };
+    tracing::warn!("looking whether other nodes have what is in the table: {damage}");
+    let own = data_dir.node().unwrap_or_default();
+    let is_led =
+        || async { lacking(own, &groups, &statuses(own, formed, peers).await).map_or(Ok(()), Err) };
+    if let Err(reason) = retry_until_timeout(is_led).await {
+        tracing::warn!("the table is left as it is: {reason}");
+        return opened;
+    }
+    drop(opened);
+    let aside = data_dir.set_table_aside()?;
+    tracing::warn!(
+        "the damaged table is in {} now, and can be deleted; this node gets another one from its log \
+         and the other nodes",
+        aside.display()
+    );
+    Ok(data_dir.open_table(open_files).await?)
+}
+
+/// Checks the others until they can do without this node, or says in the end what they lack.
+async fn retry_until_timeout<T, F>(check: impl Fn() -> F) -> Result<T, String>
+where
+    F: Future<Output = Result<T, String>>,
+{
+    let until = Instant::now() + OTHERS_TIMEOUT;
+    loop {
+        match check().await {
+            Err(_) if Instant::now() < until => tokio::time::sleep(POLL_INTERVAL).await,
+            outcome => return outcome,
+        }
+    }
+}
+
+async fn statuses(own: NodeId, formed: &Formed, peers: &Peers) -> BTreeMap<NodeId, NodeStatus> {
+    let others = formed.members.iter().map(|member| member.id).filter(|id| *id != own);
+    let asked = others.map(|node| async move {
+        let call = peers.ask::<GetNodeStatus>(node, &(), ANSWER_TIMEOUT);
+        Some((node, call.await.ok()?))
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// What the others lack to go on without a node: one of the groups has no leader among them that has its
+/// state.
+fn lacking(
+    own: NodeId,
+    groups: &BTreeSet<GroupId>,
+    others: &BTreeMap<NodeId, NodeStatus>,
+) -> Option<String> {
+    let has_state = |view: &GroupView| {
+        let mut reports = others.get(&view.leader).into_iter().flat_map(|status| &status.groups);
+        reports.any(|report| report.group == view.group && !report.is_state_lost)
+    };
+    let views = views(others).into_iter().filter(|view| view.leader != own && has_state(view));
+    let led: BTreeSet<GroupId> = views.map(|view| view.group).collect();
+    let names: Vec<_> = groups.difference(&led).map(|group| group_name(*group)).collect();
+    (!names.is_empty()).then(|| format!("no other node leads {}", names.join(", ")))
+}
+
+/// What [`repair`] found and did.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Repair {
+    /// Nothing is wrong with log and table.
+    Whole,
+    /// The table is damaged. The node gets another one from the others when it starts.
+    Table {
+        /// What is wrong with it.
+        damage: String,
+    },
+    /// The log was lost. The directory is that of a new node, which joins the cluster when it starts.
+    Renewed {
+        /// What was wrong with the log.
+        damage: String,
+        /// The node that goes for good once the new one has its place.
+        former: NodeId,
+        /// Where everything is that was in the directory.
+        aside: PathBuf,
+    },
+}
+
+/// What [`repair`] may do beyond what is certainly harmless.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RepairOptions {
+    /// Come back as a new node although the log can be read.
+    pub renew: bool,
+    /// Give up what no other running node has of files.
+    pub force: bool,
+}
+
+/// Repairs the data directory of a node that does not run. `connector` is asked only if the other nodes have
+/// to be: it gives the client certificate for an encrypted cluster.
+///
+/// # Errors
+/// When the directory cannot be used, or the others do not have what would be given up.
+pub async fn repair(
+    path: &Path,
+    options: RepairOptions,
+    connector: &(dyn Fn(&DataDir) -> Result<Option<Connector>, String> + Sync),
+) -> Result<Repair, RepairError> {
+    let owned = path.to_owned();
+    let mut data_dir = blocking(move || DataDir::open(&owned)).await?;
+    let Some(formed) = data_dir.formed().cloned() else { return Ok(Repair::Whole) };
+    let damage = match data_dir.open_log().await.map(drop) {
+        Ok(()) if options.renew => "it was to be given up".to_owned(),
+        Ok(()) => return verify_table(data_dir).await,
+        Err(error) if error.is_damage() => error.to_string(),
+        Err(error) => return Err(error.into()),
+    };
+    let own = data_dir.node().unwrap_or_default();
+    let connector = connector(&data_dir).map_err(RepairError::Connector)?;
+    let others =
+        others_without(connector, own, &formed, options.force).await.map_err(|reason| {
+            RepairError::Unsafe { path: path.to_owned(), damage: damage.clone(), reason }
+        })?;
+    let aside = data_dir.renew(others)?;
+    Ok(Repair::Renewed { damage, former: own, aside })
+}
+
+/// Reads all of the table: its files are verified only where they are read.
+async fn verify_table(mut data_dir: DataDir) -> Result<Repair, RepairError> {
+    let (path, owner) = (data_dir.part("table"), data_dir.incarnation());
+    let options = TableOptions { owner, ..TableOptions::default() };
+    let read = move || {
+        let table = FjallTable::open(&path, options)?;
+        let mut pairs = table.scan(KeyRange::all(), Order::Ascending);
+        pairs.try_for_each(|pair| pair.map(drop))
+    };
+    match blocking(read).await {
+        Ok(()) => Ok(Repair::Whole),
+        Err(error) if error.is_damage() => {
+            data_dir.note_table_damage()?;
+            Ok(Repair::Table { damage: error.to_string() })
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The addresses of the members beside this node, if they can do without what it had.
+async fn others_without(
+    connector: Option<Connector>,
+    own: NodeId,
+    formed: &Formed,
+    force: bool,
+) -> Result<BTreeSet<String>, String> {
+    let peers = Peers::new(
+        IdentityCell::new(Identity::CLIENT).dialling(connector).into(),
+        Limits::default(),
+    );
+    let check = || async {
+        let status = cluster_status(own, formed, &peers).await;
+        let status = status.ok_or("no other member of its cluster answers")?;
+        missing_without(own, &status, force).map_or(Ok(status), Err)
+    };
+    let others =
+        retry_until_timeout(check).await?.nodes.into_iter().filter(|report| report.node != own);
+    Ok(others.map(|report| report.address).collect())
+}
+
+async fn cluster_status(own: NodeId, formed: &Formed, peers: &Peers) -> Option<ClusterStatus> {
+    for member in formed.members.iter().filter(|member| member.id != own) {
+        let call = peers.call_address::<GetClusterStatus>(
+            &member.address,
+            Class::Call,
+            &(),
+            Bytes::new(),
+            2 * ANSWER_TIMEOUT,
+        );
+        match call.await {
+            Ok((status, _)) if status.cluster == formed.cluster => return Some(status),
+            _ => {}
+        }
+    }
+    None
+}
+
+/// What would be lost with a node, as the others see it.
+fn missing_without(own: NodeId, status: &ClusterStatus, force: bool) -> Option<String> {
+    let answering =
+        status.nodes.iter().filter_map(|report| Some((report.node, report.status.clone()?)));
+    let others: BTreeMap<_, _> = answering.collect();
+    if others.contains_key(&own) {
+        return Some(format!("node {own} runs, on another copy of this directory"));
+    }
+    let groups = status.keyspaces.keys().copied().chain(COMMON_GROUPS).collect();
+    if let Some(reason) = lacking(own, &groups, &others) {
+        return Some(reason);
+    }
+    let Some(files) = &status.files else {
+        return Some("the file system does not tell what it has".to_owned());
+    };
+    if files.servers.iter().any(|server| server.node == own && server.alive) {
+        return Some(format!("the file system still counts on node {own}; try again soon"));
+    }
+    (files.chunks_unavailable > 0 && !force).then(|| {
+        format!(
+            "{} chunks of files are on no node that runs, and may be here only; start the others that \
+             do not run, or give these up with --force",
+            files.chunks_unavailable
+        )
+    })
+}

@@ -1,0 +1,147 @@
+//! A node's side of a second site: it answers operators and the other site, and runs the replication while it
+//! leads the system group.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use onefold_image::server::{own_cluster, require_level};
+use onefold_image::{Cluster, ImageError};
+use onefold_kv::Kv;
+use onefold_membership::Membership;
+use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_types::GroupId;
+use onefold_worker::Worker;
+use parking_lot::Mutex;
+
+use crate::api::{Follow, Forget, GetStandby, GiveWay, Promote, Report, Status, Switch};
+use crate::site::{Site, status};
+use crate::{LOOK_INTERVAL, RETRY_PAUSE, Services, bound, follower, orders};
+
+/// How often the status is read for the metrics.
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A node's part in replication between two sites.
+pub struct StandbyServer {
+    member: Arc<Membership>,
+    latest: Mutex<Option<Status>>,
+}
+
+impl StandbyServer {
+    /// A server that does nothing until it is [run](Self::run).
+    pub fn new(member: Arc<Membership>) -> Self {
+        Self { member, latest: Mutex::default() }
+    }
+
+    /// Enters the methods into the node's router.
+    pub fn register(&self, router: &mut Router) {
+        let member = &self.member;
+        router.answer(GetStandby, member, async |member, ()| {
+            status(member.cluster, &member.system).await.map_err(to_remote)
+        });
+        router.answer(Follow, member, async |member, following| {
+            require_level(&member).await?;
+            orders::follow(&own_cluster(&member), following).await.map_err(to_remote)
+        });
+        router.answer(GiveWay, member, async |member, following| {
+            require_level(&member).await?;
+            orders::give_way(&own_cluster(&member), following).await.map_err(to_remote)
+        });
+        router.answer(Report, member, async |member, standby| {
+            if standby.lag_max_ms.is_some() {
+                require_level(&member).await?;
+            }
+            orders::report(&member.system, standby).await.map_err(to_remote)
+        });
+        router.answer(Switch, member, async |member, back| {
+            orders::switch(&own_cluster(&member), back).await.map_err(to_remote)
+        });
+        router.answer(Promote, member, async |member, is_forced| {
+            orders::promote(&own_cluster(&member), is_forced).await.map_err(to_remote)
+        });
+        router.answer(Forget, member, async |member, standby| {
+            orders::forget(&member.system, standby).await.map_err(to_remote)
+        });
+    }
+
+    /// The status as it was last read.
+    pub fn status(&self) -> Option<Status> {
+        self.latest.lock().clone()
+    }
+
+    /// Keeps the [status](Self::status) current, and does the cluster's part, as a standby or as the primary of
+    /// one, whenever this node leads the system group. Never ends.
+    pub async fn run(&self, services: &dyn Services, worker: &Worker) {
+        tokio::join!(self.poll_status(), self.replicate_while_leading(services, worker));
+    }
+
+    async fn poll_status(&self) {
+        loop {
+            if let Ok(status) = status(self.member.cluster, &self.member.system).await {
+                *self.latest.lock() = Some(status);
+            }
+            tokio::time::sleep(STATUS_INTERVAL).await;
+        }
+    }
+
+    async fn replicate_while_leading(&self, services: &dyn Services, worker: &Worker) {
+        let member = &self.member;
+        let (cluster, mut leadership) =
+            (own_cluster(member), member.group(GroupId::SYSTEM).leadership());
+        while leadership.wait_for(|now| now.is_self).await.is_ok() {
+            tokio::select! {
+                () = Box::pin(replicate(&cluster, &member.system, services, worker)) => {}
+                _ = leadership.wait_for(|now| !now.is_self) => worker.recover(),
+            }
+        }
+    }
+}
+
+async fn replicate(cluster: &Cluster, system: &dyn Kv, services: &dyn Services, worker: &Worker) {
+    loop {
+        let outcome = carry_out_order(cluster, system, services, worker).await;
+        worker.record(&outcome);
+        let pause = match outcome {
+            Ok(()) => LOOK_INTERVAL,
+            Err(error) => {
+                tracing::warn!("the work for the other site begins anew: {error}");
+                RETRY_PAUSE
+            }
+        };
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Carries out the operator's order until it is replaced. Without one, enforces the bounds on standbys' lag.
+async fn carry_out_order(
+    cluster: &Cluster,
+    system: &dyn Kv,
+    services: &dyn Services,
+    worker: &Worker,
+) -> Result<(), ImageError> {
+    let site = Site::read_here(system).await?;
+    if site.order.is_none() {
+        return bound::keep(cluster, &site).await;
+    }
+    // A round that fails is retried by the follower itself, and shows in the standby's status.
+    let _busy = worker.busy();
+    worker.recover();
+    let changed = async {
+        while Site::read_here(system).await?.ordered == site.ordered {
+            tokio::time::sleep(LOOK_INTERVAL).await;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        done = follower::obey(cluster, site.ordered, services) => done,
+        changed = changed => changed,
+    }
+}
+
+fn to_remote(error: ImageError) -> RemoteError {
+    let code = if matches!(error, ImageError::Refused(_)) {
+        RemoteCode::Conflict
+    } else {
+        RemoteCode::Unavailable
+    };
+    RemoteError::new(code, error.to_string())
+}

@@ -1,0 +1,245 @@
+//! The name and state of a background worker, for `onefold status --workers` and `onefold doctor`.
+//!
+//! A long-lived loop holds a [`Worker`] and reports to it when it has work and how each attempt ended. The
+//! handle only records: it never starts, stops or delays the loop.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use onefold_types::Timestamp;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+/// Characters of an error message that are kept.
+const MESSAGE_CHARS_MAX: usize = 400;
+
+/// What a worker is doing. Ordered by how much it needs an operator's attention.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum WorkerState {
+    /// It waits for work.
+    Idle,
+    /// It has work in progress.
+    Busy,
+    /// Its last attempt failed, and it will try again.
+    Failing,
+}
+
+impl WorkerState {
+    /// The name in tables and in JSON.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Idle => "idle",
+            Self::Busy => "busy",
+            Self::Failing => "failing",
+        }
+    }
+}
+
+/// A failed attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WorkerError {
+    /// When it failed.
+    pub at: Timestamp,
+    /// Why.
+    pub message: String,
+}
+
+/// A worker at one moment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WorkerStatus {
+    /// Lower-case words with hyphens, such as `chunk-repair`.
+    pub name: String,
+    /// What it is doing.
+    pub state: WorkerState,
+    /// When it entered that state, by its node's clock.
+    pub since: Timestamp,
+    /// Seconds in that state, by a monotonic clock.
+    pub elapsed_s: u64,
+    /// Failed attempts since the process started.
+    pub errors_total: u64,
+    /// The last of them, even if later attempts succeeded.
+    pub last_error: Option<WorkerError>,
+}
+
+impl WorkerStatus {
+    /// Combines two instances of one worker, such as those of two keyspaces. The result has the more urgent
+    /// state, and the errors of both.
+    #[must_use]
+    pub fn merge(self, other: Self) -> Self {
+        let urgency = |it: &Self| {
+            // All instances have been idle only since the last one became so.
+            let age = if it.state == WorkerState::Idle { !it.elapsed_s } else { it.elapsed_s };
+            (it.state, age)
+        };
+        let (mut shown, rest) =
+            if urgency(&self) >= urgency(&other) { (self, other) } else { (other, self) };
+        shown.errors_total += rest.errors_total;
+        let failed_at = |it: &Self| it.last_error.as_ref().map(|error| error.at);
+        if shown.state != WorkerState::Failing && failed_at(&rest) > failed_at(&shown) {
+            shown.last_error = rest.last_error;
+        }
+        shown
+    }
+}
+
+/// The handle of one worker. Cheap to clone; clones share the state.
+#[derive(Clone, Debug)]
+pub struct Worker {
+    name: &'static str,
+    record: Arc<Mutex<Record>>,
+}
+
+#[derive(Debug)]
+struct Record {
+    /// Live [`Busy`] guards.
+    busy: usize,
+    is_failing: bool,
+    since: Instant,
+    errors_total: u64,
+    last_error: Option<WorkerError>,
+}
+
+impl Record {
+    fn state(&self) -> WorkerState {
+        match self {
+            Self { is_failing: true, .. } => WorkerState::Failing,
+            Self { busy: 0, .. } => WorkerState::Idle,
+            _ => WorkerState::Busy,
+        }
+    }
+}
+
+impl Worker {
+    /// An idle worker.
+    pub fn new(name: &'static str) -> Self {
+        let since = Instant::now();
+        let record =
+            Record { busy: 0, is_failing: false, since, errors_total: 0, last_error: None };
+        Self { name, record: Arc::new(Mutex::new(record)) }
+    }
+
+    /// Marks the worker as busy until the guard is dropped. A failing worker stays failing while it retries.
+    pub fn busy(&self) -> Busy {
+        self.update(&mut |record| record.busy += 1);
+        Busy(self.clone())
+    }
+
+    /// Records a failed attempt.
+    pub fn fail(&self, error: &dyn Display) {
+        let message = error.to_string().chars().take(MESSAGE_CHARS_MAX).collect();
+        let mut error = Some(WorkerError { at: time_before(Duration::ZERO), message });
+        self.update(&mut |record| {
+            record.is_failing = true;
+            record.errors_total += 1;
+            record.last_error = error.take();
+        });
+    }
+
+    /// Ends a run of failures: an attempt succeeded, or the work is no longer this node's.
+    pub fn recover(&self) {
+        self.update(&mut |record| record.is_failing = false);
+    }
+
+    /// Records how an attempt ended.
+    pub fn record<T, E: Display>(&self, outcome: &Result<T, E>) {
+        match outcome {
+            Ok(_) => self.recover(),
+            Err(error) => self.fail(error),
+        }
+    }
+
+    /// The worker as it is now.
+    pub fn status(&self) -> WorkerStatus {
+        let record = self.record.lock();
+        let elapsed = record.since.elapsed();
+        WorkerStatus {
+            name: self.name.to_owned(),
+            state: record.state(),
+            since: time_before(elapsed),
+            elapsed_s: elapsed.as_secs(),
+            errors_total: record.errors_total,
+            last_error: record.last_error.clone(),
+        }
+    }
+
+    fn update(&self, change: &mut dyn FnMut(&mut Record)) {
+        let mut record = self.record.lock();
+        let before = record.state();
+        change(&mut record);
+        if record.state() != before {
+            record.since = Instant::now();
+        }
+    }
+}
+
+/// Keeps a [`Worker`] busy. A guard, so that a cancelled future leaves the worker idle.
+#[derive(Debug)]
+#[must_use = "the worker is busy only while this lives"]
+pub struct Busy(Worker);
+
+impl Drop for Busy {
+    fn drop(&mut self) {
+        self.0.update(&mut |record| record.busy -= 1);
+    }
+}
+
+fn time_before(elapsed: Duration) -> Timestamp {
+    Timestamp(UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(elapsed).as_millis() as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::WorkerState::{Busy, Failing, Idle};
+    use super::*;
+
+    #[test]
+    fn a_worker_is_busy_until_its_last_guard_is_dropped() {
+        let worker = Worker::new("scrub");
+        let (first, second) = (worker.busy(), worker.busy());
+        drop(first);
+        assert_eq!(worker.status().state, Busy);
+        drop(second);
+        assert_eq!(worker.status().state, Idle);
+    }
+
+    #[test]
+    fn retries_do_not_restart_a_run_of_failures_and_its_last_error_outlives_it() {
+        let worker = Worker::new("repair");
+        worker.fail(&"no room");
+        let since = worker.record.lock().since;
+        drop(worker.busy());
+        worker.record(&Err::<(), _>("x".repeat(2 * MESSAGE_CHARS_MAX)));
+        assert_eq!((worker.status().state, worker.record.lock().since), (Failing, since));
+        worker.record(&Ok::<(), String>(()));
+        let status = worker.status();
+        assert_eq!((status.state, status.errors_total), (Idle, 2));
+        assert_eq!(status.last_error.map(|it| it.message.len()), Some(MESSAGE_CHARS_MAX));
+    }
+
+    #[test]
+    fn merged_instances_show_the_most_urgent_one_with_its_own_error() {
+        let status = |state, elapsed_s, failed_at| WorkerStatus {
+            state,
+            elapsed_s,
+            errors_total: 1,
+            last_error: Some(WorkerError { at: Timestamp(failed_at), message: String::new() }),
+            ..Worker::new("compaction").status()
+        };
+        for (one, other, expected) in [
+            (status(Failing, 90, 1), status(Busy, 99, 2), (Failing, 90, 1)),
+            (status(Failing, 90, 1), status(Failing, 5, 2), (Failing, 90, 1)),
+            (status(Idle, 90, 2), status(Idle, 5, 1), (Idle, 5, 2)),
+        ] {
+            for merged in [one.clone().merge(other.clone()), other.merge(one)] {
+                let failed_at = merged.last_error.expect("both had one").at.get();
+                assert_eq!((merged.state, merged.elapsed_s, failed_at), expected);
+                assert_eq!(merged.errors_total, 2);
+            }
+        }
+    }
+}
