@@ -8,8 +8,8 @@ use onefold_kv::{AuthError, Caller};
 use prost::Message;
 use tonic::{Code, Status};
 
+use crate::client::Client;
 use crate::errors;
-use crate::port::Client;
 
 /// The action on its keyspace that a call needs. A call that is not listed is for administrators.
 fn action_of(service: &str, method: &str) -> Action {

@@ -6,11 +6,11 @@
 use std::marker::PhantomData;
 
 use axum::http::HeaderMap;
-use bytes::{BufMut, Bytes};
+use bytes::{Buf, BufMut, Bytes};
 use http_body::Frame;
 use prost::Message;
-use tonic::Status;
-use tonic::codec::{self, BufferSettings, EncodeBuf};
+use tonic::codec::{self, BufferSettings, DecodeBuf, EncodeBuf};
+use tonic::{Request, Status};
 use tonic_prost::ProstDecoder;
 
 /// Before a message: whether it is compressed, and its length.
@@ -23,8 +23,13 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = (2 << 30) - (1 << 20);
 const SMALL_BYTES_MAX: usize = 1 << 10;
 
 /// Encodes `T` and decodes `U`.
-#[derive(Default)]
 pub(crate) struct Codec<T, U>(PhantomData<(T, U)>);
+
+impl<T, U> Default for Codec<T, U> {
+    fn default() -> Self {
+        Self(PhantomData)
+    }
+}
 
 pub(crate) struct Encoder<T>(PhantomData<T>);
 
@@ -56,6 +61,50 @@ impl<T: Message> codec::Encoder for Encoder<T> {
         }
         Ok(())
     }
+}
+
+/// Passes encoded messages through.
+pub(crate) struct RawCodec;
+
+impl codec::Codec for RawCodec {
+    type Encode = Bytes;
+    type Decode = Bytes;
+    type Encoder = Self;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self {
+        Self
+    }
+
+    fn decoder(&mut self) -> Self {
+        Self
+    }
+}
+
+impl codec::Encoder for RawCodec {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn encode(&mut self, message: Bytes, out: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        out.put_slice(&message);
+        Ok(())
+    }
+}
+
+impl codec::Decoder for RawCodec {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, input: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(input.copy_to_bytes(input.remaining())))
+    }
+}
+
+/// Decodes the message of a request. A malformed one is `Internal`, as gRPC prescribes.
+pub(crate) fn decode<T: Message + Default>(request: Request<Bytes>) -> Result<Request<T>, Status> {
+    let (metadata, extensions, message) = request.into_parts();
+    let message = T::decode(message).map_err(|error| Status::internal(error.to_string()))?;
+    Ok(Request::from_parts(metadata, extensions, message))
 }
 
 /// Adds what stands before a message of so many bytes.

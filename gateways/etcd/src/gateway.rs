@@ -13,10 +13,10 @@ use tonic::{Extensions, Request, Response, Status, Streaming};
 use crate::admission::{Admission, Permit};
 use crate::authorization::CallContext;
 use crate::capacity::Capacity;
+use crate::client::Client;
 use crate::convert::number;
 use crate::interceptor::Interceptor;
 use crate::metrics::Metrics;
-use crate::port::Client;
 use crate::proto::etcdserverpb::ResponseHeader;
 use crate::{ClusterControl, ClusterView, Options, errors};
 

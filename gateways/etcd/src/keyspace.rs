@@ -8,7 +8,7 @@ use tonic::service::Routes;
 
 use crate::capacity::Capacity;
 use crate::gateway::Gateway;
-use crate::server::services;
+use crate::routes::services;
 use crate::{ClusterControl, ClusterView, Options, http};
 
 /// A keyspace with all that its clients may ask of it, at however many ports they come in.

@@ -8,6 +8,7 @@
 //! router      which keyspace a call is for, by its token or metadata
 //! interceptor what surrounds every call: metrics, authorization, the audit log
 //! capacity    the limits that the keyspaces of a node share
+//! routes      the table of gRPC methods and their handlers
 //! server      the listener: what is served, shutdown
 //! port        connections, HTTP/1.1 and HTTP/2, and the fast path of calls on keys
 //! http        what plain HTTP clients get on the same port: JSON gateway, health, version, metrics
@@ -29,6 +30,7 @@
 mod admission;
 mod authorization;
 mod capacity;
+mod client;
 mod cluster;
 mod codec;
 mod concurrency;
@@ -40,9 +42,11 @@ mod http;
 mod interceptor;
 mod keyspace;
 mod metrics;
+mod options;
 mod port;
 pub mod proto;
 mod router;
+mod routes;
 mod server;
 mod services;
 pub mod snapshot;
@@ -56,5 +60,6 @@ pub use capacity::Capacity;
 pub use cluster::{Alarm, AlarmKind, ClusterView, Member, PeerView, StatusView};
 pub use control::{ClusterControl, ControlError};
 pub use keyspace::{Directory, EmptyDirectory, Keyspace};
+pub use options::Options;
 pub use router::KEYSPACE_METADATA;
-pub use server::{Options, ServeError, serve, serve_keyspace, serve_with};
+pub use server::{ServeError, serve, serve_keyspace, serve_with};

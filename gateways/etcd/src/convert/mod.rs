@@ -2,11 +2,16 @@
 //!
 //! Keys and values are shared, never copied.
 
+mod auth;
 mod range;
 mod record;
 mod txn;
 mod write;
 
+pub(crate) use auth::{
+    permission_from_proto, permission_to_proto, role_grant_permission, user_add,
+    user_change_password,
+};
 pub(crate) use range::{range_request, range_response};
 pub(crate) use record::key_value;
 pub(crate) use txn::{txn_request, txn_response};

@@ -34,10 +34,10 @@ use super::paths::PATHS;
 use super::refusal;
 use super::values::Values;
 use crate::admission::Admission;
+use crate::client::Client;
 use crate::errors;
 use crate::gateway::Gateway;
 use crate::interceptor::Interceptor;
-use crate::port::Client;
 use crate::proto::descriptors;
 
 /// How long a client may take to send the body of a request, or the first part of a stream.

@@ -1,7 +1,6 @@
 //! Accepting connections, up to a bound.
 
 use std::io;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -12,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::warn;
 
+use crate::client::Client;
 use crate::metrics::Metrics;
 
 /// A complaint that a flood of clients would repeat.
@@ -39,14 +39,6 @@ pub(crate) async fn accept(
         let socket = Socket { stream, metrics: Arc::clone(metrics), _permit: permit };
         return (socket, Client { address, subject });
     }
-}
-
-/// Who is at the other end. Each call has it among its extensions.
-#[derive(Clone)]
-pub(crate) struct Client {
-    pub(crate) address: SocketAddr,
-    /// Whom its verified certificate names.
-    pub(crate) subject: Option<Arc<onefold_tls::Subject>>,
 }
 
 /// A connection, counted while it is open, as are its bytes.

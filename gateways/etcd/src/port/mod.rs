@@ -31,9 +31,11 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 
-use self::accept::Socket;
-pub(crate) use self::accept::{Client, accept};
+use crate::client::Client;
 use crate::router::KeyspaceRouter;
+
+use self::accept::Socket;
+pub(crate) use self::accept::accept;
 
 /// How long a new connection may take to show which protocol it speaks.
 const FIRST_BYTES_TIMEOUT: Duration = Duration::from_secs(60);

@@ -16,7 +16,7 @@ use tonic::{Request, Status};
 
 use super::encoded::{Answer, Encoded};
 use super::{Visit, call};
-use crate::codec::PREFIX_BYTES;
+use crate::codec::{PREFIX_BYTES, decode};
 use crate::errors::request_too_large;
 use crate::gateway::{Gateway, Reply};
 use crate::proto::etcdserverpb::kv_server::Kv;
@@ -121,11 +121,5 @@ fn coded<'a, Q: Message + Default + 'a, A: Answer + 'a>(
     request: Request<Bytes>,
     handler: impl FnOnce(Request<Q>) -> BoxFuture<'a, Reply<A>> + Send + 'a,
 ) -> BoxFuture<'a, Result<Encoded, Status>> {
-    Box::pin(async move {
-        let (metadata, extensions, message) = request.into_parts();
-        let message = Q::decode(message).map_err(|error| Status::internal(error.to_string()))?;
-        let answer =
-            handler(Request::from_parts(metadata, extensions, message)).await?.into_inner();
-        Encoded::of(answer)
-    })
+    Box::pin(async move { Encoded::of(handler(decode(request)?).await?.into_inner()) })
 }

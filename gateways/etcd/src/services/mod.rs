@@ -10,8 +10,3 @@ mod lease;
 mod maintenance;
 mod range_stream;
 mod snapshot;
-
-pub(crate) use auth::{
-    permission_from_proto, permission_to_proto, role_grant_permission, user_add,
-    user_change_password,
-};

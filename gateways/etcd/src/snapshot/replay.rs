@@ -4,9 +4,8 @@ use bytes::Bytes;
 use onefold_kv::{AuthChange, LeaseGrantRequest, LeaseId, LoggedChange};
 use prost::Message;
 
-use crate::convert;
+use crate::convert::{self, role_grant_permission, user_add, user_change_password};
 use crate::proto::etcdserverpb as pb;
-use crate::services::{role_grant_permission, user_add, user_change_password};
 
 /// The change that an entry makes, and the user who wanted it. None if it is about something else than
 /// the store: members, alarms, versions, questions.

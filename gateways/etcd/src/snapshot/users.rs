@@ -10,8 +10,8 @@ use prost::Message;
 use super::read::{EtcdFile, SnapshotError};
 use super::schema;
 use super::write::WriteError;
+use crate::convert::{permission_from_proto, permission_to_proto};
 use crate::proto::authpb;
-use crate::services::{permission_from_proto, permission_to_proto};
 
 impl EtcdFile {
     /// Reads the users and roles.

@@ -1,7 +1,7 @@
 //! The Watch service: one stream carries any number of watches.
 //!
 //! ```text
-//! requests ──► session ◄── following ◄── one per watch: dyn Watcher
+//! requests ──► session ◄── watchers  ◄── one per watch: dyn Watcher
 //!                 └──► answers
 //! ```
 //!
@@ -17,59 +17,34 @@ mod progress;
 mod session;
 mod state;
 
-use std::convert::Infallible;
 use std::future::{Ready, ready};
-use std::task::{Context, Poll};
 
 use axum::http;
-use futures::FutureExt;
-use futures::future::BoxFuture;
 use futures::stream::{Empty, empty};
 use tonic::body::Body;
-use tonic::codegen::Service;
-use tonic::server::{Grpc, NamedService, StreamingService};
+use tonic::server::{Grpc, StreamingService};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::codec::Codec;
 use crate::gateway::{Gateway, Reply};
-use crate::proto::etcdserverpb::{WatchRequest, watch_server};
+use crate::proto::etcdserverpb::WatchRequest;
+
 use session::Session;
 
-/// In place of the generated server, which would want answers as structures.
-#[derive(Clone)]
-pub(crate) struct WatchServer(pub(crate) Gateway);
-
-impl NamedService for WatchServer {
-    const NAME: &str = watch_server::SERVICE_NAME;
-}
-
-impl Service<http::Request<Body>> for WatchServer {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let (gateway, bytes_max) = (self.0.clone(), self.0.options.message_bytes_max());
-        let answer = async move {
-            if request.uri().path() != "/etcdserverpb.Watch/Watch" {
-                return Status::unimplemented("").into_http();
-            }
-            // Tonic checks the request and makes the head of the answer. The session encodes the body itself.
-            let mut grpc =
-                Grpc::new(Codec::<(), _>::default()).max_decoding_message_size(bytes_max);
-            let mut accepted = None;
-            let response = grpc.streaming(Accept(&mut accepted), request).await;
-            let Some(request) = accepted else { return response };
-            match gateway.admit_stream(request).await {
-                Ok(stream) => response.map(|_| Body::new(Session::new(gateway, stream))),
-                Err(status) => status.into_http(),
-            }
-        };
-        answer.map(Ok).boxed()
+/// Serves one stream. The generated trait is not implemented, since it would want answers as structures.
+pub(crate) async fn serve(
+    gateway: Gateway,
+    request: axum::extract::Request,
+) -> http::Response<Body> {
+    // Tonic checks the request and makes the head of the answer. The session encodes the body itself.
+    let bytes_max = gateway.options.message_bytes_max();
+    let mut grpc = Grpc::new(Codec::<(), _>::default()).max_decoding_message_size(bytes_max);
+    let mut accepted = None;
+    let response = grpc.streaming(Accept(&mut accepted), request).await;
+    let Some(request) = accepted else { return response };
+    match gateway.admit_stream(request).await {
+        Ok(stream) => response.map(|_| Body::new(Session::new(gateway, stream))),
+        Err(status) => status.into_http(),
     }
 }
 
