@@ -12,7 +12,7 @@
 //! server      the listener: what is served, shutdown
 //! port        connections, HTTP/1.1 and HTTP/2, and the fast path of calls on keys
 //! http        what plain HTTP clients get on the same port: JSON gateway, health, version, metrics
-//! metrics     what is counted, under etcd's names
+//! metrics     what is counted
 //! services    KV, Lease, Cluster, Maintenance, Auth, Health: one call in, one answer out
 //! snapshot    etcd's snapshot files, written and read
 //! watch       the Watch service: many watches on one stream

@@ -12,6 +12,7 @@
 mod frames;
 mod health;
 mod json;
+mod metrics;
 mod paths;
 pub(crate) mod refusal;
 mod values;
@@ -25,7 +26,6 @@ use tonic::Status;
 use tonic::service::Routes;
 
 use crate::gateway::Gateway;
-use crate::metrics::page;
 use crate::version;
 
 /// Adds the HTTP paths to the gRPC services.
@@ -55,7 +55,7 @@ async fn serve_version() -> impl IntoResponse {
 }
 
 async fn serve_metrics(State(gateway): State<Gateway>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, onefold_metrics::CONTENT_TYPE)], page::render(&gateway))
+    ([(header::CONTENT_TYPE, onefold_metrics::CONTENT_TYPE)], metrics::render(&gateway))
 }
 
 /// Another method than GET on a path that only tells something.

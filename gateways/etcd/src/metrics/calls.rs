@@ -17,7 +17,7 @@ use super::{Counter, Metrics};
 use crate::proto::descriptors;
 
 /// The codes of gRPC, from 0 on.
-pub(super) const CODES: usize = 17;
+pub(crate) const CODES: usize = 17;
 
 /// The counters of every method.
 pub(crate) struct CallCounters {

@@ -1,9 +1,8 @@
-//! What the gateway counts, and the page that shows it under etcd's names.
+//! What the gateway counts.
 //!
 //! Counting is a relaxed addition; nothing on the way of a request locks or allocates for it.
 
 mod calls;
-pub(crate) mod page;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +11,7 @@ use onefold_types::DurationHistogram;
 
 use crate::capacity::Capacity;
 
-pub(crate) use calls::{Call, CallCounters};
+pub(crate) use calls::{CODES, Call, CallCounters, MethodCounters};
 
 /// What the gateway of one node counts.
 #[derive(Default)]

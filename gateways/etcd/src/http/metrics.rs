@@ -8,9 +8,8 @@ use std::path::Path;
 use onefold_metrics::{Scope, Scrape, process};
 use tonic::Code;
 
-use super::calls::{CODES, MethodCounters};
-use super::{Check, Metrics, Probe};
 use crate::gateway::Gateway;
+use crate::metrics::{CODES, Check, MethodCounters, Metrics, Probe};
 use crate::{PeerView, StatusView, version};
 
 /// The response to `GET /metrics`.
