@@ -5,8 +5,8 @@ use onefold_files::{Condition, FileInfo};
 use s3s::dto::{Timestamp, TimestampFormat};
 use s3s::{S3Result, s3_error};
 
+use crate::convert::http_date;
 use crate::errors::not_implemented;
-use crate::gateway::convert::http_date;
 
 /// The conditions of one request on the object it reads.
 #[derive(Debug, Default)]

@@ -1,8 +1,12 @@
 //! Errors as S3 names them, in one place ("Error responses", S3 API reference).
 
 use hyper::StatusCode;
-use onefold_files::{ErrorKind, FilesError};
+use hyper::header::{ALLOW, HeaderMap, HeaderValue, LAST_MODIFIED};
+use onefold_files::{ErrorKind, FilesError, VERSION_HEADER, Version};
+use s3s::dto::TimestampFormat;
 use s3s::{S3Error, S3ErrorCode, s3_error};
+
+use crate::convert::http_date;
 
 /// An error whose code `s3s` has no name for.
 pub(crate) fn custom(
@@ -123,4 +127,32 @@ pub(crate) fn default_message(code: &str) -> &'static str {
         "InternalError" => "the request failed inside the cluster; try again",
         _ => "the request cannot be carried out",
     }
+}
+
+/// The error of a read of a version. A delete marker that was asked for is no object to get; one that
+/// nobody asked for means that there is none. Both say what it was.
+pub(crate) fn from_read(error: &FilesError, asked: Option<Version>) -> S3Error {
+    let FilesError::DeleteMarker { version, modified, .. } = error else {
+        return from_files(error);
+    };
+    let mut headers = HeaderMap::new();
+    headers.insert("x-amz-delete-marker", HeaderValue::from_static("true"));
+    if let Ok(value) = HeaderValue::from_str(&version.to_string()) {
+        headers.insert(VERSION_HEADER, value);
+    }
+    let mut error = if asked.is_some() {
+        let mut date = Vec::new();
+        let formatted = http_date(*modified).format(TimestampFormat::HttpDate, &mut date);
+        if let (Ok(()), Ok(value)) = (formatted, HeaderValue::from_bytes(&date)) {
+            headers.insert(LAST_MODIFIED, value);
+        }
+        headers.insert(ALLOW, HeaderValue::from_static("DELETE"));
+        let mut error = s3_error!(MethodNotAllowed, "the version is a delete marker");
+        error.set_status_code(StatusCode::METHOD_NOT_ALLOWED);
+        error
+    } else {
+        s3_error!(NoSuchKey, "the object was deleted: its latest version is a delete marker")
+    };
+    error.set_headers(headers);
+    error
 }

@@ -27,6 +27,7 @@ mod body;
 mod checksums;
 mod conditions;
 mod config;
+mod convert;
 mod cors;
 mod credentials;
 mod errors;

@@ -11,10 +11,9 @@ use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 
 use super::query::pairs;
 use crate::acl::{Account, Ownership};
+use crate::convert::now;
 use crate::credentials::Peer;
-use crate::errors::from_files;
-use crate::gateway::convert::now;
-use crate::gateway::versions::from_read;
+use crate::errors::{from_files, from_read};
 use crate::policy::{Action, Needed, Policy, Resource};
 
 /// What is known of a request before anybody looks at what it wants.

@@ -11,12 +11,14 @@
 //! and renames.
 
 mod ownership;
+mod public_access;
 mod requested;
 
 pub(crate) use onefold_authz::s3::acl::Grants;
 pub use onefold_authz::s3::{Account, InvalidAccount};
 pub(crate) use ownership::{GRANTS_HEADER, HEADERS, OWNER_HEADER, Ownership, owner_of};
 pub use ownership::{InvalidObjectOwnership, ObjectOwnership};
+pub(crate) use public_access::PublicAccess;
 pub(crate) use requested::{Directory, RequestedAcl, document};
 
 /// An account as documents show it.

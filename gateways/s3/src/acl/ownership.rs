@@ -1,14 +1,13 @@
 //! The owners of a bucket and its objects, and their ACLs.
 
 use bytes::Bytes;
+use onefold_authz::s3::acl::Grants;
 use onefold_files::{Attributes, Setting};
 use s3s::{S3Result, s3_error};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::Account;
-use crate::gateway::public_access::PublicAccess;
-use onefold_authz::s3::acl::Grants;
+use super::{Account, PublicAccess};
 
 /// The header among an object's attributes that names its owner, if that is not the bucket's.
 pub(crate) const OWNER_HEADER: &str = "x-onefold-owner";

@@ -10,11 +10,15 @@ mod parts;
 mod policy;
 mod reply;
 
+use fields::Fields;
+use file::FormFile;
 use hyper::header::{
     CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HOST, HeaderMap, HeaderName, HeaderValue,
 };
 use hyper::{Method, Request, Response};
 use onefold_files::validate_key;
+use policy::Policy;
+use reply::Reply;
 use s3s::dto::Tagging;
 use s3s::service::S3Service;
 use s3s::xml::{Deserialize as _, Deserializer};
@@ -23,15 +27,11 @@ use s3s::{Body, HttpError, S3Result, s3_error};
 use crate::access::Requester;
 use crate::addressing::Addressing;
 use crate::body::FaultCell;
+use crate::convert::percent_encode;
 use crate::credentials::ConnectionAuth;
 use crate::errors::not_implemented;
-use crate::gateway::convert::percent_encode;
 use crate::relaxed::Verified;
 use crate::tags::{self, OBJECT_TAGS_MAX, Tags};
-use fields::Fields;
-use file::FormFile;
-use policy::Policy;
-use reply::Reply;
 
 /// Among a request's extensions: its length is that of a form, of which the file is a part.
 #[derive(Clone, Copy, Debug)]

@@ -7,7 +7,7 @@ use s3s::dto::PostResponse;
 use s3s::xml::{SerResult, Serialize as _, Serializer};
 
 use super::fields::Fields;
-use crate::gateway::convert::percent_encode;
+use crate::convert::percent_encode;
 
 /// The answer that a form asks for.
 pub(super) struct Reply {

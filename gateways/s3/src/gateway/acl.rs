@@ -10,13 +10,13 @@ use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::versions::{from_read, parse_version_id};
+use super::versions::parse_version_id;
 use crate::access::{Opened, Rights};
 use crate::acl::{
     Account, Directory, GRANTS_HEADER, Grants, OWNER_HEADER, ObjectOwnership, Ownership,
     RequestedAcl, ToOwner, document,
 };
-use crate::errors::{custom, from_files};
+use crate::errors::{custom, from_files, from_read};
 use crate::settings;
 
 const OWNERSHIP_HEADER: &str = "x-amz-object-ownership";

@@ -6,11 +6,11 @@ use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::convert::{cursor, timestamp, token};
 use super::tagging::bucket_tags;
 use crate::REGION;
 use crate::access::Rights;
 use crate::acl::{ToOwner, owner_of};
+use crate::convert::{cursor, timestamp, token};
 use crate::errors::from_files;
 use crate::relaxed::BucketTags;
 

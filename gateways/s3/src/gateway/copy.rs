@@ -13,20 +13,19 @@ use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::convert::{etag, part_number, set_checksum, timestamp};
 use super::encryption::{
     self, EncryptionMode, OF_OBJECT, encrypting, key_of, unlock, with_encryption_headers,
 };
 use super::listing::checksum_type;
 use super::lock::RequestedLock;
-use super::versions::{from_read, parse_version_id, version_id};
+use super::versions::{parse_version_id, version_id};
 use crate::access::Opened;
-use crate::acl;
 use crate::attributes::{self, headers_of_bytes};
 use crate::checksums::{Algorithm, Announced, FULL_OBJECT, Hasher, TYPE_HEADER, encode};
 use crate::conditions::{ReadConditions, write_condition};
-use crate::errors::{from_files, not_implemented, too_large};
-use crate::tags;
+use crate::convert::{etag, part_number, set_checksum, timestamp};
+use crate::errors::{from_files, from_read, not_implemented, too_large};
+use crate::{acl, tags};
 
 const LOCK_HEADERS: [&str; 3] = [lock::MODE_HEADER, lock::UNTIL_HEADER, lock::HOLD_HEADER];
 /// The prefix of the headers that set conditions on a source.

@@ -6,9 +6,9 @@ use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::convert::epoch_seconds;
 use super::versions::parse_version_id;
 use crate::access::Rights;
+use crate::convert::epoch_seconds;
 use crate::errors::{custom, from_files};
 use crate::policy::{Action, Needed, Resource};
 use crate::response_patch::ResponsePatch;

@@ -4,13 +4,14 @@ use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::convert::{page_limit, set_checksum, size, timestamp};
 use super::encryption::{OF_OBJECT, key_of};
 use super::listing::checksum_type;
-use super::versions::{from_read, parse_version_id, version_id};
+use super::versions::{parse_version_id, version_id};
 use crate::access::Opened;
 use crate::attributes;
 use crate::checksums::Algorithm;
+use crate::convert::{page_limit, set_checksum, size, timestamp};
+use crate::errors::from_read;
 use crate::parts::{PartChecksums, PartSizes};
 use crate::response_patch::ResponsePatch;
 

@@ -8,7 +8,7 @@ use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::convert::{now, percent_encode, timestamp};
+use crate::convert::{now, percent_encode, timestamp};
 use crate::lifecycle::rules::{Candidate, Rules, ScheduledAction};
 use crate::settings;
 use crate::tags::{self, Tags};

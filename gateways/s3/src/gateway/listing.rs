@@ -5,11 +5,11 @@ use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result};
 
 use super::Gateway;
-use super::convert::{KeyEncoding, cursor, etag, page_limit, size, timestamp, token};
 use crate::access::Rights;
 use crate::acl::{Ownership, ToOwner};
 use crate::attributes;
 use crate::checksums::TYPE_HEADER;
+use crate::convert::{KeyEncoding, cursor, etag, page_limit, size, timestamp, token};
 use crate::errors::from_files;
 use crate::response_patch::ResponsePatch;
 

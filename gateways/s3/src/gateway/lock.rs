@@ -6,17 +6,18 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use hyper::StatusCode;
 use onefold_files::lock::{
-    BucketLock, COMPLIANCE, DefaultLock, GOVERNANCE, HOLD_HEADER, MODE_HEADER, ON, UNTIL_HEADER,
+    self, BucketLock, COMPLIANCE, DefaultLock, GOVERNANCE, HOLD_HEADER, MODE_HEADER, ON,
+    UNTIL_HEADER,
 };
-use onefold_files::{Attributes, FilesError, HeaderChanges, Setting, Versioning, lock};
+use onefold_files::{Attributes, FilesError, HeaderChanges, Setting, Versioning};
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::convert::{epoch_seconds, now};
-use super::versions::{from_read, parse_version_id};
+use super::versions::parse_version_id;
 use crate::access::Rights;
-use crate::errors::from_files;
+use crate::convert::{epoch_seconds, now};
+use crate::errors::{from_files, from_read};
 use crate::policy::{Action, Resource};
 use crate::settings;
 

@@ -6,7 +6,6 @@
 
 mod acl;
 mod buckets;
-pub(crate) mod convert;
 mod copy;
 mod cors;
 mod delete;
@@ -18,12 +17,12 @@ mod listing;
 mod lock;
 mod multipart;
 mod policy;
-pub(crate) mod public_access;
+mod public_access;
 mod read;
 mod tagging;
 mod unconfigured;
 mod upload;
-pub(crate) mod versions;
+mod versions;
 
 use std::sync::Arc;
 

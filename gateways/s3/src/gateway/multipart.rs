@@ -8,26 +8,24 @@ use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::convert::{
-    KeyEncoding, etag, initiator, page_limit, part_number, set_checksum, size, timestamp,
-};
 use super::encryption::with_encryption_headers;
 use super::listing::common_prefixes;
 use super::lock::RequestedLock;
 use super::versions::version_id;
 use crate::access::Rights;
 use crate::acl::ToOwner;
-use crate::attributes;
 use crate::checksums::{
     ALGORITHM_HEADER, Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, bad_digest, combine,
 };
 use crate::conditions::write_condition;
+use crate::convert::{
+    KeyEncoding, etag, initiator, page_limit, part_number, set_checksum, size, timestamp,
+};
 use crate::credentials::Peer;
 use crate::errors::from_files;
 use crate::extra_checksums;
 use crate::parts::{PartChecksums, PartSizes};
 use crate::response_patch::ResponsePatch;
-use crate::tags;
 
 /// Most bytes of the header with an object's checksum.
 const CHECKSUM_BYTES_MAX: usize = 100;
@@ -37,12 +35,9 @@ pub(super) async fn create_multipart_upload(
     request: S3Request<CreateMultipartUploadInput>,
 ) -> S3Result<S3Response<CreateMultipartUploadOutput>> {
     let S3Request { input, headers, extensions, .. } = request;
-    let mut attributes = attributes::from_request(&headers, input.content_type, input.metadata)?;
-    if let Some(tags) = attributes::tags(&headers)? {
-        attributes.headers.insert(tags::HEADER.to_owned(), tags);
-    }
-    let ownership = gateway.ownership_headers(&extensions, &input.bucket, &headers).await?;
-    attributes.headers.extend(ownership);
+    let mut attributes = gateway
+        .new_attributes(&extensions, &input.bucket, &headers, input.content_type, input.metadata)
+        .await?;
     let asked = RequestedLock {
         mode: input.object_lock_mode,
         until: input.object_lock_retain_until_date,

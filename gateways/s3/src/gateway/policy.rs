@@ -6,8 +6,7 @@ use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::public_access::PublicAccess;
-use crate::acl::Account;
+use crate::acl::{Account, PublicAccess};
 use crate::errors::from_files;
 use crate::{policy, settings};
 

@@ -4,42 +4,11 @@
 use onefold_files::Setting;
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result};
-use serde::{Deserialize, Serialize};
 
 use super::Gateway;
+use crate::acl::PublicAccess;
 use crate::errors::custom;
 use crate::settings;
-
-/// What is blocked.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PublicAccess {
-    block_acls: bool,
-    ignore_acls: bool,
-    block_policies: bool,
-    restrict_buckets: bool,
-}
-
-impl PublicAccess {
-    /// Whether no list can be set that lets anybody in.
-    pub(crate) fn blocks_lists(self) -> bool {
-        self.block_acls
-    }
-
-    /// Whether those that are there let nobody in.
-    pub(crate) fn ignores_lists(self) -> bool {
-        self.ignore_acls
-    }
-
-    /// Whether no policy can be set that lets anybody in.
-    pub(crate) fn blocks_policies(self) -> bool {
-        self.block_policies
-    }
-
-    /// Whether one that is there lets nobody in without a key.
-    pub(crate) fn is_restricted(self) -> bool {
-        self.restrict_buckets
-    }
-}
 
 pub(super) async fn get_public_access_block(
     gateway: &Gateway,

@@ -10,18 +10,17 @@ use onefold_files::{FileInfo, FilesError};
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
-use super::Gateway;
-use super::convert::{etag, http_date, part_number, set_checksum, size};
 use super::download::Download;
 use super::encryption::{OF_OBJECT, unlock, with_encryption_headers};
 use super::listing::checksum_type;
-use super::versions::{from_read, parse_version_id, version_id};
-use super::{lock, tagging};
+use super::versions::{parse_version_id, version_id};
+use super::{Gateway, lock, tagging};
 use crate::access::{Opened, Rights};
 use crate::attributes::{self, DEFAULT_CONTENT_TYPE};
 use crate::checksums::Algorithm;
 use crate::conditions::{ReadConditions, Verdict};
-use crate::errors::{custom, from_files};
+use crate::convert::{etag, http_date, part_number, set_checksum, size};
+use crate::errors::{custom, from_files, from_read};
 use crate::parts::{PartChecksums, PartSizes};
 use crate::response_patch::ResponsePatch;
 

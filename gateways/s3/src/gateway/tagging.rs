@@ -7,8 +7,8 @@ use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::versions::{from_read, parse_version_id, version_id};
-use crate::errors::{custom, from_files};
+use super::versions::{parse_version_id, version_id};
+use crate::errors::{custom, from_files, from_read};
 use crate::response_patch::ResponsePatch;
 use crate::tags::{BUCKET_TAGS_MAX, HEADER, OBJECT_TAGS_MAX, Tags};
 

@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 
 use hyper::HeaderMap;
+use hyper::http::Extensions;
 use onefold_files::encryption::{WHOLE, no_appends};
 use onefold_files::limits::PART_BYTES_MAX;
-use onefold_files::{CreateOptions, FinishOptions};
+use onefold_files::{Attributes, CreateOptions, FinishOptions};
 use s3s::dto::*;
 use s3s::{S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
 
 use super::Gateway;
-use super::convert::{etag, part_number, set_checksum};
 use super::encryption::{OF_OBJECT, encrypting, key_of, with_encryption_headers};
 use super::lock::RequestedLock;
 use super::versions::version_id;
-use crate::attributes;
 use crate::checksums::{Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, content_md5};
 use crate::conditions::write_condition;
+use crate::convert::{etag, part_number, set_checksum};
 use crate::errors::{from_files, too_large};
 use crate::forms::OfForm;
 use crate::ingest::Ingest;
-use crate::tags;
+use crate::{attributes, tags};
 
 /// Most bytes in one PutObject (S3's bound; larger objects take a multipart upload).
 const PUT_BYTES_MAX: u64 = 5 << 30;
@@ -36,12 +36,9 @@ pub(super) async fn put_object(
         return Err(too_large("single upload", PUT_BYTES_MAX));
     }
     let expected_md5 = input.content_md5.as_deref().map(content_md5).transpose()?;
-    let mut attributes = attributes::from_request(&headers, input.content_type, input.metadata)?;
-    if let Some(tags) = attributes::tags(&headers)? {
-        attributes.headers.insert(tags::HEADER.to_owned(), tags);
-    }
-    let ownership = gateway.ownership_headers(&extensions, &input.bucket, &headers).await?;
-    attributes.headers.extend(ownership);
+    let mut attributes = gateway
+        .new_attributes(&extensions, &input.bucket, &headers, input.content_type, input.metadata)
+        .await?;
     let asked = RequestedLock {
         mode: input.object_lock_mode,
         until: input.object_lock_retain_until_date,
@@ -89,6 +86,25 @@ pub(super) async fn put_object(
     }
     set_checksum!(output, Some(checksum));
     Ok(with_encryption_headers(S3Response::new(output), &info.attributes, &headers))
+}
+
+impl Gateway {
+    /// The attributes of a new object that its request sets: headers, metadata, tags, owner and ACL.
+    pub(super) async fn new_attributes(
+        &self,
+        extensions: &Extensions,
+        bucket: &str,
+        headers: &HeaderMap,
+        content_type: Option<String>,
+        metadata: Option<Metadata>,
+    ) -> S3Result<Attributes> {
+        let mut attributes = attributes::from_request(headers, content_type, metadata)?;
+        if let Some(tags) = attributes::tags(headers)? {
+            attributes.headers.insert(tags::HEADER.to_owned(), tags);
+        }
+        attributes.headers.extend(self.ownership_headers(extensions, bucket, headers).await?);
+        Ok(attributes)
+    }
 }
 
 pub(super) async fn upload_part(

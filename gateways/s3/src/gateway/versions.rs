@@ -1,19 +1,15 @@
 //! Versions of objects: switched on and listed here, named by requests everywhere.
 
-use hyper::StatusCode;
-use hyper::header::{ALLOW, HeaderMap, HeaderValue, LAST_MODIFIED};
-use onefold_files::{
-    FileInfo, FilesError, VERSION_HEADER, Version, VersionEntry, Versioning, VersionsRequest,
-};
+use onefold_files::{FileInfo, VERSION_HEADER, Version, VersionEntry, Versioning, VersionsRequest};
 use s3s::dto::*;
 use s3s::xml::{SerResult, SerializeContent as _, Serializer};
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
-use super::convert::{KeyEncoding, etag, http_date, page_limit, size, timestamp};
 use super::listing::{checksum_algorithm, checksum_type, common_prefixes};
 use crate::access::Rights;
 use crate::acl::{Ownership, ToOwner};
+use crate::convert::{KeyEncoding, etag, page_limit, size, timestamp};
 use crate::errors::{from_files, not_implemented};
 use crate::response_patch::ResponsePatch;
 
@@ -33,34 +29,6 @@ pub(crate) fn parse_version_id(version: Option<&str>) -> S3Result<Option<Version
 /// The version id of an answer about a file; none in a bucket that never had versions.
 pub(crate) fn version_id(info: &FileInfo) -> Option<String> {
     info.attributes.headers.get(VERSION_HEADER).cloned()
-}
-
-/// The error of a read of a version. A delete marker that was asked for is no object to get; one that
-/// nobody asked for means that there is none. Both say what it was.
-pub(crate) fn from_read(error: &FilesError, asked: Option<Version>) -> S3Error {
-    let FilesError::DeleteMarker { version, modified, .. } = error else {
-        return from_files(error);
-    };
-    let mut headers = HeaderMap::new();
-    headers.insert("x-amz-delete-marker", HeaderValue::from_static("true"));
-    if let Ok(value) = HeaderValue::from_str(&version.to_string()) {
-        headers.insert(VERSION_HEADER, value);
-    }
-    let mut error = if asked.is_some() {
-        let mut date = Vec::new();
-        let formatted = http_date(*modified).format(TimestampFormat::HttpDate, &mut date);
-        if let (Ok(()), Ok(value)) = (formatted, HeaderValue::from_bytes(&date)) {
-            headers.insert(LAST_MODIFIED, value);
-        }
-        headers.insert(ALLOW, HeaderValue::from_static("DELETE"));
-        let mut error = s3_error!(MethodNotAllowed, "the version is a delete marker");
-        error.set_status_code(StatusCode::METHOD_NOT_ALLOWED);
-        error
-    } else {
-        s3_error!(NoSuchKey, "the object was deleted: its latest version is a delete marker")
-    };
-    error.set_headers(headers);
-    error
 }
 
 pub(super) async fn get_bucket_versioning(

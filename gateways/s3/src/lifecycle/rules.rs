@@ -8,7 +8,7 @@ use s3s::dto::{
 use s3s::{S3Error, S3Result, s3_error};
 use serde::{Deserialize, Serialize};
 
-use crate::gateway::convert::epoch_seconds;
+use crate::convert::epoch_seconds;
 
 /// Most rules of a bucket.
 const RULES_MAX: usize = 1000;

@@ -90,7 +90,7 @@ macro_rules! set_checksum {
         }
     };
 }
-pub(super) use set_checksum;
+pub(crate) use set_checksum;
 
 /// How keys are written into a listing.
 #[derive(Clone, Copy)]
