@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use onefold_types::{GroupId, LogIndex};
 
-use crate::format::LOG_FORMAT;
+use crate::LOG_FORMAT;
 
 /// Why a log can't be opened or written. Clones share the system's error, since one failed sync
 /// fails many appends.

@@ -35,7 +35,9 @@ mod types;
 mod writer;
 
 pub use error::LogError;
-pub use format::LOG_FORMAT;
 pub use log::{Done, Log, LogOptions, owner};
 pub use status::LogStatus;
 pub use types::{GroupState, HardState, Recovered, RecoveredEntry, SnapshotMark, Write};
+
+/// The format of log files that this program reads and writes.
+pub const LOG_FORMAT: u32 = 2;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use crc_fast::crc32_iscsi as crc32c;
 
-use crate::LogError;
-use crate::format::{LOG_FORMAT, Reader};
+use crate::format::Reader;
+use crate::{LOG_FORMAT, LogError};
 
 const MAGIC: &[u8; 8] = b"OFLOGMAN";
 const FILE: &str = "manifest";

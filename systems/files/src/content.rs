@@ -6,7 +6,7 @@ pub use onefold_files_core::content::{Content, Extent};
 pub(crate) use onefold_files_core::content::{Pieces, pieces};
 use onefold_transport::Class;
 
-use crate::api::ByteStream;
+use crate::streams::ByteStream;
 
 /// Pieces that are fetched ahead of the reader.
 pub(crate) const PIECES_AHEAD: usize = 4;

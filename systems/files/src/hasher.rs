@@ -3,9 +3,8 @@
 use bytes::Bytes;
 use md5::digest::common::hazmat::SerializableState;
 use md5::{Digest, Md5};
+use onefold_files_core::api::FilesError;
 use tokio::task::JoinHandle;
-
-use crate::api::FilesError;
 
 /// Pieces up to this size are hashed at once: handing them over would cost more.
 const INLINE_BYTES: usize = 32 << 10;

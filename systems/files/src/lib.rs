@@ -46,6 +46,7 @@ mod master;
 mod read;
 mod remote;
 mod sessions;
+mod streams;
 #[cfg(feature = "node")]
 pub mod testing;
 #[cfg(feature = "node")]

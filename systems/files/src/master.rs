@@ -8,7 +8,7 @@ use bytes::Bytes;
 use onefold_files_core::chunk::{HeartbeatRequest, Reporter};
 use onefold_files_core::host::Host;
 use onefold_files_core::master::{Grant, Master};
-use onefold_files_core::write::Allocator;
+use onefold_files_core::write::{Allocator, ChunkPool};
 use onefold_transport::{LeaderSearch, Method, Peers, RemoteCode, RemoteError, Router, methods};
 use onefold_types::{ChunkId, NodeId, Timestamp};
 
@@ -16,7 +16,6 @@ use crate::api::{FilesError, FilesMetrics, Usage};
 use crate::chunk::Scrubber;
 use crate::chunk::methods::ScrubNow;
 use crate::host::NodeHost;
-use crate::write::ChunkPool;
 
 /// How long the leader is looked for.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(12);
@@ -110,7 +109,7 @@ impl Leader {
     }
 
     /// Tells the leader that this node lives and what it has, until it is dropped.
-    pub(crate) async fn heartbeats(self, pool: ChunkPool) {
+    pub(crate) async fn heartbeats(self, pool: ChunkPool<Self>) {
         let (chunks, mut reporter) = (&self.host.0.chunks, Reporter::default());
         let mut leadership = self.host.0.commands.group().leadership();
         let mut ticks = tokio::time::interval(Reporter::INTERVAL);

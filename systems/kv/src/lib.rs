@@ -6,6 +6,7 @@
 //! api      requests, responses, errors and the trait that hides where the store runs
 //! local    the driver on a node: reads, watches, leases, compaction, quota
 //! remote   the client's side, and the methods that carry it
+//! server   a node's side of those methods, for all its keyspaces
 //! ```
 //!
 //! This is the driver of `onefold-kv-core`: what needs time (leases), chance (tokens), waiting
@@ -21,6 +22,8 @@ pub mod api;
 mod local;
 mod remote;
 #[cfg(feature = "node")]
+mod server;
+#[cfg(feature = "node")]
 pub mod testing;
 
 pub use api::*;
@@ -34,6 +37,6 @@ pub use onefold_kv_core::{
     },
     store::{Export, KvStore, StoreImage},
 };
-#[cfg(feature = "node")]
-pub use remote::{Keyspaces, register};
 pub use remote::{RemoteKv, methods};
+#[cfg(feature = "node")]
+pub use server::{Keyspaces, register};

@@ -8,6 +8,8 @@
 //! worker       who works: slots, attempts, map output for others
 //!   task       … one attempt at a time: split → lines → mapper → runs; runs → reducer → part file
 //!   input · program · shuffle
+//!   attempt    … what those three know of the attempt that they work for
+//!   shell      … parses users' command lines
 //! local        the same job in one process, without a cluster
 //! ```
 //!
@@ -20,11 +22,13 @@
 //! than its stated bounds.
 
 mod api;
+mod attempt;
 mod coordinator;
 mod input;
 mod local;
 mod program;
 mod service;
+mod shell;
 mod shuffle;
 mod task;
 mod timing;

@@ -1,5 +1,6 @@
 //! Administrative calls on services, which any node answers.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use onefold_admin::{
     RemoveService, ServiceInfo, ServiceLine, UpgradeService,
 };
 use onefold_authz::Principal;
+use onefold_kv::{KvError, PutRequest, RangeRequest};
 use onefold_pair::{Epoch, ModuleId, View};
 use onefold_transport::{Class, Method, RemoteCode, RemoteError, Router};
 use onefold_types::Timestamp;
@@ -17,16 +19,12 @@ use tokio::time::Instant;
 
 use crate::bucket;
 use crate::catalog::Known;
-use crate::context::wall_ms;
+use crate::context::{Context, wall_ms};
 use crate::host::forget_orders;
-use crate::methods::{HandOver, Lines, Replace, Report};
-use crate::modules::ModuleFile;
+use crate::methods::{HandOver, Lines, ModuleFile, NOTHING, REPORT_TIMEOUT, Replace, Report};
 use crate::node::ServicesNode;
-use crate::owner;
 use crate::placement::choose;
-use crate::state::transfer::NOTHING;
-use crate::status::REPORT_TIMEOUT;
-use crate::store::Deployment;
+use crate::store::{Deployment, OWNERS, deployer_key, module_key};
 
 /// How long a node may take to learn which services there are.
 const INFORMED_TIMEOUT: Duration = Duration::from_secs(8);
@@ -58,7 +56,7 @@ fn refuse(code: RemoteCode, reason: impl std::fmt::Display) -> RemoteError {
     RemoteError::new(code, reason.to_string())
 }
 
-pub(crate) fn unanswered(error: impl std::fmt::Display) -> RemoteError {
+fn unanswered(error: impl std::fmt::Display) -> RemoteError {
     refuse(
         RemoteCode::Unavailable,
         format_args!("the cluster cannot decide on services now: {error}"),
@@ -329,7 +327,7 @@ impl ServicesNode {
             return Err(refuse(RemoteCode::Conflict, reason));
         }
         // Before the module can run; but the one that runs already changes hands only if the upgrade succeeds.
-        owner::record(&self.supervisor.context, &upgraded, id, owner.filter(|_| is_new)).await?;
+        record_owner(&self.supervisor.context, &upgraded, id, owner.filter(|_| is_new)).await?;
         let request = (service.to_owned(), id);
         if let Some(reason) =
             self.ask_primary::<Replace>(service, &request, UPGRADE_TIMEOUT).await?
@@ -337,7 +335,7 @@ impl ServicesNode {
             let reason = format!("{service:?} goes on with its old module: {reason}");
             return Err(refuse(RemoteCode::Conflict, reason));
         }
-        owner::record(&self.supervisor.context, &upgraded, id, owner.filter(|_| !is_new)).await?;
+        record_owner(&self.supervisor.context, &upgraded, id, owner.filter(|_| !is_new)).await?;
         self.supervisor.context.store.update(&upgraded).await.map_err(unanswered)?;
         self.info(service).await
     }
@@ -423,4 +421,75 @@ fn validate(new: &NewService) -> Outcome<()> {
         return Err(refuse(RemoteCode::Invalid, "port 0 is none; choose one from 1 to 65535"));
     }
     Ok(())
+}
+
+/// Records whose rights a service has while it runs this module.
+async fn record_owner(
+    context: &Context,
+    deployment: &Deployment,
+    module: ModuleId,
+    owner: Option<&Principal>,
+) -> Result<(), RemoteError> {
+    let Some(owner) = owner else { return Ok(()) };
+    let put = PutRequest::new(module_key(deployment, module), owner.to_json());
+    context.store.kv().put(put).await.map(drop).map_err(unanswered)
+}
+
+/// The calls of an authenticated user, who becomes the service's owner.
+impl ServicesNode {
+    /// Deploys a service.
+    ///
+    /// # Errors
+    /// As [`DeployService`](onefold_admin::DeployService).
+    pub async fn deploy_as(
+        &self,
+        owner: &Principal,
+        new: NewService,
+        module: Bytes,
+    ) -> Result<ServiceInfo, RemoteError> {
+        self.await_catalog().await?;
+        self.deploy(new, module, Some(owner)).await
+    }
+
+    /// Gives a service another module.
+    ///
+    /// # Errors
+    /// As [`UpgradeService`](onefold_admin::UpgradeService).
+    pub async fn upgrade_as(
+        &self,
+        owner: &Principal,
+        service: &str,
+        module: Bytes,
+    ) -> Result<ServiceInfo, RemoteError> {
+        self.await_catalog().await?;
+        self.upgrade(service, module, Some(owner)).await
+    }
+
+    /// Leaves a service the module that it runs.
+    ///
+    /// # Errors
+    /// When there is no such service, or the cluster does not answer.
+    pub async fn take_over(&self, owner: &Principal, service: &str) -> Result<(), RemoteError> {
+        self.await_catalog().await?;
+        let (known, running) = (self.known(service)?, self.info(service).await?.module);
+        record_owner(&self.supervisor.context, &known.deployment, running, Some(owner)).await
+    }
+
+    /// Each service with its owner, as this node's replica has them.
+    ///
+    /// # Errors
+    /// When that cannot be read.
+    pub async fn owners(&self) -> Result<Vec<(String, Option<Principal>)>, KvError> {
+        let (running, services) = (self.list().await, self.supervisor.catalog.get());
+        let request = RangeRequest { serializable: true, ..RangeRequest::prefix(OWNERS) };
+        let found = self.supervisor.context.store.kv().range(request).await?.kvs;
+        let stored: BTreeMap<_, _> = found.iter().map(|it| (&it.key[..], &it.value)).collect();
+        let owner = |info: ServiceInfo| {
+            let deployment = &services.get(&info.name)?.deployment;
+            let keys = [module_key(deployment, info.module), deployer_key(deployment)];
+            let value = keys.iter().find_map(|key| stored.get(key.as_bytes()));
+            Some((info.name, value.and_then(|it| Principal::from_json(it).ok())))
+        };
+        Ok(running.into_iter().filter_map(owner).collect())
+    }
 }

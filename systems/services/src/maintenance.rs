@@ -13,10 +13,8 @@ use onefold_types::{NodeId, Timestamp};
 use crate::catalog::{Known, Services};
 use crate::context::wall_ms;
 use crate::host::Member;
-use crate::methods::GetFront;
-use crate::modules::ModuleFile;
+use crate::methods::{GetFront, ModuleFile, NOTHING};
 use crate::state::snapshots;
-use crate::state::transfer::NOTHING;
 use crate::supervisor::Supervisor;
 
 /// How often services are looked at.

@@ -1,12 +1,14 @@
 //! The calls between nodes (401 to 415). Those of clients are `onefold-admin`'s.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use onefold_admin::{Compilation, ServiceEndpoint, ServiceLine, ServiceReport};
 use onefold_pair::{ChannelId, ChannelKind, Installed, ModuleId, Reply, View};
 use onefold_transport::methods;
 use serde::{Deserialize, Serialize};
 
-use crate::modules::{CodeState, ModuleFile};
+use crate::bucket;
 use crate::store::Deployment;
 
 methods! {
@@ -75,4 +77,34 @@ pub(crate) struct MemberReport {
     /// Not the deployment's if it began anew from a snapshot that is older than its upgrade.
     pub(crate) module: Option<ModuleId>,
     pub(crate) endpoint: Option<ServiceEndpoint>,
+}
+
+/// A body that carries nothing.
+pub(crate) const NOTHING: Bytes = Bytes::new();
+
+/// How long another node may take to say how its replicas are.
+pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What a node has of a module's code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum CodeState {
+    Absent,
+    Claimed,
+    Compiling,
+    Ready,
+}
+
+/// Where a service's module is in the bucket.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ModuleFile {
+    pub(crate) service: String,
+    pub(crate) key: String,
+    pub(crate) id: ModuleId,
+}
+
+impl ModuleFile {
+    pub(crate) fn of(deployment: &Deployment, id: ModuleId) -> Self {
+        let key = format!("{}modules/{id}.wasm", bucket::folder(deployment));
+        Self { service: deployment.name.clone(), key, id }
+    }
 }

@@ -22,15 +22,15 @@ use crate::front::Front;
 use crate::host::{Envelope, MESSAGES};
 use crate::maintenance;
 use crate::methods::{
-    CloseChannel, Exchange, ExchangeRequest, GetFront, HandOver, Holds, Install, Lines, Piece,
-    Replace,
+    CloseChannel, Exchange, ExchangeRequest, GetFront, HandOver, Holds, Install, Lines, NOTHING,
+    Piece, Replace,
 };
 use crate::modules::{Cache, Engine, ModuleStore};
 use crate::placement::Topology;
 use crate::ports::{Listening, Ports};
 use crate::router::to_remote;
 use crate::state::saved::SavedStates;
-use crate::state::transfer::{IncomingTransfers, NOTHING};
+use crate::state::transfer::IncomingTransfers;
 use crate::store::Store;
 use crate::supervisor::{Journals, Supervisor, SystemLeader};
 

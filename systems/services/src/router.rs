@@ -10,8 +10,7 @@ use onefold_types::{DurationHistogram, NodeId};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::host::{Refusal, Replies};
-use crate::methods::{CloseChannel, Exchange, ExchangeRequest};
-use crate::state::transfer::NOTHING;
+use crate::methods::{CloseChannel, Exchange, ExchangeRequest, NOTHING};
 use crate::supervisor::Supervisor;
 use crate::upstream::{Upstream, UpstreamError};
 

@@ -11,11 +11,8 @@ use onefold_types::NodeId;
 use tokio::time::timeout;
 
 use crate::catalog::{Known, Services};
-use crate::methods::{MemberReport, Report};
+use crate::methods::{MemberReport, REPORT_TIMEOUT, Report};
 use crate::node::ServicesNode;
-
-/// How long another node may take to say how its replicas are.
-pub(crate) const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a keyspace may take to show that it has a majority.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(2);

@@ -20,8 +20,6 @@ use onefold_pair::{Mode, ModuleId, View};
 use onefold_types::{Revision, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::owner;
-
 /// What the keys of services begin with.
 pub(crate) const PREFIX: &str = "services/";
 pub(crate) const ENTRIES: &str = "services/entry/";
@@ -143,7 +141,7 @@ impl Store {
             ],
             failure: Vec::new(),
         };
-        request.success.extend(owner.map(|owner| owner::put_deployer(new, owner)));
+        request.success.extend(owner.map(|owner| put_deployer(new, owner)));
         Ok(self.kv.txn(request).await?.succeeded)
     }
 
@@ -175,7 +173,7 @@ impl Store {
                 delete(entry_key(service)),
                 delete(view_key(service)),
                 delete(format!("{FAIL_OVERS}{service}")),
-                owner::delete_all(service),
+                delete_owners(service),
             ],
             failure: Vec::new(),
         };
@@ -210,4 +208,27 @@ fn encode<T: Serialize>(record: &T) -> Bytes {
 pub(crate) fn decode<T: for<'a> Deserialize<'a>>(value: &[u8]) -> Option<T> {
     let read = serde_json::from_slice(value);
     read.map_err(|error| tracing::error!("a service's record cannot be read: {error}")).ok()
+}
+
+/// What the keys of owners begin with.
+pub(crate) const OWNERS: &str = "services/owner/";
+
+/// The key of the user who deployed a service.
+pub(crate) fn deployer_key(Deployment { name, token, .. }: &Deployment) -> String {
+    format!("{OWNERS}{name}/{token:016x}")
+}
+
+/// The key of the user who supplied one of its modules.
+pub(crate) fn module_key(deployment: &Deployment, module: ModuleId) -> String {
+    format!("{}/{module}", deployer_key(deployment))
+}
+
+/// The write that records who deploys a service.
+fn put_deployer(deployment: &Deployment, owner: &Principal) -> Operation {
+    Operation::Put(PutRequest::new(deployer_key(deployment), owner.to_json()))
+}
+
+/// The deletion of all owners that a service has had.
+fn delete_owners(service: &str) -> Operation {
+    Operation::DeleteRange(DeleteRangeRequest::prefix(format!("{OWNERS}{service}/")))
 }

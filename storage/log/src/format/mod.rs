@@ -7,6 +7,8 @@ use std::path::Path;
 
 use crc_fast::crc32_iscsi as crc32c;
 
+use crate::{LOG_FORMAT, LogError};
+
 #[cfg(test)]
 pub(crate) use self::batch::SECTOR_BYTES;
 pub(crate) use self::batch::{
@@ -14,10 +16,6 @@ pub(crate) use self::batch::{
     find_confirmation,
 };
 pub(crate) use self::record::{EntryRecord, Record, write_bytes};
-use crate::LogError;
-
-/// The format of log files that this program reads and writes.
-pub const LOG_FORMAT: u32 = 2;
 
 const SEGMENT_MAGIC: &[u8; 8] = b"OFLOGSEG";
 /// Magic, format, owner, segment number, first batch, file length, zeros, checksum. Together they

@@ -8,5 +8,7 @@ mod versions;
 pub use native::NativeFiles;
 pub use onefold_files_core::api::*;
 pub use onefold_files_core::request::{Request, Response, WriteTarget};
-pub use system::{ByteStream, FileReader, FileSystem, FileWriter, RangeSource};
+pub use system::{FileReader, FileSystem};
 pub use versions::VersionedFiles;
+
+pub use crate::streams::{ByteStream, FileWriter, RangeSource};

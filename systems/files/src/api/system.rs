@@ -7,7 +7,6 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
-use futures::stream::BoxStream;
 
 use super::{
     AppendRequest, Appended, BucketInfo, Condition, CopyOptions, CreateOptions, FileInfo, FilePath,
@@ -16,10 +15,7 @@ use super::{
 };
 use crate::content::Content;
 use crate::encryption::{Decrypting, FileKey};
-
-/// Pieces of a file in order, each at most [`PIECE_BYTES_MAX`](super::limits::PIECE_BYTES_MAX) and
-/// verified. After an error the stream ends.
-pub type ByteStream = BoxStream<'static, Result<Bytes, FilesError>>;
+use crate::streams::{ByteStream, FileWriter, RangeSource};
 
 /// A file system: buckets of files. Every method sees every change that was acknowledged before it
 /// was called, on whichever node.
@@ -366,33 +362,6 @@ pub trait FileSystem: Send + Sync {
 
 fn unsupported(what: &dyn fmt::Debug) -> FilesError {
     FilesError::Invalid { reason: format!("this file system does not take {what:?}") }
-}
-
-/// A file (or part of a multipart upload) being written. Dropping it is aborting it.
-#[async_trait]
-pub trait FileWriter: Send {
-    /// Appends bytes, as many as one likes; waits when storage is slower than the caller. After an
-    /// error the writer can only be aborted.
-    ///
-    /// # Errors
-    /// `TooLarge`, `Unavailable`, `NoSpace`.
-    async fn write(&mut self, bytes: Bytes) -> Result<(), FilesError>;
-
-    /// Makes the file visible with everything written, atomically and durably.
-    ///
-    /// # Errors
-    /// `PreconditionFailed`, `BadDigest`, `NoSuchUpload`, `NoSuchBucket`, and those of `write`.
-    /// After an error nothing is visible, but for `Unknown`, when it may be.
-    async fn finish(self: Box<Self>, options: FinishOptions) -> Result<FileInfo, FilesError>;
-
-    /// Gives up: nothing of it was visible, and its bytes become garbage.
-    async fn abort(self: Box<Self>);
-}
-
-/// Where a [`FileReader`] gets its bytes from.
-pub trait RangeSource: Send + Sync {
-    /// The bytes of the range, which lies within the file.
-    fn read(&self, range: Range<u64>) -> ByteStream;
 }
 
 /// One file, opened: its content does not change while it is open.

@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
+use onefold_files_core::api::{FileInfo, FilesError, PartInfo};
+
 use super::WHOLE;
-use crate::{FileInfo, FilesError, PartInfo};
 
 /// Runs of `FIRST-LAST:BYTES`, with commas between.
 const HEADER: &str = "x-onefold-sse-parts";

@@ -9,11 +9,12 @@ mod reader;
 mod writer;
 
 use onefold_cipher::Key;
+use onefold_files_core::api::{Attributes, FilesError};
+
+use crate::streams::FileWriter;
 
 pub use layout::parts_header;
 pub(crate) use reader::Decrypting;
-
-use crate::{Attributes, FileWriter, FilesError};
 
 const KEY_HEADER: &str = "x-onefold-sse-key";
 const WRAPPED_KEY_HEADER: &str = "x-onefold-sse-wrapped-key";

@@ -6,10 +6,12 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use futures::{StreamExt, TryStreamExt, stream};
 use onefold_cipher::{SECTOR_BYTES, Sectors};
+use onefold_files_core::api::limits::PIECE_BYTES_MAX;
+use onefold_files_core::api::{FileInfo, FilesError};
 
 use super::{FileKey, layout};
 use crate::content::until_error;
-use crate::{ByteStream, FileInfo, FilesError, RangeSource};
+use crate::streams::{ByteStream, RangeSource};
 
 const SECTOR: u64 = SECTOR_BYTES as u64;
 
@@ -69,7 +71,7 @@ fn read_part(
             .map(|it| it.saturating_sub(at).min(bytes.len() as u64) as usize);
         at += bytes.len() as u64;
         let mut first = bytes.freeze().slice(from..to);
-        let rest = first.split_off(first.len().min(crate::limits::PIECE_BYTES_MAX));
+        let rest = first.split_off(first.len().min(PIECE_BYTES_MAX));
         stream::iter([first, rest].into_iter().filter(|it| !it.is_empty()).map(Ok))
     });
     pieces.try_flatten().boxed()

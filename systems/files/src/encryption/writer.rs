@@ -3,10 +3,12 @@
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use onefold_cipher::{SECTOR_BYTES, Sectors};
+use onefold_files_core::api::{FileInfo, FilesError, FinishOptions};
 
 use super::FileKey;
+use crate::etag;
 use crate::hasher::Hasher;
-use crate::{FileInfo, FileWriter, FilesError, FinishOptions, etag};
+use crate::streams::FileWriter;
 
 pub(super) struct Encrypting {
     inner: Box<dyn FileWriter>,

@@ -5,6 +5,7 @@ mod files;
 mod image;
 mod in_place;
 mod node;
+mod service;
 mod uploads;
 
 pub use files::LocalFiles;

@@ -15,12 +15,12 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::LocalFiles;
+use super::service::RemoteService;
 use crate::chunk::{ChunkServer, ChunkStore, Scrubber, StoreError};
 use crate::commands::{Commands, IsUpgraded};
 use crate::host::NodeHost;
 use crate::master::Leader;
 use crate::read::{ChunkReader, OpenFiles};
-use crate::remote::RemoteService;
 use crate::write::{Appender, ChunkPool, HeldChunks};
 
 /// How often within the grace period the namespace hears which chunks writers and readers still need.

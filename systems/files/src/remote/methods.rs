@@ -12,18 +12,18 @@ use crate::content::{Content, Extent};
 use crate::sessions::Once;
 
 /// Most bytes of a piece that travels between client and node.
-pub(super) const TRANSFER_BYTES_MAX: usize = 4 << 20;
+pub(crate) const TRANSFER_BYTES_MAX: usize = 4 << 20;
 
 /// Most extents in one call that reads or keeps them.
-pub(super) const CALL_EXTENTS_MAX: usize = 8192;
+pub(crate) const CALL_EXTENTS_MAX: usize = 8192;
 
 /// One piece of a file being written; its bytes are the body.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Piece {
     /// Which file, as the node named it.
-    pub(super) writer: u64,
+    pub(crate) writer: u64,
     /// 0, 1, 2, …: a repeated piece is recognised by it.
-    pub(super) sequence: u64,
+    pub(crate) sequence: u64,
 }
 
 /// The beginning of a file that is on disk: all that another node needs to go on behind it.
@@ -32,14 +32,14 @@ pub struct Checkpoint {
     /// Where its bytes are.
     pub content: Content,
     /// The state of their MD5.
-    pub(super) digest: Bytes,
+    pub(crate) digest: Bytes,
 }
 
 /// How the checkpoint of a file has advanced; the body vouches for its extents.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Advance {
     /// Extents of the checkpoint before that stay as they are.
-    pub(super) kept: usize,
+    pub(crate) kept: usize,
     /// The extents behind those, and the new state of the MD5.
     pub rest: Checkpoint,
 }
@@ -52,9 +52,9 @@ pub struct ResumeCall {
     /// What is stored already; no extents at the start.
     pub checkpoint: Checkpoint,
     /// The key that the first node gave the file.
-    pub(super) key: Option<String>,
+    pub(crate) key: Option<String>,
     /// The name of the command that makes it visible.
-    pub(super) once: Once,
+    pub(crate) once: Once,
 }
 
 /// What became of a [`ResumeCall`].

@@ -5,12 +5,8 @@ mod client;
 mod failover;
 pub mod methods;
 mod reader;
-#[cfg(feature = "node")]
-mod service;
 mod upload;
 pub mod vouchers;
 mod writer;
 
 pub use client::RemoteFiles;
-#[cfg(feature = "node")]
-pub(crate) use service::RemoteService;

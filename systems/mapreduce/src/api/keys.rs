@@ -1,8 +1,10 @@
 //! Settings that make keys of several fields, and partition and sort by parts of them: Hadoop's
 //! secondary sort.
 
+use memchr::memmem::Finder;
+
+use super::key_options::{self, KeyPart};
 use super::spec::{JobSpec, Program};
-use crate::program::streaming::KeyFields;
 
 /// The name and the path of the side file that marks a job with these settings. A node that does not know
 /// them would sort by whole keys and succeed. Instead it fails to fetch this file before each task, and
@@ -76,5 +78,47 @@ impl JobSpec {
             let property = KeySetting::FieldSeparator.property();
             format!("{property} needs reducers and no combiner; let the mapper write tabs")
         })
+    }
+}
+
+/// What a job's [`KeySetting`]s say.
+pub(crate) struct KeyFields {
+    /// At least 1.
+    pub(crate) count: usize,
+    pub(crate) separator: Finder<'static>,
+    pub(crate) key_separator: Finder<'static>,
+    pub(crate) partition_by: Vec<KeyPart>,
+    pub(crate) sort_by: Vec<KeyPart>,
+}
+
+impl KeyFields {
+    /// `None` for a job without such settings; an error says what is wrong with one.
+    pub(crate) fn of(spec: &JobSpec) -> Result<Option<Self>, String> {
+        if !spec.has_key_settings() {
+            return Ok(None);
+        }
+        let wrong = |setting: KeySetting, what: &str| {
+            let value = spec.key_setting(setting).unwrap_or_default();
+            format!("{} is {value:?}, and must be {what}", setting.property())
+        };
+        let separator = |setting| match spec.key_setting(setting).unwrap_or("\t") {
+            "" | r"\t" => Err(wrong(setting, "the separator itself; a tab is the default")),
+            text => Ok(Finder::new(text).into_owned()),
+        };
+        let parts = |setting| {
+            let parts = spec.key_setting(setting).map(key_options::parse).map(|parts| {
+                parts.ok_or_else(|| wrong(setting, "options such as -k1,1 -k2.3,2nr, -n or -r"))
+            });
+            parts.transpose()
+        };
+        let count = spec.key_setting(KeySetting::Fields).unwrap_or("1").parse().ok();
+        let count = count.filter(|&count| count > 0);
+        Ok(Some(Self {
+            count: count.ok_or_else(|| wrong(KeySetting::Fields, "a number from 1 on"))?,
+            separator: separator(KeySetting::FieldSeparator)?,
+            key_separator: separator(KeySetting::KeySeparator)?,
+            partition_by: parts(KeySetting::PartitionBy)?.unwrap_or(vec![KeyPart::default()]),
+            sort_by: parts(KeySetting::SortBy)?.unwrap_or_default(),
+        }))
     }
 }

@@ -7,10 +7,10 @@
 use onefold_files::FilePath;
 use onefold_sandbox::Demands;
 
+use super::FileRange;
 use super::keys::MARKER;
 use super::spec::{JobSpec, Program};
-use crate::input::FileRange;
-use crate::program::shell;
+use crate::shell;
 
 /// Whether input is read as text, or as the bytes that it has.
 const INPUT_FORMAT: &str = "mapreduce_input_format";

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_types::Timestamp;
+use regex::bytes::{Regex, RegexBuilder};
 use serde::{Deserialize, Serialize};
 
 use super::limits::{
@@ -166,7 +167,7 @@ impl JobSpec {
         match &self.program {
             Program::WordCount => None,
             Program::Grep { pattern } => {
-                crate::program::grep::compile(pattern).err().map(|error| error.to_string())
+                compile_pattern(pattern).err().map(|error| error.to_string())
             }
             Program::Streaming { mapper, combiner, reducer } => {
                 let commands = [
@@ -234,6 +235,17 @@ impl JobSpec {
             + self.input.iter().map(String::len).sum::<usize>()
             + environment.sum::<usize>()
     }
+}
+
+/// Bytes that a compiled pattern, and the states that it builds up while it searches, may take.
+const PATTERN_BYTES_MAX: usize = 8 << 20;
+
+/// Compiles the pattern of [`Program::Grep`].
+pub(crate) fn compile_pattern(pattern: &str) -> Result<Regex, regex::Error> {
+    RegexBuilder::new(pattern)
+        .size_limit(PATTERN_BYTES_MAX)
+        .dfa_size_limit(PATTERN_BYTES_MAX)
+        .build()
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! What may make a result other than its user expects, although the job has not failed.
 
-use super::{Counters, JobStatus, Phase};
-use crate::input::Note;
+use super::{Counters, JobStatus, Note, Phase};
 
 /// Runs of commands in which the shell went on behind a failure.
 pub(crate) const IGNORED_FAILURES: &str = "ignored_command_failures";

@@ -14,7 +14,7 @@
 //! it is still the elected one. What is only in memory (what runs where) comes back with the
 //! workers' heartbeats.
 //!
-//! What this crate must never do: tell a worker anything that a deposed coordinator believes. Each
+//! What this module must never do: tell a worker anything that a deposed coordinator believes. Each
 //! answer carries the coordinator's epoch, and workers follow only the highest that they have seen.
 
 mod election;

@@ -18,10 +18,10 @@ use onefold_files::{
     FinishOptions, ListRequest, Removal,
 };
 
-use crate::api::{JobId, JobSpec, MapReduceError, TaskName};
-use crate::input::{COPY, ResultNames};
+use crate::api::{COPY, JobId, JobSpec, MapReduceError, TaskName};
+use crate::attempt::{final_name, temporary_name};
+use crate::input::ResultNames;
 use crate::job::AttemptId;
-use crate::task::{final_name, temporary_name};
 
 /// Pause before something is tried again that the file system could not do.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

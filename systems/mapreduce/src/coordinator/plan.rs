@@ -8,8 +8,8 @@ use onefold_files::{CopyOptions, FileSystem, FilesError, Split, SplitRequest, ha
 use super::output::OutputFolder;
 use super::select::{find_files, notes};
 use crate::api::limits::MAP_TASKS_MAX;
-use crate::api::{Counters, JobSpec, MapReduceError};
-use crate::input::{FileRange, MapInput, SplitPlanner, is_splittable};
+use crate::api::{Counters, FileRange, JobSpec, MapReduceError};
+use crate::input::{MapInput, SplitPlanner, is_splittable};
 
 /// Files that are split in one request.
 const PAGE_FILES: usize = 1000;

@@ -3,9 +3,8 @@
 use onefold_files::{ErrorKind, FilePath, FileSystem, ListEntry, ListRequest};
 
 use super::output::OutputFolder;
-use crate::api::{Counters, JobSpec, MapReduceError};
+use crate::api::{Counters, JobSpec, MapReduceError, Note, is_bookkeeping};
 use crate::input::pattern::{Pattern, is_hidden, leads_through_hidden};
-use crate::input::{Note, is_bookkeeping};
 
 /// Names in one look at a folder.
 const PAGE_FILES: usize = 1000;

@@ -6,7 +6,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use encoding_rs::{CoderResult, Decoder, Encoding};
 use flate2::bufread::ZlibDecoder;
 
-use crate::task::{Pieces, TaskError};
+use crate::attempt::{Pieces, TaskError};
 
 /// Bytes that are decoded at once.
 const PIECE_BYTES: usize = 256 << 10;

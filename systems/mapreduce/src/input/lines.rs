@@ -10,9 +10,9 @@ use std::collections::VecDeque;
 use bytes::{Buf, Bytes, BytesMut};
 use memchr::{memchr, memchr_iter, memrchr};
 
-use super::split::FileRange;
 use super::text::{Form, HEAD_BYTES, LineEnd, Reading};
-use crate::task::{InputFile, Pieces, TaskError, TaskFiles};
+use crate::api::FileRange;
+use crate::attempt::{InputFile, Pieces, TaskError, TaskFiles};
 
 /// Bytes read at first to complete the last line of a split, and afterwards.
 const TAIL_BYTES: [u64; 2] = [64 << 10, 1 << 20];

@@ -6,11 +6,10 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::lines::LineBlocks;
-use super::split::FileRange;
 use super::text::Reading;
-use crate::api::{InputFormat, JobSpec, Program};
-use crate::task::TaskError;
-use crate::task::testing::TextFile;
+use crate::api::{FileRange, InputFormat, JobSpec, Program};
+use crate::attempt::TaskError;
+use crate::attempt::testing::TextFile;
 
 /// How a built-in job reads, or a command.
 fn reading(is_command: bool) -> Reading {

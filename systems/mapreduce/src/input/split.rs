@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 
+use crate::api::FileRange;
 use crate::api::limits::SPLIT_FILES_MAX;
 
 /// Most bytes that the description of one split takes where jobs are stored.
@@ -18,29 +19,6 @@ const OPEN_SPLITS_MAX: usize = 64;
 
 /// Hosts of a split that are remembered.
 const HOSTS_MAX: usize = 5;
-
-/// A range of a file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FileRange {
-    /// `/BUCKET/KEY…`, or a path of the machine in a local run.
-    pub(crate) file: String,
-    /// The file's ETag when the job was prepared: what is read must still be that.
-    pub(crate) etag: String,
-    /// First byte.
-    pub(crate) offset: u64,
-    /// Bytes.
-    pub(crate) length: u64,
-}
-
-/// What the name of a copy that a job reads in place of a file contains before the file's own path.
-pub(crate) const COPY: &str = "/_copy-of";
-
-impl FileRange {
-    /// The file as its user knows it.
-    pub(crate) fn shown_name(&self) -> &str {
-        self.file.split_once(COPY).map_or(&self.file, |(_, original)| original)
-    }
-}
 
 /// What one map task reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use memchr::{memchr, memchr_iter, memchr2};
 use super::decode::{Compression, Transcoded, is_splittable};
 use super::lines::Peeked;
 use crate::api::{InputFormat, JobSpec, Program};
-use crate::task::{Pieces, TaskError};
+use crate::attempt::{Pieces, TaskError};
 
 /// Bytes at the beginning of a file that decide how all of it is read.
 pub(super) const HEAD_BYTES: usize = 64 << 10;

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::input::FileRange;
-use crate::task::{InputFile, OutputFile, Pieces, TaskError, TaskFiles};
+use crate::api::FileRange;
+use crate::attempt::{InputFile, OutputFile, Pieces, TaskError, TaskFiles};
 
 /// Bytes read at once.
 const PIECE_BYTES: usize = 1 << 20;

@@ -1,15 +1,14 @@
 //! Which files of the machine a job reads, and in which splits.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use super::files::size_and_etag;
 use crate::api::limits::MAP_TASKS_MAX;
-use crate::api::{Counters, JobSpec, MapReduceError};
+use crate::api::{Counters, FileRange, JobSpec, MapReduceError, Note, is_bookkeeping};
 use crate::input::pattern::{Part, Pattern, is_hidden};
-use crate::input::{FileRange, MapInput, Note, SplitPlanner, is_bookkeeping, is_splittable};
+use crate::input::{MapInput, SplitPlanner, is_splittable};
 
 /// The splits of all inputs of a job that writes to the folder `output`, for so many threads; and what
 /// its user is to know about them.

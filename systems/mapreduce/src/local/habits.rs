@@ -101,9 +101,9 @@ fn a_file_that_grows_is_read_as_it_was_and_a_replaced_one_is_refused() {
     append(&log, "four\n");
     let files = super::files::DiskFiles { temporary: place.folder.path().to_owned() };
     let open = || {
-        use crate::task::TaskFiles;
+        use crate::attempt::TaskFiles;
         let (file, etag) = (log.clone(), etag.clone());
-        let range = crate::input::FileRange { file, etag, offset: 0, length: 100 };
+        let range = crate::api::FileRange { file, etag, offset: 0, length: 100 };
         files.open(&range).map(|file| file.size())
     };
     assert_eq!(open().expect("it only grew"), 14);

@@ -13,17 +13,17 @@ use onefold_types::NodeId;
 use super::files::DiskFiles;
 use super::find::splits;
 use super::output::{Output, Place};
-use crate::api::{JobId, JobSpec, JobStatus, MapReduceError, Phase, TaskKind, TaskName};
-use crate::input::{MapInput, update_status};
+use crate::api::{
+    JobId, JobSpec, JobStatus, MapReduceError, Phase, TaskKind, TaskName, update_status,
+};
+use crate::attempt::{Attempt, Running, TaskError, TaskLimits, final_name, temporary_name};
+use crate::input::MapInput;
 use crate::job::{
     Action, AttemptId, AttemptName, AttemptReport, Heartbeat, Job, MapSource, Outcome, Report,
     Scheduler, Work, WorkerId,
 };
 use crate::shuffle::{Run, Source, SourceBytes};
-use crate::task::{
-    Attempt, Running, TaskError, TaskInput, TaskLimits, execute, final_name, report_of,
-    temporary_name,
-};
+use crate::task::{TaskInput, execute, report_of};
 use crate::timing::wall_clock;
 
 /// The one job of a local run.

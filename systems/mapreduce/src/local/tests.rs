@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use super::run::{LocalOptions, run_with_limits};
 use crate::api::{JobSpec, JobStatus, MapReduceError, Phase, Program, ShippedFile};
-use crate::task::TaskLimits;
+use crate::attempt::TaskLimits;
 
 /// A folder with input below `in`.
 pub(super) struct Place {

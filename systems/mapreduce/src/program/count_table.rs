@@ -3,8 +3,8 @@
 
 use std::hash::{BuildHasher, RandomState};
 
+use crate::attempt::TaskError;
 use crate::shuffle::{Collector, encode_count};
-use crate::task::TaskError;
 
 /// Keys up to this length are kept within their entry.
 pub(super) const SHORT_BYTES: usize = 16;

@@ -2,23 +2,14 @@
 //! name counts them. Lines are searched one by one, without their line feed; empty matches do not
 //! count.
 
-use regex::bytes::{Regex, RegexBuilder};
+use regex::bytes::Regex;
 
+use super::LineMapper;
 use super::count_table::CountTable;
+use crate::api::compile_pattern;
+use crate::attempt::TaskError;
 use crate::input::LineBlock;
 use crate::shuffle::Collector;
-use crate::task::{LineMapper, TaskError};
-
-/// Bytes that a compiled pattern, and the states that it builds up while it searches, may take.
-const PATTERN_BYTES_MAX: usize = 8 << 20;
-
-/// Compiles a pattern.
-pub(crate) fn compile(pattern: &str) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(pattern)
-        .size_limit(PATTERN_BYTES_MAX)
-        .dfa_size_limit(PATTERN_BYTES_MAX)
-        .build()
-}
 
 /// Counts matches.
 pub(crate) struct MatchCounter {
@@ -29,7 +20,8 @@ pub(crate) struct MatchCounter {
 impl MatchCounter {
     /// A counter that keeps about `bytes_max` bytes of distinct matches in memory.
     pub(crate) fn new(pattern: &str, bytes_max: usize) -> Result<Self, TaskError> {
-        let pattern = compile(pattern).map_err(|error| TaskError::user(error.to_string()))?;
+        let pattern =
+            compile_pattern(pattern).map_err(|error| TaskError::user(error.to_string()))?;
         Ok(Self { pattern, table: CountTable::new(bytes_max) })
     }
 }

@@ -1,10 +1,22 @@
 //! The user's code: the built-in jobs and executables.
 //!
-//! What this crate must never do: trust user code. What a command writes is bytes of any kind and
+//! What this module must never do: trust user code. What a command writes is bytes of any kind and
 //! length, and it may end, or not end, in any way.
 
 mod count_table;
 pub(crate) mod grep;
-pub(crate) mod shell;
 pub(crate) mod streaming;
 pub(crate) mod wordcount;
+
+use crate::attempt::TaskError;
+use crate::input::LineBlock;
+use crate::shuffle::Collector;
+
+/// Native code that sees whole lines.
+pub(crate) trait LineMapper {
+    /// Maps some lines.
+    fn map(&mut self, block: &LineBlock, out: &mut Collector<'_>) -> Result<(), TaskError>;
+
+    /// There are no more lines.
+    fn finish(&mut self, out: &mut Collector<'_>) -> Result<(), TaskError>;
+}

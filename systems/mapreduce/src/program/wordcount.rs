@@ -8,11 +8,12 @@
 
 use std::sync::LazyLock;
 
+use super::LineMapper;
 use super::count_table::{BATCH_KEYS, CountTable, SHORT_BYTES, ShortKey, first_words, words_of};
 use crate::api::Words;
+use crate::attempt::TaskError;
 use crate::input::LineBlock;
 use crate::shuffle::Collector;
-use crate::task::{LineMapper, TaskError};
 
 /// Belongs to no word.
 const OTHER: u8 = 0;

@@ -1,4 +1,4 @@
-//! The calls between nodes (256 to 263) and of clients (264 to 319).
+//! The calls between nodes (258 to 263) and of clients (264 to 319).
 
 use onefold_transport::{RemoteCode, RemoteError, methods};
 use serde::{Deserialize, Serialize};
@@ -7,15 +7,8 @@ use crate::api::{
     AttemptLog, AttemptSpan, JobId, JobPage, JobSpec, JobStatus, JobTimeline, LogRequest,
     MapReduceError,
 };
-use crate::coordinator::HeartbeatReply;
-use crate::job::Heartbeat;
-use crate::worker::{FetchRequest, FetchResponse};
 
 methods! {
-    /// From a worker to the coordinator.
-    256 pub(crate) HeartbeatMethod "mapreduce.heartbeat" Heartbeat => HeartbeatReply, Peer on Cluster;
-    /// From a reducer to the worker that has a map output; the bytes travel in the body.
-    257 pub(crate) FetchMethod "mapreduce.fetch" FetchRequest => FetchResponse, Peer on Cluster;
     /// From any node to each worker.
     258 pub(crate) NodeLogsMethod "mapreduce.node_logs" LogRequest => Vec<AttemptLog>, Peer on Cluster;
     /// From any node to each worker.

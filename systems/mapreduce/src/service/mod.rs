@@ -7,6 +7,5 @@ mod remote;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use methods::{FetchMethod, HeartbeatMethod};
 pub use node::MapReduceNode;
 pub use remote::RemoteMapReduce;

@@ -14,14 +14,14 @@ use tokio_util::task::TaskTracker;
 
 use super::local::LocalMapReduce;
 use super::methods::{
-    CancelMethod, FetchMethod, HeartbeatMethod, ListMethod, LogsMethod, NodeAttemptsMethod,
-    NodeLogsMethod, StatusMethod, SubmitMethod, TimelineMethod, to_remote,
+    CancelMethod, ListMethod, LogsMethod, NodeAttemptsMethod, NodeLogsMethod, StatusMethod,
+    SubmitMethod, TimelineMethod, to_remote,
 };
 use crate::api::{JobId, MapReduce, MapReduceError};
+use crate::attempt::TaskLimits;
 use crate::coordinator::{Context, Coordinator, Store};
-use crate::task::TaskLimits;
 use crate::timing::Timing;
-use crate::worker::{Protection, Worker, WorkerConfig};
+use crate::worker::{FetchMethod, HeartbeatMethod, Protection, Worker, WorkerConfig};
 
 /// MapReduce's part of a node.
 pub struct MapReduceNode {
@@ -69,10 +69,11 @@ impl MapReduceNode {
         Self::start_with(node, folder, kv, files, peers, Settings::default()).await
     }
 
-    /// The same with protection.
+    /// Starts with protection, and without an authorizer.
     ///
     /// # Errors
     /// As [`start`](Self::start).
+    #[deprecated(since = "0.3.0", note = "use `start_authorized`")]
     pub async fn start_in(
         protection: Protection,
         node: NodeId,

@@ -9,7 +9,7 @@ use super::read::{Source, SourceBytes};
 use super::run::{Run, RunWriter};
 use super::sort::SortBuffer;
 use crate::api::limits::{MERGE_WAYS_MAX, RECORD_BYTES_MAX, SORT_BYTES_DEFAULT};
-use crate::task::{Stop, TaskError};
+use crate::attempt::{Stop, TaskError, TaskLimits};
 
 /// Bounds of a [`Collector`].
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +20,13 @@ pub(crate) struct CollectorLimits {
     pub(crate) merge_ways: usize,
     /// Most bytes of a key or a value.
     pub(crate) record_bytes: usize,
+}
+
+impl CollectorLimits {
+    pub(crate) fn of(task: &TaskLimits) -> Self {
+        let TaskLimits { sort_bytes, merge_ways, record_bytes, .. } = *task;
+        Self { sort_bytes, merge_ways, record_bytes }
+    }
 }
 
 impl Default for CollectorLimits {

@@ -2,7 +2,7 @@
 
 use super::run::RunWriter;
 use super::varint;
-use crate::task::TaskError;
+use crate::attempt::TaskError;
 
 /// A record of the shuffle: partition, key, value.
 pub(crate) type SortedRecord<'a> = (u32, &'a [u8], &'a [u8]);

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::combine::{Sorted, SortedRecord};
 use super::read::{Cursor, Source, SourceBytes};
 use super::run::RunWriter;
-use crate::task::{Stop, TaskError};
+use crate::attempt::{Stop, TaskError};
 
 /// Records between two looks at whether to go on.
 const CHECK_RECORDS: u64 = 4096;

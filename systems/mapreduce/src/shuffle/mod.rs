@@ -10,7 +10,7 @@
 //! Order is (partition, key bytes, order of emission), and between runs the order of the runs: so a
 //! reducer sees the values of a key in the same order whenever and wherever its task runs.
 //!
-//! What this crate must never do: hold more than its stated buffers in memory, or hand out a record
+//! What this module must never do: hold more than its stated buffers in memory, or hand out a record
 //! whose block it has not verified.
 
 mod collect;

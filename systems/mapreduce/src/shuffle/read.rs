@@ -10,7 +10,7 @@ use onefold_cipher::{Vault, VaultFile};
 use super::format::{BLOCK_HEADER_BYTES, BlockHeader};
 use super::varint;
 use crate::api::limits::RECORD_BYTES_MAX;
-use crate::task::TaskError;
+use crate::attempt::TaskError;
 
 /// Where the bytes of a segment are.
 #[derive(Clone, Debug)]

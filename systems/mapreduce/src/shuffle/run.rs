@@ -12,7 +12,7 @@ use super::format::{
     decode_footer, decode_header, encode_entry, encode_footer, encode_header,
 };
 use super::varint;
-use crate::task::TaskError;
+use crate::attempt::TaskError;
 
 /// Bytes gathered before they are written to the file.
 const WRITE_BYTES: usize = 256 << 10;

@@ -2,7 +2,7 @@
 
 use super::combine::{Sorted, SortedRecord};
 use super::read::key_prefix;
-use crate::task::TaskError;
+use crate::attempt::TaskError;
 
 /// Where a record is, with what decides most comparisons.
 #[derive(Clone, Copy)]

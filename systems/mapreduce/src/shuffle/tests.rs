@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use tempfile::TempDir;
 
 use super::*;
-use crate::task::{Stop, TaskError};
+use crate::attempt::{Stop, TaskError};
 
 type Record = (Vec<u8>, Vec<u8>);
 

@@ -2,29 +2,14 @@
 
 use std::path::Path;
 
-use super::attempt::Attempt;
-use super::error::TaskError;
-use super::files::TaskFiles;
-use super::part::Part;
-use crate::api::{BYTES_NOT_UTF8, Program};
-use crate::input::{FileRange, LineBlocks, MapInput, Note, Reading};
+use crate::api::{BYTES_NOT_UTF8, FileRange, Note, Program};
+use crate::attempt::{Attempt, Part, TaskError, TaskFiles};
+use crate::input::{LineBlock, LineBlocks, MapInput, Reading};
+use crate::program::LineMapper;
 use crate::program::grep::MatchCounter;
 use crate::program::streaming::{self, CommandCombiner, MapLines, Records};
 use crate::program::wordcount::WordCounter;
-use crate::shuffle::{Collector, Combiner, SumCombiner};
-
-/// Native code that sees whole lines.
-pub(crate) trait LineMapper {
-    /// Maps some lines.
-    fn map(
-        &mut self,
-        block: &crate::input::LineBlock,
-        out: &mut Collector<'_>,
-    ) -> Result<(), TaskError>;
-
-    /// There are no more lines.
-    fn finish(&mut self, out: &mut Collector<'_>) -> Result<(), TaskError>;
-}
+use crate::shuffle::{Collector, CollectorLimits, Combiner, SumCombiner};
 
 /// Maps a split. The result lies in the file `output` for the reducers, or, in a job without
 /// reducers, in the attempt's output file.
@@ -46,7 +31,7 @@ pub(crate) fn run_map<'a>(
         }
         Program::Streaming { combiner: None, .. } => None,
     };
-    let limits = attempt.limits.collector();
+    let limits = CollectorLimits::of(&attempt.limits);
     let stop = attempt.stop.clone();
     let mut collector = Collector::new(attempt.reduces, combiner, &attempt.scratch, limits, stop);
     match &attempt.spec.program {
@@ -199,7 +184,7 @@ impl<'a> Progress<'a> {
         Self { attempt, total: input.bytes(), before: 0 }
     }
 
-    fn note(&self, range: &FileRange, block: &crate::input::LineBlock) -> Result<(), TaskError> {
+    fn note(&self, range: &FileRange, block: &LineBlock) -> Result<(), TaskError> {
         self.attempt.stop.check()?;
         self.attempt.count("map_input_records", block.feeds());
         self.attempt.count("map_input_bytes", block.bytes.len() as u64);

@@ -3,12 +3,10 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
-use super::attempt::Attempt;
-use super::error::TaskError;
-use super::files::TaskFiles;
 use super::map::run_map;
 use super::reduce::run_reduce;
 use crate::api::limits::REASON_BYTES_MAX;
+use crate::attempt::{Attempt, TaskError, TaskFiles};
 use crate::input::MapInput;
 use crate::job::{MapSource, Report};
 use crate::shuffle::Source;

@@ -1,10 +1,7 @@
 //! An attempt at a reduce task, once its input is here.
 
-use super::attempt::Attempt;
-use super::error::TaskError;
-use super::files::TaskFiles;
-use super::part::Part;
 use crate::api::Program;
+use crate::attempt::{Attempt, Part, TaskError, TaskFiles};
 use crate::program::streaming::{self, Layout, Records};
 use crate::shuffle::{Merge, Source, decode_count, merge_passes};
 

@@ -8,10 +8,11 @@ use tokio::runtime::Handle;
 use super::fetch::{Fetch, blocking};
 use super::files::ClusterFiles;
 use super::folder::{Folder, remove_tree};
+use crate::attempt::{Attempt, TaskError};
 use crate::coordinator::{OutputFolder, WorkOrderInput};
 use crate::job::{AttemptName, MapSource, Report, WorkerId};
 use crate::shuffle::Source;
-use crate::task::{Attempt, TaskError, TaskInput, execute, report_of};
+use crate::task::{TaskInput, execute, report_of};
 use crate::timing::Timing;
 
 /// What attempts share.

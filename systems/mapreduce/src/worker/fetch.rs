@@ -11,13 +11,13 @@ use onefold_cipher::{Vault, VaultFile};
 use onefold_transport::{CallError, Class, Peers, RemoteCode};
 use tokio::time::{Instant, sleep};
 
+use super::FetchMethod;
 use super::folder::Folder;
 use super::serve::{FetchRequest, FetchResponse};
 use crate::api::limits::FETCHES_MAX;
+use crate::attempt::{Attempt, TaskError};
 use crate::job::{MapSource, WorkerId};
-use crate::service::FetchMethod;
 use crate::shuffle::{Run, Source, SourceBytes};
-use crate::task::{Attempt, TaskError};
 
 /// How long one piece may take.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(10);

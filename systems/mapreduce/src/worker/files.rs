@@ -12,9 +12,9 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant, sleep};
 
+use crate::api::FileRange;
 use crate::api::limits::FILES_RETRY_TIMEOUT;
-use crate::input::FileRange;
-use crate::task::{InputFile, OutputFile, Pieces, TaskError, TaskFiles};
+use crate::attempt::{InputFile, OutputFile, Pieces, TaskError, TaskFiles};
 
 /// Pieces read ahead of a mapper, besides what the file system reads ahead itself.
 const PIECES_AHEAD: usize = 2;

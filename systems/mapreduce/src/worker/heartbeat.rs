@@ -15,16 +15,16 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::HeartbeatMethod;
 use super::attempts::Executor;
 use super::folder::Folder;
 use super::serve::{FetchRequest, FetchResponse, read_piece};
 use super::timeline::Timeline;
 use crate::api::limits::LOGS_ANSWER_BYTES_MAX;
 use crate::api::{AttemptLog, AttemptSpan, JobId, JobSpec, LogRequest, MapReduceError};
+use crate::attempt::{Attempt, Running, TaskLimits};
 use crate::coordinator::{Coordinator, HeartbeatReply, WorkOrder};
 use crate::job::{AttemptName, AttemptReport, Heartbeat, Report, WorkerId};
-use crate::service::HeartbeatMethod;
-use crate::task::{Attempt, Running, TaskLimits};
 use crate::timing::Timing;
 
 /// How long a heartbeat may take.

@@ -5,7 +5,7 @@
 //! serve     ◄── fetches of reducers   folder: map output, scratch, logs
 //! ```
 //!
-//! What this crate must never do: decide. A worker starts and stops what it is told to, says what it
+//! What this module must never do: decide. A worker starts and stops what it is told to, says what it
 //! has, and keeps what it made until it is told that nobody needs it.
 
 mod attempts;
@@ -13,10 +13,11 @@ mod fetch;
 mod files;
 mod folder;
 mod heartbeat;
+mod methods;
 mod orphans;
 mod serve;
 mod timeline;
 
 pub use heartbeat::Protection;
 pub(crate) use heartbeat::{Worker, WorkerConfig};
-pub(crate) use serve::{FetchRequest, FetchResponse};
+pub(crate) use methods::{FetchMethod, HeartbeatMethod};

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::folder::Folder;
 use crate::api::JobId;
 use crate::api::limits::FETCH_PIECE_BYTES_MAX;
+use crate::attempt::TaskError;
 use crate::job::{AttemptId, WorkerId};
 use crate::shuffle::Run;
-use crate::task::TaskError;
 
 /// Asks for a piece of one partition of a map output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,14 +15,13 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use super::environment::Lines;
-use super::orders;
+use super::halted::Halted;
 use super::output_buffer::{Answer, OutputBuffer, Refusal, Replies};
 use super::provenance::Provenance;
 use super::queue::{ClientMessage, Queue, Task};
 use super::runner::Runner;
-use super::writer;
+use super::{orders, writer};
 use crate::context::Context;
-use crate::halt::Halted;
 use crate::modules::ModuleLoader;
 use crate::state::journal::Journal;
 use crate::store::Deployment;

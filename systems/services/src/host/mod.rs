@@ -11,6 +11,7 @@
 
 mod envelope;
 mod environment;
+mod halted;
 mod member;
 mod orders;
 mod output_buffer;

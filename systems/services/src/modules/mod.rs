@@ -23,16 +23,15 @@ use onefold_pair::{Fault, ModuleId, Modules, Program};
 use onefold_transport::Peers;
 use onefold_types::NodeId;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 
-pub(crate) use cache::Cache;
-pub(crate) use peers::CodeState;
-
 use crate::bucket::{self, BUCKET};
+use crate::methods::ModuleFile;
 use crate::store::Deployment;
+
+pub(crate) use cache::Cache;
 
 /// Most modules that a node compiles at once. Each takes all processors; two, so that a small one need not
 /// wait for a large one.
@@ -61,21 +60,6 @@ pub trait Engine: std::fmt::Debug + Send + Sync {
 /// Makes programs of one module that have not begun, with at most so many bytes of memory.
 pub type Compiled =
     Arc<dyn Fn(Option<u64>) -> Result<Box<dyn Program + Send>, Fault> + Send + Sync>;
-
-/// Where a service's module is in the bucket.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct ModuleFile {
-    service: String,
-    key: String,
-    id: ModuleId,
-}
-
-impl ModuleFile {
-    pub(crate) fn of(deployment: &Deployment, id: ModuleId) -> Self {
-        let key = format!("{}modules/{id}.wasm", bucket::folder(deployment));
-        Self { service: deployment.name.clone(), key, id }
-    }
-}
 
 /// How far this node is with a module.
 #[derive(Clone)]

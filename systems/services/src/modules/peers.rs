@@ -16,13 +16,13 @@ use onefold_admin::Compilation;
 use onefold_pair::ModuleId;
 use onefold_transport::{Class, RemoteCode, RemoteError, Router};
 use onefold_types::NodeId;
-use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::{ModuleFile, ModuleStore, Phase};
-use crate::methods::{FindCode, ListCompilations, PrepareModule, ReadCode};
-use crate::state::transfer::NOTHING;
-use crate::status::REPORT_TIMEOUT;
+use super::{ModuleStore, Phase};
+use crate::methods::{
+    CodeState, FindCode, ListCompilations, ModuleFile, NOTHING, PrepareModule, REPORT_TIMEOUT,
+    ReadCode,
+};
 
 /// How long a node may take to say whether it has the code.
 const FIND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,15 +39,6 @@ const CODE_BYTES_MAX: usize = 1 << 30;
 
 /// How long another node may take to have a module ready. The connection to one that dies ends long before.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(3600);
-
-/// What a node has of a module's code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum CodeState {
-    Absent,
-    Claimed,
-    Compiling,
-    Ready,
-}
 
 /// What a node does next that needs the code.
 #[derive(Debug, PartialEq, Eq)]

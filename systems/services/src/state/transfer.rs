@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use onefold_pair::{Base, Installed, Service, View};
 use onefold_transport::{CallError, Class, RemoteCode, RemoteError};
 use onefold_types::NodeId;
 use parking_lot::Mutex;
 
+use super::format::{Decoder, encode};
 use crate::context::Context;
 use crate::methods::{Install, Piece};
-use crate::state::format::{Decoder, encode};
 use crate::store::Deployment;
 
 /// How long a node may take for one piece; for the last one it makes the program, too.
@@ -105,6 +104,3 @@ pub(crate) async fn install(
     let installed = installing.await.map_err(|_| "making the program failed".to_owned())?;
     installed.map_err(|error| error.to_string())
 }
-
-/// A body that carries nothing.
-pub(crate) const NOTHING: Bytes = Bytes::new();

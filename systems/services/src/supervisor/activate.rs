@@ -13,11 +13,10 @@ use super::Supervisor;
 use crate::catalog::Known;
 use crate::context::{Context, wall_ms};
 use crate::host::{Start, StartRole};
-use crate::methods::Holds;
+use crate::methods::{Holds, NOTHING};
 use crate::modules::ModuleLoader;
 use crate::state::journal::Journal;
-use crate::state::snapshots;
-use crate::state::transfer::{self, NOTHING};
+use crate::state::{snapshots, transfer};
 use crate::store::Deployment;
 
 /// How long another node may take to say whether it has a replica.

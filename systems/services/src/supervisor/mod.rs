@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use crate::catalog::{Catalog, Known, Services};
 use crate::context::Context;
 use crate::host::{Member, MemberEnd, Start, StartRole, SupervisorRequest};
-use crate::modules::ModuleFile;
+use crate::methods::ModuleFile;
 use crate::placement::{Topology, choose};
 use crate::state::journal::{Journal, LogKeyspace};
 use crate::state::saved::SavedStates;

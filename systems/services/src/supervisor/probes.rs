@@ -10,8 +10,7 @@ use onefold_types::NodeId;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Supervisor, SystemLeader};
-use crate::methods::GetFront;
-use crate::state::transfer::NOTHING;
+use crate::methods::{GetFront, NOTHING};
 
 /// How often a node is called, and how long it may take to answer.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);

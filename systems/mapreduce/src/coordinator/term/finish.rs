@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use super::{Done, RETRY_PAUSE, Term};
-use crate::api::{JobId, JobStatus, Phase};
+use crate::api::{JobId, JobStatus, Phase, update_status};
 use crate::coordinator::output::remove_side_files;
 use crate::coordinator::store::FencedError;
-use crate::input::update_status;
 use crate::job::Outcome;
 use crate::timing::wall_clock;
 

@@ -6,8 +6,8 @@ use super::command::Command;
 use super::folder::working_folder;
 use super::output::{LineSink, each_line};
 use super::records::Records;
+use crate::attempt::{Attempt, TaskError};
 use crate::shuffle::{Combiner, RunWriter, Sorted};
-use crate::task::{Attempt, TaskError};
 
 /// Bytes of lines handed to the command at once.
 const FEED_BYTES: usize = 64 << 10;

@@ -12,10 +12,9 @@ use super::environment::environment;
 use super::folder::{script_without_interpreter, shared_folder};
 use super::output::{self, LineSink};
 use super::reporter;
-use crate::api::IGNORED_FAILURES;
-use crate::input::FileRange;
-use crate::program::shell::{Script, Verdict};
-use crate::task::{Attempt, TaskError};
+use crate::api::{FileRange, IGNORED_FAILURES};
+use crate::attempt::{Attempt, TaskError};
+use crate::shell::{Script, Verdict};
 
 /// One run of a command.
 pub(crate) struct Command<'a> {

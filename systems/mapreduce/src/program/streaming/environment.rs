@@ -3,9 +3,8 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use crate::api::TaskKind;
-use crate::input::FileRange;
-use crate::task::Attempt;
+use crate::api::{FileRange, TaskKind};
+use crate::attempt::Attempt;
 
 /// Variables of the node that commands see too. The rest of its environment is not theirs.
 const INHERITED: [&str; 5] = ["LANG", "LC_ALL", "TZ", "USER", "SHELL"];

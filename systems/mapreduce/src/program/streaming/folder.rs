@@ -8,8 +8,8 @@ use std::path::PathBuf;
 
 use memchr::{memchr, memmem};
 
-use crate::program::shell;
-use crate::task::{Attempt, TaskError, TaskFiles};
+use crate::attempt::{Attempt, TaskError, TaskFiles};
+use crate::shell;
 
 /// The commands' folder within that of their attempt.
 const WORK: &str = "work";

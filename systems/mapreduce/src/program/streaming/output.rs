@@ -5,8 +5,8 @@ use std::io::Read;
 use memchr::{memchr_iter, memrchr};
 
 use super::records::Records;
+use crate::attempt::{Part, TaskError};
 use crate::shuffle::Collector;
-use crate::task::{Part, TaskError};
 
 const READ_BYTES: usize = 128 << 10;
 

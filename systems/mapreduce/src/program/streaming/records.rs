@@ -4,12 +4,10 @@
 //! whose bytes sort in the order that the job asks for, and its value is the whole line.
 
 use memchr::memchr;
-use memchr::memmem::Finder;
 
-use super::key_options::{self, KeyPart};
-use crate::api::{JobSpec, KeySetting};
+use crate::api::KeyFields;
+use crate::attempt::{Attempt, TaskError};
 use crate::shuffle::{SortedRecord, partition_of};
-use crate::task::{Attempt, TaskError};
 
 /// Makes records of a job's lines.
 pub(crate) struct Records {
@@ -72,48 +70,6 @@ impl Layout {
             Self::WholeLine => out.extend_from_slice(value),
         }
         out.push(b'\n');
-    }
-}
-
-/// What a job's [`KeySetting`]s say.
-pub(crate) struct KeyFields {
-    /// At least 1.
-    count: usize,
-    separator: Finder<'static>,
-    key_separator: Finder<'static>,
-    partition_by: Vec<KeyPart>,
-    sort_by: Vec<KeyPart>,
-}
-
-impl KeyFields {
-    /// `None` for a job without such settings; an error says what is wrong with one.
-    pub(crate) fn of(spec: &JobSpec) -> Result<Option<Self>, String> {
-        if !spec.has_key_settings() {
-            return Ok(None);
-        }
-        let wrong = |setting: KeySetting, what: &str| {
-            let value = spec.key_setting(setting).unwrap_or_default();
-            format!("{} is {value:?}, and must be {what}", setting.property())
-        };
-        let separator = |setting| match spec.key_setting(setting).unwrap_or("\t") {
-            "" | r"\t" => Err(wrong(setting, "the separator itself; a tab is the default")),
-            text => Ok(Finder::new(text).into_owned()),
-        };
-        let parts = |setting| {
-            let parts = spec.key_setting(setting).map(key_options::parse).map(|parts| {
-                parts.ok_or_else(|| wrong(setting, "options such as -k1,1 -k2.3,2nr, -n or -r"))
-            });
-            parts.transpose()
-        };
-        let count = spec.key_setting(KeySetting::Fields).unwrap_or("1").parse().ok();
-        let count = count.filter(|&count| count > 0);
-        Ok(Some(Self {
-            count: count.ok_or_else(|| wrong(KeySetting::Fields, "a number from 1 on"))?,
-            separator: separator(KeySetting::FieldSeparator)?,
-            key_separator: separator(KeySetting::KeySeparator)?,
-            partition_by: parts(KeySetting::PartitionBy)?.unwrap_or(vec![KeyPart::default()]),
-            sort_by: parts(KeySetting::SortBy)?.unwrap_or_default(),
-        }))
     }
 }
 

@@ -7,8 +7,8 @@ use std::io::Read;
 use memchr::memchr;
 
 use crate::api::BINARY_MATCHES;
-use crate::program::shell::ExitCodes;
-use crate::task::Attempt;
+use crate::attempt::Attempt;
+use crate::shell::ExitCodes;
 
 const READ_BYTES: usize = 16 << 10;
 

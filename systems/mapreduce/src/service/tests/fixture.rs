@@ -18,8 +18,8 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio_util::sync::CancellationToken;
 
+use crate::attempt::TaskLimits;
 use crate::service::node::Settings;
-use crate::task::TaskLimits;
 use crate::timing::Timing;
 use crate::{JobId, JobSpec, JobStatus, MapReduce, MapReduceNode, Phase, Program, RemoteMapReduce};
 

@@ -21,17 +21,17 @@ pub(super) enum Place {
     /// On this node.
     Here(LocalKv),
     /// On other nodes.
-    There(Arc<Seats>),
+    There(Arc<Holders>),
 }
 
 /// The nodes that have a keyspace, any of which may be asked.
-pub(super) struct Seats {
+pub(super) struct Holders {
     nodes: Vec<NodeId>,
     /// The place of the one that answered last.
     current: AtomicUsize,
 }
 
-impl Seats {
+impl Holders {
     /// All of them, the one that answered last first.
     pub(super) fn in_turn(&self) -> impl Iterator<Item = NodeId> {
         let first = self.current.load(Ordering::Relaxed);
@@ -54,8 +54,8 @@ impl Keyspaces {
 
     /// A keyspace is on these nodes, and not on this one: clients are answered through them.
     pub fn set_remote(&self, group: GroupId, nodes: Vec<NodeId>) {
-        let seats = Seats { nodes, current: AtomicUsize::new(0) };
-        self.set(group, Place::There(Arc::new(seats)));
+        let holders = Holders { nodes, current: AtomicUsize::new(0) };
+        self.set(group, Place::There(Arc::new(holders)));
     }
 
     /// A keyspace is not answered for any more.

@@ -1,5 +1,7 @@
 //! A node's side: it answers calls from the keyspaces that it hosts, and passes on those for others.
 
+mod keyspaces;
+
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -8,14 +10,15 @@ use onefold_kv_core::store::question::Page;
 use onefold_transport::{CallError, Class, Method, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
 
-use super::keyspaces::{Keyspaces, Place, Seats};
-use super::methods::{
+pub use self::keyspaces::Keyspaces;
+use self::keyspaces::{Holders, Place};
+use crate::limits::{ANSWER_BYTES_MAX, WATCH_WAIT_MAX};
+use crate::remote::error_of_call;
+use crate::remote::methods::{
     AskAuth, At, Authenticate, ChangeAuth, Compact, DeleteRange, Hash, Identify, Import,
     KeepAliveHere, LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, LeftHere,
     Once, Part, Poll, Put, Range, RenewHere, Status, Txn,
 };
-use super::{error_of_call, to_remote};
-use crate::limits::{ANSWER_BYTES_MAX, WATCH_WAIT_MAX};
 use crate::{Auth, Kv, KvError, LocalKv};
 
 /// How long one of the other nodes may take to answer what is passed on to it, beside the time that
@@ -92,8 +95,8 @@ impl Entry<'_> {
                         Ok((answer(&kv, request).await.map_err(to_remote)?, Bytes::new()))
                     }
                     // Nodes know where to ask; one that asks here knows an older state than this one.
-                    Some(Place::There(seats)) if asker.node.is_none() => {
-                        forward::<M>(&peers, &seats, &request, wait(&request) + PASSING_TIMEOUT)
+                    Some(Place::There(holders)) if asker.node.is_none() => {
+                        forward::<M>(&peers, &holders, &request, wait(&request) + PASSING_TIMEOUT)
                             .await
                     }
                     _ => Err(not_hosted(request.group())),
@@ -112,15 +115,15 @@ fn not_hosted(group: GroupId) -> RemoteError {
 /// itself, so that each is asked once.
 async fn forward<M: Method<Request: Envelope>>(
     peers: &Peers,
-    seats: &Seats,
+    holders: &Holders,
     request: &M::Request,
     time: Duration,
 ) -> Result<(M::Response, Bytes), RemoteError> {
     let mut last = not_hosted(request.group());
-    for node in seats.in_turn() {
+    for node in holders.in_turn() {
         match peers.call::<M>(node, Class::Call, request, Bytes::new(), time).await {
             Ok(answer) => {
-                seats.answered(node);
+                holders.answered(node);
                 return Ok(answer);
             }
             Err(CallError::Remote(error)) if error.code != RemoteCode::Unavailable => {
@@ -181,4 +184,23 @@ impl<T: Send + Sync> Envelope for Once<T> {
     fn open(self, kv: &LocalKv) -> (LocalKv, T) {
         (kv.for_caller(self.caller, self.session), self.request)
     }
+}
+
+/// The store's error for the wire.
+fn to_remote(error: KvError) -> RemoteError {
+    let code = match &error {
+        KvError::LeaseNotFound { .. } | KvError::KeyNotFound => RemoteCode::NotFound,
+        KvError::LeaseExists { .. } => RemoteCode::AlreadyExists,
+        KvError::Compacted { .. }
+        | KvError::FutureRevision { .. }
+        | KvError::Importing
+        | KvError::ImportRefused { .. } => RemoteCode::Conflict,
+        KvError::TimedOut { .. } => RemoteCode::DeadlineExceeded,
+        KvError::Unavailable { .. } if !error.is_closed() => RemoteCode::Unavailable,
+        KvError::Overloaded { .. } | KvError::NoSpace { .. } => RemoteCode::Overloaded,
+        KvError::Internal { .. } => RemoteCode::Internal,
+        KvError::Auth(_) => RemoteCode::Denied,
+        _ => RemoteCode::Invalid,
+    };
+    RemoteError::new(code, error.to_string()).with_detail(&error)
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use memchr::memmem;
+use onefold_mapreduce_core::api::limits::SPEC_BYTES_MAX;
 
 use super::programs::is_search;
 use super::syntax::{Command, Kind, List, Pipeline, parse};
-use crate::api::limits::SPEC_BYTES_MAX;
 
 /// What precedes `START,CODE` and a line feed on standard error.
 const REPORT: &str = "onefold:exit:";

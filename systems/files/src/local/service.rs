@@ -1,4 +1,4 @@
-//! A node's side of [`RemoteFiles`](super::RemoteFiles).
+//! A node's side of [`RemoteFiles`](crate::RemoteFiles).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,19 +13,19 @@ use onefold_types::limits::CHUNK_BYTES_MAX;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::methods::{
-    AbortWriter, Advance, Answer, Append, CALL_EXTENTS_MAX, Call, Checkpoint, FinishWriter,
-    KeepExtents, OpenWriter, Piece, ReadExtents, ResumeCall, ResumeWriter, Resumed, Settle,
-    StorePiece, TRANSFER_BYTES_MAX, WriteAt, WriteAtCall, WritePiece,
-};
+use super::LocalFiles;
 use crate::api::{
     FileInfo, FileSystem, FileWriter, FilesError, FinishOptions, NativeFiles, WriteTarget,
 };
 use crate::content::PIECES_AHEAD;
 use crate::encryption::FileKey;
 use crate::hasher::Hasher;
-use crate::local::LocalFiles;
 use crate::namespace::{Content, Extent};
+use crate::remote::methods::{
+    AbortWriter, Advance, Answer, Append, CALL_EXTENTS_MAX, Call, Checkpoint, FinishWriter,
+    KeepExtents, OpenWriter, Piece, ReadExtents, ResumeCall, ResumeWriter, Resumed, Settle,
+    StorePiece, TRANSFER_BYTES_MAX, WriteAt, WriteAtCall, WritePiece,
+};
 use crate::sessions::Once;
 use crate::write::LocalWriter;
 

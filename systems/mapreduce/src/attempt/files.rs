@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::error::TaskError;
-use crate::input::FileRange;
+use crate::api::FileRange;
 
 /// Where a task reads its input and writes its output.
 pub(crate) trait TaskFiles: Send + Sync {

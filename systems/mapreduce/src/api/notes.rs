@@ -3,7 +3,7 @@
 //! Notes travel as counters, so a job's status keeps its format: `task.input_hidden` has the number of
 //! files of that kind, and the group `task.files.input_hidden` the names of the first few.
 
-use crate::api::{Counters, JobStatus};
+use super::{Counters, JobStatus};
 use crate::job::Job;
 
 /// What there is to say about a file or folder.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::error::TaskError;
 use super::files::{InputFile, OutputFile, Pieces, TaskFiles};
-use crate::input::FileRange;
+use crate::api::FileRange;
 
 /// One text, under every name, in pieces of a given size.
 pub(crate) struct TextFile {

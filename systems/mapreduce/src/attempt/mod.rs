@@ -1,4 +1,13 @@
-//! What an attempt knows about itself and leaves behind.
+//! One attempt at a task, as its input, its program and its shuffle see it: limits, files, counters, log and
+//! cancellation.
+
+mod error;
+mod files;
+mod log;
+mod part;
+mod stop;
+#[cfg(test)]
+pub(crate) mod testing;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,15 +17,17 @@ use std::time::Instant;
 use onefold_sandbox::Sandbox;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::log::Log;
-use super::stop::Stop;
+pub(crate) use self::error::TaskError;
+pub(crate) use self::files::{InputFile, OutputFile, Pieces, TaskFiles};
+use self::log::Log;
+pub(crate) use self::part::{Part, final_name, temporary_name};
+pub(crate) use self::stop::Stop;
 use crate::api::limits::{
     COUNT_BYTES_DEFAULT, COUNTER_NAME_BYTES_MAX, FETCH_BYTES_DEFAULT, MERGE_WAYS_MAX,
     RECORD_BYTES_MAX, SORT_BYTES_DEFAULT, USER_COUNTERS_MAX,
 };
 use crate::api::{Counters, JobId, JobSpec, TaskName};
 use crate::job::{AttemptId, AttemptName, Report};
-use crate::shuffle::CollectorLimits;
 
 /// Memory that one task may use for its data, and how many runs it reads at once.
 #[derive(Clone, Copy, Debug)]
@@ -42,13 +53,6 @@ impl Default for TaskLimits {
             merge_ways: MERGE_WAYS_MAX,
             record_bytes: RECORD_BYTES_MAX,
         }
-    }
-}
-
-impl TaskLimits {
-    pub(crate) fn collector(&self) -> CollectorLimits {
-        let Self { sort_bytes, merge_ways, record_bytes, .. } = *self;
-        CollectorLimits { sort_bytes, merge_ways, record_bytes }
     }
 }
 

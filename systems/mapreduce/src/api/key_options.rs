@@ -5,7 +5,7 @@ use memchr::memmem::Finder;
 
 /// A part of a key, and how it is compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct KeyPart {
+pub(crate) struct KeyPart {
     /// Fields before its first one, and bytes of that field before it.
     start: (usize, usize),
     /// Fields before its last one, and bytes of that field within it, where 0 means all. Without it the
@@ -54,7 +54,7 @@ impl KeyPart {
     }
 
     /// Its bytes in a key; none where the key is too short.
-    pub(super) fn of<'k>(&self, key: &'k [u8], separator: &Finder<'_>) -> &'k [u8] {
+    pub(crate) fn of<'k>(&self, key: &'k [u8], separator: &Finder<'_>) -> &'k [u8] {
         let field_end = |field: usize| separator.find_iter(key).nth(field).unwrap_or(key.len());
         let offset = |(field, bytes): (usize, usize)| match field {
             0 => bytes,
@@ -70,7 +70,7 @@ impl KeyPart {
 
     /// Appends bytes that sort as its text is to sort. No encoding is the beginning of another one, so
     /// what is appended next only decides ties, and inverting all bits reverses the order.
-    pub(super) fn encode(&self, text: &[u8], out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, text: &[u8], out: &mut Vec<u8>) {
         let start = out.len();
         if self.is_numeric {
             encode_number(text, out);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::attempt::Attempt;
+use super::Attempt;
 use super::error::TaskError;
 use super::files::{OutputFile, TaskFiles};
 use crate::api::TaskName;
