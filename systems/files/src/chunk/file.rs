@@ -78,12 +78,15 @@ impl ChunkFile {
         let file = OpenOptions::new().read(true).write(true).open(path).map_err(failed)?;
         let file = VaultFile::resume(vault, file).map_err(failed)?;
         let file_bytes = file.size().map_err(failed)?;
-        let image = Image::open(&mut OnDisk { identity, path, file: &file }, file_bytes)?;
+        let image = Image::open(
+            &mut OnDisk { identity, path, file: &file, is_read_only: false },
+            file_bytes,
+        )?;
         Ok(Self::new(identity, path, file, image))
     }
 
     fn medium(&self) -> OnDisk<'_> {
-        OnDisk { identity: self.identity, path: &self.path, file: &self.file }
+        OnDisk { identity: self.identity, path: &self.path, file: &self.file, is_read_only: false }
     }
 
     pub(super) fn image(&self) -> Arc<Image> {
@@ -158,10 +161,13 @@ impl ChunkFile {
     }
 }
 
-struct OnDisk<'a> {
-    identity: Identity,
-    path: &'a Path,
-    file: &'a VaultFile,
+/// A chunk file as the core reads it.
+pub(super) struct OnDisk<'a> {
+    pub(super) identity: Identity,
+    pub(super) path: &'a Path,
+    pub(super) file: &'a VaultFile,
+    /// Its reader promises nobody that the bytes are durable, so the page cache is as good as the disk.
+    pub(super) is_read_only: bool,
 }
 
 impl Medium for OnDisk<'_> {
@@ -189,10 +195,15 @@ impl Medium for OnDisk<'_> {
     }
 
     fn flush(&mut self) {
-        let _ = onefold_disk::sync_data(self.file.raw(), self.path);
+        if !self.is_read_only {
+            let _ = onefold_disk::sync_data(self.file.raw(), self.path);
+        }
     }
 
     fn forget(&mut self, at: u64, length: u64) {
+        if self.is_read_only {
+            return;
+        }
         let _ = fadvise(
             self.file.raw(),
             self.file.raw_offset(at),
