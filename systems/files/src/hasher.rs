@@ -63,3 +63,10 @@ impl Hasher {
         }
     }
 }
+
+/// The error of a writer that is asked for the MD5 which it was told to skip.
+pub(crate) fn skipped() -> FilesError {
+    FilesError::Internal {
+        reason: "the MD5 of the file is needed, and was not computed".to_owned(),
+    }
+}

@@ -28,6 +28,10 @@ pub trait FileWriter: Send {
     /// After an error nothing is visible, but for `Unknown`, when it may be.
     async fn finish(self: Box<Self>, options: FinishOptions) -> Result<FileInfo, FilesError>;
 
+    /// Promises that [`finish`](Self::finish) will get an `etag` and no `expected_md5`, so the writer need not
+    /// compute the MD5 of its bytes. If the promise is broken, `finish` may fail with `Internal`.
+    fn skip_md5(&mut self) {}
+
     /// Gives up: nothing of it was visible, and its bytes become garbage.
     async fn abort(self: Box<Self>);
 }

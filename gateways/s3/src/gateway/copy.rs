@@ -165,7 +165,7 @@ async fn rewrite(
         .await
         .map_err(|error| from_files(&error))?;
     let algorithm = encryption_mode.customer().is_none().then_some(Announced::DEFAULT.algorithm);
-    let copied = copy_bytes(source, bytes, encrypting(key, writer, WHOLE), algorithm).await;
+    let copied = copy_bytes(source, bytes, encrypting(key, writer, WHOLE, None), algorithm).await;
     copied.map(|(info, _)| info).map_err(|error| from_files(&error))
 }
 
@@ -209,7 +209,7 @@ pub(super) async fn upload_part_copy(
         .await
         .map_err(|error| from_files(&error))?;
     let (info, checksum) =
-        copy_bytes(&reader, bytes, encrypting(key, writer, number), Some(algorithm))
+        copy_bytes(&reader, bytes, encrypting(key, writer, number, None), Some(algorithm))
             .await
             .map_err(|error| from_files(&error))?;
     let mut result = CopyPartResult {

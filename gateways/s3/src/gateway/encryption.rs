@@ -148,13 +148,16 @@ pub(super) fn unlock(
     key_of(&reader.info().attributes, headers, names).map(|key| reader.with_key(key))
 }
 
+/// Wraps a writer if there is a key. `expected_md5` is what the writer will be finished with.
 pub(super) fn encrypting(
     key: Option<FileKey>,
     writer: Box<dyn FileWriter>,
     part: u16,
+    expected_md5: Option<[u8; 16]>,
 ) -> Box<dyn FileWriter> {
     match key {
-        Some(key) => key.encrypting(writer, part),
+        Some(key) if expected_md5.is_some() => key.encrypting(writer, part),
+        Some(key) => key.encrypting_unchecked(writer, part),
         None => writer,
     }
 }

@@ -55,7 +55,7 @@ pub(super) async fn put_object(
             gateway.files.append_large(&input.bucket, &input.key, options, offset).await
         }
     };
-    let writer = encrypting(key, writer.map_err(|error| from_files(&error))?, WHOLE);
+    let writer = encrypting(key, writer.map_err(|error| from_files(&error))?, WHOLE, expected_md5);
     let lock = async {
         // Who asks for nothing gets the bucket's retention from the namespace, without a question.
         let is_asked = asked.is_given();
@@ -122,7 +122,7 @@ pub(super) async fn upload_part(
     let key = key_of(&upload, &headers, OF_OBJECT)?;
     let writer =
         gateway.files.upload_part(&input.bucket, &input.key, &input.upload_id, number).await;
-    let writer = encrypting(key, writer.map_err(|error| from_files(&error))?, number);
+    let writer = encrypting(key, writer.map_err(|error| from_files(&error))?, number, expected_md5);
     let (writer, checksum) = ingest.store(writer).await?;
     let finish = FinishOptions {
         expected_md5,

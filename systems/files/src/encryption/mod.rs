@@ -43,7 +43,7 @@ impl FileKey {
         made
     }
 
-    /// Notes it, in the place of one of the same kind.
+    /// Stores the key among a file's headers, in place of one of the same kind.
     pub fn keep(&self, attributes: &mut Attributes, customer: Option<&Key>) {
         match customer {
             Some(customer) => {
@@ -75,7 +75,17 @@ impl FileKey {
 
     /// A writer of a part, or of the [`WHOLE`], that takes plain bytes.
     pub fn encrypting(&self, writer: Box<dyn FileWriter>, part: u16) -> Box<dyn FileWriter> {
-        Box::new(writer::Encrypting::new(writer, self, part))
+        Box::new(writer::Encrypting::new(writer, self, part, true))
+    }
+
+    /// As [`encrypting`](Self::encrypting) for a caller that will finish without an `expected_md5`. Under a
+    /// client's key that saves hashing the plaintext.
+    pub fn encrypting_unchecked(
+        &self,
+        writer: Box<dyn FileWriter>,
+        part: u16,
+    ) -> Box<dyn FileWriter> {
+        Box::new(writer::Encrypting::new(writer, self, part, false))
     }
 }
 

@@ -166,7 +166,13 @@ impl LocalFiles {
             }
             _ => None,
         };
-        Ok((LocalWriter::new(self.commands.clone(), self.pool.clone(), &self.held, target), key))
+        let mut writer =
+            LocalWriter::new(self.commands.clone(), self.pool.clone(), &self.held, target);
+        if key.is_some() {
+            // The caller sees the plaintext, and supplies the ETag.
+            writer.skip_md5();
+        }
+        Ok((writer, key))
     }
 
     /// This node, to the core.

@@ -10,7 +10,7 @@ use crate::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PART_BYTES_MAX, PIECE
 use crate::api::{FileInfo, FileWriter, FilesError, FinishOptions, WriteTarget};
 use crate::commands::Commands;
 use crate::durations::Timer;
-use crate::hasher::Hasher;
+use crate::hasher::{self, Hasher};
 use crate::namespace::{Content, Extent};
 
 /// Writes one file.
@@ -18,6 +18,8 @@ pub(crate) struct LocalWriter {
     commands: Commands,
     target: WriteTarget,
     hasher: Hasher,
+    /// See [`FileWriter::skip_md5`].
+    skips_md5: bool,
     size: u64,
     /// Bytes that do not fill a piece yet.
     buffer: BytesMut,
@@ -33,7 +35,7 @@ impl LocalWriter {
     ) -> Self {
         let (hasher, buffer) = (Hasher::new(), BytesMut::new());
         let pieces = PieceWriter::new(pool, held);
-        Self { commands, target, hasher, size: 0, buffer, pieces }
+        Self { commands, target, hasher, skips_md5: false, size: 0, buffer, pieces }
     }
 
     /// Goes on behind the extents that another writer stored and `hasher` has taken in.
@@ -99,7 +101,9 @@ impl FileWriter for LocalWriter {
         while !bytes.is_empty() {
             let piece = bytes.split_to(bytes.len().min(PIECE_BYTES_MAX));
             self.size += piece.len() as u64;
-            self.hasher.update(piece.clone()).await?;
+            if !self.skips_md5 {
+                self.hasher.update(piece.clone()).await?;
+            }
             if self.buffer.is_empty() && piece.len() == PIECE_BYTES_MAX {
                 self.pieces.submit(piece).await?;
                 continue;
@@ -117,12 +121,19 @@ impl FileWriter for LocalWriter {
     }
 
     async fn finish(mut self: Box<Self>, finish: FinishOptions) -> Result<FileInfo, FilesError> {
+        if self.skips_md5 && (finish.etag.is_none() || finish.expected_md5.is_some()) {
+            return Err(hasher::skipped());
+        }
         let commands = self.commands.clone();
         let _timer = Timer::start(&commands.histograms().writes);
         let content = self.content().await?;
         let digest = self.hasher.finish().await?;
         let command = self.target.into_command(content, digest, finish)?;
         commands.run(&command).await?.into_response()?.try_into()
+    }
+
+    fn skip_md5(&mut self) {
+        self.skips_md5 = true;
     }
 
     async fn abort(self: Box<Self>) {}
