@@ -80,9 +80,11 @@ impl Cache {
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use std::path::Path;
     use std::time::Duration;
 
     use onefold_cipher::Key;
+    use onefold_crash::{Recording, Violation, scratch_folder};
 
     use super::*;
 
@@ -115,5 +117,58 @@ mod tests {
         cache.read("used").unwrap();
         cache.write("new", CODE).unwrap();
         assert_eq!(["used", "unused", "new"].map(|name| cache.has(name)), [true, false, true]);
+    }
+
+    /// Writes, replaces, evicts and removes code. After a power loss each name has the whole code of the last
+    /// acknowledged step or of the next.
+    fn power_loss(vault: &Vault, is_ignored: fn(&Path) -> bool) -> Result<usize, Violation> {
+        const NAMES: [&str; 3] = ["a", "b", "c"];
+        let open = |root: &Path| Cache {
+            bytes_max: 3000,
+            ..Cache::new(vault.clone(), root.join("services/compiled"))
+        };
+        let code = |byte| Some(Bytes::from(vec![byte; 1200]));
+        let root = scratch_folder();
+        let (cache, recording) =
+            (open(root.path()), Recording::start(root.path()).ignoring_syncs(is_ignored));
+        for (name, byte) in [("a", 1), ("b", 2), ("b", 3), ("c", 4)] {
+            cache.write(name, code(byte).unwrap()).unwrap();
+            recording.acknowledge();
+        }
+        cache.remove("b");
+        recording.acknowledge();
+        let steps = [
+            [None, None, None],
+            [code(1), None, None],
+            [code(1), code(2), None],
+            [code(1), code(3), None],
+            [None, code(3), code(4)],
+            [None, None, code(4)],
+        ];
+        recording.finish().check(|crash| {
+            let cache = open(crash.root);
+            for (at, name) in NAMES.into_iter().enumerate() {
+                let found = cache.read(name);
+                let is_expected =
+                    steps.iter().skip(crash.acknowledged).take(2).any(|step| step[at] == found);
+                if !is_expected || cache.has(name) != found.is_some() {
+                    return Err(format!("{name} is lost, torn or back again").into());
+                }
+            }
+            Ok(cache.write("c", CODE)?)
+        })
+    }
+
+    #[test]
+    fn a_power_loss_leaves_whole_code_with_and_without_encryption() {
+        for vault in [Vault::default(), Vault::new(Key::random())] {
+            power_loss(&vault, |_| false).unwrap();
+        }
+    }
+
+    #[test]
+    fn code_that_is_renamed_without_a_sync_is_found() {
+        power_loss(&Vault::default(), |path| path.extension().is_some_and(|it| it == "new"))
+            .unwrap_err();
     }
 }

@@ -115,6 +115,11 @@ fn read(mut file: VaultFile) -> io::Result<Base> {
 #[cfg(test)]
 mod tests {
 
+    use std::path::Path;
+
+    use onefold_cipher::Key;
+    use onefold_crash::{Recording, Violation, scratch_folder};
+
     use super::*;
     use crate::testing::{base, deployment};
 
@@ -144,5 +149,68 @@ mod tests {
         let bytes = fs::read(&path).unwrap();
         fs::write(&path, &bytes[..bytes.len() - 3]).unwrap();
         assert!(states.read(&bank, Epoch(1)).is_none());
+    }
+
+    /// A shutdown in epoch 3, an activation, and a shutdown in epoch 4; a step that fails is run again, as by the
+    /// next process. A power loss leaves whole states, of the epochs of the last acknowledged step or of the next.
+    fn power_loss(vault: &Vault, root: &Path, recording: Recording) -> Result<usize, Violation> {
+        const EPOCHS: [&[u64]; 4] = [&[], &[3], &[2], &[2, 4]];
+        let open = |root: &Path| SavedStates::new(vault.clone(), root.join("services/states"));
+        let (states, bank, base) = (open(root), deployment("bank"), base());
+        let steps: [&dyn Fn() -> io::Result<()>; 3] = [
+            &|| states.save(&bank, Epoch(3), &base),
+            &|| states.move_to_previous_epoch(&bank, Epoch(3)),
+            &|| states.save(&bank, Epoch(4), &base),
+        ];
+        for step in steps {
+            step().or_else(|_| step()).unwrap();
+            recording.acknowledge();
+        }
+        recording.finish().check(|crash| {
+            let states = open(crash.root);
+            let found: Vec<u64> =
+                (2..=4).filter(|&it| states.path(&bank, Epoch(it)).exists()).collect();
+            let is_whole = |&epoch: &u64| {
+                states.read(&bank, Epoch(epoch)).is_some_and(|it| it.digest == base.digest)
+            };
+            let is_expected =
+                EPOCHS.iter().skip(crash.acknowledged).take(2).any(|step| *step == found);
+            match is_expected && found.iter().all(is_whole) {
+                true => Ok(()),
+                false => {
+                    Err(format!("the states of epochs {found:?} are torn or unexpected").into())
+                }
+            }
+        })
+    }
+
+    #[test]
+    fn a_power_loss_keeps_saved_states_with_and_without_encryption() {
+        for vault in [Vault::default(), Vault::new(Key::random())] {
+            let root = scratch_folder();
+            power_loss(&vault, root.path(), Recording::start(root.path())).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_step_that_is_repeated_after_any_failed_sync_is_durable() {
+        // More than the workload has.
+        for sync in 0..10 {
+            let root = scratch_folder();
+            power_loss(
+                &Vault::default(),
+                root.path(),
+                Recording::start(root.path()).failing_sync(sync),
+            )
+            .unwrap();
+        }
+    }
+
+    #[test]
+    fn a_missing_sync_of_the_folder_of_states_is_found() {
+        let root = scratch_folder();
+        let recording =
+            Recording::start(root.path()).ignoring_syncs(|path| path.ends_with("states"));
+        power_loss(&Vault::default(), root.path(), recording).unwrap_err();
     }
 }
