@@ -1,5 +1,4 @@
-//! How much of one keyspace may be in work at once: what is beyond is refused at once instead of
-//! piling up.
+//! Admission control for one keyspace: work beyond its bounds is refused at once instead of piling up.
 //!
 //! What all keyspaces of the node have together is bounded by a [`Capacity`]. Within the keyspace: while there is much room, everybody may use it. When half of it is taken, a client may have its share
 //! of the other half only, so that one that sends whatever it can does not stop the others.

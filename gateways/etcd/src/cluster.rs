@@ -1,4 +1,4 @@
-//! What the gateway must know about the cluster, told by the node.
+//! The view of the cluster that the node gives the gateway.
 
 use onefold_types::DurationCounts;
 

@@ -1,4 +1,4 @@
-//! What the gateway can have the node do about the cluster, and why it may refuse.
+//! The changes of the cluster that the gateway can ask of the node, and their errors.
 
 use async_trait::async_trait;
 use thiserror::Error;

@@ -1,4 +1,4 @@
-//! How much work is let in at once.
+//! Admission control: bounds the requests, transfers and memory in use at once.
 
 use std::sync::Arc;
 

@@ -29,7 +29,7 @@ pub(crate) fn is_in(document: &[u8]) -> bool {
     Algorithm::CARRIED.iter().any(|other| memmem::find(document, open(other).as_bytes()).is_some())
 }
 
-/// Puts the other checksums of a request's document where the library reads them.
+/// Puts the other checksums of a request's document where `s3s` reads them.
 pub(crate) fn pack(mut document: String) -> String {
     let carrier = CARRIER.name();
     for name in Algorithm::CARRIED.map(Algorithm::name) {

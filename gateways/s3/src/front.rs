@@ -1,4 +1,4 @@
-//! One request: let in or turned away, its body wrapped, its answer completed.
+//! The outermost layer of a request: admits or refuses it, wraps its body, and completes its response.
 
 use std::convert::Infallible;
 use std::pin::Pin;

@@ -87,7 +87,7 @@ impl PartChecksums {
         Some(Self { algorithm, values })
     }
 
-    /// That of the part with this place, from 1, if it was kept.
+    /// The checksum of the part at this position, from 1, if it was kept.
     pub(crate) fn of_part(attributes: &Attributes, number: u16) -> Option<(Algorithm, String)> {
         let Self { algorithm, mut values } = Self::of(attributes)?;
         let at = usize::from(number).checked_sub(1).filter(|at| *at < values.len())?;

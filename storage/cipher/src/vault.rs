@@ -1,4 +1,4 @@
-//! A key or none, so that whoever stores something has one way for both.
+//! An optional key, so that encrypted and plain storage take the same code path.
 
 use std::fs::File;
 use std::io;

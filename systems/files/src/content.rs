@@ -1,4 +1,4 @@
-//! How the pieces of a file travel.
+//! Helpers for transferring a file's pieces: the class of connection, and streams.
 
 use bytes::Bytes;
 use futures::StreamExt;

@@ -1,4 +1,4 @@
-//! The exits of the file system's core on a real node: tokio, the namespace's group, chunkservers.
+//! The core's `Host` on a real node: tokio, the namespace's group, chunkservers.
 
 use std::collections::BTreeSet;
 use std::fmt::Arguments;

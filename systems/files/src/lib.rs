@@ -1,5 +1,5 @@
-//! The file system of Onefold: GFS with its single master, its undefined regions and its cost of
-//! small files taken away.
+//! The file system of Onefold: GFS without its single point of failure, its undefined regions and its cost for
+//! small files.
 //!
 //! ```text
 //! s3 · mapreduce · cli     see only `FileSystem`, `FileWriter`, `FileReader` of api/

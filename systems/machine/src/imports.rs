@@ -7,9 +7,9 @@ use bytes::Bytes;
 use onefold_pair::{Fault, Number, Order, Question};
 use wasmtime::{Caller, Engine, Extern, Linker, Store, Trap};
 
+use crate::event::EventContext;
 use crate::limits::{FUEL_PER_CALL, FUEL_PER_QUESTION};
 use crate::program::Data;
-use crate::turn::Turn;
 
 /// The functions that a program can import, with their types as text.
 pub(crate) struct Signatures(HashMap<(String, String), String>);
@@ -19,7 +19,7 @@ impl Signatures {
         self.0.get(&(module.to_string(), name.to_string()))
     }
 
-    /// Those that a linker has.
+    /// The signatures of the functions that a linker defines.
     pub(crate) fn of(linker: &Linker<Data>, engine: &Engine) -> Self {
         let mut store = Store::new(engine, Data::new(0));
         let functions: Vec<_> = linker.iter(&mut store).collect();
@@ -105,7 +105,7 @@ pub(crate) const fn copying(length: i32) -> Cost {
 pub(crate) fn serve<R>(
     caller: &mut Caller<'_, Data>,
     cost: Cost,
-    act: impl FnOnce(&mut Memory<'_>, &mut Turn<'_>) -> Result<R, Fault>,
+    act: impl FnOnce(&mut Memory<'_>, &mut EventContext<'_>) -> Result<R, Fault>,
 ) -> wasmtime::Result<R> {
     let fuel = caller.get_fuel()?;
     let memory = caller.data().memory();
@@ -113,7 +113,7 @@ pub(crate) fn serve<R>(
     let bytes = u64::from(cost.length.cast_unsigned()).min(memory.data_size(&*caller) as u64);
     caller.set_fuel(fuel.checked_sub(cost.flat + bytes).ok_or(Trap::OutOfFuel)?)?;
     let (memory, data) = memory.data_and_store_mut(caller);
-    Ok(data.loan.with(|turn| act(&mut Memory(memory), turn))?)
+    Ok(data.loan.with(|context| act(&mut Memory(memory), context))?)
 }
 
 /// Defines the functions of `onefold`.
@@ -131,46 +131,46 @@ fn define_events(linker: &mut Linker<Data>) -> wasmtime::Result<()> {
         MODULE,
         "event",
         |mut call: Call<'_>, offset: i32, to: i32, length: i32| {
-            serve(&mut call, copying(length), |memory, turn| {
-                memory.fill(turn.payload, offset, to, length)
+            serve(&mut call, copying(length), |memory, context| {
+                memory.fill(context.payload, offset, to, length)
             })
         },
     )?;
     linker.func_wrap(MODULE, "send", |mut call: Call<'_>, to: i64, from: i32, length: i32| {
-        serve(&mut call, copying(length), |memory, turn| {
-            let bytes = turn.output(memory.at(from, length)?)?;
-            turn.host.send(Number(to.cast_unsigned()), bytes)
+        serve(&mut call, copying(length), |memory, context| {
+            let bytes = context.output(memory.at(from, length)?)?;
+            context.host.send(Number(to.cast_unsigned()), bytes)
         })
     })?;
     linker.func_wrap(MODULE, "close", |mut call: Call<'_>, connection: i64| {
-        serve(&mut call, CALL, |_, turn| {
-            turn.host.close(Number(connection.cast_unsigned()));
+        serve(&mut call, CALL, |_, context| {
+            context.host.close(Number(connection.cast_unsigned()));
             Ok(())
         })
     })?;
     linker.func_wrap(MODULE, "time", |mut call: Call<'_>| {
-        serve(&mut call, CALL, |_, turn| Ok(turn.host.time_ms().cast_signed()))
+        serve(&mut call, CALL, |_, context| Ok(context.host.time_ms().cast_signed()))
     })?;
     linker.func_wrap(MODULE, "random", |mut call: Call<'_>, to: i32, length: i32| {
-        serve(&mut call, copying(length), |memory, turn| {
-            turn.host.random(memory.at(to, length)?);
+        serve(&mut call, copying(length), |memory, context| {
+            context.host.random(memory.at(to, length)?);
             Ok(())
         })
     })?;
     linker.func_wrap(MODULE, "timer", |mut call: Call<'_>, id: i64, after_ms: i64| {
-        serve(&mut call, CALL, |_, turn| {
-            turn.host.set_timer(id.cast_unsigned(), u64::try_from(after_ms).ok())
+        serve(&mut call, CALL, |_, context| {
+            context.host.set_timer(id.cast_unsigned(), u64::try_from(after_ms).ok())
         })
     })?;
     linker.func_wrap(MODULE, "log", |mut call: Call<'_>, from: i32, length: i32| {
-        serve(&mut call, copying(length), |memory, turn| {
-            let text = turn.output(memory.at(from, length)?)?;
-            turn.log(&text);
+        serve(&mut call, copying(length), |memory, context| {
+            let text = context.output(memory.at(from, length)?)?;
+            context.log(&text);
             Ok(())
         })
     })?;
     linker.func_wrap(MODULE, "state", |mut call: Call<'_>, from: i32, length: i32| {
-        serve(&mut call, copying(length), |memory, turn| turn.save(memory.at(from, length)?))
+        serve(&mut call, copying(length), |memory, context| context.save(memory.at(from, length)?))
     })?;
     Ok(())
 }
@@ -178,18 +178,18 @@ fn define_events(linker: &mut Linker<Data>) -> wasmtime::Result<()> {
 fn define_cluster(linker: &mut Linker<Data>) -> wasmtime::Result<()> {
     const MODULE: &str = "onefold";
     linker.func_wrap(MODULE, "get", |mut call: Call<'_>, key: i32, key_length: i32| {
-        serve(&mut call, QUESTION, |memory, turn| {
-            turn.find(Question::Get { key: memory.copy(key, key_length)? })
+        serve(&mut call, QUESTION, |memory, context| {
+            context.find(Question::Get { key: memory.copy(key, key_length)? })
         })
     })?;
     linker.func_wrap(
         MODULE,
         "read",
         |mut call: Call<'_>, path: i32, path_length: i32, offset: i64, length: i32| {
-            serve(&mut call, QUESTION, |memory, turn| {
+            serve(&mut call, QUESTION, |memory, context| {
                 let path = memory.path(path, path_length)?;
                 let (offset, length) = (offset.cast_unsigned(), length.cast_unsigned());
-                turn.find(Question::Read { path, offset, length })
+                context.find(Question::Read { path, offset, length })
             })
         },
     )?;
@@ -197,8 +197,8 @@ fn define_cluster(linker: &mut Linker<Data>) -> wasmtime::Result<()> {
         MODULE,
         "found",
         |mut call: Call<'_>, offset: i32, to: i32, length: i32| {
-            serve(&mut call, copying(length), |memory, turn| {
-                memory.fill(&turn.found, offset, to, length)
+            serve(&mut call, copying(length), |memory, context| {
+                memory.fill(&context.found, offset, to, length)
             })
         },
     )?;
@@ -206,37 +206,37 @@ fn define_cluster(linker: &mut Linker<Data>) -> wasmtime::Result<()> {
         MODULE,
         "put",
         |mut call: Call<'_>, key: i32, key_length: i32, value: i32, value_length: i32| {
-            serve(&mut call, copying(value_length), |memory, turn| {
+            serve(&mut call, copying(value_length), |memory, context| {
                 let key = memory.copy(key, key_length)?;
-                let value = turn.output(memory.at(value, value_length)?)?;
-                order(turn, Order::Put { key, value })
+                let value = context.output(memory.at(value, value_length)?)?;
+                order(context, Order::Put { key, value })
             })
         },
     )?;
     linker.func_wrap(MODULE, "delete", |mut call: Call<'_>, key: i32, key_length: i32| {
-        serve(&mut call, copying(key_length), |memory, turn| {
-            order(turn, Order::Delete { key: memory.copy(key, key_length)? })
+        serve(&mut call, copying(key_length), |memory, context| {
+            order(context, Order::Delete { key: memory.copy(key, key_length)? })
         })
     })?;
     linker.func_wrap(
         MODULE,
         "write",
         |mut call: Call<'_>, path: i32, path_length: i32, bytes: i32, length: i32| {
-            serve(&mut call, copying(length), |memory, turn| {
+            serve(&mut call, copying(length), |memory, context| {
                 let path = memory.path(path, path_length)?;
-                let bytes = turn.output(memory.at(bytes, length)?)?;
-                order(turn, Order::Write { path, bytes })
+                let bytes = context.output(memory.at(bytes, length)?)?;
+                order(context, Order::Write { path, bytes })
             })
         },
     )?;
     linker.func_wrap(MODULE, "remove", |mut call: Call<'_>, path: i32, path_length: i32| {
-        serve(&mut call, copying(path_length), |memory, turn| {
-            order(turn, Order::Remove { path: memory.path(path, path_length)? })
+        serve(&mut call, copying(path_length), |memory, context| {
+            order(context, Order::Remove { path: memory.path(path, path_length)? })
         })
     })?;
     Ok(())
 }
 
-fn order(turn: &mut Turn<'_>, order: Order) -> Result<i64, Fault> {
-    turn.host.order(order).map(u64::cast_signed)
+fn order(context: &mut EventContext<'_>, order: Order) -> Result<i64, Fault> {
+    context.host.order(order).map(u64::cast_signed)
 }

@@ -32,6 +32,7 @@
 mod check;
 mod compiled;
 mod engine;
+mod event;
 mod imports;
 pub mod limits;
 mod program;
@@ -40,7 +41,6 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod trusted;
-mod turn;
 mod variables;
 mod wasi;
 

@@ -1,4 +1,4 @@
-//! A program that runs: an instance of a module, and the ways into it.
+//! A running program: an instance of a module, and its entry points.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use wasmtime::{
 };
 
 use crate::engine::Compiled;
+use crate::event::EventContext;
 use crate::limits::{FRAMES_MAX, Limits, MEMORY_BYTES_MAX, TABLE_ELEMENTS_MAX, UPGRADE_FACTOR};
 use crate::state::State;
 use crate::trusted::loan::{Borrower, Loan, lend};
-use crate::turn::Turn;
 
 /// What belongs to a program on the machine's side.
 pub(crate) struct Data {
@@ -131,15 +131,15 @@ impl Machine {
     }
 
     /// Lets functions of the module run, with so many times the fuel of an event.
-    fn turn<R>(
+    fn run_event<R>(
         &mut self,
         factor: u64,
-        turn: &mut Turn<'_>,
+        context: &mut EventContext<'_>,
         run: impl FnOnce(&mut Store<Data>, &Instance) -> wasmtime::Result<R>,
     ) -> Result<R, Fault> {
         let Self { store, instance, limits, .. } = self;
         let fuel = limits.fuel_per_event.saturating_mul(factor);
-        give(store, fuel, turn, |store| run(store, instance))
+        run_with_fuel(store, fuel, context, |store| run(store, instance))
     }
 
     /// Calls a function that the module may have.
@@ -175,7 +175,7 @@ impl Program for Machine {
         let (kind, subject, payload): (i32, u64, &[u8]) = match event {
             Event::Start => {
                 let module = self.module.clone();
-                return self.turn(1, &mut Turn::new(host, &[]), |store, instance| {
+                return self.run_event(1, &mut EventContext::new(host, &[]), |store, instance| {
                     Self::begin(&module, store, instance)?;
                     Self::call(store, instance, "init", ()).map(drop)
                 });
@@ -189,28 +189,35 @@ impl Program for Machine {
         };
         let length = length(payload)?;
         let Self { store, handle, limits, .. } = self;
-        give(store, limits.fuel_per_event, &mut Turn::new(host, payload), |store| {
-            handle.call(store, (kind, subject.cast_signed(), length))
-        })
+        run_with_fuel(
+            store,
+            limits.fuel_per_event,
+            &mut EventContext::new(host, payload),
+            |store| handle.call(store, (kind, subject.cast_signed(), length)),
+        )
     }
 
     fn save(&mut self, host: &mut dyn Host) -> Result<Bytes, Fault> {
-        let mut turn = Turn::new(host, &[]);
-        let is_there =
-            self.turn(UPGRADE_FACTOR, &mut turn, |store, it| Self::call(store, it, "save", ()))?;
+        let mut context = EventContext::new(host, &[]);
+        let is_there = self.run_event(UPGRADE_FACTOR, &mut context, |store, it| {
+            Self::call(store, it, "save", ())
+        })?;
         if is_there {
-            return Ok(turn.saved.into());
+            return Ok(context.saved.into());
         }
         Err(Fault::new("the old module exports no `save()`, so nothing can take over its state"))
     }
 
     fn load(&mut self, state: &[u8], host: &mut dyn Host) -> Result<(), Fault> {
         let (module, length) = (self.module.clone(), length(state)?);
-        let is_there =
-            self.turn(UPGRADE_FACTOR, &mut Turn::new(host, state), |store, instance| {
+        let is_there = self.run_event(
+            UPGRADE_FACTOR,
+            &mut EventContext::new(host, state),
+            |store, instance| {
                 Self::begin(&module, store, instance)?;
                 Self::call(store, instance, "load", length)
-            })?;
+            },
+        )?;
         if is_there {
             return Ok(());
         }
@@ -232,18 +239,18 @@ impl Program for Machine {
     }
 }
 
-/// Gives a program a turn.
-fn give<R>(
+/// Runs a program's code with so much fuel, and with the context of an event.
+fn run_with_fuel<R>(
     store: &mut Store<Data>,
     fuel: u64,
-    turn: &mut Turn<'_>,
+    context: &mut EventContext<'_>,
     run: impl FnOnce(&mut Store<Data>) -> wasmtime::Result<R>,
 ) -> Result<R, Fault> {
     store.set_fuel(fuel).map_err(Fault::new)?;
     store.data_mut().refused_at = None;
-    let result = lend(store, turn, run);
-    turn.end_line();
-    result.map_err(|error| fault(&error, &turn.last_line, store.data()))
+    let result = lend(store, context, run);
+    context.end_line();
+    result.map_err(|error| fault(&error, &context.last_line, store.data()))
 }
 
 /// Says why a program failed, for whoever wrote it. A program that gives up can tell its reason only by logging

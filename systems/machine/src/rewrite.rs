@@ -34,7 +34,7 @@ pub(crate) struct Parts {
     pub(crate) start: Option<String>,
 }
 
-/// Exports what can change, and the start function, which cannot run before there is a turn. Data that is
+/// Exports what can change, and the start function, which cannot run before there is an event. Data that is
 /// dropped stays, since whether it was dropped could not be told.
 pub(crate) fn rewrite(bytes: &[u8], types: &Types) -> Result<Rewritten, ModuleError> {
     let invalid = |error| ModuleError::new(error);

@@ -1,4 +1,4 @@
-//! A program's whole state, taken and given back.
+//! Captures and restores a program's whole state.
 
 use std::sync::Arc;
 

@@ -89,17 +89,17 @@ fn define_process(linker: &mut Linker<Data>) -> wasmtime::Result<()> {
         MODULE,
         "clock_time_get",
         |mut call: Call<'_>, clock: i32, _: i64, to: i32| {
-            serve(&mut call, CALL, |memory, turn| match clock {
+            serve(&mut call, CALL, |memory, context| match clock {
                 REALTIME | MONOTONIC => {
-                    put(memory, to, turn.host.time_ms().saturating_mul(NS_PER_MS))
+                    put(memory, to, context.host.time_ms().saturating_mul(NS_PER_MS))
                 }
                 _ => Ok(INVAL),
             })
         },
     )?;
     linker.func_wrap(MODULE, "random_get", |mut call: Call<'_>, to: i32, length: i32| {
-        serve(&mut call, copying(length), |memory, turn| {
-            turn.host.random(memory.at(to, length)?);
+        serve(&mut call, copying(length), |memory, context| {
+            context.host.random(memory.at(to, length)?);
             Ok(SUCCESS)
         })
     })?;
@@ -131,12 +131,12 @@ fn poll(mut call: Call<'_>, from: i32, to: i32, count: i32, found: i32) -> wasmt
     if !(1..=SUBSCRIPTIONS_MAX).contains(&count) {
         return Ok(INVAL);
     }
-    serve(&mut call, copying(count * SUBSCRIPTION_BYTES as i32), |memory, turn| {
+    serve(&mut call, copying(count * SUBSCRIPTION_BYTES as i32), |memory, context| {
         let subscriptions = memory.at(from, count * SUBSCRIPTION_BYTES as i32)?.to_vec();
         let word = |it: &[u8], at: usize| {
             u64::from_le_bytes(it[at..at + 8].try_into().unwrap_or_default())
         };
-        let now = turn.host.time_ms().saturating_mul(NS_PER_MS);
+        let now = context.host.time_ms().saturating_mul(NS_PER_MS);
         let (mut events, mut shortest) = (Vec::new(), u64::MAX);
         for subscription in subscriptions.chunks_exact(SUBSCRIPTION_BYTES) {
             let kind = subscription[8];
@@ -242,15 +242,15 @@ fn write(
     if !(0..=BUFFERS_MAX).contains(&buffers) {
         return Ok(INVAL);
     }
-    let written = serve(&mut call, CALL, |memory, turn| {
+    let written = serve(&mut call, CALL, |memory, context| {
         let buffers = memory.at(from, buffers * 8)?.to_vec();
         let mut written: u32 = 0;
         for buffer in buffers.as_chunks::<8>().0 {
             let [a, b, c, d, e, f, g, h] = *buffer;
             let (pointer, length) =
                 (i32::from_le_bytes([a, b, c, d]), i32::from_le_bytes([e, f, g, h]));
-            let text = turn.output(memory.at(pointer, length)?)?;
-            turn.print(&text);
+            let text = context.output(memory.at(pointer, length)?)?;
+            context.print(&text);
             written = written.saturating_add(length.cast_unsigned());
         }
         memory.at(count, 4)?.copy_from_slice(&written.to_le_bytes());

@@ -214,7 +214,7 @@ impl ServicesNode {
         self.until_running(name).await
     }
 
-    /// Waits until a service is as wished.
+    /// Waits until a service meets a condition.
     async fn until(&self, name: &str, is_wished: impl Fn(&Known) -> bool) -> Outcome<()> {
         let mut news = self.supervisor.catalog.subscribe();
         let deadline = Instant::now() + BEGIN_TIMEOUT;

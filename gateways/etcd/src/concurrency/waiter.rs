@@ -1,4 +1,4 @@
-//! A key in the queue of those who wait under a name.
+//! A key in the queue of a lock or an election.
 
 use std::sync::Arc;
 

@@ -142,7 +142,7 @@ impl Maintenance for Gateway {
         Ok(Response::new(MoveLeaderResponse { header: self.cluster_header() }))
     }
 
-    /// Notes the wish of operators and tells it to them; nothing is stored differently for it.
+    /// Records what operators asked for and reports it; nothing is stored differently for it.
     async fn downgrade(&self, request: Request<DowngradeRequest>) -> Reply<DowngradeResponse> {
         let call = self.admit(request).await?;
         call.root().await?;

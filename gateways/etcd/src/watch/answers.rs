@@ -1,4 +1,4 @@
-//! The answers of a stream that are made and not taken yet, as gRPC sends them.
+//! The output buffer of a stream: responses in gRPC's encoding that the connection has not taken yet.
 //!
 //! An event may be for thousands of watches. So it is encoded from where it lies: a copy for each of them would
 //! have all threads of the node count references in the same place.

@@ -10,7 +10,7 @@ use crate::proto::etcdserverpb::watch_create_request::FilterType;
 /// A watch as asked for.
 #[derive(Clone, Debug)]
 pub(crate) struct Create {
-    /// The wish for an id; 0 to have one assigned.
+    /// The requested id; 0 to have one assigned.
     pub(crate) id: i64,
     /// What to follow.
     pub(crate) request: kv::WatchRequest,

@@ -1,4 +1,4 @@
-//! The watches of one stream, and which of them have news.
+//! The watches of one stream, and which of them have an update.
 //!
 //! An event may be for all of ten thousand watches. So a watch rests without a future, and its watcher is asked
 //! when it was woken; only reading history, or a store on another node, takes one.
@@ -339,7 +339,7 @@ mod tests {
     /// Stands for [`News::Reached`] among revisions.
     const REACHED: u64 = 0;
 
-    /// Gives the batches that it is sent, at hand or not: an event for each of their revisions.
+    /// Gives the batches that it is sent, buffered or not: an event for each of their revisions.
     struct Fed {
         batches: mpsc::UnboundedReceiver<Vec<u64>>,
         is_at_hand: bool,

@@ -56,7 +56,7 @@ pub(crate) struct Session {
 /// What has become of a request to create a watch.
 enum Creation {
     Open(Create, Header, Box<dyn Watcher>),
-    /// With the wished id, and the revision with which history begins.
+    /// With the requested id, and the revision with which history begins.
     TooLate(i64, Revision, Option<Header>),
     Refused(String, Option<Header>),
     Interrupted(KvError),
@@ -314,7 +314,7 @@ impl Session {
         self.answers.add(&WatchResponse { created: true, ..self.answers.at(header, id) });
     }
 
-    /// The wished id, or the next one that is free.
+    /// The requested id, or the next one that is free.
     fn assign(&mut self, requested_id: i64) -> i64 {
         if requested_id != 0 {
             return requested_id;

@@ -1,4 +1,4 @@
-//! Multipart uploads, but for their parts' bytes.
+//! Multipart uploads, except for receiving the bytes of parts.
 
 use hyper::header::HOST;
 use onefold_files::encryption::parts_header;

@@ -1,5 +1,4 @@
-//! What keeps a bucket from being open to anybody by mistake ("Blocking public access to your Amazon S3
-//! storage").
+//! The operations of Block Public Access ("Blocking public access to your Amazon S3 storage").
 
 use onefold_files::Setting;
 use s3s::dto::*;

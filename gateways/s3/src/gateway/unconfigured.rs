@@ -1,5 +1,5 @@
-//! What buckets can have in S3 and never have here. Tools ask for it before they do anything else, and
-//! go on when they hear that there is none.
+//! Bucket configurations that S3 has and Onefold does not. Tools ask for them first, and go on when the answer is
+//! that there is none.
 
 use hyper::StatusCode;
 use s3s::S3Result;

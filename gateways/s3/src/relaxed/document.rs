@@ -11,7 +11,7 @@ use crate::extra_checksums;
 const CDATA: (&str, &str) = ("<![CDATA[", "]]>");
 const TAGS: (&str, &str) = ("<Tags>", "</Tags>");
 
-/// A document without what the library passes over: character data of the plain kind, the newer
+/// A document without what `s3s` passes over: character data of the plain kind, the newer
 /// checksums of parts, and the tags of a new bucket, which come beside it.
 ///
 /// # Errors

@@ -54,7 +54,7 @@ pub(super) fn needs_rewrite(method: &Method, uri: &Uri, headers: &HeaderMap) -> 
 }
 
 /// Changes a request whose signature was verified, and answers the headers that were taken out: those
-/// that the library would refuse. S3 ignores them where they make no sense.
+/// that `s3s` would refuse. S3 ignores them where they make no sense.
 ///
 /// # Errors
 /// `InvalidArgument` for a parameter that cannot be a header.
@@ -110,7 +110,7 @@ fn without_headers(uri: &Uri) -> Uri {
     format!("{}{separator}{query}", uri.path()).parse().unwrap_or_else(|_| uri.clone())
 }
 
-/// The headers of a request that the library has no type for: senseless ranges and dates, lists of
+/// The headers of a request that `s3s` has no type for: senseless ranges and dates, lists of
 /// entity tags, whatever else than a date says when an object expires, and names of files beyond ASCII.
 fn unreadable(method: &Method, headers: &HeaderMap) -> Vec<HeaderName> {
     let is_date = |text: &str| Timestamp::parse(TimestampFormat::HttpDate, text).is_ok();

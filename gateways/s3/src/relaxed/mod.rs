@@ -1,6 +1,6 @@
-//! What S3 takes and `s3s` refuses, overlooks or reads otherwise.
+//! Rewrites requests that S3 accepts and `s3s` would refuse or misread.
 //!
-//! A signature covers a request as it was sent. So the library verifies it like that, and asks this
+//! A signature covers a request as it was sent. So `s3s` verifies it like that, and asks this
 //! route before it does anything else: the route changes the request, and has it carried out on behalf
 //! of whoever sent it.
 
@@ -31,10 +31,10 @@ pub(crate) use head::join_repeated;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Verified {
     pub(crate) requester: Requester,
-    /// What the library only knows of a request whose signature it verifies itself.
+    /// What `s3s` only knows of a request whose signature it verifies itself.
     region: Option<Region>,
     trailers: Option<TrailingHeaders>,
-    /// Headers that the library could not read and operations look at themselves.
+    /// Headers that `s3s` could not read and operations look at themselves.
     withheld: HeaderMap,
 }
 
@@ -45,7 +45,7 @@ impl From<Requester> for Verified {
 }
 
 impl Verified {
-    /// Gives an operation what was kept from the library.
+    /// Gives an operation what was kept from `s3s`.
     pub(crate) fn restore<T>(request: &mut S3Request<T>) {
         let Some(Self { region, trailers, withheld, .. }) = request.extensions.remove() else {
             return;
@@ -62,7 +62,7 @@ pub(crate) struct BucketTags(pub(crate) Vec<Tag>);
 
 /// The route, for one connection.
 pub(crate) struct Relaxed {
-    /// The library without this route.
+    /// `s3s` without this route.
     pub(crate) service: S3Service,
     pub(crate) auth: ConnectionAuth,
     pub(crate) addressing: Addressing,

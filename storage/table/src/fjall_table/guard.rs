@@ -1,4 +1,4 @@
-//! The border to fjall: its errors and panics become ours.
+//! Turns fjall's errors and panics into the table's errors.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The way of a write: into the active buffer, which is frozen when it is full, flushed to files, and merged.
+//! The write path: into the active buffer, which is frozen when it is full, flushed to files, and merged.
 
 use std::sync::Arc;
 use std::time::Duration;

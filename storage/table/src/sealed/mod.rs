@@ -1,4 +1,4 @@
-//! A table within another, which sees neither its keys nor its values.
+//! An encrypted table, stored in another one that sees neither its keys nor its values.
 //!
 //! A value lies under a keyed hash of its key. That loses the order, so the keys stand once more in a
 //! B+ tree whose pages are sealed records, too. Values and pages change in one batch: crashes and

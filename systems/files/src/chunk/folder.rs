@@ -1,4 +1,4 @@
-//! Whose folder of chunks it is.
+//! The marker that names the cluster and the node of a folder of chunks.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! All replicas of a node: what they decide, carried out on disk.
+//! All replicas of a node: executes the core's decisions on disk.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Giving back the space of files that shared their chunks with others which are still there.
+//! Compaction: reclaims the space of deleted files in chunks that they shared with live ones.
 //!
 //! When enough is to be gained, the leader's node looks through all files once, writes the bytes that
 //! lie in mostly empty chunks into others, and has the files refer to them there. The empty chunks are

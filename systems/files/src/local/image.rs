@@ -1,4 +1,4 @@
-//! What images of the cluster, and their loading, need of a node's files.
+//! The access to a node's files that taking and loading a cluster image need.
 
 use bytes::Bytes;
 use onefold_table::SpaceView;

@@ -1,4 +1,4 @@
-//! Writing into a file that is there.
+//! Writes at an offset of an existing file.
 
 use async_trait::async_trait;
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! The group's errors as the store's.
+//! Converts the group's errors into the store's.
 
 use onefold_replica::{ProposeError, ReadError};
 

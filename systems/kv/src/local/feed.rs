@@ -1,4 +1,4 @@
-//! What a replica's store tells its node, kept where the node's tasks find it.
+//! Receives the notifications of a replica's store, and shares them with the node's tasks.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};

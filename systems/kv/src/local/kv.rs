@@ -1,4 +1,4 @@
-//! The trait over the node's replica of the group.
+//! The implementation of [`Kv`](crate::Kv) over the node's replica of the group.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What only the leader knows of leases, asked from any node.
+//! Renewals and remaining times of leases, which only the leader knows; other nodes forward to it.
 
 use std::time::Duration;
 

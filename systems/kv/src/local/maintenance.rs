@@ -1,5 +1,4 @@
-//! The leader keeps its store within what was chosen for it: it tells the store its quota, and has
-//! history given up that is kept long enough.
+//! The leader applies a keyspace's options: it sets the quota, and compacts history that is old enough.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The two ways of a request: a change goes through the log, a question is asked of a view.
+//! Executes requests: a write goes through the log, a read is answered from a view.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The counts that the latest pages of lists have left for the next ones.
+//! Caches how many keys remain behind the latest pages of ranges, so that the next page need not count them.
 
 use std::collections::VecDeque;
 

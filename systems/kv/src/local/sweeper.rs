@@ -1,4 +1,4 @@
-//! The leader has compacted history removed from the table, in bounded steps.
+//! The leader removes compacted history from the table, in bounded steps.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -12,16 +12,16 @@ use crate::LocalKv;
 /// The keyspaces that a node answers for. Cheap to clone; clones share what they know.
 #[derive(Clone, Default)]
 pub struct Keyspaces {
-    places: Arc<RwLock<BTreeMap<GroupId, Place>>>,
+    places: Arc<RwLock<BTreeMap<GroupId, Location>>>,
 }
 
 /// Where a keyspace is.
 #[derive(Clone)]
-pub(super) enum Place {
+pub(super) enum Location {
     /// On this node.
-    Here(LocalKv),
+    Local(LocalKv),
     /// On other nodes.
-    There(Arc<Holders>),
+    Remote(Arc<Holders>),
 }
 
 /// The nodes that have a keyspace, any of which may be asked.
@@ -40,8 +40,8 @@ impl Holders {
 
     /// One of them answered.
     pub(super) fn answered(&self, node: NodeId) {
-        if let Some(place) = self.nodes.iter().position(|seat| *seat == node) {
-            self.current.store(place, Ordering::Relaxed);
+        if let Some(index) = self.nodes.iter().position(|holder| *holder == node) {
+            self.current.store(index, Ordering::Relaxed);
         }
     }
 }
@@ -49,13 +49,13 @@ impl Holders {
 impl Keyspaces {
     /// A keyspace is on this node from now on.
     pub fn set_local(&self, kv: LocalKv) {
-        self.set(kv.group(), Place::Here(kv));
+        self.set(kv.group(), Location::Local(kv));
     }
 
     /// A keyspace is on these nodes, and not on this one: clients are answered through them.
     pub fn set_remote(&self, group: GroupId, nodes: Vec<NodeId>) {
         let holders = Holders { nodes, current: AtomicUsize::new(0) };
-        self.set(group, Place::There(Arc::new(holders)));
+        self.set(group, Location::Remote(Arc::new(holders)));
     }
 
     /// A keyspace is not answered for any more.
@@ -63,21 +63,21 @@ impl Keyspaces {
         self.places.write().remove(&group);
     }
 
-    /// Those that are on this node.
+    /// The keyspaces that are on this node.
     pub fn all_local(&self) -> Vec<LocalKv> {
         let places = self.places.read();
-        let here = |place: &Place| match place {
-            Place::Here(kv) => Some(kv.clone()),
-            Place::There(_) => None,
+        let here = |location: &Location| match location {
+            Location::Local(kv) => Some(kv.clone()),
+            Location::Remote(_) => None,
         };
         places.values().filter_map(here).collect()
     }
 
-    pub(super) fn find(&self, group: GroupId) -> Option<Place> {
+    pub(super) fn find(&self, group: GroupId) -> Option<Location> {
         self.places.read().get(&group).cloned()
     }
 
-    fn set(&self, group: GroupId, place: Place) {
-        self.places.write().insert(group, place);
+    fn set(&self, group: GroupId, location: Location) {
+        self.places.write().insert(group, location);
     }
 }

@@ -11,7 +11,7 @@ use onefold_transport::{CallError, Class, Method, Peers, RemoteCode, RemoteError
 use onefold_types::GroupId;
 
 pub use self::keyspaces::Keyspaces;
-use self::keyspaces::{Holders, Place};
+use self::keyspaces::{Holders, Location};
 use crate::limits::{ANSWER_BYTES_MAX, WATCH_WAIT_MAX};
 use crate::remote::error_of_call;
 use crate::remote::methods::{
@@ -23,7 +23,7 @@ use crate::{Auth, Kv, KvError, LocalKv};
 
 /// How long one of the other nodes may take to answer what is passed on to it, beside the time that
 /// a request itself waits: a node that does not answer leaves time for another one.
-const PASSING_TIMEOUT: Duration = Duration::from_secs(2);
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Enters the methods through which other processes reach these keyspaces into a node's router.
 /// `peers` reaches the nodes that have what this one has not.
@@ -87,16 +87,16 @@ impl Entry<'_> {
     ) {
         let (keyspaces, peers) = (self.keyspaces.clone(), self.peers.clone());
         self.router.call::<M, _, _>(move |asker, request, _| {
-            let (place, peers) = (keyspaces.find(request.group()), peers.clone());
+            let (location, peers) = (keyspaces.find(request.group()), peers.clone());
             async move {
-                match place {
-                    Some(Place::Here(kv)) => {
+                match location {
+                    Some(Location::Local(kv)) => {
                         let (kv, request) = request.open(&kv);
                         Ok((answer(&kv, request).await.map_err(to_remote)?, Bytes::new()))
                     }
                     // Nodes know where to ask; one that asks here knows an older state than this one.
-                    Some(Place::There(holders)) if asker.node.is_none() => {
-                        forward::<M>(&peers, &holders, &request, wait(&request) + PASSING_TIMEOUT)
+                    Some(Location::Remote(holders)) if asker.node.is_none() => {
+                        forward::<M>(&peers, &holders, &request, wait(&request) + FORWARD_TIMEOUT)
                             .await
                     }
                     _ => Err(not_hosted(request.group())),

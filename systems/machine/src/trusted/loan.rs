@@ -1,12 +1,12 @@
-//! Lends a program what it is given for one event, which lives shorter than the program.
+//! Lends a program the context of one event, although the program outlives it.
 
 use std::ptr::NonNull;
 
-use crate::turn::Turn;
+use crate::event::EventContext;
 
-/// The place in a program's store where the present turn is, if there is one.
+/// The place in a program's store where the context of the current event is, if there is one.
 #[derive(Default)]
-pub(crate) struct Loan(Option<NonNull<Turn<'static>>>);
+pub(crate) struct Loan(Option<NonNull<EventContext<'static>>>);
 
 // SAFETY: it points at something only during `lend`, which does not return before it is empty again, and
 // nothing else reads it meanwhile.
@@ -29,13 +29,13 @@ impl<B: Borrower> Drop for Return<'_, B> {
     }
 }
 
-/// Lends a turn for the time of `run`.
+/// Lends a context for the time of `run`.
 pub(crate) fn lend<B: Borrower, R>(
     borrower: &mut B,
-    turn: &mut Turn<'_>,
+    context: &mut EventContext<'_>,
     run: impl FnOnce(&mut B) -> R,
 ) -> R {
-    borrower.loan().0 = Some(NonNull::from(turn).cast());
+    borrower.loan().0 = Some(NonNull::from(context).cast());
     let back = Return(borrower);
     run(back.0)
 }
@@ -44,14 +44,14 @@ impl Loan {
     /// Uses what is lent.
     ///
     /// # Panics
-    /// When nothing is: programs only run while they have a turn.
-    pub(crate) fn with<R>(&mut self, act: impl for<'a> FnOnce(&mut Turn<'a>) -> R) -> R {
-        let mut turn = self.0.take().expect("programs run during a turn");
+    /// When nothing is: programs only run while they handle an event.
+    pub(crate) fn with<R>(&mut self, act: impl for<'a> FnOnce(&mut EventContext<'a>) -> R) -> R {
+        let mut context = self.0.take().expect("programs run during an event");
         // SAFETY: `lend` has the only reference to it and does not use that before it returns, and the loan
         // is empty while `act` runs, so there is no second one. `act` takes any lifetime, so that nothing
         // with a wrong one gets in or out.
-        let result = act(unsafe { turn.as_mut() });
-        self.0 = Some(turn);
+        let result = act(unsafe { context.as_mut() });
+        self.0 = Some(context);
         result
     }
 }

@@ -1,4 +1,4 @@
-//! All that the compiler cannot check: it trusts the comments here instead.
+//! All unsafe code of the crate. Each block states why it is sound.
 //!
 //! | module | what it does | why it has to |
 //! | --- | --- | --- |

@@ -1,4 +1,4 @@
-//! The one seam between MapReduce and everything above it.
+//! The [`MapReduce`] trait, which is all that the layers above see.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Which node's coordinator decides: a key with a lease, written by whoever finds it absent.
+//! Elects the coordinator: the node that creates a key with a lease.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Who decides: one node's coordinator, elected through kv.
+//! The coordinator, which schedules all jobs; one node is elected for it through kv.
 //!
 //! ```text
 //!             ┌────────────── kv: system keyspace ──────────────┐

@@ -1,4 +1,4 @@
-//! Which files an input path means.
+//! Resolves a job's input paths to files.
 
 use onefold_files::{ErrorKind, FilePath, FileSystem, ListEntry, ListRequest};
 

@@ -1,5 +1,4 @@
-//! Which names an input path means: patterns as shells and Hadoop know them, and files that are nobody's
-//! data.
+//! Glob patterns in input paths, as shells and Hadoop know them, and the hidden files that they skip.
 
 use globset::{GlobBuilder, GlobMatcher};
 

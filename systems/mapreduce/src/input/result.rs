@@ -1,4 +1,4 @@
-//! Whether a folder is what a job wrote, told by the names in it.
+//! Recognises the output folder of a job by the names in it.
 
 use super::pattern::is_hidden;
 

@@ -1,4 +1,4 @@
-//! How a file was saved, told by its first bytes: compressed, in which encoding, with which line ends.
+//! Detects a file's compression, encoding and line ends from its first bytes.
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use memchr::{memchr, memchr_iter, memchr2};

@@ -1,4 +1,4 @@
-//! What people expect of jobs over their own files.
+//! Tests of what users expect of jobs over local files.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -69,9 +69,9 @@ impl Limits {
     pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
     /// How long a client that sends nothing more gets what the service still says, since it last did.
-    pub(super) const LAST_WORDS_PAUSE: Duration = Duration::from_millis(50);
+    pub(super) const LINGER_PAUSE: Duration = Duration::from_millis(50);
 
-    /// As [`Self::LAST_WORDS_PAUSE`], if its last bytes have no answer yet.
+    /// As [`Self::LINGER_PAUSE`], if its last bytes have no answer yet.
     pub(super) const LAST_ANSWER_PAUSE: Duration = Duration::from_secs(1);
 
     /// How long a client may take to notice that its connection is closed.

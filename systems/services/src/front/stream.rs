@@ -251,7 +251,7 @@ impl<'a> Stream<'a> {
             _ if self.kept_bytes >= Limits::KEPT_BYTES_LARGE => self.send(Bytes::new()),
             _ if is_due && self.kept_bytes > Limits::KEPT_BYTES_SMALL => self.send(Bytes::new()),
             (true, _) if self.is_owed => self.ask(Limits::LAST_ANSWER_PAUSE),
-            (true, _) => self.ask(Limits::LAST_WORDS_PAUSE),
+            (true, _) => self.ask(Limits::LINGER_PAUSE),
             // It waits for the service to speak first.
             (false, 0) if is_due => self.send(Bytes::new()),
             (false, 1..) if is_due => {

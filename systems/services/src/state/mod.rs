@@ -5,7 +5,7 @@
 //! transfer   on its way to a new backup
 //! snapshots  in the cluster's files, for when all who ran the service are gone
 //! journal    the durable log behind the last snapshot
-//! saved      on a node's own disk, for when that was stopped in order
+//! saved      on a node's own disk, across a graceful shutdown
 //! ```
 
 pub(crate) mod format;

@@ -39,14 +39,14 @@ impl Supervisor {
     }
 
     /// Whether this node, which has no replica, shall lead and not the other member.
-    async fn has_turn(&self, known: &Known, has_kept: bool, absent: &BTreeSet<NodeId>) -> bool {
+    async fn has_turn(&self, known: &Known, has_saved: bool, absent: &BTreeSet<NodeId>) -> bool {
         let (service, View { primary, backup, .. }) = (&known.deployment.name, known.view);
         if primary != self.context.node {
             // What a backup kept has all that was answered in its view.
-            return has_kept
+            return has_saved
                 && (absent.contains(&primary) || !self.may_be_held(primary, service).await);
         }
-        match backup.filter(|_| !has_kept) {
+        match backup.filter(|_| !has_saved) {
             // One that stays absent is given up by `appoint`.
             Some(backup) => !absent.contains(&backup) && !self.may_be_held(backup, service).await,
             None => true,
@@ -60,8 +60,8 @@ impl Supervisor {
     ) -> Result<(), String> {
         let Known { deployment, view, .. } = known;
         let (context, node) = (&self.context, self.context.node);
-        let kept = self.saved_state(deployment, *view).await;
-        if !self.has_turn(known, kept.is_some(), absent).await {
+        let saved = self.saved_state(deployment, *view).await;
+        if !self.has_turn(known, saved.is_some(), absent).await {
             return Ok(());
         }
         let is_first = view.epoch.0 == 0;
@@ -70,8 +70,8 @@ impl Supervisor {
             false => view.succeeded_by(node, None),
         };
         let journal = self.journal(deployment).await?;
-        let has_everything = is_first || kept.is_some() || journal.is_some();
-        let at_hand = match kept {
+        let has_everything = is_first || saved.is_some() || journal.is_some();
+        let local = match saved {
             Some(base) => Some(transfer::install(context, deployment, base).await?),
             None if is_first => Some(initial_service(context, deployment).await?),
             None => None,
@@ -93,7 +93,7 @@ impl Supervisor {
             return Ok(());
         }
         let (service, log) =
-            recover(context, deployment, next.epoch, journal.as_ref(), at_hand).await?;
+            recover(context, deployment, next.epoch, journal.as_ref(), local).await?;
         if !has_everything {
             self.set_problem(deployment, Some(format!("{STATE_LOST} (epoch {})", next.epoch)))
                 .await;
@@ -105,7 +105,7 @@ impl Supervisor {
         Ok(())
     }
 
-    /// What this node kept of a service when it was stopped as a member of this view.
+    /// The state that this node saved when it was stopped as a member of this view.
     async fn saved_state(&self, deployment: &Deployment, view: View) -> Option<Base> {
         let View { epoch, primary, .. } = view;
         // Who was to lead, and stopped before it heard of that, has answered nobody since.
@@ -113,8 +113,8 @@ impl Supervisor {
         let before = epoch.before();
         let (states, deployment) = (self.states.clone(), deployment.clone());
         let reading = tokio::task::spawn_blocking(move || {
-            let kept = states.read(&deployment, epoch);
-            kept.or_else(|| states.read(&deployment, before).filter(|_| is_unheard))
+            let saved = states.read(&deployment, epoch);
+            saved.or_else(|| states.read(&deployment, before).filter(|_| is_unheard))
         });
         reading.await.ok().flatten()
     }
@@ -174,21 +174,21 @@ async fn initial_service(
     begun.map_err(|fault| format!("the program fails when it begins: {fault}"))
 }
 
-/// The state that an epoch begins with: the one at hand or the last snapshot, and the durable log behind it.
+/// The state that an epoch begins with: the local one or the last snapshot, and the durable log behind it.
 /// View and fence come first, so that nothing is added behind what is read.
 async fn recover(
     context: &Arc<Context>,
     deployment: &Deployment,
     epoch: Epoch,
     journal: Option<&Journal>,
-    at_hand: Option<Service<ModuleLoader>>,
+    local: Option<Service<ModuleLoader>>,
 ) -> Result<(Service<ModuleLoader>, Log), String> {
     if let Some(journal) = journal
         && !journal.fence(epoch).await
     {
         return Err("another node leads since".to_owned());
     }
-    let (mut service, has_snapshot) = match at_hand {
+    let (mut service, has_snapshot) = match local {
         Some(service) => (service, false),
         None => match snapshots::last(context, deployment).await? {
             Some(base) => (transfer::install(context, deployment, base).await?, true),

@@ -1,4 +1,4 @@
-//! The users and roles as the store told them last.
+//! A cache of the users and roles, which the store updates.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

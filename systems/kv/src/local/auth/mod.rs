@@ -1,4 +1,4 @@
-//! Users and roles on a node: who asks, and what takes time or chance.
+//! Authentication on a node: identifies callers, and does what needs a clock or randomness.
 //!
 //! ```text
 //! known      the users and roles that the store told last ◄── Feed

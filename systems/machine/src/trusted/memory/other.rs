@@ -1,4 +1,4 @@
-//! Elsewhere than on Linux nobody lists the pages that a program wrote.
+//! Only Linux tracks the pages that a program wrote; elsewhere all count as written.
 
 use std::ffi::c_void;
 use std::io;

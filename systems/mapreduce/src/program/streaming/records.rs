@@ -1,4 +1,4 @@
-//! Between the lines of commands and the records of the shuffle.
+//! Converts between the lines of commands and the records of the shuffle.
 //!
 //! The shuffle sorts by bytes and nothing else. So in a job with key fields, a record's key is an encoding
 //! whose bytes sort in the order that the job asks for, and its value is the whole line.

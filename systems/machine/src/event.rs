@@ -6,7 +6,7 @@ use onefold_pair::{Fault, Finding, Host, Question};
 use crate::limits::{FOUND_BYTES_MAX, LINE_BYTES_MAX, OUTPUT_BYTES_MAX, SAVED_BYTES_MAX};
 
 /// One event's payload, and everything that is forgotten after it.
-pub(crate) struct Turn<'a> {
+pub(crate) struct EventContext<'a> {
     pub(crate) host: &'a mut dyn Host,
     /// What comes with the event.
     pub(crate) payload: &'a [u8],
@@ -22,7 +22,7 @@ pub(crate) struct Turn<'a> {
     found_bytes: usize,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> EventContext<'a> {
     pub(crate) fn new(host: &'a mut dyn Host, payload: &'a [u8]) -> Self {
         Self {
             host,
