@@ -73,7 +73,7 @@ pub enum Reason {
 pub struct Violation {
     /// The code that it is told.
     pub reason: Reason,
-    /// The same in words, which it is told as well.
+    /// The rule that was broken, which is sent as the debug data of GOAWAY.
     pub what: &'static str,
 }
 

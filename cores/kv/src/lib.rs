@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! a client's Change ──┬── log ──► KvStore ──► Observer ──┬─► watch::Hub    who waits for which keys
-//! the leader's Duty ──┘              │                   └─► leader::Book  when each lease is over
+//! a LeaderCommand ────┘              │                   └─► leader::LeaseTable  when each lease expires
 //! a client's Question ── a view of the table
 //! ```
 //!

@@ -39,6 +39,11 @@ pub trait Record:
     /// The record's place in the set.
     fn key(&self) -> Self::Key;
 
+    /// The number that the set gave to the record, in a set that numbers its records.
+    fn number(&self) -> Option<u64> {
+        None
+    }
+
     /// Whether a set that nobody has written to may be changed.
     ///
     /// # Errors
@@ -64,6 +69,23 @@ pub struct Records<R: Record> {
 impl<R: Record> Default for Records<R> {
     fn default() -> Self {
         Self { revision: Revision::ZERO, next: 0, all: BTreeMap::new() }
+    }
+}
+
+impl<R: Record> Records<R> {
+    /// Checks that each record has a number of its own, which the set will not give out again. For
+    /// tests: a node reads these records from the store, and must not stop at what it finds there.
+    ///
+    /// # Panics
+    /// When an invariant does not hold.
+    pub fn check_invariants(&self) {
+        let mut numbers = alloc::collections::BTreeSet::new();
+        for (key, record) in &self.all {
+            assert_eq!(*key, record.key(), "a record lies under its own key");
+            let Some(number) = record.number() else { continue };
+            assert!(numbers.insert(number), "{key} shares its number");
+            assert!(self.next == 0 || number < self.next, "{key} has a future number");
+        }
     }
 }
 
@@ -107,7 +129,10 @@ impl<R: Record> Records<R> {
         for key in change.remove {
             self.all.remove(&key);
         }
-        self.next = change.next.unwrap_or(self.next);
+        let next = change.next.unwrap_or(self.next);
+        assert!(next >= self.next, "no number is given out twice");
+        self.next = next;
+        self.check_invariants();
         change.answer
     }
 }

@@ -71,8 +71,8 @@ pub struct Backup {
     useless_since: Option<u64>,
     proposed: Option<View>,
     asked_at: Option<u64>,
-    /// The primary waits for its word; whether something is missing.
-    is_resend_due: Option<bool>,
+    /// Set while the primary waits for a report; true if entries are missing.
+    report_due: Option<bool>,
     /// The view in which this node leads, and when the store was asked for it.
     leads: Option<(View, u64)>,
     ended: bool,
@@ -102,7 +102,7 @@ impl Backup {
             useless_since: None,
             proposed: None,
             asked_at: None,
-            is_resend_due: None,
+            report_due: None,
             leads: None,
             ended: false,
             outputs: Vec::new(),
@@ -112,7 +112,7 @@ impl Backup {
     /// Has handed over, and is the backup from then on.
     pub(crate) const fn begin_as_member(&mut self, is_alone: bool) {
         (self.is_invited, self.greets) = (true, true);
-        self.is_resend_due = Some(false);
+        self.report_due = Some(false);
         if is_alone {
             (self.call, self.alone_since) = (1, Some(1));
         }
@@ -147,7 +147,7 @@ impl Backup {
 
     /// What the driver shall do, in this order.
     pub fn take_outputs(&mut self) -> Vec<BackupOutput> {
-        if let Some(lacks) = self.is_resend_due.take().filter(|_| self.leads.is_none()) {
+        if let Some(lacks) = self.report_due.take().filter(|_| self.leads.is_none()) {
             self.report(lacks);
         }
         core::mem::take(&mut self.outputs)
@@ -210,7 +210,7 @@ impl Backup {
             // They follow others that are on their way or lost, or were had long ago.
             None => {}
         }
-        self.is_resend_due = Some(after.position > self.log.end());
+        self.report_due = Some(after.position > self.log.end());
     }
 
     /// Cannot go on, for a reason that the program gave.
@@ -224,7 +224,7 @@ impl Backup {
 
     fn end(&mut self, view: View) {
         self.ended = true;
-        self.is_resend_due = None;
+        self.report_due = None;
         self.outputs.push(BackupOutput::Ended(view));
     }
 
@@ -239,7 +239,7 @@ impl Backup {
         // The primary may wait for it. Otherwise the next word tells in time.
         let is_waited_for = unrun_before >= UNRUN_BYTES_MAX / 2;
         if is_waited_for && self.is_invited && !self.ended && self.leads.is_none() {
-            self.is_resend_due.get_or_insert(false);
+            self.report_due.get_or_insert(false);
         }
     }
 
@@ -248,6 +248,7 @@ impl Backup {
     pub fn forget(&mut self, up_to: Position) {
         let needless = if self.mode == Mode::Durable { self.durable } else { self.run };
         self.log.forget(up_to.min(self.run).min(needless));
+        assert!(self.log.forgotten() <= self.run, "entries are kept until they have run");
     }
 
     /// Does not trust the primary, until it answers.
@@ -255,7 +256,7 @@ impl Backup {
         if self.alone_since.is_none() {
             self.call += 1;
             self.alone_since = Some(self.call);
-            self.is_resend_due.get_or_insert(false);
+            self.report_due.get_or_insert(false);
         }
     }
 
@@ -310,7 +311,7 @@ impl Backup {
         self.view = view;
         if view.primary == self.node {
             self.leads = Some((view, asked_at));
-            self.is_resend_due = None;
+            self.report_due = None;
             self.outputs.push(BackupOutput::Lead(view));
         } else if self.alone_since.is_some() && self.proposed.is_none() {
             let next = view.succeeded_by(self.node, None);
@@ -337,7 +338,7 @@ impl Backup {
         if wants_word && now.saturating_sub(self.called_at) >= RESEND_MS {
             self.called_at = now;
             self.call += 1;
-            self.is_resend_due.get_or_insert(false);
+            self.report_due.get_or_insert(false);
         }
         if self.is_outdated || is_alone && self.proposed.is_none() {
             self.ask(now);

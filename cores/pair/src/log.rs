@@ -132,6 +132,8 @@ impl Log {
         if let Some(last) = self.entries.drain(..count).last() {
             self.forgotten = last.mark;
         }
+        let kept = self.end().0 - self.forgotten().0;
+        assert_eq!(kept, self.entries.len() as u64, "the log has no holes");
     }
 
     /// Where the entry behind a position stands among those that are kept.

@@ -148,6 +148,23 @@ impl Primary {
         backup
     }
 
+    /// Checks the view and the partner's positions against the log. For simulators and tests: it
+    /// relies on a correct partner.
+    ///
+    /// # Panics
+    /// When an invariant does not hold.
+    pub fn check_invariants(&self) {
+        assert!(self.ended || self.view.primary == self.node, "only the view's primary serves");
+        let is_ahead = |view: View| view.epoch > self.view.epoch;
+        assert!(self.proposed.is_none_or(is_ahead), "only later views are proposed");
+        if let Some(partner) = &self.partner {
+            assert_ne!(partner.node, self.node, "a primary is not its own backup");
+            assert!(partner.run <= partner.held, "a backup runs only what it holds");
+            assert!(partner.held <= partner.sent, "a backup is not sent what it holds");
+            assert!(partner.sent <= self.log.end(), "only entries of the log are sent");
+        }
+    }
+
     /// What the driver shall do, in this order.
     pub fn take_outputs(&mut self) -> Vec<PrimaryOutput> {
         core::mem::take(&mut self.outputs)
@@ -361,6 +378,7 @@ impl Primary {
                 self.outputs.push(PrimaryOutput::Ended(view));
                 return;
             }
+            assert!(view.epoch > self.view.epoch, "epochs only rise");
             self.view = view;
             if view.backup.is_none() {
                 self.lose_partner();

@@ -66,6 +66,7 @@ mod election;
 mod election_timeout;
 mod entry;
 mod fingerprint;
+mod invariants;
 mod lease;
 mod log;
 mod membership;

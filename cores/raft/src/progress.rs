@@ -108,6 +108,14 @@ impl Progress {
         }
     }
 
+    /// Checks this against a leader's log that ends at `last_index`.
+    pub(crate) fn check_invariants(&self, last_index: LogIndex) {
+        assert!(self.matched < self.next, "a follower is sent only what it may lack");
+        assert!(self.matched <= last_index, "no follower is ahead of its leader");
+        let bytes: usize = self.in_flight.appends.iter().map(|(_, bytes)| bytes).sum();
+        assert_eq!(self.in_flight.bytes, bytes, "bytes in flight equal their appends");
+    }
+
     /// An append with entries up to `last` (or none) and this commit index goes out.
     pub(crate) fn sent(&mut self, last: Option<(LogIndex, usize)>, commit: LogIndex) {
         self.commit_sent = commit;

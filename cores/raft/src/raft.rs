@@ -355,6 +355,7 @@ impl Raft {
             self.replicate_to_all();
         }
         self.hand_out_committed();
+        self.assert_indexes_in_order();
         let mut output = core::mem::take(&mut self.output);
         output.persist = self.persistence.take(self.hard_state(), &self.log, self.ticks);
         let now = RoleChange { role: self.role, term: self.term, leader: self.leader };

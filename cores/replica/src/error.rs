@@ -85,7 +85,7 @@ pub enum ProposeError {
     /// The host stopped, and will not serve again in this process. The command was not executed.
     #[error("this node no longer serves its groups: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause, in words for a person.
         reason: String,
     },
 }
@@ -166,7 +166,7 @@ pub enum ReadError {
     /// The host stopped, and will not serve again in this process.
     #[error("this node no longer serves its groups: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause, in words for a person.
         reason: String,
     },
 }
@@ -222,7 +222,7 @@ pub enum ChangeError {
     Refused {
         /// The group.
         group: GroupId,
-        /// Why.
+        /// The cause, in words for a person.
         reason: String,
     },
     /// The node that was asked does not host the group.
@@ -234,7 +234,7 @@ pub enum ChangeError {
     /// The host stopped, and will not serve again in this process.
     #[error("this node no longer serves its groups: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause, in words for a person.
         reason: String,
     },
 }
@@ -257,7 +257,7 @@ pub enum TransferError {
         group: GroupId,
         /// The node.
         to: NodeId,
-        /// Why.
+        /// The cause, in words for a person.
         reason: String,
     },
     /// The node did not take over in time.
@@ -276,7 +276,7 @@ pub enum TransferError {
     /// The host stopped.
     #[error("this node no longer serves its groups: {reason}")]
     Stopped {
-        /// Why.
+        /// The cause, in words for a person.
         reason: String,
     },
 }

@@ -112,6 +112,19 @@ impl<'a> Overlay<'a> {
         self.changes.keys()
     }
 
+    /// Checks the count of bytes and the order of keys against the changes. Looks at all of them, so
+    /// it is for tests.
+    ///
+    /// # Panics
+    /// When an invariant does not hold.
+    pub fn check_invariants(&self) {
+        let sizes = self.changes.iter();
+        let sizes = sizes.map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
+        assert_eq!(self.bytes, sizes.sum::<usize>(), "the count of bytes equals the changes");
+        let is_sorted = |key| self.sorted().contains(key);
+        assert!(self.changes.keys().all(is_sorted), "a scan sees every changed key");
+    }
+
     fn sorted(&self) -> &BTreeSet<Bytes> {
         self.sorted.call_once(|| {
             let mut before = self.sorted_before.lock();
@@ -122,6 +135,7 @@ impl<'a> Overlay<'a> {
                 return fresh.collect();
             }
             sorted.extend(fresh);
+            assert_eq!(sorted.len(), self.changes.len(), "a scan sees every changed key");
             sorted
         })
     }
@@ -245,6 +259,7 @@ mod tests {
         let table = MemoryTable::new();
         let mut overlay = Overlay::hashing(&table);
         changes(&mut overlay);
+        overlay.check_invariants();
         overlay.take_hash()
     }
 

@@ -11,7 +11,7 @@ pub fn host(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
-/// The same without brackets, as a certificate names it.
+/// The host of an address without brackets, as a certificate names it.
 pub fn bare_host(address: &str) -> &str {
     host(address).trim_matches(['[', ']'])
 }

@@ -76,7 +76,7 @@ pub enum FilesError {
     InvalidPart {
         /// The part's number.
         number: u16,
-        /// Why not.
+        /// The cause, in words for a person.
         reason: String,
     },
     /// The parts named at completion do not ascend.

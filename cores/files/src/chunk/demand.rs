@@ -14,7 +14,7 @@ const CHUNKS_MAX: usize = 32;
 #[derive(Debug, Default)]
 pub struct Demand(BTreeMap<ChunkId, u64>);
 
-/// The same, as the leader is told.
+/// Bytes that other nodes read of this one, as a heartbeat reports them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Served {
     /// Of all chunks.

@@ -38,7 +38,7 @@ pub enum ChunkError {
         chunk: ChunkId,
         /// The node asked.
         node: NodeId,
-        /// Why.
+        /// The cause, in words for a person.
         reason: String,
     },
     /// The bytes do not fit into the chunk any more.

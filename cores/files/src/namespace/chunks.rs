@@ -231,7 +231,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// The same for one extent; one that is joined to another makes that longer and is no further
+    /// Counts a reference of one extent. An extent that is joined to another makes that longer and is no further
     /// reference.
     pub(super) fn reference_extent(&mut self, extent: &Extent, is_joined: bool) -> Applied<()> {
         if extent.is_zeros() {

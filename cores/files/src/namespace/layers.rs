@@ -214,7 +214,7 @@ impl Change<'_> {
         Ok(Reply::Progress { more: true })
     }
 
-    /// The same for the rows of one layer or run; says how much it did.
+    /// Deletes rows of one ownerless layer or run, up to `limit`; returns the work that it did.
     fn reclaim_rows(&mut self, layer: SharedId, limit: usize) -> Applied<usize> {
         let prefixes = [keys::entry(layer, b""), keys::run(layer)];
         let rows = prefixes

@@ -29,6 +29,7 @@ mod command;
 mod files;
 mod former;
 mod image;
+mod invariants;
 mod keys;
 mod layers;
 mod load;
@@ -51,6 +52,7 @@ mod walk;
 mod work;
 
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
+pub use invariants::check_invariants;
 pub use query::Query;
 pub use records::{ChunkRecord, ChunkState, Content, Counters, Extent, FileRecord};
 pub use relocate::{SparseChunks, Users};

@@ -28,7 +28,7 @@ const FILE_TAGS: [u8; 3] = [keys::ENTRY_TAG, keys::REMOVED_TAG, keys::VERSION_TA
 /// Chunks that are mostly empty.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct SparseChunks {
-    /// Which.
+    /// The sparse chunks.
     pub chunks: BTreeSet<ChunkId>,
     /// Bytes in them that nothing refers to.
     pub dead_bytes: u64,

@@ -55,7 +55,7 @@ impl Change<'_> {
         Ok(Reply::Done)
     }
 
-    /// The same file by file, each of which has versions of its own.
+    /// Replaces a folder file by file, since each file has versions of its own.
     fn replace_files(&mut self, from: &FilePath, to: &FilePath) -> Applied<Reply> {
         let moved = self.files_below(from)?;
         for (key, file) in &moved {

@@ -76,7 +76,7 @@ impl Change<'_> {
         Ok(get_bucket(&self.table, bucket)?.ok_or_else(|| no_such_bucket(bucket))?)
     }
 
-    /// The same, to be changed.
+    /// A bucket that the command changes; it is written when the command ends.
     pub(super) fn change_bucket(&mut self, bucket: &str) -> Applied<&mut BucketRecord> {
         if !self.buckets.contains_key(bucket) {
             let record = self.bucket(bucket)?;
@@ -255,6 +255,8 @@ pub fn apply(
         Err(Stop::Refused(error)) => return Ok(Err(error)),
         Err(Stop::Table(error)) => return Err(error),
     };
+    assert!(change.counters.last_id >= before.last_id, "no id is given out twice");
+    assert!(change.buckets.is_empty(), "every changed bucket is checked against its quota");
     if change.counters != before {
         change.table.put(keys::COUNTERS, encode(&change.counters));
     }

@@ -62,7 +62,7 @@ pub(super) fn find_directory(
     walk_down(view, root, names, |_| true)
 }
 
-/// The same, if it and all above it are of the bucket's tree alone and of no snapshot.
+/// Finds a directory, unless a snapshot shares it or a directory above it.
 pub(super) fn find_own_directory(
     view: &dyn View,
     root: &Directory,

@@ -26,7 +26,7 @@ pub struct Limits {
     pub streams_max: u32,
     /// Bytes that it may send ahead in one stream; at least 65,535.
     pub stream_window_bytes: u32,
-    /// The same for all streams together.
+    /// Bytes that it may send ahead in all streams together.
     pub connection_window_bytes: u32,
     /// Bytes of the head of a request, where each field counts 32 more. A larger one is answered with 431.
     pub head_bytes_max: u32,
@@ -174,6 +174,23 @@ impl Connection {
             phase: Phase::Open,
             output,
         }
+    }
+
+    /// Checks the connection's windows and turns against its streams. Looks at every stream, so it is
+    /// for tests and fuzzing.
+    ///
+    /// # Panics
+    /// When an invariant does not hold.
+    pub fn check_invariants(&self) {
+        let streams = || self.streams.values();
+        assert!(self.streams.len() <= self.limits.streams_max as usize, "streams are bounded");
+        let held: usize = streams().map(|stream| stream.receive_window.held).sum();
+        assert!(held <= self.receive_window.held, "the connection counts what its streams hold");
+        assert!(held <= self.limits.connection_window_bytes as usize, "held bytes are bounded");
+        let waiting = streams().filter(|stream| stream.has_turn).count();
+        assert_eq!(self.turns.len(), waiting, "a stream waits for one turn at a time");
+        let has_turn = |id| self.streams.get(id).is_some_and(|stream| stream.has_turn);
+        assert!(self.turns.iter().all(has_turn), "only open streams wait for a turn");
     }
 
     /// What is to be written.

@@ -86,6 +86,7 @@ impl Connection {
             self.output.data(id, &mut stream.unsent, length);
             stream.window -= length as i64;
             self.window -= length as i64;
+            assert!(stream.window >= 0 && self.window >= 0, "no more is sent than a window allows");
         }
         if stream.unsent.is_empty() {
             // It would keep its memory for as long as the stream lasts.

@@ -61,5 +61,6 @@ impl Table {
         while let Some(oldest) = self.dynamic.pop_back_if(|_| self.bytes > bytes_max) {
             self.bytes -= oldest.bytes();
         }
+        assert!(self.bytes <= bytes_max, "the dynamic table is bounded");
     }
 }

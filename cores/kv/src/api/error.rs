@@ -122,7 +122,7 @@ pub enum KvError {
     /// effect.
     #[error(fmt = unavailable)]
     Unavailable {
-        /// Why.
+        /// The cause, in words for a person.
         reason: String,
     },
     /// Too much work at once. The request had no effect.
@@ -146,7 +146,7 @@ pub enum KvError {
     /// A step of an import does not fit the keyspace, or the steps before.
     #[error("the import is refused: {reason}")]
     ImportRefused {
-        /// Why.
+        /// The cause, in words for a person.
         reason: String,
     },
     /// A watch over no keys.

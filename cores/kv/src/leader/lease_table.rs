@@ -180,7 +180,7 @@ impl LeaseTable {
         }
     }
 
-    /// Strikes a lease out.
+    /// Removes a lease that has ended.
     pub fn ended(&mut self, id: LeaseId) {
         if let Some(open) = &mut self.open {
             open.remove(id);
@@ -267,6 +267,8 @@ impl Open {
         self.leases.insert(id, Entry { ttl, deadline, note_at, is_noted });
         self.by_deadline.insert((deadline, id));
         self.by_note.extend(note_at.map(|at| (at, id)));
+        assert_eq!(self.by_deadline.len(), self.leases.len(), "each lease has one deadline");
+        assert!(self.by_note.len() <= self.leases.len(), "a lease awaits one checkpoint at most");
     }
 
     /// Enters a lease that is due at once and cannot be renewed.

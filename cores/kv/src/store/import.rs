@@ -66,7 +66,7 @@ impl Import {
         Ok(Self { begin, progress, last, is_aborted: false })
     }
 
-    /// The same import once more: it goes on where it stands.
+    /// Accepts a repeated beginning of this import, which goes on where it stands.
     pub(crate) fn resume(&self, begin: &ImportBegin) -> Result<(), StoreError> {
         if self.is_aborted {
             return Err(refused("it is being aborted; finish that with --abort, then begin anew"));
@@ -127,7 +127,7 @@ impl Import {
         self.end_at(state, self.begin.revision)
     }
 
-    /// The same for who does not count, and knows the revision.
+    /// Ends the import at a revision, without comparing counts of records and leases.
     pub(crate) fn end_at(&self, state: &State, at: Revision) -> Result<State, StoreError> {
         let ImportBegin { revision, compacted, .. } = self.begin;
         if self.is_aborted || at != revision {

@@ -45,12 +45,12 @@ pub(crate) const ACCOUNTS: &[u8] = b"a";
 /// The key of the switch of authentication.
 pub(crate) const AUTH_SWITCH: &[u8] = b"am";
 
-const CURRENT: u8 = b'c';
-const OLD: u8 = b'o';
-const VALUE: u8 = b'v';
-const EVENT: u8 = b'h';
-const LEASE: u8 = b'l';
-const LEASE_KEY: u8 = b'k';
+pub(super) const CURRENT: u8 = b'c';
+pub(super) const OLD: u8 = b'o';
+pub(super) const VALUE: u8 = b'v';
+pub(super) const EVENT: u8 = b'h';
+pub(super) const LEASE: u8 = b'l';
+pub(super) const LEASE_KEY: u8 = b'k';
 const BLOCK: u8 = b'n';
 const USER: &[u8] = b"au";
 const ROLE: &[u8] = b"ar";

@@ -67,7 +67,7 @@ pub(crate) fn all(view: &dyn View) -> Result<Vec<(LeaseId, StoredLease)>, TableE
     scan(view).collect()
 }
 
-/// The same, one after the other.
+/// All leases by id, read one at a time.
 pub(crate) fn scan(
     view: &dyn View,
 ) -> impl Iterator<Item = Result<(LeaseId, StoredLease), TableError>> + '_ {

@@ -14,6 +14,7 @@ use super::command::{Answer, Command, Outcome, encode_outcome};
 use super::counts::Blocks;
 use super::error::{StoreError, split};
 use super::import::Import;
+use super::invariants::{Before, assert_revision};
 use super::load::Fence;
 use super::observer::{LeaseChange, Observer, Position, RevisionEvents, Round};
 use super::state::State;
@@ -34,14 +35,14 @@ const REVOKED_KEYS_MAX: usize = if cfg!(test) { 20 } else { 100_000 };
 /// The key-value store as a replicated state machine.
 pub struct KvStore {
     observer: Box<dyn Observer>,
-    /// The same as the table's record.
+    /// A cache of the state's record in the table.
     pub(super) state: State,
     /// The import that fills the store; until its end nothing else is done.
     pub(super) import: Option<Import>,
     pub(super) blocks: Blocks,
-    /// The same as the table's records.
+    /// A cache of the users and roles in the table.
     pub(super) auth: AuthState,
-    /// The same as the table's record.
+    /// A cache of the fence's record in the table.
     pub(super) fence: Fence,
     /// What the commands since the last commit changed.
     pub(super) round: Round,
@@ -329,6 +330,7 @@ impl KvStore {
         if events.is_empty() {
             return Ok(());
         }
+        assert_revision(self.state.revision.next(), &events, &self.state.usage, &usage);
         self.blocks.count(table, &events)?;
         self.state.usage = usage;
         self.state.usage.settle();
@@ -368,7 +370,9 @@ impl StateMachine for KvStore {
         let (caller, command) = Command::decode(command)
             .map_err(|reason| stored::corrupt(format!("log entry {}: {reason}", context.index)))?;
         let (table, time) = (&mut *context.table, context.time);
+        let before = Before::of(&self.state, &command);
         let outcome: Outcome = split(self.run_for(table, time, &caller, command))?;
+        before.assert_step(&self.state, outcome.is_err());
         Ok(encode_outcome(&outcome))
     }
 

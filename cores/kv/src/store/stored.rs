@@ -97,7 +97,7 @@ impl Version {
         (keys::CURRENT_BYTES + self.head.key.len() + self.stored_bytes()) as u64
     }
 
-    /// The same as a superseded version.
+    /// Bytes that this takes as a superseded version, with its key and its value.
     pub(crate) fn old_bytes(&self) -> u64 {
         (keys::old_bytes(&self.head.key) + self.stored_bytes()) as u64
     }

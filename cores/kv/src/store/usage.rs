@@ -38,7 +38,7 @@ impl Usage {
         self.count_live(written, old);
     }
 
-    /// The same without the history.
+    /// Counts the change of current versions alone, and leaves the bytes of the history as they are.
     pub(crate) fn count_live(&mut self, written: Option<&Version>, old: Option<&Version>) {
         if let Some(written) = written {
             self.keys += 1;

@@ -159,6 +159,9 @@ impl World {
                 }
             }
         }
+        if let Some(job) = coordinator.scheduler.job(JOB) {
+            job.check_invariants();
+        }
         for (job, action) in coordinator.scheduler.take_actions() {
             assert_eq!(job, JOB);
             let delay = self.random.random_range(0..5);

@@ -34,7 +34,7 @@ pub const KEYSPACES_MAX: usize = 1_000;
 /// Replicas of a keyspace where there are as many nodes.
 pub const REPLICAS: usize = 3;
 
-/// The same for the logs of durable services, which have to outlast what the common groups do.
+/// Replicas of the logs of durable services, which have to outlast what the common groups do.
 const SERVICE_LOG_REPLICAS: usize = 5;
 
 /// How many replicas the keyspace of this name gets.
@@ -80,6 +80,10 @@ impl records::Record for KeyspaceRecord {
 
     fn key(&self) -> String {
         self.name.clone()
+    }
+
+    fn number(&self) -> Option<u64> {
+        Some(self.group.get())
     }
 }
 

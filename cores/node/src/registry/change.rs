@@ -148,6 +148,7 @@ fn new_id(registry: &Registry) -> Result<NodeId, ChangeRefused> {
 
 /// Writes records of a node whose number may be a new one.
 fn numbered(registry: &Registry, id: NodeId, put: Vec<NodeRecord>) -> Change<NodeId> {
+    assert!(put.iter().any(|record| record.id == id), "a node that gets a number gets a record");
     let next = (id.get() >= registry.next).then(|| id.next().get());
     Change { next, ..Change::put(id, put) }
 }

@@ -90,6 +90,10 @@ impl records::Record for NodeRecord {
         self.id
     }
 
+    fn number(&self) -> Option<u64> {
+        Some(self.id.get())
+    }
+
     fn begin() -> Result<(), ChangeRefused> {
         // A founder writes the first records.
         Err(ChangeRefused::NotReady)

@@ -40,12 +40,12 @@ pub enum Cause {
     },
     /// A timer is due.
     Timer {
-        /// Which.
+        /// The number of the timer.
         timer: u64,
     },
     /// The first of the waiting orders was carried out, or never will be.
     Done {
-        /// Why not.
+        /// The cause, in words for a person.
         problem: Option<String>,
     },
     /// Another program takes over the state. Replicas take an image, as at a checkpoint.

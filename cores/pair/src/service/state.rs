@@ -28,7 +28,7 @@ pub struct ServiceState {
     pub(super) mark: Mark,
     pub(super) module: ModuleId,
     pub(super) time_ms: u64,
-    /// The same without leaps: what ages by it is not forgotten because a clock is wrong.
+    /// The time without its leaps: what ages by it is not forgotten because a clock is wrong.
     pub(super) age_ms: u64,
     pub(super) seed: [u8; 32],
     /// Random words that were used.
@@ -70,7 +70,7 @@ pub(super) type Due = (u64, u64);
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Timers {
     due_ms: BTreeMap<u64, u64>,
-    /// The same, the next one first.
+    /// The timers ordered by when they are due.
     next: BTreeSet<Due>,
 }
 

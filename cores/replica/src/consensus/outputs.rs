@@ -76,7 +76,7 @@ pub trait Outputs {
         raft.step(input)
     }
 
-    /// The same for all that comes out of it.
+    /// Takes a core's output; the simulator overrides this to observe it.
     #[inline]
     fn take_output(&mut self, _group: &Self::Handle, raft: &mut Raft) -> Output {
         raft.take_output()

@@ -34,6 +34,7 @@ impl Unapplied {
         while let Some((_, bytes)) = self.entries.pop_front_if(|(first, _)| *first <= index) {
             self.bytes -= bytes;
         }
+        assert!(!self.entries.is_empty() || self.bytes == 0, "applied entries count no bytes");
     }
 }
 

@@ -70,7 +70,7 @@ impl GroupState {
         Self::open_bounded(generations, machine, SessionBounds::REPLICATED)
     }
 
-    /// The same with other bounds of sessions, which all replicas must have.
+    /// Opens a state with other bounds of sessions, which all replicas must have.
     ///
     /// # Errors
     /// As [`open`](Self::open).
@@ -152,6 +152,19 @@ impl GroupState {
     /// What the state machine sees of the state, as it is now.
     pub fn view(&self) -> SpaceView {
         self.generations.view()
+    }
+
+    /// Checks the group's sessions against their records. Reads all of them, so it is for simulators
+    /// and tests.
+    ///
+    /// # Errors
+    /// When the table fails or a session does not decode.
+    ///
+    /// # Panics
+    /// When an invariant does not hold.
+    pub fn check_invariants(&self) -> Result<(), ReplicaError> {
+        assert_eq!(self.state.sessions, self.sessions.count(), "the stored count is up to date");
+        self.sessions.check_invariants(&self.host)
     }
 
     /// With what the core starts again: this state, and what the log held of the group, if that was

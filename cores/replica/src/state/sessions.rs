@@ -186,6 +186,8 @@ impl Sessions {
             table.put(touch_key(time, tag.session), Bytes::new());
             self.oldest = Some(self.oldest.map_or(time, |oldest| oldest.min(time)));
         }
+        let is_answered = session.answered.binary_search(&tag.sequence).is_ok();
+        assert!(!is_answered, "a command with a session is executed once");
         let place = session.answered.partition_point(|&sequence| sequence < tag.sequence);
         session.answered.insert(place, tag.sequence);
         table.put(answer_key(tag.session, tag.sequence), answer.clone());
@@ -217,6 +219,27 @@ impl Sessions {
                 return Ok(());
             }
         }
+        Ok(())
+    }
+
+    /// Checks the count, the windows and the index of all sessions against their records.
+    pub(crate) fn check_invariants(&self, table: &dyn View) -> Result<(), ReplicaError> {
+        let rows = |kind: u8| table.scan(KeyRange::prefix(&[kind]), Order::Ascending);
+        let (mut sessions, mut answers) = (0, 0);
+        for row in rows(b'c') {
+            let session: Session = decode(self.group, "a session in the table", &row?.1)?;
+            let Session { touched, floor, answered } = session;
+            assert!(answered.is_sorted_by(|a, b| a < b), "a sequence has one answer");
+            assert!(answered.iter().all(|it| *it >= floor), "acknowledged answers are dropped");
+            assert!(answered.len() as u64 <= self.bounds.answers_max, "answers are bounded");
+            assert!(self.oldest.is_some_and(|it| it <= touched), "no session escapes expiry");
+            sessions += 1;
+            answers += answered.len();
+        }
+        assert_eq!(self.count, sessions, "the session count equals the sessions");
+        assert!(sessions <= self.bounds.sessions_max, "sessions are bounded");
+        assert_eq!(rows(b't').count() as u64, sessions, "each session is indexed by its last use");
+        assert_eq!(rows(b'a').count(), answers, "sessions list exactly the stored answers");
         Ok(())
     }
 

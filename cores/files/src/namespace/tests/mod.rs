@@ -1,29 +1,22 @@
 //! The namespace against the flat model, and its own bookkeeping after every command.
 #![allow(clippy::unwrap_used)]
 
-mod accounting;
 mod flat;
 mod load;
 mod model;
 mod steps;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
-use onefold_table_core::{KeyRange, MemoryTable, Order, Overlay, Table, TableError, View};
+use onefold_table_core::{KeyRange, MemoryTable, Order, Overlay, Table, View};
 use onefold_types::{ChunkId, ChunkVersion, NodeId, Term, Timestamp};
 use proptest::prelude::*;
 
 use super::command::{Command, Reply, encode_answer};
-use super::layers::Entries;
 use super::query::Query;
-use super::records::{
-    BucketRecord, ChunkRecord, ChunkState, Content, Counters, Directory, Entry, Extent, FileRecord,
-    PartRecord, RemovedEntry, RemovedRecord, SharedId, decode,
-};
-use super::tree::find_file;
-use super::versions::{VersionRecord, sequence_of};
-use super::{Work, keys, state};
+use super::records::{ChunkRecord, ChunkState, Content, Extent};
+use super::{Work, state};
 use crate::api::{
     Condition, CopyOptions, CreateOptions, FilePath, FilesError, FinishOptions, ListRequest, Quota,
     Removal, RemoveCondition, RemoveTarget, Totals, Version, VersionEntry, Versioning,
@@ -95,12 +88,8 @@ impl Store {
         reply.into_response().unwrap().try_into().unwrap()
     }
 
-    fn with_tag<T: for<'de> serde::Deserialize<'de>>(&self, tag: u8) -> Vec<(Bytes, T)> {
-        let pairs = self.table.scan(KeyRange::prefix(&[tag]), Order::Ascending);
-        pairs
-            .map(|pair| pair.map(|(key, value)| (key, decode("", &value).unwrap())))
-            .collect::<Result<_, TableError>>()
-            .unwrap()
+    fn check(&self) {
+        super::check_invariants(&self.table);
     }
 
     fn keys_of(&self, tag: u8) -> Vec<Bytes> {

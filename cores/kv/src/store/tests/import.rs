@@ -69,7 +69,7 @@ fn imported() -> Fixture {
 #[test]
 fn an_imported_store_is_as_the_other_one_was() {
     let mut fixture = imported();
-    super::property::same_usage(&fixture);
+    fixture.check_invariants();
     assert_eq!(fixture.revision(), 9);
     let all = RangeRequest::prefix("");
     let found = fixture.range(&all).unwrap();
@@ -110,7 +110,7 @@ fn an_imported_store_is_as_the_other_one_was() {
     assert_eq!(fixture.range(&RangeRequest::key("leased")).unwrap().kvs, []);
     fixture.compact(11).unwrap();
     fixture.sweep();
-    super::property::same_usage(&fixture);
+    fixture.check_invariants();
     assert_eq!(fixture.records(b'o'), 0);
     assert_eq!(fixture.records(b'l'), 1);
 }
@@ -163,7 +163,7 @@ fn an_aborted_import_leaves_an_empty_store() {
     }
     assert!(steps > 2, "it takes several steps");
     assert_eq!(b"cohlkn".map(|kind| fixture.records(kind)), [0; 6]);
-    super::property::same_usage(&fixture);
+    fixture.check_invariants();
     assert_eq!(fixture.put(PutRequest::new("k", "v")).unwrap().header.revision, Revision(2));
 }
 

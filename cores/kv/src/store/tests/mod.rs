@@ -93,6 +93,7 @@ impl Fixture {
             let answer = self.machine.apply(&mut context, command).unwrap();
             outcomes.push(Answer::decode(&answer));
         }
+        table.check_invariants();
         let batch = table.into_batch(&[]);
         self.space.write(batch).unwrap();
         self.machine.committed(self.index);
@@ -161,6 +162,10 @@ impl Fixture {
         scan.map(|(key, value)| key.len() + value.len()).sum()
     }
 
+    fn check_invariants(&self) {
+        super::check_invariants(&self.view()).unwrap();
+    }
+
     /// Bytes of the records of large values that meet a condition on key and revision.
     fn large_values(&self, is_wanted: impl Fn(&Bytes, Revision) -> bool) -> usize {
         let view = self.view();
@@ -175,4 +180,13 @@ impl Fixture {
     fn revision(&self) -> u64 {
         State::read(&self.view()).unwrap().revision.get()
     }
+}
+
+#[test]
+#[should_panic(expected = "live bytes equal current versions and leases")]
+fn a_count_that_has_drifted_stops_no_store_and_is_found_by_the_whole_check() {
+    let mut store = Fixture::new();
+    store.machine.state.usage.live_bytes += 1;
+    store.put(PutRequest::new("a", "1")).unwrap();
+    store.check_invariants();
 }

@@ -10,7 +10,7 @@ use super::Fixture;
 use super::model::Model;
 use crate::store::command::{Answer, Command};
 use crate::store::stored::VALUE_WITHIN_BYTES_MAX;
-use crate::store::{check, counts, keys, versions};
+use crate::store::{check, keys, versions};
 use crate::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Event, KeySpan, KvError,
     LeaseGrantRequest, LeaseId, Operation, PutRequest, RangeRequest, SortOrder, SortTarget,
@@ -272,22 +272,6 @@ fn same_history(store: &Fixture, model: &Model) {
     }
 }
 
-/// What the store says of its room is what its records take.
-pub(super) fn same_usage(store: &Fixture) {
-    let usage = crate::store::state::State::read(&store.view()).unwrap().usage;
-    let bytes = |kinds: &[u8]| -> usize { kinds.iter().map(|kind| store.bytes(*kind)).sum() };
-    assert_eq!(usage.keys, store.records(b'c') as u64);
-    let everything = KeySpan::From(Bytes::from_static(&[0]));
-    assert_eq!(counts::count(&store.view(), &everything).unwrap(), usage.keys);
-    let live_values = store.large_values(|key, revision| {
-        let current = versions::current(&store.view(), key).unwrap();
-        current.is_some_and(|current| current.head().mod_revision == revision)
-    });
-    let old_values = bytes(b"v") - live_values;
-    assert_eq!(usage.live_bytes, (bytes(b"clk") + live_values) as u64);
-    assert_eq!(usage.history_bytes, (bytes(b"oh") + old_values) as u64);
-}
-
 /// Whether a later event of the same revision deleted what this one wrote.
 fn is_gone_at(events: &[Event], event: &Event) -> bool {
     let written = &event.kv;
@@ -301,12 +285,12 @@ proptest! {
         let mut model = Model::new();
         for step in &steps {
             store = run(store, &mut model, step);
-            same_usage(&store);
+            store.check_invariants();
         }
         same_states(&store, &model);
         store.sweep();
         same_states(&store, &model);
-        same_usage(&store);
+        store.check_invariants();
         same_history(&store, &model);
         prop_assert_eq!(store.records(b'o'), model.superseded());
         let orphans = store.large_values(|key, revision| {

@@ -1,6 +1,7 @@
 //! The job's state and how events change it.
 
 mod failure;
+mod invariants;
 mod progress;
 mod straggler;
 
@@ -45,7 +46,7 @@ pub enum Report {
         map: u32,
         /// The attempt at it whose output was asked for.
         attempt: AttemptId,
-        /// Why not.
+        /// The cause, in words for a person.
         reason: String,
     },
     /// It was stopped, as it was told to.
@@ -471,6 +472,7 @@ impl Job {
         let done = Done { attempt, worker, counters, recorded, committed: false };
         let before = self.task_mut(task).done.replace(done);
         assert!(before.is_none(), "{task} was done twice");
+        assert!(self.maps_done as usize <= self.maps.len(), "more maps are done than there are");
     }
 
     /// Forgets the other attempts at a task that is done; their workers are told when they report.

@@ -274,7 +274,7 @@ fn each_group_prefers_another_voter() {
     assert_eq!(ranks, 1, "the third of three lets the others go first");
 }
 
-/// The same with the nodes that shall hold a keyspace's group.
+/// Adds to a world the nodes that shall hold a keyspace's group.
 fn placing(mut world: World, group: u64, nodes: &[u64]) -> World {
     world.placed.insert(GroupId(group), set(nodes));
     world.replicas.insert(GroupId(group), crate::catalog::REPLICAS);

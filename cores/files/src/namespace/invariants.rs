@@ -1,18 +1,59 @@
-//! What is kept twice, and what counts it.
+//! What holds of the whole namespace after every command: all that is kept twice agrees.
 
-use super::*;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
 
-impl Store {
+use bytes::Bytes;
+use onefold_table_core::{KeyRange, Order, View};
+use onefold_types::ChunkId;
+use onefold_types::limits::CHUNK_REPLICAS;
+use serde::de::DeserializeOwned;
+
+use super::keys;
+use super::layers::Entries;
+use super::query::Query;
+use super::records::{
+    BucketRecord, ChunkRecord, ChunkState, Content, Counters, Directory, Entry, FileRecord,
+    PartRecord, RemovedEntry, RemovedRecord, SharedId, decode,
+};
+use super::tree::find_file;
+use super::versions::{VersionRecord, sequence_of};
+use crate::api::{Totals, Version};
+
+const READABLE: &str = "every record of the namespace can be read";
+
+/// Checks a whole namespace: the references of chunks, the owners of layers, the totals of
+/// directories and buckets, and all indexes equal what a recount of the records gives.
+///
+/// Reads every record, so it is for simulators and tests. Nodes do not call it: a count that an
+/// earlier release let drift would stop every replica.
+///
+/// # Panics
+/// When an invariant does not hold, or a record cannot be read.
+pub fn check_invariants(table: &dyn View) {
+    Checker { table }.check();
+}
+
+struct Checker<'a> {
+    table: &'a dyn View,
+}
+
+/// The number behind the tag of a key.
+fn leading_number(key: &[u8]) -> u64 {
+    u64::from_be_bytes(key[1..9].try_into().expect("the range has eight bytes"))
+}
+
+impl Checker<'_> {
     /// Everything that is kept twice agrees.
-    pub(super) fn check(&self) {
-        let mut found = Books::default();
+    fn check(&self) {
+        let mut found = Recount::default();
         for (_, bucket) in self.with_tag::<BucketRecord>(b'B') {
             found.expected.buckets += 1;
             found.expected.used = found.expected.used + bucket.used();
             found.directory(self, &bucket.tree);
             let older = self.check_versions(&bucket, &mut found);
-            assert_eq!(bucket.older, older);
-            assert_eq!(bucket.part_bytes, self.part_bytes(&bucket));
+            assert_eq!(bucket.older, older, "a bucket counts its older versions");
+            assert_eq!(bucket.part_bytes, self.part_bytes(&bucket), "a bucket counts its parts");
         }
         for (_, removed) in self.with_tag::<RemovedRecord>(b'T') {
             found.expected.removed = found.expected.removed + removed.what.totals();
@@ -21,11 +62,15 @@ impl Store {
                 RemovedEntry::File(file) => found.file(self, &file),
             }
         }
-        assert_eq!(self.keys_of(b'T').len(), self.keys_of(b'Y').len());
+        assert_eq!(
+            self.keys_of(b'T').len(),
+            self.keys_of(b'Y').len(),
+            "removed entries are indexed by name"
+        );
         let mut rows_of: BTreeSet<SharedId> = BTreeSet::new();
-        for key in self.keys_of(b'D') {
-            rows_of.insert(SharedId(u64::from_be_bytes(key[1..9].try_into().unwrap())));
-            match Entry::decode(&self.table.get(&key).unwrap().unwrap()).unwrap() {
+        for (key, value) in self.rows(b'D') {
+            rows_of.insert(SharedId(leading_number(&key)));
+            match Entry::decode(&value).expect(READABLE) {
                 Entry::Directory(directory) => {
                     assert!(key.ends_with(b"/"));
                     assert!(directory.totals.files > 0, "an empty directory is gone");
@@ -39,7 +84,7 @@ impl Store {
             }
         }
         for key in self.keys_of(b'A') {
-            rows_of.insert(SharedId(u64::from_be_bytes(key[1..9].try_into().unwrap())));
+            rows_of.insert(SharedId(leading_number(&key)));
         }
         for (_, part) in self.with_tag::<PartRecord>(b'P') {
             found.content(&part.content);
@@ -48,15 +93,26 @@ impl Store {
         self.check_chunks(found);
     }
 
+    fn rows(&self, tag: u8) -> impl Iterator<Item = (Bytes, Bytes)> {
+        let rows = self.table.scan(KeyRange::prefix(&[tag]), Order::Ascending);
+        rows.map(|pair| pair.expect(READABLE))
+    }
+
+    fn with_tag<T: DeserializeOwned>(&self, tag: u8) -> Vec<(Bytes, T)> {
+        self.rows(tag).map(|(key, value)| (key, decode("row", &value).expect(READABLE))).collect()
+    }
+
+    fn keys_of(&self, tag: u8) -> Vec<Bytes> {
+        self.rows(tag).map(|(key, _)| key).collect()
+    }
+
     fn part_bytes(&self, bucket: &BucketRecord) -> u64 {
         let uploads =
             self.keys_of(b'U').into_iter().filter(|key| key[1..9] == bucket.id.0.to_be_bytes());
         let uploads: BTreeSet<_> =
-            uploads.map(|key| keys::trailing_number(&key).unwrap()).collect();
+            uploads.map(|key| keys::trailing_number(&key).expect(READABLE)).collect();
         let parts = self.with_tag::<PartRecord>(b'P').into_iter();
-        let parts = parts.filter(|(key, _)| {
-            uploads.contains(&u64::from_be_bytes(key[1..9].try_into().unwrap()))
-        });
+        let parts = parts.filter(|(key, _)| uploads.contains(&leading_number(key)));
         parts.map(|(_, part)| part.content.size()).sum()
     }
 
@@ -68,51 +124,62 @@ impl Store {
         }
         let shared: BTreeMap<_, _> = owners.iter().filter(|(_, owners)| **owners > 1).collect();
         let counted = self.with_tag::<u64>(b'E');
-        assert_eq!(counted.len(), shared.len());
+        assert_eq!(counted.len(), shared.len(), "only shared layers count owners");
         for (key, owners) in counted {
-            let layer = SharedId(keys::trailing_number(&key).unwrap());
-            assert_eq!(shared.get(&layer), Some(&&owners));
+            let layer = SharedId(keys::trailing_number(&key).expect(READABLE));
+            assert_eq!(shared.get(&layer), Some(&&owners), "a layer counts its owners");
         }
     }
 
-    fn check_chunks(&self, found: Books) {
-        let Books { mut expected, mut references, .. } = found;
+    fn check_chunks(&self, found: Recount) {
+        let Recount { mut expected, mut references, .. } = found;
         let (mut garbage, mut replicas, mut open, mut under_replicated, mut sparse) =
             (0, 0, 0, 0, 0);
         for (key, chunk) in self.with_tag::<ChunkRecord>(b'C') {
-            let id = keys::trailing_chunk(&key).unwrap();
+            let id = keys::trailing_chunk(&key).expect(READABLE);
             let counted = references.remove(&id).unwrap_or_default();
-            assert_eq!((chunk.references, chunk.referenced_bytes), (counted.files, counted.bytes));
+            assert_eq!(
+                (chunk.references, chunk.referenced_bytes),
+                (counted.files, counted.bytes),
+                "chunk {id} counts the extents that refer to it"
+            );
             let sealed = chunk.state == ChunkState::Sealed;
+            assert!(!sealed || chunk.committed_end <= chunk.length, "sealing cuts no file's bytes");
             let live = chunk.references > 0;
             expected.chunks += 1;
             expected.live_bytes += if sealed && live { chunk.length } else { 0 };
             expected.garbage_bytes += if sealed && !live { chunk.length } else { 0 };
             garbage += usize::from(sealed && !live);
             sparse += usize::from(chunk.is_sparse());
-            let in_garbage = self.table.get(&keys::garbage(chunk.unreferenced_since, id)).unwrap();
-            assert!(in_garbage.is_some() || !sealed || live);
+            let in_garbage =
+                self.table.get(&keys::garbage(chunk.unreferenced_since, id)).expect(READABLE);
+            assert!(in_garbage.is_some() || !sealed || live, "an unreferenced chunk is garbage");
             open += usize::from(!sealed);
-            assert_eq!(self.table.get(&keys::open_chunk(id)).unwrap().is_some(), !sealed);
-            let wants = sealed && chunk.replicas.len() < 3;
+            assert_eq!(self.table.get(&keys::open_chunk(id)).expect(READABLE).is_some(), !sealed);
+            let wants = sealed && chunk.replicas.len() < CHUNK_REPLICAS;
             under_replicated += usize::from(wants);
-            let listed = self.table.get(&keys::under_replicated(chunk.replicas.len(), id)).unwrap();
-            assert_eq!(listed.is_some(), wants);
+            let listed =
+                self.table.get(&keys::under_replicated(chunk.replicas.len(), id)).expect(READABLE);
+            assert_eq!(listed.is_some(), wants, "under-replicated chunks are indexed");
             for node in &chunk.replicas {
                 replicas += 1;
-                assert!(self.table.get(&keys::replica(*node, id)).unwrap().is_some());
+                assert!(self.table.get(&keys::replica(*node, id)).expect(READABLE).is_some());
             }
         }
         assert!(references.is_empty(), "files refer to chunks without records: {references:?}");
         let counts = [b'G', b'R', b'O', b'W', b'H'].map(|tag| self.keys_of(tag).len());
-        assert_eq!(counts, [garbage, replicas, open, under_replicated, sparse]);
-        let counters = self.query().counters().unwrap();
+        assert_eq!(
+            counts,
+            [garbage, replicas, open, under_replicated, sparse],
+            "indexes of chunks have no stale rows"
+        );
+        let counters = Query(self.table).counters().expect(READABLE);
         expected.last_id = counters.last_id;
-        assert_eq!(counters, expected);
+        assert_eq!(counters, expected, "the totals equal the records");
     }
 
     /// What the list of versions says of files, and that each null version is where it is said to be.
-    fn check_versions(&self, bucket: &BucketRecord, found: &mut Books) -> Totals {
+    fn check_versions(&self, bucket: &BucketRecord, found: &mut Recount) -> Totals {
         let mut older = Totals::default();
         let mut nulls = 0;
         let mut newest = None;
@@ -120,15 +187,16 @@ impl Store {
             if key[1..9] != bucket.id.0.to_be_bytes() {
                 continue;
             }
-            let (name, sequence) = keys::parse_version(&key).unwrap();
-            let file = find_file(&self.table, &bucket.tree, &name).unwrap();
+            let (name, sequence) = keys::parse_version(&key).expect(READABLE);
+            let file = find_file(self.table, &bucket.tree, &name).expect(READABLE);
             let is_newest = newest.replace(name.clone()) != Some(name.clone());
             assert!(file.is_some() || !is_newest || record.file.is_none(), "a file lies hidden");
             match record.version {
                 Version::Number(number) => assert_eq!(number, sequence),
                 Version::Null => {
                     nulls += 1;
-                    let at = sequence_of(&self.table, bucket.id, &name, Version::Null).unwrap();
+                    let at =
+                        sequence_of(self.table, bucket.id, &name, Version::Null).expect(READABLE);
                     assert_eq!(at, Some(sequence));
                     let latest = file.map(|file| file.info.attributes.version());
                     assert_ne!(latest, Some(Version::Null), "one null version a key");
@@ -147,10 +215,10 @@ impl Store {
     /// All that can be reached from a directory.
     fn sum(&self, directory: &Directory) -> Totals {
         let mut sum = Totals::default();
-        for entry in Entries::starting_at(&self.table, directory, b"", false) {
-            let (_, value) = entry.unwrap();
+        for entry in Entries::starting_at(self.table, directory, b"", false) {
+            let (_, value) = entry.expect(READABLE);
             sum = sum
-                + match Entry::decode(&value).unwrap() {
+                + match Entry::decode(&value).expect(READABLE) {
                     Entry::Directory(directory) => self.sum(&directory),
                     Entry::File(file) => file.totals(),
                     Entry::Gone => panic!("what is gone is not seen"),
@@ -162,14 +230,14 @@ impl Store {
 
 /// What all records together say of what is counted elsewhere.
 #[derive(Default)]
-struct Books {
+struct Recount {
     expected: Counters,
     /// Extents and their bytes.
     references: BTreeMap<ChunkId, Totals>,
     owners: BTreeMap<SharedId, u64>,
 }
 
-impl Books {
+impl Recount {
     fn content(&mut self, content: &Content) {
         for extent in content.extents.iter().filter(|extent| !extent.is_zeros()) {
             let counted = self.references.entry(extent.chunk).or_default();
@@ -177,23 +245,23 @@ impl Books {
         }
     }
 
-    fn file(&mut self, store: &Store, file: &FileRecord) {
-        assert_eq!(file.info.size, file.content.size());
+    fn file(&mut self, checker: &Checker<'_>, file: &FileRecord) {
+        assert_eq!(file.info.size, file.content.size(), "a file is as long as its content");
         self.content(&file.content);
         for run in &file.records {
             *self.owners.entry(run.id).or_default() += 1;
         }
         let runs = (&file.records[..], file.info.size);
-        let page = super::super::append::records(&store.table, runs, 0, usize::MAX).unwrap();
+        let page = super::append::records(checker.table, runs, 0, usize::MAX).expect(READABLE);
         assert_eq!(page.lengths.len() as u64, page.total);
         let bytes = page.lengths.iter().sum::<u64>();
         assert!(file.records.is_empty() || bytes == file.info.size, "records cover their file");
     }
 
-    fn directory(&mut self, store: &Store, directory: &Directory) {
+    fn directory(&mut self, checker: &Checker<'_>, directory: &Directory) {
         for layer in &directory.layers {
             *self.owners.entry(*layer).or_default() += 1;
         }
-        assert_eq!(directory.totals, store.sum(directory));
+        assert_eq!(directory.totals, checker.sum(directory), "a directory counts what is below it");
     }
 }
