@@ -7,7 +7,7 @@ use onefold_types::{NodeId, Revision};
 use crate::findings::Findings;
 use crate::history::History;
 use crate::replay::Replayed;
-use crate::violation::{Promise, Unjudged, Violation};
+use crate::violation::{Guarantee, Unjudged, Violation};
 
 /// Most keys that are named of those that differ.
 const DIFFERENCES_MAX: usize = 5;
@@ -35,7 +35,7 @@ pub(crate) fn check(
             continue;
         }
         let what = format!("node {} does not hold what history makes", copy.node);
-        let mut violation = Violation::new(Promise::NodesAgree, what);
+        let mut violation = Violation::new(Guarantee::NodesAgree, what);
         let extra = held.filter(|record| replayed.state.get(&record.key) != Some(record));
         for record in extra.take(DIFFERENCES_MAX) {
             let right = replayed.state.get(&record.key);
@@ -65,7 +65,7 @@ fn compare_hashes(history: &History, found: &mut Findings) {
             continue;
         }
         let what = format!("hashes of the history from {compacted} on differ");
-        let mut violation = Violation::new(Promise::NodesAgree, what);
+        let mut violation = Violation::new(Guarantee::NodesAgree, what);
         for (node, hash) in hashes {
             violation = violation.showing(format!("node {node}: {hash}"));
         }

@@ -8,7 +8,7 @@ use onefold_types::{NodeId, Revision};
 use crate::findings::Findings;
 use crate::history::{Event, History, Reading, Record};
 use crate::state::State;
-use crate::violation::{Promise, Unjudged, Violation};
+use crate::violation::{Guarantee, Unjudged, Violation};
 
 /// The events of one revision by their keys, each with the record before it.
 pub(crate) type Events = BTreeMap<String, Event>;
@@ -71,7 +71,7 @@ impl EventLog {
         for (&revision, events) in &mut self.revisions {
             if revision != expected {
                 found.add(Violation::new(
-                    Promise::Durable,
+                    Guarantee::Durable,
                     format!(
                         "revision {expected} is missing: the next one in history is {revision}"
                     ),
@@ -83,7 +83,7 @@ impl EventLog {
                 if !follows(event) {
                     let before = format!("before it: {:?}", event.previous);
                     let what = format!("history holds what cannot follow: {event}");
-                    let violation = Violation::new(Promise::WellFormed, what);
+                    let violation = Violation::new(Guarantee::WellFormed, what);
                     found.add(violation.showing(before));
                 }
             }
@@ -91,7 +91,7 @@ impl EventLog {
         }
         if expected <= self.end {
             found.add(Violation::new(
-                Promise::Durable,
+                Guarantee::Durable,
                 format!("revisions {expected} to {} are missing from history", self.end),
             ));
         }
@@ -155,7 +155,7 @@ fn compare(reading: &Reading, told: &BTreeMap<Revision, (NodeId, Events)>, found
         if without_previous(here) != without_previous(events) {
             found.add(
                 Violation::new(
-                    Promise::NodesAgree,
+                    Guarantee::NodesAgree,
                     format!(
                         "nodes {node} and {} tell revision {revision} differently",
                         reading.node

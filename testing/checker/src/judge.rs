@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::event_log::EventLog;
 use crate::findings::Findings;
-use crate::history::{History, News, Operation, Outcome, Record};
+use crate::history::{History, Operation, Outcome, Record, WatchUpdate};
 use crate::order::{self, Compactions, FirstSeen};
 use crate::replay::replay;
 use crate::violation::{Unjudged, Violation};
@@ -12,7 +12,7 @@ use crate::{copies, leases, registers, watches};
 
 /// What was looked at.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Looked {
+pub struct Examined {
     /// Operations that were answered.
     pub answered: usize,
     /// Operations that were refused without effect.
@@ -47,7 +47,7 @@ pub struct Looked {
     pub hashes: usize,
 }
 
-impl Looked {
+impl Examined {
     /// Adds what was looked at in another history.
     pub fn add(&mut self, other: &Self) {
         self.answered += other.answered;
@@ -73,7 +73,7 @@ impl Looked {
 #[derive(Debug)]
 pub struct Verdict {
     /// What was looked at.
-    pub looked: Looked,
+    pub looked: Examined,
     /// What is wrong; empty if nothing is.
     pub violations: Vec<Violation>,
     /// What the store holds at the end, by the history.
@@ -107,8 +107,8 @@ pub fn judge(history: &History) -> Result<Verdict, Unjudged> {
     Ok(Verdict { looked, violations: found.violations, state, open: replayed.open })
 }
 
-fn counted(history: &History) -> Looked {
-    let mut looked = Looked { watches: history.watches.len(), ..Looked::default() };
+fn counted(history: &History) -> Examined {
+    let mut looked = Examined { watches: history.watches.len(), ..Examined::default() };
     for operation in &history.operations {
         match operation.outcome {
             Outcome::Answered { .. } => looked.answered += 1,
@@ -120,13 +120,13 @@ fn counted(history: &History) -> Looked {
         looked.watch_streams += 1;
         for message in &stream.messages {
             match &message.news {
-                News::Events { events, is_fragment } => {
+                WatchUpdate::Events { events, is_fragment } => {
                     looked.watch_events += events.len();
                     looked.watch_fragments += usize::from(*is_fragment);
                 }
-                News::Progress => looked.watch_bookmarks += 1,
-                News::Compacted { .. } => looked.watch_compacted += 1,
-                News::Created | News::Ended(_) => {}
+                WatchUpdate::Progress => looked.watch_bookmarks += 1,
+                WatchUpdate::Compacted { .. } => looked.watch_compacted += 1,
+                WatchUpdate::Created | WatchUpdate::Ended(_) => {}
             }
         }
     }

@@ -6,7 +6,7 @@ use crate::findings::Findings;
 use crate::history::{Action, Answer, History, Nanos, Operation, Outcome, Refusal};
 use crate::order::FirstSeen;
 use crate::replay::{LeaseEnd, Replayed};
-use crate::violation::{Promise, Violation};
+use crate::violation::{Guarantee, Violation};
 
 const NANOS_PER_SECOND: Nanos = 1_000_000_000;
 const PPM: u128 = 1_000_000;
@@ -57,13 +57,13 @@ pub(crate) fn check(
                 known.alive_at(operation.returned, |renewal| renewal.returned < operation.called)
         {
             let what = format!("lease {lease} was denied within {ttl} s of its renewal");
-            let violation = Violation::new(Promise::LeaseTime, what);
+            let violation = Violation::new(Guarantee::LeaseTime, what);
             found.add(violation.showing(renewal).showing(operation));
         }
     }
     for record in replayed.state.all().filter(|record| record.lease > 0) {
         let what = format!("{} still hangs on lease {} at the end", record.key, record.lease);
-        found.add(Violation::new(Promise::LeaseEnds, what));
+        found.add(Violation::new(Guarantee::LeaseEnds, what));
     }
 }
 
@@ -77,7 +77,7 @@ fn check_end(
     let Some(seen) = first_seen.first_seen(end.revision) else { return };
     let Some(known) = known.get(&end.lease) else {
         let what = format!("lease {} ended and was never granted", end.lease);
-        found.add(Violation::new(Promise::Caused, what));
+        found.add(Violation::new(Guarantee::Caused, what));
         return;
     };
     if let Some((renewal, ttl, _)) = known.alive_at(seen, |_| true) {
@@ -87,7 +87,7 @@ fn check_end(
             end.revision,
             seen as f64 / 1e9
         );
-        found.add(Violation::new(Promise::LeaseTime, what).showing(renewal));
+        found.add(Violation::new(Guarantee::LeaseTime, what).showing(renewal));
     }
 }
 

@@ -32,8 +32,8 @@ mod state;
 mod violation;
 mod watches;
 
-pub use judge::{Looked, Verdict, judge};
-pub use violation::{Promise, Unjudged, Violation};
+pub use judge::{Examined, Verdict, judge};
+pub use violation::{Guarantee, Unjudged, Violation};
 
 #[cfg(test)]
 mod tests;

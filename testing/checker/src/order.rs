@@ -4,8 +4,8 @@ use onefold_types::Revision;
 
 use crate::event_log::EventLog;
 use crate::findings::Findings;
-use crate::history::{Action, Answer, History, Nanos, News, Operation, Outcome, Refusal};
-use crate::violation::{Promise, Violation};
+use crate::history::{Action, Answer, History, Nanos, Operation, Outcome, Refusal, WatchUpdate};
+use crate::violation::{Guarantee, Violation};
 
 /// When anybody first heard of each revision.
 pub(crate) struct FirstSeen {
@@ -21,7 +21,9 @@ impl FirstSeen {
         let messages = history.watches.iter().flat_map(|watch| &watch.streams);
         let told = messages.flat_map(|stream| &stream.messages).map(|message| {
             let last = match &message.news {
-                News::Events { events, .. } => events.iter().map(|event| event.revision).max(),
+                WatchUpdate::Events { events, .. } => {
+                    events.iter().map(|event| event.revision).max()
+                }
                 _ => None,
             };
             (message.at, message.revision.max(last.unwrap_or_default()))
@@ -113,7 +115,7 @@ fn check_answer(
     if revision > event_log.end {
         let what =
             format!("revision {revision} was answered and history ends at {}", event_log.end);
-        found.add(Violation::new(Promise::Durable, what).showing(operation));
+        found.add(Violation::new(Guarantee::Durable, what).showing(operation));
     }
     if operation.is_serializable() {
         return;
@@ -122,7 +124,7 @@ fn check_answer(
     let is_old = if answer.wrote() { revision <= known } else { revision < known };
     if is_old {
         let what = format!("revision {known} was known when it was asked, {revision} was answered");
-        found.add(Violation::new(Promise::RealTime, what).showing(operation));
+        found.add(Violation::new(Guarantee::RealTime, what).showing(operation));
     }
 }
 
@@ -132,7 +134,7 @@ fn check_served(operation: &Operation, compactions: &Compactions<'_>, found: &mu
     let compacted = compactions.at_least(operation.called);
     if at < compacted {
         let what = format!("revision {at} was served and {compacted} was compacted before");
-        found.add(Violation::new(Promise::RefusedRightly, what).showing(operation));
+        found.add(Violation::new(Guarantee::RefusedRightly, what).showing(operation));
     }
 }
 
@@ -160,6 +162,6 @@ fn check_refusal(
         let what = format!(
             "the refusal is wrong: revision {known} was known, and at most {at_most} compacted"
         );
-        found.add(Violation::new(Promise::RefusedRightly, what).showing(operation));
+        found.add(Violation::new(Guarantee::RefusedRightly, what).showing(operation));
     }
 }

@@ -7,7 +7,7 @@ use crate::history::{Action, Answer, Compare, History, Operation, Outcome, Recor
 use crate::linearizability::{
     self, Register, RegisterInput, RegisterOutput, Unproven, check as search, simplify,
 };
-use crate::violation::{Promise, Unjudged, Violation};
+use crate::violation::{Guarantee, Unjudged, Violation};
 
 /// Configurations that the search of one key's history may look at.
 pub(crate) const CONFIGURATIONS_MAX: usize = 2_000_000;
@@ -59,7 +59,7 @@ pub(crate) fn check(
 fn violation(key: &str, at: usize, operations: &[&Operation]) -> Violation {
     let stuck = operations[at];
     let what = format!("no order explains the answers of register {key}, the latest of which is");
-    let mut violation = Violation::new(Promise::Linearizable, what).showing(stuck);
+    let mut violation = Violation::new(Guarantee::Linearizable, what).showing(stuck);
     let mut others: Vec<&Operation> = operations.to_vec();
     others.retain(|other| other.called <= stuck.returned && !std::ptr::eq(*other, stuck));
     others.sort_by_key(|other| other.called);

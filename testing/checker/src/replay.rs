@@ -12,7 +12,7 @@ use crate::findings::Findings;
 use crate::history::{Action, Event, History, Operation, Outcome};
 use crate::order::FirstSeen;
 use crate::state::State;
-use crate::violation::{Promise, Unjudged, Violation};
+use crate::violation::{Guarantee, Unjudged, Violation};
 
 /// That a lease ended and took its keys along.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub(crate) fn replay(
             Some((revision, _)) => format!("history has no revision {revision}"),
             None => "history does not have it".to_owned(),
         };
-        found.add(Violation::new(Promise::Durable, what).showing(owner));
+        found.add(Violation::new(Guarantee::Durable, what).showing(owner));
     }
     let unknown = history.operations.iter().enumerate().filter(|(_, o)| o.is_unknown());
     let (executed, open): (Vec<_>, Vec<_>) =
@@ -138,7 +138,7 @@ impl<'a> Replay<'a> {
                 let what = format!("at revision {revision} the answer is another one");
                 let right = format!("right: {:?}", effect.answer);
                 found.add(
-                    Violation::new(Promise::Replayable, what).showing(operation).showing(right),
+                    Violation::new(Guarantee::Replayable, what).showing(operation).showing(right),
                 );
             }
         }
@@ -149,7 +149,7 @@ impl<'a> Replay<'a> {
         let owners = self.owners.remove(&revision).unwrap_or_default();
         if let [one, other, ..] = owners[..] {
             let what = format!("two requests were told that they made revision {revision}");
-            let violation = Violation::new(Promise::RevisionUnique, what);
+            let violation = Violation::new(Guarantee::RevisionUnique, what);
             found.add(violation.showing(one).showing(other));
         }
         if let Some(owner) = owners.first() {
@@ -173,12 +173,12 @@ impl<'a> Replay<'a> {
         let effect = self.state.evaluate(&owner.action, revision);
         if !effect.events.iter().eq(events.values()) {
             let what = format!("revision {revision} was acknowledged and history has it otherwise");
-            let violation = Violation::new(Promise::Durable, what).showing(owner);
+            let violation = Violation::new(Guarantee::Durable, what).showing(owner);
             found.add(violation.showing(describe(events)));
         } else if owner.answered().is_some_and(|(_, answer)| *answer != effect.answer) {
             let what = format!("at revision {revision} the answer is another one");
             let right = format!("right: {:?}", effect.answer);
-            found.add(Violation::new(Promise::Replayable, what).showing(owner).showing(right));
+            found.add(Violation::new(Guarantee::Replayable, what).showing(owner).showing(right));
         }
     }
 
@@ -193,13 +193,13 @@ impl<'a> Replay<'a> {
     ) {
         let Some(&place) = self.writers.get(value) else {
             let what = format!("nobody wrote {value:?}, which revision {revision} has");
-            found.add(Violation::new(Promise::Caused, what).showing(describe(events)));
+            found.add(Violation::new(Guarantee::Caused, what).showing(describe(events)));
             return;
         };
         let writer = &self.operations[place];
         if let Some(before) = self.executed.insert(place, revision) {
             let what = format!("it was executed at revisions {before} and {revision}");
-            found.add(Violation::new(Promise::ExecutedOnce, what).showing(writer));
+            found.add(Violation::new(Guarantee::ExecutedOnce, what).showing(writer));
             return;
         }
         match &writer.outcome {
@@ -208,15 +208,15 @@ impl<'a> Replay<'a> {
                 if !is_owner && answer.wrote() {
                     let what =
                         format!("it was told {answered_at} and is at {revision} too or instead");
-                    found.add(Violation::new(Promise::ExecutedOnce, what).showing(writer));
+                    found.add(Violation::new(Guarantee::ExecutedOnce, what).showing(writer));
                 } else if !is_owner {
                     let what = format!("it wrote nothing, by its answer, and made {revision}");
-                    found.add(Violation::new(Promise::Caused, what).showing(writer));
+                    found.add(Violation::new(Guarantee::Caused, what).showing(writer));
                 }
             }
             Outcome::Refused(_) => {
                 let what = format!("it was refused and made revision {revision}");
-                found.add(Violation::new(Promise::Caused, what).showing(writer));
+                found.add(Violation::new(Guarantee::Caused, what).showing(writer));
             }
             Outcome::Unknown(_) => self.judge_unknown(writer, revision, events, found),
         }
@@ -232,13 +232,13 @@ impl<'a> Replay<'a> {
     ) {
         if !self.does(operation, revision, events) {
             let what = format!("revision {revision} is not what this request makes of it");
-            let violation = Violation::new(Promise::Replayable, what).showing(operation);
+            let violation = Violation::new(Guarantee::Replayable, what).showing(operation);
             found.add(violation.showing(describe(events)));
         }
         let known = self.first_seen.known_before(operation.called);
         if revision <= known {
             let what = format!("revision {known} was known before {revision} was asked for");
-            found.add(Violation::new(Promise::RealTime, what).showing(operation));
+            found.add(Violation::new(Guarantee::RealTime, what).showing(operation));
         }
     }
 
@@ -276,9 +276,9 @@ impl<'a> Replay<'a> {
             (Some(lease), Some(attached)) => {
                 let keys = attached.len();
                 let what = format!("revision {revision} takes some of the {keys} keys of {lease}");
-                (Promise::LeaseAtomic, what)
+                (Guarantee::LeaseAtomic, what)
             }
-            _ => (Promise::Caused, format!("nobody asked for what revision {revision} deletes")),
+            _ => (Guarantee::Caused, format!("nobody asked for what revision {revision} deletes")),
         };
         found.add(Violation::new(promise, what).showing(describe(events)));
     }
@@ -335,6 +335,6 @@ fn check_sum(
     let sum: Option<i64> = amounts.iter().copied().sum();
     if amounts.len() == accounts.count && sum != Some(accounts.total) {
         let what = format!("at revision {revision} the sum is {sum:?}, not {}", accounts.total);
-        found.add(Violation::new(Promise::SumKept, what).showing(describe(events)));
+        found.add(Violation::new(Guarantee::SumKept, what).showing(describe(events)));
     }
 }

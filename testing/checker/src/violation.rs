@@ -7,7 +7,7 @@ use serde::Serialize;
 /// The promise that was broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Promise {
+pub enum Guarantee {
     /// The operations on a key could have happened one at a time.
     Linearizable,
     /// What was acknowledged is in the history.
@@ -64,7 +64,7 @@ pub enum Promise {
     LeaseEnds,
 }
 
-impl Promise {
+impl Guarantee {
     /// The promise in a few words.
     pub fn name(self) -> &'static str {
         match self {
@@ -103,7 +103,7 @@ impl Promise {
 #[derive(Clone, Debug, Serialize)]
 pub struct Violation {
     /// Which promise.
-    pub promise: Promise,
+    pub promise: Guarantee,
     /// How it was broken.
     pub what: String,
     /// The part of the history that shows it.
@@ -111,7 +111,7 @@ pub struct Violation {
 }
 
 impl Violation {
-    pub(crate) fn new(promise: Promise, what: impl Into<String>) -> Self {
+    pub(crate) fn new(promise: Guarantee, what: impl Into<String>) -> Self {
         Self { promise, what: what.into(), evidence: Vec::new() }
     }
 

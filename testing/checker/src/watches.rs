@@ -9,9 +9,9 @@ use onefold_types::Revision;
 
 use crate::event_log::{EventLog, Events};
 use crate::findings::Findings;
-use crate::history::{Event, History, Message, News, Stream, Watch};
+use crate::history::{Event, History, Message, Stream, Watch, WatchUpdate};
 use crate::order::Compactions;
-use crate::violation::{Promise, Unjudged, Violation};
+use crate::violation::{Guarantee, Unjudged, Violation};
 
 /// Judges every watch of a history.
 ///
@@ -100,7 +100,7 @@ impl Delivered<'_> {
         Ok(())
     }
 
-    fn add(&mut self, promise: Promise, what: String, stream: &Stream, message: &Message) {
+    fn add(&mut self, promise: Guarantee, what: String, stream: &Stream, message: &Message) {
         let Watch { client, span, .. } = self.watch;
         let where_from = format!(
             "client {client} watches {span:?} at node {}, from {:?} on, message at {:.6} s",
@@ -114,22 +114,22 @@ impl Delivered<'_> {
     fn message(&mut self, message: &Message, stream: &Stream) {
         self.form(message, stream);
         match &message.news {
-            News::Created => {
+            WatchUpdate::Created => {
                 // A watch from now on begins after the revision that its creation names.
                 if self.next.is_none() {
                     self.next = Some(message.revision.next());
                     self.stream.bookmark = message.revision;
                 }
             }
-            News::Events { events, is_fragment } => {
+            WatchUpdate::Events { events, is_fragment } => {
                 self.events(events, message, stream);
                 if !is_fragment {
                     self.complete(message, stream);
                 }
             }
-            News::Progress => self.bookmark(message, stream),
-            News::Compacted { oldest } => self.compacted(*oldest, message, stream),
-            News::Ended(_) => {}
+            WatchUpdate::Progress => self.bookmark(message, stream),
+            WatchUpdate::Compacted { oldest } => self.compacted(*oldest, message, stream),
+            WatchUpdate::Ended(_) => {}
         }
     }
 
@@ -137,28 +137,30 @@ impl Delivered<'_> {
     fn form(&mut self, message: &Message, stream: &Stream) {
         let before = self.stream.life;
         let (may_come, after) = match message.news {
-            News::Created => (before == WatchState::Requested, WatchState::Open),
-            News::Events { .. } | News::Progress => (before == WatchState::Open, before),
-            News::Compacted { .. } => (before == WatchState::Open, WatchState::Ended),
+            WatchUpdate::Created => (before == WatchState::Requested, WatchState::Open),
+            WatchUpdate::Events { .. } | WatchUpdate::Progress => {
+                (before == WatchState::Open, before)
+            }
+            WatchUpdate::Compacted { .. } => (before == WatchState::Open, WatchState::Ended),
             // It may be refused in place of being created.
-            News::Ended(_) => (before != WatchState::Ended, WatchState::Ended),
+            WatchUpdate::Ended(_) => (before != WatchState::Ended, WatchState::Ended),
         };
         self.stream.life = after;
         if !may_come {
             let what = format!("this comes for a watch in the state {before:?}");
-            self.add(Promise::WatchLifecycle, what, stream, message);
+            self.add(Guarantee::WatchLifecycle, what, stream, message);
         }
         let is_whole = self.stream.pending.is_empty();
         match message.news {
-            News::Events { is_fragment: true, .. } if !stream.fragment => {
+            WatchUpdate::Events { is_fragment: true, .. } if !stream.fragment => {
                 let what = "a fragment comes although none was asked for".to_owned();
-                self.add(Promise::WatchAtomic, what, stream, message);
+                self.add(Guarantee::WatchAtomic, what, stream, message);
             }
-            News::Events { .. } => {}
+            WatchUpdate::Events { .. } => {}
             _ if is_whole => {}
             _ => {
                 let what = "this comes between the fragments of an answer".to_owned();
-                self.add(Promise::WatchAtomic, what, stream, message);
+                self.add(Guarantee::WatchAtomic, what, stream, message);
             }
         }
     }
@@ -169,12 +171,12 @@ impl Delivered<'_> {
             self.content(event, message, stream);
             if event.revision > message.revision {
                 let what = format!("the header {} is below {event}", message.revision);
-                self.add(Promise::WatchHeader, what, stream, message);
+                self.add(Guarantee::WatchHeader, what, stream, message);
             }
             let delivered = self.stream.pending.entry(event.revision).or_default();
             if delivered.insert(event.key.clone(), event.clone()).is_some() {
                 let what = format!("one message tells an event twice: {event}");
-                self.add(Promise::WatchUnique, what, stream, message);
+                self.add(Guarantee::WatchUnique, what, stream, message);
             }
             self.heard.insert((event.revision, event.key.clone()));
             self.stream.last = self.stream.last.max(event.revision);
@@ -188,7 +190,7 @@ impl Delivered<'_> {
         if revision >= next {
             if revision < self.stream.last {
                 let what = format!("{event}, after revision {}", self.stream.last);
-                self.add(Promise::WatchOrdered, what, stream, message);
+                self.add(Guarantee::WatchOrdered, what, stream, message);
             }
             return;
         }
@@ -199,14 +201,14 @@ impl Delivered<'_> {
         // It is from before what was told in full: why it is here says which promise is broken.
         let is_before_start = stream.start.is_some_and(|start| revision < start);
         let (promise, what) = if is_before_start {
-            (Promise::WatchResumable, format!("{event}, before the beginning that was asked for"))
+            (Guarantee::WatchResumable, format!("{event}, before the beginning that was asked for"))
         } else if revision <= self.stream.bookmark {
             let bookmark = self.stream.bookmark;
-            (Promise::WatchBookmarkable, format!("{event}, after the bookmark {bookmark}"))
+            (Guarantee::WatchBookmarkable, format!("{event}, after the bookmark {bookmark}"))
         } else if self.heard.contains(&(revision, event.key.clone())) {
-            (Promise::WatchUnique, format!("{event}, a second time"))
+            (Guarantee::WatchUnique, format!("{event}, a second time"))
         } else {
-            (Promise::WatchOrdered, format!("{event}, after revision {}", self.stream.last))
+            (Guarantee::WatchOrdered, format!("{event}, after revision {}", self.stream.last))
         };
         self.add(promise, what, stream, message);
     }
@@ -219,12 +221,12 @@ impl Delivered<'_> {
         let real = self.event_log.at(event.revision).and_then(|events| events.get(&event.key));
         let Some(real) = real.filter(|real| real.record == event.record) else {
             let what = format!("history does not have it so: {event}");
-            self.add(Promise::WatchTruthful, what, stream, message);
+            self.add(Guarantee::WatchTruthful, what, stream, message);
             return;
         };
         if !self.watch.wants(event) {
             let what = format!("nobody asked for {event}");
-            self.add(Promise::WatchFiltered, what, stream, message);
+            self.add(Guarantee::WatchFiltered, what, stream, message);
         }
         let right = if self.watch.previous { real.previous.as_ref() } else { None };
         if event.previous.as_ref() == right {
@@ -236,7 +238,7 @@ impl Delivered<'_> {
             return;
         }
         let what = format!("before {event}: told {:?}, right {right:?}", event.previous);
-        self.add(Promise::WatchPrevious, what, stream, message);
+        self.add(Guarantee::WatchPrevious, what, stream, message);
     }
 
     /// A message is complete: everything up to its last revision has been told.
@@ -249,11 +251,11 @@ impl Delivered<'_> {
         for (revision, missing) in self.missing(next, last, &pending) {
             let is_delivered = pending.contains_key(&revision);
             let promise = if is_delivered {
-                Promise::WatchAtomic
+                Guarantee::WatchAtomic
             } else if self.stream.is_resumed && !self.stream.has_delivered && revision < first {
-                Promise::WatchResumable
+                Guarantee::WatchResumable
             } else {
-                Promise::WatchReliable
+                Guarantee::WatchReliable
             };
             if is_delivered {
                 self.stream.split = Some(revision);
@@ -295,12 +297,12 @@ impl Delivered<'_> {
         if bookmark.next() < next {
             // Etcd's clients resume behind the latest bookmark, and would be told events again.
             let what = format!("the bookmark {bookmark} comes when all before {next} was told");
-            self.add(Promise::WatchProgress, what, stream, message);
+            self.add(Guarantee::WatchProgress, what, stream, message);
         }
         if bookmark >= next {
             for (_, missing) in self.missing(next, bookmark, &BTreeMap::new()) {
                 let what = format!("the bookmark {bookmark} covers what was not told: {missing}");
-                self.add(Promise::WatchBookmarkable, what, stream, message);
+                self.add(Guarantee::WatchBookmarkable, what, stream, message);
             }
             self.next = Some(bookmark.next());
         }
@@ -314,7 +316,7 @@ impl Delivered<'_> {
             let what = format!(
                 "{next} is refused as compacted to {oldest}, and at most {most} was compacted"
             );
-            self.add(Promise::WatchResumable, what, stream, message);
+            self.add(Guarantee::WatchResumable, what, stream, message);
         }
         // Its client knows that it missed something, and begins anew.
         self.next = Some(next.max(oldest));
@@ -328,7 +330,7 @@ impl Delivered<'_> {
                 "client {} waited in vain for revision {next} of {:?}, and history goes to {}",
                 self.watch.client, self.watch.span, self.event_log.end
             );
-            self.found.add(Violation::new(Promise::WatchReliable, what));
+            self.found.add(Violation::new(Guarantee::WatchReliable, what));
         }
     }
 }
@@ -337,7 +339,7 @@ impl Delivered<'_> {
 fn short(message: &Message) -> String {
     const EVENTS_MAX: usize = 8;
     match &message.news {
-        News::Events { events, is_fragment } => {
+        WatchUpdate::Events { events, is_fragment } => {
             let shown: Vec<String> = events.iter().take(EVENTS_MAX).map(Event::to_string).collect();
             let (count, shown) = (events.len(), shown.join("; "));
             format!("header {}, {count} events, fragment {is_fragment}: {shown}", message.revision)

@@ -16,6 +16,7 @@ mod counted;
 mod network;
 mod queue;
 mod random;
+mod sampling;
 mod seeded;
 mod totals;
 mod trace;

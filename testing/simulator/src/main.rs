@@ -51,6 +51,8 @@ enum World {
     ///     cargo run --release --bin onefold-sim -- cluster --simulated-seconds 10000000
     #[command(verbatim_doc_comment)]
     Cluster(SeedArgs),
+    /// A cluster under scripted faults that chance hardly brings about; the seed picks the script.
+    Scenarios(SeedArgs),
     /// The write path of files: chunkservers, writers, the namespace and its leader's work.
     ///
     /// The ordinary tests run some seeds. Before a release, run the long target:
@@ -82,6 +84,7 @@ fn main() -> ExitCode {
         World::Raft(args) => commands::raft::run(&args),
         World::Check(args) => commands::check::run(&args),
         World::Cluster(args) => seeds::run(&cluster::SIMULATION, &args, 1_000_000),
+        World::Scenarios(args) => seeds::run(&cluster::SCENARIOS, &args, u64::MAX),
         World::Files(args) => seeds::run(&files::SIMULATION, &args, 200_000),
         World::Services(args) => seeds::run(&services::SIMULATION, &args, 200_000),
         World::Bugs { seeds, only } => commands::find_bugs(seeds, only.as_deref()),

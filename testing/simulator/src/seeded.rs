@@ -70,7 +70,7 @@ impl<R, Bug: Copy> Simulation<R, Bug> {
         self.find_among(bug, 0..seeds)
     }
 
-    /// The same with these seeds, in their order; the count is one more than the seed that finds it.
+    /// Looks for a bug in these seeds, in their order; the count is one more than the seed that finds it.
     pub fn find_among(
         &self,
         bug: Bug,

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use onefold_admin::Mode;
 use onefold_checker::history::Nanos;
-use onefold_checker::{Looked, Promise, Violation};
+use onefold_checker::{Examined, Guarantee, Violation};
 use serde::Serialize;
 
 use crate::ledger::Seen;
@@ -49,7 +49,7 @@ pub struct Report {
     /// Requests to the store, by what they asked for.
     pub(crate) operations: BTreeMap<&'static str, usize>,
     /// What was judged of the store.
-    pub(crate) looked: Looked,
+    pub(crate) looked: Examined,
     /// Longest time in which no client had any linearizable answer.
     pub(crate) unavailable_ms_max: u64,
     /// What was judged of objects, records and jobs.
@@ -85,7 +85,7 @@ impl Report {
     /// system that is stuck takes minutes.
     pub(crate) fn add_stall(&mut self, what: String) {
         eprintln!("not live: {what}");
-        self.violations.push(Violation { promise: Promise::Live, what, evidence: Vec::new() });
+        self.violations.push(Violation { promise: Guarantee::Live, what, evidence: Vec::new() });
     }
 
     /// Counts something that the judge of a system has looked at.

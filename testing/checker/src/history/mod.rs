@@ -7,7 +7,7 @@ use onefold_types::{NodeId, Revision};
 use serde::{Deserialize, Serialize};
 
 pub use operation::{Action, Answer, Compare, Operation, Outcome, Refusal};
-pub use watch::{Event, Filter, Message, News, Stream, Watch};
+pub use watch::{Event, Filter, Message, Stream, Watch, WatchUpdate};
 
 /// Nanoseconds on the one clock of the process that recorded a history.
 pub type Nanos = u64;

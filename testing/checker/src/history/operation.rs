@@ -12,7 +12,7 @@ use super::{Nanos, Record, Span};
 pub enum Action {
     /// Reads keys.
     Range {
-        /// Which.
+        /// The keys.
         span: Span,
         /// At which revision; without one the present.
         at: Option<Revision>,
@@ -32,7 +32,7 @@ pub enum Action {
     },
     /// Removes keys.
     Delete {
-        /// Which.
+        /// The keys.
         span: Span,
         /// Whether the records before are asked for.
         previous: bool,
@@ -58,12 +58,12 @@ pub enum Action {
     },
     /// Ends a lease.
     Revoke {
-        /// Which.
+        /// The lease's id.
         lease: u64,
     },
     /// Gives a lease its full time again.
     KeepAlive {
-        /// Which.
+        /// The lease's id.
         lease: u64,
     },
 }

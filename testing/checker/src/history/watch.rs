@@ -90,12 +90,12 @@ pub struct Message {
     /// The revision in its header.
     pub revision: Revision,
     /// What it says.
-    pub news: News,
+    pub news: WatchUpdate,
 }
 
 /// What a message says.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum News {
+pub enum WatchUpdate {
     /// The watch exists.
     Created,
     /// Something happened.

@@ -4,7 +4,7 @@ use onefold_types::Revision;
 
 use super::fixture::{Story, answered_value, put};
 use super::{assert_broken, good};
-use crate::Promise;
+use crate::Guarantee;
 use crate::history::{Accounts, Action, Answer, Outcome, Refusal, Span};
 
 #[test]
@@ -14,7 +14,7 @@ fn a_stale_read_is_not_linearizable_and_not_in_real_time() {
     story.put("r/1", "b");
     let read = story.get("r/1");
     story.operation(read).outcome = answered_value(Revision(2), "r/1", "a", 2);
-    assert_broken(&story, &[Promise::Linearizable, Promise::RealTime]);
+    assert_broken(&story, &[Guarantee::Linearizable, Guarantee::RealTime]);
     story.operation(read).action =
         Action::Range { span: Span::key("r/1"), at: None, serializable: true };
     assert_broken(&story, &[]);
@@ -27,7 +27,7 @@ fn a_read_that_mislabels_what_it_saw_cannot_be_replayed() {
     story.put("r/1", "b");
     let read = story.get("r/1");
     story.operation(read).outcome = answered_value(Revision(3), "r/1", "a", 2);
-    assert_broken(&story, &[Promise::Linearizable, Promise::Replayable]);
+    assert_broken(&story, &[Guarantee::Linearizable, Guarantee::Replayable]);
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn a_wrong_version_cannot_be_replayed() {
         panic!("a swap answers with what was before")
     };
     before.version = 2;
-    assert_broken(&story, &[Promise::Replayable]);
+    assert_broken(&story, &[Guarantee::Replayable]);
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_transaction_that_took_the_other_branch_is_found() {
         answer: Answer::Txn { succeeded: false, answers: vec![Answer::Range(Vec::new())] },
     };
     // It says that it wrote nothing, and it did.
-    assert_broken(&story, &[Promise::Linearizable, Promise::Replayable, Promise::Caused]);
+    assert_broken(&story, &[Guarantee::Linearizable, Guarantee::Replayable, Guarantee::Caused]);
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn an_acknowledged_write_that_history_lacks_is_lost() {
         copy.revision = story.history.end;
     }
     assert!(story.operation(place).answered().is_some());
-    assert_broken(&story, &[Promise::Durable]);
+    assert_broken(&story, &[Guarantee::Durable]);
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn a_revision_that_history_skips_is_lost() {
         reading.events.retain(|event| event.revision != Revision(3));
     }
     let verdict = story.judge().expect("it can be judged");
-    assert!(verdict.violations.iter().any(|v| v.promise == Promise::Durable));
+    assert!(verdict.violations.iter().any(|v| v.promise == Guarantee::Durable));
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_revision_is_given_to_one_request() {
     story.act_unknown(put("k", "b", 0, false), false);
     story.operation(1).outcome =
         Outcome::Answered { revision: Revision(2), answer: Answer::Put(None) };
-    assert_broken(&story, &[Promise::RevisionUnique, Promise::RealTime]);
+    assert_broken(&story, &[Guarantee::RevisionUnique, Guarantee::RealTime]);
 }
 
 #[test]
@@ -103,11 +103,11 @@ fn a_write_that_is_executed_twice_is_found() {
     let mut story = Story::new();
     story.put("k", "a");
     story.appear("k", "a");
-    assert_broken(&story, &[Promise::ExecutedOnce]);
+    assert_broken(&story, &[Guarantee::ExecutedOnce]);
     let mut story = Story::new();
     story.put_unknown("k", "a", true);
     story.appear("k", "a");
-    assert_broken(&story, &[Promise::ExecutedOnce]);
+    assert_broken(&story, &[Guarantee::ExecutedOnce]);
 }
 
 #[test]
@@ -115,11 +115,11 @@ fn what_nobody_asked_for_is_found() {
     let mut story = Story::new();
     story.put("k", "a");
     story.appear("k", "b");
-    assert_broken(&story, &[Promise::Caused]);
+    assert_broken(&story, &[Guarantee::Caused]);
     let mut story = Story::new();
     story.put("k", "a");
     story.vanish("k");
-    assert_broken(&story, &[Promise::Caused]);
+    assert_broken(&story, &[Guarantee::Caused]);
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn a_deletion_whose_answer_was_lost_explains_what_vanished() {
     story.vanish("k");
     story.get("other");
     story.act_unknown(Action::Delete { span: Span::key("k"), previous: false }, false);
-    assert_broken(&story, &[Promise::Caused]);
+    assert_broken(&story, &[Guarantee::Caused]);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn what_was_refused_must_not_happen() {
     let mut story = Story::new();
     story.put_unknown("k", "a", true);
     story.operation(0).outcome = Outcome::Refused(Refusal::Other("too large".to_owned()));
-    assert_broken(&story, &[Promise::Caused]);
+    assert_broken(&story, &[Guarantee::Caused]);
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn an_unknown_write_does_all_or_nothing() {
     };
     story.act_unknown(both, false);
     story.appear("a", "1");
-    assert_broken(&story, &[Promise::Replayable]);
+    assert_broken(&story, &[Guarantee::Replayable]);
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn an_unknown_write_does_not_happen_before_it_is_asked() {
     story.appear("k", "a");
     story.get("k");
     story.put_unknown("k", "a", false);
-    assert_broken(&story, &[Promise::RealTime]);
+    assert_broken(&story, &[Guarantee::RealTime]);
 }
 
 #[test]
@@ -178,8 +178,8 @@ fn refusals_have_their_reason() {
         story
     };
     assert_broken(&refused(2, Refusal::Compacted), &[]);
-    assert_broken(&refused(3, Refusal::Compacted), &[Promise::RefusedRightly]);
-    assert_broken(&refused(3, Refusal::Future), &[Promise::RefusedRightly]);
+    assert_broken(&refused(3, Refusal::Compacted), &[Guarantee::RefusedRightly]);
+    assert_broken(&refused(3, Refusal::Future), &[Guarantee::RefusedRightly]);
     assert_broken(&refused(99, Refusal::Future), &[]);
 }
 
@@ -187,7 +187,7 @@ fn refusals_have_their_reason() {
 fn what_is_compacted_is_not_served() {
     let mut story = good();
     story.get_at("r/1", 2);
-    assert_broken(&story, &[Promise::RefusedRightly]);
+    assert_broken(&story, &[Guarantee::RefusedRightly]);
 }
 
 #[test]
@@ -202,5 +202,5 @@ fn a_sum_that_is_not_kept_is_found() {
     transfer(&mut story, "30:3", "70:4");
     assert_broken(&story, &[]);
     transfer(&mut story, "30:5", "80:6");
-    assert_broken(&story, &[Promise::SumKept]);
+    assert_broken(&story, &[Guarantee::SumKept]);
 }

@@ -3,8 +3,8 @@
 use onefold_types::{NodeId, Revision};
 
 use crate::history::{
-    Action, Answer, Compare, Copy, Event, History, Message, Nanos, News, Operation, Outcome,
-    Reading, Record, Span, Stream, Watch,
+    Action, Answer, Compare, Copy, Event, History, Message, Nanos, Operation, Outcome, Reading,
+    Record, Span, Stream, Watch, WatchUpdate,
 };
 use crate::state::State;
 use crate::{Unjudged, Verdict, judge};
@@ -214,14 +214,18 @@ impl Story {
     pub(super) fn watch(&mut self) -> &mut Watch {
         let reading = &self.history.readings[0];
         let mut state = State::default();
-        let mut messages = vec![message(self.now, 1, News::Created)];
+        let mut messages = vec![message(self.now, 1, WatchUpdate::Created)];
         for revision in 2..=self.revision.get() {
             let now = reading.events.iter().filter(|event| event.revision.get() == revision);
             let events: Vec<Event> = now
                 .map(|event| Event { previous: state.get(&event.key).cloned(), ..event.clone() })
                 .collect();
             state.apply(&events);
-            messages.push(message(self.now, revision, News::Events { events, is_fragment: false }));
+            messages.push(message(
+                self.now,
+                revision,
+                WatchUpdate::Events { events, is_fragment: false },
+            ));
         }
         let stream = Stream { node: NodeId(1), start: None, fragment: true, messages };
         self.history.watches.push(Watch {
@@ -235,7 +239,7 @@ impl Story {
     }
 }
 
-pub(super) fn message(at: Nanos, revision: u64, news: News) -> Message {
+pub(super) fn message(at: Nanos, revision: u64, news: WatchUpdate) -> Message {
     Message { at, revision: Revision(revision), news }
 }
 

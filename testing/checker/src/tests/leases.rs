@@ -2,7 +2,7 @@
 
 use super::assert_broken;
 use super::fixture::Story;
-use crate::Promise;
+use crate::Guarantee;
 use crate::history::{Action, Outcome, Refusal, Span};
 
 fn leased() -> Story {
@@ -15,7 +15,7 @@ fn leased() -> Story {
 
 #[test]
 fn a_lease_that_ends_before_its_time_is_found() {
-    for (seconds, broken) in [(4, &[Promise::LeaseTime][..]), (6, &[])] {
+    for (seconds, broken) in [(4, &[Guarantee::LeaseTime][..]), (6, &[])] {
         let mut story = leased();
         story.wait_seconds(seconds);
         story.end_lease(7);
@@ -26,7 +26,7 @@ fn a_lease_that_ends_before_its_time_is_found() {
 
 #[test]
 fn a_clock_that_may_be_fast_may_end_a_lease_sooner() {
-    for (seconds, broken) in [(3, &[Promise::LeaseTime][..]), (4, &[])] {
+    for (seconds, broken) in [(3, &[Guarantee::LeaseTime][..]), (4, &[])] {
         let mut story = leased();
         story.history.clock_drift_ppm = 300_000;
         story.wait_seconds(seconds);
@@ -54,7 +54,7 @@ fn a_keep_alive_gives_the_full_time_again() {
     story.wait_seconds(4);
     story.end_lease(7);
     story.get("l/1");
-    assert_broken(&story, &[Promise::LeaseTime]);
+    assert_broken(&story, &[Guarantee::LeaseTime]);
 }
 
 #[test]
@@ -77,13 +77,13 @@ fn a_lease_that_is_denied_while_it_must_live_is_found() {
     story.history.operations[place].outcome = Outcome::Refused(Refusal::LeaseNotFound);
     let verdict = story.judge().expect("it can be judged");
     assert!(verdict.violations.iter().any(|violation| {
-        violation.promise == Promise::LeaseTime && violation.what.contains("denied")
+        violation.promise == Guarantee::LeaseTime && violation.what.contains("denied")
     }));
     let mut story = leased();
     story.keep_alive(7, 0);
     story.wait_seconds(9);
     story.end_lease(7);
-    assert_broken(&story, &[Promise::LeaseTime]);
+    assert_broken(&story, &[Guarantee::LeaseTime]);
 }
 
 #[test]
@@ -92,11 +92,11 @@ fn a_lease_that_takes_some_of_its_keys_is_found() {
     story.wait_seconds(6);
     story.vanish("l/1");
     story.vanish("l/2");
-    assert_broken(&story, &[Promise::LeaseAtomic]);
+    assert_broken(&story, &[Guarantee::LeaseAtomic]);
 }
 
 #[test]
 fn a_lease_that_never_ends_is_found() {
     let story = leased();
-    assert_broken(&story, &[Promise::LeaseEnds]);
+    assert_broken(&story, &[Guarantee::LeaseEnds]);
 }

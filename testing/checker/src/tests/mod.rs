@@ -9,7 +9,7 @@ mod watches;
 use fixture::Story;
 
 use crate::findings::Findings;
-use crate::{Promise, Unjudged, registers};
+use crate::{Guarantee, Unjudged, registers};
 
 /// A history in which everything happens and nothing is wrong.
 fn good() -> Story {
@@ -76,9 +76,9 @@ fn a_used_up_budget_is_not_a_pass() {
 
 /// Asserts that exactly the given promises are broken.
 #[track_caller]
-fn assert_broken(story: &Story, expected: &[Promise]) {
+fn assert_broken(story: &Story, expected: &[Guarantee]) {
     let verdict = story.judge().expect("it can be judged");
-    let mut broken: Vec<Promise> = verdict.violations.iter().map(|v| v.promise).collect();
+    let mut broken: Vec<Guarantee> = verdict.violations.iter().map(|v| v.promise).collect();
     broken.sort();
     broken.dedup();
     assert_eq!(broken, expected, "{:#?}", verdict.violations);

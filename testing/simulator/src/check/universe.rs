@@ -240,7 +240,7 @@ impl Universe {
         }
     }
 
-    /// The same for states that differ only in who is who, and different for all others.
+    /// A hash that is equal exactly for states that differ only in the servers' names.
     pub(super) fn hash(state: &State, sums: &Sums) -> Hash128 {
         let Counters { crashes, changes, reads, transfers } = state.counters;
         let counters = u32::from_le_bytes([crashes, changes, reads, transfers]);

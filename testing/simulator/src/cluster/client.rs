@@ -1,7 +1,10 @@
 //! Clients: each does one thing after the other, through any node, and tries again under the same
 //! sequence number until it has an answer or gives up.
 
-use onefold_checker::linearizability::{RegisterInput, RegisterOutput};
+use onefold_checker::{
+    history::Action,
+    linearizability::{RegisterInput, RegisterOutput},
+};
 use onefold_types::{NodeId, SessionId, SessionTag};
 
 use super::{
@@ -212,6 +215,28 @@ impl World {
             sent: 0,
             refused: 0,
         });
+    }
+
+    /// Has an idle client send an action to a chosen node. If it is refused there, or hears nothing
+    /// for some seconds, it goes on as any client does.
+    pub(super) fn begin_at(&mut self, client: usize, node: NodeId, group: usize, action: Action) {
+        let state = &mut self.clients[client];
+        state.number += 1;
+        state.last_node = Some(node);
+        let op = OpId { client: client as u32, number: state.number };
+        let (ask, freshness) = self.ask_for_action(group, op, action);
+        let request = Request { op, group, ask };
+        self.schedule(MILLISECOND, Event::Request { node, request: Box::new(request.clone()) });
+        self.clients[client].current =
+            Some(Attempted { op, request, freshness, began: self.now, sent: 1, refused: 0 });
+        self.plan_turn(client, 3 * SECOND);
+    }
+
+    /// A client gives its operation up at once, and rests.
+    pub(super) fn abandon(&mut self, client: usize) -> Checked {
+        self.give_up(client)?;
+        self.think(client);
+        Ok(())
     }
 
     /// Sends the current operation to some node, and looks again after a while.

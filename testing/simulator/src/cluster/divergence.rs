@@ -13,7 +13,10 @@ use onefold_table_core::{SpaceView, TableError};
 use onefold_types::{LogIndex, NodeId};
 
 use super::{coverage::FaultKind, world::World};
-use crate::violation::{Checked, ensure};
+use crate::{
+    sampling::Sampling,
+    violation::{Checked, Violation, ensure},
+};
 
 /// A key that no store uses: what a changed bit writes beside what it should.
 const STRAY_KEY: &[u8] = b"\xffstray";
@@ -51,15 +54,19 @@ impl StateMachine for Flipping {
 
 /// The hash of a group's state at each index, as replicas have it whose state was not changed.
 #[derive(Debug, Default)]
-pub(super) struct Hashes(Vec<Option<StateHash>>);
+pub(super) struct Hashes {
+    by_index: Vec<Option<StateHash>>,
+    /// Replicas with equal hashes have equal states, so one of them is checked for all.
+    whole_checks: Sampling,
+}
 
 impl Hashes {
     fn at(&mut self, index: LogIndex) -> &mut Option<StateHash> {
         let place = index.0 as usize;
-        if self.0.len() <= place {
-            self.0.resize(place + 1, None);
+        if self.by_index.len() <= place {
+            self.by_index.resize(place + 1, None);
         }
-        &mut self.0[place]
+        &mut self.by_index[place]
     }
 }
 
@@ -104,10 +111,26 @@ impl World {
                     format!("g{group} n{id} at {index}: {hash}, not {known}")
                 });
             }
-            None if !node.is_changed[group] => *known = Some(hash),
+            None if !node.is_changed[group] => {
+                *known = Some(hash);
+                if self.hashes[group].whole_checks.is_due(index.0) {
+                    return self.check_whole_state(id, group);
+                }
+            }
             None => {}
         }
         Ok(())
+    }
+
+    /// The invariants that the cores state of a replica's sessions and store.
+    fn check_whole_state(&mut self, id: NodeId, group: usize) -> Checked {
+        let unreadable = |error: &dyn std::fmt::Display| Violation {
+            invariant: "states can be read",
+            detail: format!("g{group} n{id}: {error}"),
+        };
+        let state = &self.hosted(id, group).expect("it has applied").state;
+        state.check_invariants().map_err(|error| unreadable(&error))?;
+        onefold_kv_core::store::check_invariants(&state.view()).map_err(|error| unreadable(&error))
     }
 
     /// At the end: all replicas have the same hash, unless no majority could tell which is right.
@@ -118,6 +141,7 @@ impl World {
             hashes.push((hosted.state.hash(), id));
         }
         let Some(leader) = self.leader(group) else { return Ok(()) };
+        self.check_whole_state(leader, group)?;
         let voters = self.node(leader).raft(group).expect("it leads").membership().voters.clone();
         let count = |hash: StateHash| {
             hashes.iter().filter(|(other, id)| *other == hash && voters.contains(id)).count()

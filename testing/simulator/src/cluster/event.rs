@@ -47,7 +47,7 @@ pub(super) enum Event {
     /// A node's answer arrives at a client.
     Answer { op: OpId, node: NodeId, outcome: Box<Outcome> },
     /// The leader of a store looks after it.
-    Attend { node: NodeId, life: Incarnation, group: usize, term: Term },
+    LeaderTick { node: NodeId, life: Incarnation, group: usize, term: Term },
     /// A task of a node proposes something.
     Own { node: NodeId, life: Incarnation, group: usize, own: Own, command: Bytes },
     /// A watcher goes on: opens a stream, asks or leaves.
@@ -57,7 +57,7 @@ pub(super) enum Event {
     /// A watcher's question arrives at a node.
     AskedForProgress { node: NodeId, watcher: usize, stream: u64 },
     /// A node tells its watchers the news.
-    Tell { node: NodeId, life: Incarnation, group: usize },
+    SendUpdate { node: NodeId, life: Incarnation, group: usize },
     /// A watcher hears something; nothing when its stream is over.
     WatchMessage { watcher: usize, stream: u64, delivered: Box<WatchMessage> },
     /// A client goes on: begins, tries again or gives up.
@@ -69,7 +69,7 @@ pub(super) enum Event {
     /// The operator looks after the members.
     Operator,
     /// Somebody asks something of a bare Raft group.
-    Prod,
+    RaftClient,
     /// A slow process has to wait for the processor.
     Wait { node: NodeId },
     /// Something breaks.
@@ -181,10 +181,12 @@ impl Event {
             Self::Flap { from, to, left } => [13, from.0 << 8 | to.0, u64::from(*left)],
             Self::Reconnect => [14, 0, 0],
             Self::Operator => [15, 0, 0],
-            Self::Prod => [24, 0, 0],
+            Self::RaftClient => [24, 0, 0],
             Self::Wait { node } => [25, node.0, 0],
             Self::Fault => [16, 0, 0],
-            Self::Attend { node, group, term, .. } => [17, node.0 << 8 | number(*group), term.0],
+            Self::LeaderTick { node, group, term, .. } => {
+                [17, node.0 << 8 | number(*group), term.0]
+            }
             Self::Own { node, group, command, .. } => {
                 [23, node.0 << 8 | number(*group), number(command.len())]
             }
@@ -195,7 +197,7 @@ impl Event {
             Self::AskedForProgress { node, watcher, stream } => {
                 [20, node.0 << 32 | number(*watcher), *stream]
             }
-            Self::Tell { node, group, .. } => [21, node.0, number(*group)],
+            Self::SendUpdate { node, group, .. } => [21, node.0, number(*group)],
             Self::WatchMessage { watcher, stream, delivered } => {
                 let revision =
                     delivered.as_ref().as_ref().map_or(0, |(revision, _)| revision.get());
@@ -242,10 +244,12 @@ impl fmt::Display for Event {
             Self::Flap { from, to, .. } => write!(f, "the link n{from} -> n{to} flaps"),
             Self::Reconnect => f.write_str("all links are reconnected"),
             Self::Operator => f.write_str("operator"),
-            Self::Prod => f.write_str("client"),
+            Self::RaftClient => f.write_str("client"),
             Self::Wait { node } => write!(f, "n{node} may wait for the processor"),
             Self::Fault => f.write_str("fault"),
-            Self::Attend { node, group, .. } => write!(f, "n{node} g{group} looks after its store"),
+            Self::LeaderTick { node, group, .. } => {
+                write!(f, "n{node} g{group} looks after its store")
+            }
             Self::Own { node, group, own, .. } => write!(f, "n{node} g{group} proposes {own:?}"),
             Self::Watcher { watcher, .. } => write!(f, "w{watcher} goes on"),
             Self::WatchAsked { node, watcher, stream, start } => {
@@ -254,7 +258,7 @@ impl fmt::Display for Event {
             Self::AskedForProgress { node, watcher, .. } => {
                 write!(f, "n{node} <- w{watcher} asks for progress")
             }
-            Self::Tell { node, group, .. } => write!(f, "n{node} g{group} tells the news"),
+            Self::SendUpdate { node, group, .. } => write!(f, "n{node} g{group} tells the news"),
             Self::WatchMessage { watcher, stream, delivered } => {
                 write!(f, "w{watcher} <- stream {stream}: {delivered:?}")
             }

@@ -31,7 +31,7 @@ fn sides_of_change(leader: NodeId, members: &Membership) -> Option<(Vec<NodeId>,
 }
 
 impl World {
-    /// Something breaks, or the network mends.
+    /// Something breaks, or the network heals.
     pub(super) fn fault(&mut self) -> Checked {
         let ids = self.serving();
         let anyone = self.random.pick(&ids);
@@ -112,7 +112,7 @@ impl World {
         self.network.split(&left, &right);
     }
 
-    fn isolate(&mut self, victim: NodeId, ids: &[NodeId]) {
+    pub(super) fn isolate(&mut self, victim: NodeId, ids: &[NodeId]) {
         let others: Vec<NodeId> = ids.iter().copied().filter(|&id| id != victim).collect();
         self.faults.hit(FaultKind::Isolated);
         self.explain(|| format!("n{victim} is cut off"));
@@ -148,7 +148,7 @@ impl World {
         self.flap(other, victim, left);
     }
 
-    /// A link that flaps breaks or mends, for a while.
+    /// A link that flaps breaks or comes back, for a while.
     pub(super) fn flap(&mut self, from: NodeId, to: NodeId, left: u32) {
         if left.is_multiple_of(2) {
             self.network.cut(from, to);
@@ -172,7 +172,7 @@ impl World {
 
     /// A stray message makes a node stand for election, whatever it knows: safety must not depend
     /// on pre-votes, nor on who deserves to lead.
-    fn force_election(&mut self, ids: &[NodeId], id: NodeId, group: usize) -> Checked {
+    pub(super) fn force_election(&mut self, ids: &[NodeId], id: NodeId, group: usize) -> Checked {
         let from = self.random.pick(ids);
         let Some(term) = self.node(id).raft(group).map(onefold_raft::Raft::term) else {
             return Ok(());

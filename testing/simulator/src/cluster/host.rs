@@ -209,7 +209,7 @@ impl World {
         self.order(id, |_, _| Ok(()))
     }
 
-    /// The same with something more to do in the first round. Nothing happens unless the node runs.
+    /// Runs a node's rounds, with something more to do in the first. Nothing happens unless the node runs.
     pub(super) fn order(
         &mut self,
         id: NodeId,

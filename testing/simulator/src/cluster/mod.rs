@@ -47,6 +47,7 @@ mod recovery;
 mod requests;
 mod run;
 mod sabotage;
+mod scenarios;
 mod settling;
 mod slowness;
 mod store;
@@ -60,7 +61,7 @@ use crate::{clock, counted, network, queue};
 
 pub use coverage::{Branch, Coverage, FaultKind, Faults};
 pub(crate) use run::run_raft;
-pub use run::{SIMULATION, Totals, run, run_twice};
+pub use run::{SCENARIOS, SIMULATION, Totals, run, run_twice};
 pub use sabotage::Sabotage;
 pub use settling::{Election, Settled, Settling};
 pub use slowness::Slow;

@@ -63,6 +63,8 @@ pub(super) struct Node {
     pub(super) misled: Vec<(NodeId, Micros)>,
     /// It does nothing before this time.
     pub(super) paused_until: Micros,
+    /// What it proposes by itself waits until this time, while its consensus thread runs on.
+    pub(super) proposals_stalled_until: Micros,
     /// For how long it stood still so far, in pauses that it must have noticed.
     paused: Micros,
     /// What its clock showed when the present pause began.
@@ -212,6 +214,7 @@ impl Node {
             is_discarded: vec![false; groups],
             misled: Vec::new(),
             paused_until: 0,
+            proposals_stalled_until: 0,
             paused: 0,
             paused_since: None,
             process: None,

@@ -84,6 +84,7 @@ impl World {
     ) -> T {
         let before = RaftSummary::of(core);
         let done = act(core);
+        core.check_invariants();
         if RaftSummary::of(core) != before {
             self.changed(self.stepping, group, core, before);
         }

@@ -1,5 +1,8 @@
 //! How a seed's world is: drawn once, at its beginning.
 
+use std::time::Duration;
+
+use onefold_kv_core::leader::AutoCompaction;
 use onefold_raft::{Config, Lease};
 use onefold_replica_core::{HostConfig, Limits};
 use onefold_types::{GroupId, NodeId};
@@ -285,6 +288,50 @@ impl Plan {
             unsynced_bytes_max: 1 << 20,
             ..plan
         }
+    }
+
+    /// Draws three nodes with one store, to which nothing happens but what a scenario does.
+    pub(super) fn draw_scenario(random: &mut Random) -> Self {
+        const NEVER: Micros = 1_000_000_000 * SECOND;
+        let mut plan = Self {
+            founders: 3,
+            groups: 1,
+            workloads: vec![Workload::Store],
+            clients: 1,
+            think_time: NEVER,
+            fault_interval: NEVER,
+            change_interval: NEVER,
+            lull: 0,
+            request_timeout: 10 * SECOND,
+            down_max: SECOND,
+            value_bytes_max: 8,
+            compact_after_entries: 16,
+            keep_entries: 1,
+            drift_ppm_max: 0,
+            clocks_heard_after: 0,
+            divergence: false,
+            is_minority_lost: false,
+            timeout_doublings_max: 0,
+            heartbeat_ticks: 1,
+            uncommitted_bytes_max: 1 << 20,
+            unsynced_bytes_max: 1 << 20,
+            quiesce_after_ticks: None,
+            lease: None,
+            rank_max: 0,
+            ..Self::draw(random)
+        };
+        plan.heal();
+        plan.store.tagged = 1000;
+        plan.store.options.quota_bytes = 0;
+        plan.store.options.auto_compaction = AutoCompaction::Off;
+        plan.store.options.lease_checkpoint_interval = Duration::from_secs(60);
+        plan
+    }
+
+    /// Like [`draw_scenario`](Self::draw_scenario), with a leader that reads under its lease.
+    pub(super) fn draw_scenario_with_lease(random: &mut Random) -> Self {
+        let lease = Lease { micros: 500 * MILLISECOND, drift_ppm: LEASE_DRIFT_PPM };
+        Self { lease: Some(lease), ..Self::draw_scenario(random) }
     }
 
     /// Whether the clients of a group use a whole store.

@@ -62,7 +62,7 @@ impl World {
         for node in self.serving() {
             self.schedule(1, Event::Wait { node });
         }
-        self.schedule(self.plan.think_time, Event::Prod);
+        self.schedule(self.plan.think_time, Event::RaftClient);
         Ok(())
     }
 
@@ -75,7 +75,7 @@ impl World {
         let RaftWorkload { pauses, changes, .. } = self.raft_workload();
         let pause = if self.random.chance(pauses) { PAUSE_MAX } else { 0 };
         let delay = self.random.within(1..=2 * self.plan.think_time + pause);
-        self.schedule(delay, Event::Prod);
+        self.schedule(delay, Event::RaftClient);
         let ids = self.serving();
         let anyone = self.random.pick(&ids);
         let id = match (self.leader(GROUP), self.deposed_leader()) {

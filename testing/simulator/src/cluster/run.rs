@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use onefold_checker::Looked;
+use onefold_checker::Examined;
 
 use super::{
     clock::SECOND,
@@ -21,7 +21,11 @@ use crate::{
 
 /// This world.
 pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
-    Simulation { name: "cluster", bugs: &Sabotage::ALL, unguarded: run_unguarded };
+    Simulation { name: "cluster", bugs: Sabotage::BY_WORLD.0, unguarded: run_unguarded };
+
+/// This world under scripted faults; the seed chooses the script and all timings.
+pub const SCENARIOS: Simulation<Report<Totals>, Sabotage> =
+    Simulation { name: "scenarios", bugs: Sabotage::BY_WORLD.1, unguarded: run_scenario };
 
 totals! {
     seeds: u64 = "seeds",
@@ -29,10 +33,10 @@ totals! {
     events: u64 = "events",
     committed: u64 = "entries committed",
     operations_checked: u64 = "operations checked",
-    looked: Looked = "things the checkers of whole stores looked at",
+    looked: Examined = "things the checkers of whole stores looked at",
 }
 
-impl Figure for Looked {
+impl Figure for Examined {
     fn add(&mut self, other: &Self) {
         Self::add(self, other);
     }
@@ -70,6 +74,18 @@ fn run_unguarded(
 ) -> Result<Report<Totals>, Violation> {
     let mut world = World::new(seed, Plan::draw, sabotage, trace)?;
     world.run_until(world.plan.duration)?;
+    recover_and_report(seed, world)
+}
+
+fn run_scenario(
+    seed: u64,
+    sabotage: Option<Sabotage>,
+    trace: Trace,
+) -> Result<Report<Totals>, Violation> {
+    recover_and_report(seed, super::scenarios::play(seed, sabotage, trace)?)
+}
+
+fn recover_and_report(seed: u64, mut world: World) -> Result<Report<Totals>, Violation> {
     world.recover()?;
     let committed = world.checkers.iter().map(|checker| checker.committed_index().0).sum();
     Ok(Report {

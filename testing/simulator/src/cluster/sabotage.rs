@@ -15,8 +15,6 @@ crate::counted::listed! {
         ForgetHardState,
         /// Log compaction removes the only copy of the hard state.
         HardStateLostWithCompaction,
-        /// Conflicting entries are not cut off on disk, only written over.
-        IgnoreTruncation,
         /// A restart cuts the last durable entry off, as if its write were torn.
         CutDurableTail,
         /// Writes become durable out of order: a crash may keep a later one and lose an earlier one.
@@ -25,8 +23,6 @@ crate::counted::listed! {
         WipeMember,
         /// A snapshot is announced one entry further than the state in it.
         MislabelSnapshot,
-        /// A snapshot is reported as installed, but a crash brings the old state back.
-        ForgetInstalled,
         /// The leader counts replicas of an earlier term's entry as a commit (figure 8 of the paper).
         CommitEarlierTerm,
         /// Acknowledgements claim one entry more than the follower has.
@@ -35,8 +31,6 @@ crate::counted::listed! {
         StaleRead,
         /// A follower answers linearizable reads before it has applied what they must see.
         ReadBeforeApply,
-        /// A leader's lease is measured with a clock that stands still.
-        FrozenLeaseClock,
         /// Commands go into the log without their session.
         NoDedupe,
         /// Sessions expire by replicated time with its jumps, and the time of a new group jumps from 1970.
@@ -61,18 +55,10 @@ crate::counted::listed! {
         TxnHalfDone,
         /// A compaction takes one revision more than was asked for.
         CompactionTakesMore,
-        /// A leader renews leases without asking whether it still leads.
-        RenewedUnasked,
-        /// A lease that was renewed keeps a note of less time, which a later leader has read already.
-        NoteClearedElsewhere,
-        /// What a deposed leader finds to be over ends.
-        DeposedEndsLeases,
         /// The time of a stall counts against leases.
         StallEndsLeases,
         /// A new leader does not know the leases of before.
         OldLeasesForgotten,
-        /// The keys of a lease go one after the other.
-        LeaseEndsInPieces,
         /// What was committed just before a change of leaders is not told.
         WatchForgetsAtElection,
         /// A watch that goes on tells again what was told.
@@ -83,5 +69,28 @@ crate::counted::listed! {
         WatchOvertakes,
         /// A watcher is told to have heard everything while it has not.
         BookmarkAhead,
+        /// A leader renews leases without asking whether it still leads.
+        RenewedUnasked,
+        /// A leader's lease is measured with a clock that stands still.
+        FrozenLeaseClock,
+        /// What a deposed leader finds to be over ends.
+        DeposedEndsLeases,
+        /// A lease that was renewed keeps a note of less time, which a later leader has read already.
+        NoteClearedElsewhere,
+        /// The keys of a lease go one after the other.
+        LeaseEndsInPieces,
+        /// Conflicting entries are not cut off on disk, only written over.
+        IgnoreTruncation,
+        /// A snapshot is reported as installed, but a crash brings the old state back.
+        ForgetInstalled,
     }
+}
+
+impl Sabotage {
+    /// All bugs in two parts: those that random faults find, and those from `RenewedUnasked` on, which
+    /// need an order of events that a [scenario](super::scenarios) brings about.
+    pub(super) const BY_WORLD: (&[Self], &[Self]) = {
+        let all: &[Self] = &Self::ALL;
+        all.split_at(Self::RenewedUnasked as usize)
+    };
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use onefold_checker::Looked;
+use onefold_checker::Examined;
 use onefold_raft::{Membership, Role};
 use onefold_types::{GroupId, LogIndex, NodeId, Term};
 
@@ -46,7 +46,7 @@ pub(super) struct World {
     /// What is known of each group with a whole store.
     pub(super) accounts: Vec<Account>,
     /// What the checkers of whole stores looked at.
-    pub(super) looked: Looked,
+    pub(super) looked: Examined,
     pub(super) operator: Operator,
     pub(super) checkers: Vec<Checker>,
     pub(super) history: History,
@@ -95,7 +95,7 @@ impl World {
             clients: (0..plan.clients).map(|_| Client::new(random.any())).collect(),
             watchers: Watcher::of_plan(&plan, &mut random),
             accounts: (0..plan.groups).map(|_| Account::default()).collect(),
-            looked: Looked::default(),
+            looked: Examined::default(),
             operator: Operator::default(),
             plan,
             sabotage,
@@ -218,11 +218,11 @@ impl World {
             | Event::Apply { node, .. }
             | Event::TableSynced { node, .. }
             | Event::Transfer { node, .. }
-            | Event::Attend { node, .. }
+            | Event::LeaderTick { node, .. }
             | Event::Own { node, .. }
             | Event::WatchAsked { node, .. }
             | Event::AskedForProgress { node, .. }
-            | Event::Tell { node, .. }
+            | Event::SendUpdate { node, .. }
             | Event::Request { node, .. } => *node,
             _ => return None,
         };
@@ -268,7 +268,7 @@ impl World {
                 self.settle(node)
             }
             Event::Answer { op, node, outcome } => self.answered(op, node, *outcome),
-            Event::Attend { node, life, group, term } if self.node(node).lives(life) => {
+            Event::LeaderTick { node, life, group, term } if self.node(node).lives(life) => {
                 self.leader_tick(node, group, term)?;
                 self.settle(node)
             }
@@ -287,7 +287,7 @@ impl World {
                 self.asked_for_progress(node, watcher, stream);
                 Ok(())
             }
-            Event::Tell { node, life, group } if self.node(node).lives(life) => {
+            Event::SendUpdate { node, life, group } if self.node(node).lives(life) => {
                 self.send_update_now(node, group);
                 Ok(())
             }
@@ -304,7 +304,7 @@ impl World {
                 self.network.heal();
                 Ok(())
             }
-            Event::Prod if !self.is_healed => self.raft_client_turn(),
+            Event::RaftClient if !self.is_healed => self.raft_client_turn(),
             Event::Wait { node } => {
                 self.wait_for_processor(node);
                 Ok(())

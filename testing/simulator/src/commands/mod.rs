@@ -20,12 +20,14 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) fn find_bugs(seeds: u64, only: Option<&str>) -> ExitCode {
     let found = [
         seeds::find_bugs(&cluster::SIMULATION, seeds, only),
+        seeds::find_bugs(&cluster::SCENARIOS, seeds, only),
         seeds::find_bugs(&files::SIMULATION, seeds, only),
         seeds::find_bugs(&services::SIMULATION, seeds, only),
     ];
     if found.iter().all(|(wanted, _)| *wanted == 0) {
         let known = [
             seeds::names(&cluster::SIMULATION),
+            seeds::names(&cluster::SCENARIOS),
             seeds::names(&files::SIMULATION),
             seeds::names(&services::SIMULATION),
         ];

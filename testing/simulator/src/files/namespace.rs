@@ -15,7 +15,7 @@ use std::{
 use bytes::Bytes;
 use onefold_files_core::{
     api::FilesError,
-    namespace::{ChunkRecord, Command, Namespace, Query, Reply, decode_answer},
+    namespace::{ChunkRecord, Command, Namespace, Query, Reply, check_invariants, decode_answer},
 };
 use onefold_raft::{Entry, Membership, Payload};
 use onefold_replica_core::{
@@ -30,6 +30,7 @@ use super::{
     sabotage::Sabotage,
     world::{MILLISECOND, Micros, Process, SECOND, Shared, World},
 };
+use crate::sampling::Sampling;
 
 /// The bucket of all files.
 pub(super) const BUCKET: &str = "bucket";
@@ -106,6 +107,7 @@ pub(super) struct Log {
     /// Numbers of proposals that were executed.
     executed: BTreeSet<u64>,
     proposed: u64,
+    whole_checks: Sampling,
     pub(super) applied: u64,
     pub(super) term: u64,
     pub(super) leader: Option<NodeId>,
@@ -127,6 +129,7 @@ impl Log {
             executions,
             executed: BTreeSet::new(),
             proposed: 0,
+            whole_checks: Sampling::default(),
             applied: 0,
             term: 0,
             leader: None,
@@ -152,6 +155,10 @@ impl Log {
             VecDeque::from([Entry { term, index, payload: Payload::Command(sealed) }]);
         let applied = self.state.apply(&mut entries, usize::MAX).expect("memory does not fail");
         self.applied += 1;
+        if self.whole_checks.is_due(self.applied) {
+            self.state.check_invariants().expect("memory does not fail");
+            check_invariants(&self.view());
+        }
         applied.answers.into_iter().next().expect("a command has an answer").1
     }
 }

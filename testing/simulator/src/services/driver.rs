@@ -92,6 +92,7 @@ impl World {
                         continue;
                     }
                     primary.flush(now_ms);
+                    primary.check_invariants();
                     if member.is_moving && primary.runs() {
                         member.is_moving = false;
                         self.coverage.hit(Branch::HandOverFailed);

@@ -60,7 +60,7 @@ pub(super) enum Then {
     Order(u64, u64),
     /// Whoever looks after the services of the node.
     Supervisor,
-    /// The same, while it begins the service in this view.
+    /// The supervisor, while it begins the service in this view.
     Begin(View),
 }
 

@@ -54,22 +54,11 @@ fn different_seeds_are_different_runs() {
     assert_ne!(hash(0), hash(1));
 }
 
-/// Within so many seeds each of the quick ones must be found.
+/// Within so many seeds each must be found.
 const SEEDS_TO_FIND_A_BUG: u64 = 100;
 
-/// Those that take more seeds than the ordinary test run has time for.
-const RARE: [Sabotage; 7] = [
-    Sabotage::ForgetInstalled,
-    Sabotage::IgnoreTruncation,
-    Sabotage::FrozenLeaseClock,
-    Sabotage::RenewedUnasked,
-    Sabotage::NoteClearedElsewhere,
-    Sabotage::DeposedEndsLeases,
-    Sabotage::LeaseEndsInPieces,
-];
-
 #[test]
-fn every_common_bug_put_in_on_purpose_is_found() {
+fn every_bug_put_in_on_purpose_is_found() {
     let hints = [
         (Sabotage::ForgetVote, 5),
         (Sabotage::HardStateLostWithCompaction, 38),
@@ -81,5 +70,17 @@ fn every_common_bug_put_in_on_purpose_is_found() {
         (Sabotage::WatchForgetsAtElection, 7),
         (Sabotage::BookmarkAhead, 5),
     ];
-    seeds::find_bugs(&cluster::SIMULATION, &RARE, &hints, SEEDS_TO_FIND_A_BUG);
+    seeds::find_bugs(&cluster::SIMULATION, &hints, SEEDS_TO_FIND_A_BUG);
+}
+
+#[test]
+fn scenarios_hold_and_repeat() {
+    seeds::run_all(&cluster::SCENARIOS, 0..21);
+}
+
+#[test]
+fn scenarios_find_the_bugs_that_random_faults_miss() {
+    // The scenarios are in the order of their bugs.
+    let hints: Vec<_> = cluster::SCENARIOS.bugs.iter().copied().zip(0..).collect();
+    seeds::find_bugs(&cluster::SCENARIOS, &hints, 35);
 }

@@ -29,11 +29,10 @@ pub(crate) fn run_all<T: Summary, Bug: Copy>(
     totals
 }
 
-/// Puts in one bug after the other, but for the rare ones. Each must be found within so many seeds.
+/// Puts in one bug after the other. Each must be found within so many seeds.
 /// `hints` are seeds to try first: an outdated one only costs time.
 pub(crate) fn find_bugs<R, Bug: Copy + Debug + PartialEq>(
     world: &Simulation<R, Bug>,
-    rare: &[Bug],
     hints: &[(Bug, u64)],
     seeds: u64,
 ) {
@@ -43,7 +42,6 @@ pub(crate) fn find_bugs<R, Bug: Copy + Debug + PartialEq>(
         println!("{bug:?}: {finding:?}");
         finding.is_none()
     };
-    let missed: Vec<_> =
-        world.bugs.iter().filter(|bug| !rare.contains(bug)).filter(is_missed).collect();
+    let missed: Vec<_> = world.bugs.iter().filter(is_missed).collect();
     assert!(missed.is_empty(), "not found in {seeds} seeds: {missed:?}");
 }

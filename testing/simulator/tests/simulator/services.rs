@@ -32,5 +32,5 @@ const SEEDS_TO_FIND_A_BUG: u64 = 100;
 
 #[test]
 fn every_bug_put_in_on_purpose_is_found() {
-    seeds::find_bugs(&services::SIMULATION, &[], &[], SEEDS_TO_FIND_A_BUG);
+    seeds::find_bugs(&services::SIMULATION, &[], SEEDS_TO_FIND_A_BUG);
 }

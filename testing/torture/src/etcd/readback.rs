@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use onefold_checker::history::{Copy, News, Reading, Span};
+use onefold_checker::history::{Copy, Reading, Span, WatchUpdate};
 use onefold_etcd::proto::etcdserverpb::HashKvRequest;
 use onefold_etcd::proto::etcdserverpb::kv_client::KvClient;
 use onefold_etcd::proto::etcdserverpb::maintenance_client::MaintenanceClient;
@@ -41,7 +41,7 @@ pub async fn read_history(
         let message = timeout(SILENCE_MAX, stream.next(recorder)).await.with_context(silent)??;
         let message = message.with_context(|| format!("node {} hung up", address.node))?;
         match message.news {
-            News::Events { events, is_fragment } => {
+            WatchUpdate::Events { events, is_fragment } => {
                 let last = events.iter().map(|event| event.revision).max().unwrap_or_default();
                 let wanted = events.into_iter().filter(|event| event.revision <= until);
                 reading.events.extend(wanted);
@@ -50,11 +50,11 @@ pub async fn read_history(
                     return Ok(reading);
                 }
             }
-            News::Compacted { oldest } => {
+            WatchUpdate::Compacted { oldest } => {
                 bail!("history before {oldest} is gone and was wanted from {from} on")
             }
-            News::Ended(reason) => bail!("node {} ended the watch: {reason}", address.node),
-            News::Created | News::Progress => {}
+            WatchUpdate::Ended(reason) => bail!("node {} ended the watch: {reason}", address.node),
+            WatchUpdate::Created | WatchUpdate::Progress => {}
         }
     }
 }

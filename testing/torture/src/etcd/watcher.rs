@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use onefold_checker::history::{Filter, Message, News, Span, Stream, Watch};
+use onefold_checker::history::{Filter, Message, Span, Stream, Watch, WatchUpdate};
 use onefold_etcd::proto::etcdserverpb::watch_client::WatchClient;
 use onefold_etcd::proto::etcdserverpb::watch_create_request::FilterType;
 use onefold_etcd::proto::etcdserverpb::watch_request::RequestUnion;
@@ -109,21 +109,21 @@ fn message(answer: &WatchResponse, recorder: &Recorder) -> Message {
     Message { at: recorder.now(), revision: revision(answer.header.as_ref()), news: news(answer) }
 }
 
-fn news(answer: &WatchResponse) -> News {
+fn news(answer: &WatchResponse) -> WatchUpdate {
     if answer.canceled {
         return match answer.compact_revision {
-            0 => News::Ended(answer.cancel_reason.clone()),
-            oldest => News::Compacted { oldest: Revision(unsigned(oldest)) },
+            0 => WatchUpdate::Ended(answer.cancel_reason.clone()),
+            oldest => WatchUpdate::Compacted { oldest: Revision(unsigned(oldest)) },
         };
     }
     if answer.created {
-        return News::Created;
+        return WatchUpdate::Created;
     }
     if answer.events.is_empty() {
-        return News::Progress;
+        return WatchUpdate::Progress;
     }
     let events = answer.events.iter().map(event).collect();
-    News::Events { events, is_fragment: answer.fragment }
+    WatchUpdate::Events { events, is_fragment: answer.fragment }
 }
 
 /// One watch of a client, over all streams.
@@ -168,19 +168,19 @@ impl Tracked {
 
     fn record(&mut self, message: Message) {
         let next = match &message.news {
-            News::Created => Some(self.next.unwrap_or(message.revision.next())),
-            News::Events { events, is_fragment: false } => {
+            WatchUpdate::Created => Some(self.next.unwrap_or(message.revision.next())),
+            WatchUpdate::Events { events, is_fragment: false } => {
                 events.iter().map(|event| event.revision.next()).max()
             }
-            News::Progress => Some(message.revision.next()),
-            News::Compacted { oldest } => Some(*oldest),
-            News::Events { .. } | News::Ended(_) => None,
+            WatchUpdate::Progress => Some(message.revision.next()),
+            WatchUpdate::Compacted { oldest } => Some(*oldest),
+            WatchUpdate::Events { .. } | WatchUpdate::Ended(_) => None,
         };
         self.next = self.next.max(next);
         match message.news {
-            News::Created => self.state = State::Open,
-            News::Compacted { .. } | News::Ended(_) => self.state = State::Ended,
-            News::Events { .. } | News::Progress => {}
+            WatchUpdate::Created => self.state = State::Open,
+            WatchUpdate::Compacted { .. } | WatchUpdate::Ended(_) => self.state = State::Ended,
+            WatchUpdate::Events { .. } | WatchUpdate::Progress => {}
         }
         if let Some(stream) = self.recorded.streams.last_mut() {
             stream.messages.push(message);
@@ -286,7 +286,7 @@ impl WatchingClient {
     /// creation was refused.
     fn dispatch(&mut self, answer: &WatchResponse) -> bool {
         let message = message(answer, &self.session.recorder);
-        if answer.watch_id == ALL_WATCHES && matches!(message.news, News::Progress) {
+        if answer.watch_id == ALL_WATCHES && matches!(message.news, WatchUpdate::Progress) {
             let open = self.watches.iter_mut().filter(|watch| watch.state == State::Open);
             open.for_each(|watch| watch.record(message.clone()));
             return true;

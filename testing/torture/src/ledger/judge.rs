@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use onefold_checker::history::Nanos;
-use onefold_checker::{Promise, Violation};
+use onefold_checker::{Guarantee, Violation};
 
 use super::client::{ACCOUNTS, AMOUNT_AT_FIRST, Answer, Balances, Listed, Operation};
 use crate::findings::Findings;
@@ -90,10 +90,10 @@ pub fn judge(history: &History) -> Vec<Violation> {
     }
     for look in &history.looks {
         let seen = usize::try_from(look.count.wrapping_sub(first - 1)).unwrap_or(usize::MAX);
-        found.check(Promise::Replayable, standings.get(seen) == Some(&look.balances), || {
+        found.check(Guarantee::Replayable, standings.get(seen) == Some(&look.balances), || {
             format!("after {} transfers the accounts held {:?}", look.count, look.balances)
         });
-        found.check(Promise::SumKept, look.balances.iter().sum::<u64>() == SUM, || {
+        found.check(Guarantee::SumKept, look.balances.iter().sum::<u64>() == SUM, || {
             format!("the accounts held {:?}, not {SUM} together", look.balances)
         });
     }
@@ -115,11 +115,11 @@ pub fn judge_between_losses(
         let answer = transfer.answer.filter(|(returned, _)| is_within(transfer.called, *returned));
         let Some((_, Answer { number, sum, .. })) = answer else { continue };
         let id = transfer.operation.id;
-        found.check(Promise::SumKept, sum == SUM, || {
+        found.check(Guarantee::SumKept, sum == SUM, || {
             format!("transfer {number} left the sum {sum}")
         });
         if let Some(other) = ids.insert(number, id) {
-            found.add(Promise::Durable, || {
+            found.add(Guarantee::Durable, || {
                 format!("the requests {other} and {id} were both answered as transfer {number}")
             });
         }
@@ -142,15 +142,16 @@ fn compare_with_list(
         match asked.get(&listed.id) {
             Some(Transfer { operation, .. }) => {
                 let is_same = (operation.from, operation.to) == (listed.from, listed.to);
-                found.check(Promise::Caused, is_same, || {
+                found.check(Guarantee::Caused, is_same, || {
                     format!("{operation:?} is listed as {listed:?}")
                 });
             }
-            None => found
-                .add(Promise::Caused, || format!("nobody asked for transfer {number}, {listed:?}")),
+            None => found.add(Guarantee::Caused, || {
+                format!("nobody asked for transfer {number}, {listed:?}")
+            }),
         }
         if let Some(before) = numbers.insert(listed.id, number) {
-            found.add(Promise::ExecutedOnce, || {
+            found.add(Guarantee::ExecutedOnce, || {
                 format!("one request is the transfers {before} and {number}, {listed:?}")
             });
         }
@@ -169,14 +170,14 @@ fn replay(
     for listed in &history.listed {
         if let Some(transfer) = asked.get(&listed.id) {
             let moved = transfer.operation.amount.min(after.balances[usize::from(listed.from)]);
-            found.check(Promise::Replayable, listed.moved == moved, || {
+            found.check(Guarantee::Replayable, listed.moved == moved, || {
                 format!("{listed:?} moved another amount than {moved}")
             });
         }
         after = after.after(listed);
         standings.push(after.balances);
     }
-    found.check(Promise::WellFormed, after == history.after, || {
+    found.check(Guarantee::WellFormed, after == history.after, || {
         format!("the list makes {after:?}, and the ledger says {:?}", history.after)
     });
     standings
@@ -191,11 +192,11 @@ fn judge_answer(
 ) {
     let Some((_, answer)) = &transfer.answer else { return };
     let operation = &transfer.operation;
-    found.check(Promise::SumKept, answer.sum == SUM, || {
+    found.check(Guarantee::SumKept, answer.sum == SUM, || {
         format!("{operation:?} was answered {answer:?}, not with the sum {SUM}")
     });
     let number = numbers.get(&operation.id);
-    found.check(Promise::Durable, number == Some(&answer.number), || match number {
+    found.check(Guarantee::Durable, number == Some(&answer.number), || match number {
         Some(number) => format!("{operation:?} was answered {answer:?}, and is transfer {number}"),
         None => format!("{operation:?} was answered {answer:?}, and is not in the ledger"),
     });
@@ -204,11 +205,11 @@ fn judge_answer(
         let (from, to) = (usize::from(operation.from), usize::from(operation.to));
         (answer.left, answer.now) == (balances[from], balances[to])
     });
-    found.check(Promise::Replayable, is_right, || {
+    found.check(Guarantee::Replayable, is_right, || {
         format!("{operation:?} was answered {answer:?}, which the list does not make of it")
     });
     if let Some(again) = &transfer.again {
-        found.check(Promise::ExecutedOnce, again == answer, || {
+        found.check(Guarantee::ExecutedOnce, again == answer, || {
             format!("{operation:?} was answered {answer:?}, and when it was repeated {again:?}")
         });
     }
@@ -235,7 +236,7 @@ fn judge_order(history: &History, numbers: &BTreeMap<u64, u64>, found: &mut Find
         if same.first().is_some_and(|(_, other)| *other != place) {
             earliest = same.drain(..).chain([earliest]).min().unwrap_or(earliest);
         }
-        found.check(Promise::RealTime, called <= earliest.0, || {
+        found.check(Guarantee::RealTime, called <= earliest.0, || {
             let (number, later) = (place.0, earliest.1.0);
             format!(
                 "what saw transfer {number} was asked after an answer that knew transfer {later}"
@@ -288,7 +289,7 @@ mod tests {
         history
     }
 
-    fn broken(change: impl FnOnce(&mut History)) -> Vec<Promise> {
+    fn broken(change: impl FnOnce(&mut History)) -> Vec<Guarantee> {
         let mut history = sound(20);
         change(&mut history);
         judge(&history).into_iter().map(|violation| violation.promise).collect()
@@ -321,7 +322,7 @@ mod tests {
             let last = &history.looks.last().unwrap();
             history.after = Standing { count: last.count, balances: last.balances };
         });
-        assert!(found.contains(&Promise::Durable), "{found:?}");
+        assert!(found.contains(&Guarantee::Durable), "{found:?}");
     }
 
     #[test]
@@ -332,13 +333,13 @@ mod tests {
         for transfer in &mut history.transfers[10..] {
             transfer.answer.as_mut().unwrap().1.number -= 2;
         }
-        let found = |time| -> Vec<Promise> {
+        let found = |time| -> Vec<Guarantee> {
             let found = judge_between_losses(&history.transfers, &history.looks, &time);
             found.into_iter().map(|violation| violation.promise).collect()
         };
         assert_eq!(found(0..108), []);
         assert_eq!(found(108..300), []);
-        assert_eq!(found(0..300), [Promise::Durable, Promise::RealTime]);
+        assert_eq!(found(0..300), [Guarantee::Durable, Guarantee::RealTime]);
     }
 
     #[test]
@@ -348,7 +349,7 @@ mod tests {
             history.listed.push(again);
             history.after.count += 1;
         });
-        assert!(found.contains(&Promise::ExecutedOnce), "{found:?}");
+        assert!(found.contains(&Guarantee::ExecutedOnce), "{found:?}");
     }
 
     #[test]
@@ -356,7 +357,7 @@ mod tests {
         let found = broken(|history| {
             history.transfers[3].again.as_mut().unwrap().number += 1;
         });
-        assert_eq!(found, [Promise::ExecutedOnce]);
+        assert_eq!(found, [Guarantee::ExecutedOnce]);
     }
 
     #[test]
@@ -366,7 +367,7 @@ mod tests {
             transfer.answer.as_mut().unwrap().1.sum -= 1;
             transfer.again = None;
         });
-        assert_eq!(found, [Promise::SumKept]);
+        assert_eq!(found, [Guarantee::SumKept]);
     }
 
     #[test]
@@ -374,7 +375,7 @@ mod tests {
         let found = broken(|history| {
             history.transfers.remove(7);
         });
-        assert_eq!(found, [Promise::Caused]);
+        assert_eq!(found, [Guarantee::Caused]);
     }
 
     #[test]
@@ -384,9 +385,9 @@ mod tests {
             let look = &mut history.looks[3];
             (look.called, look.returned) = (150, 151);
         });
-        assert_eq!(found, [Promise::RealTime]);
+        assert_eq!(found, [Guarantee::RealTime]);
         // The transfers in another order than their clients saw.
         let found = broken(|history| history.transfers[10].called = 300);
-        assert_eq!(found, [Promise::RealTime]);
+        assert_eq!(found, [Guarantee::RealTime]);
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use async_trait::async_trait;
 use bytes::Bytes;
-use onefold_checker::Promise;
+use onefold_checker::Guarantee;
 use onefold_checker::history::Nanos;
 use onefold_client::Client;
 use onefold_files::{CreateOptions, FileSystem, FinishOptions, Removal};
@@ -82,14 +82,14 @@ impl Jobs {
             Err(error) => {
                 let is_lost =
                     matches!(error.downcast_ref(), Some(MapReduceError::NoSuchJob { .. }));
-                let promise = if is_lost { Promise::Durable } else { Promise::Live };
+                let promise = if is_lost { Guarantee::Durable } else { Guarantee::Live };
                 found.add(promise, || format!("{job} was accepted: {error:#}"));
                 return Ok(());
             }
         };
         if status.summary.phase != Phase::Succeeded {
             let reason = status.error.unwrap_or_default();
-            found.add(Promise::RefusedRightly, || format!("{job} failed: {reason}"));
+            found.add(Guarantee::RefusedRightly, || format!("{job} failed: {reason}"));
             return Ok(());
         }
         let (files, folder): (Arc<dyn FileSystem>, _) = (self.client.files(), output.parse()?);
@@ -97,7 +97,7 @@ impl Jobs {
         if let Some((word, got, expected)) =
             word_count::differences(&counts, &self.expected, 1).pop()
         {
-            found.add(Promise::Replayable, || {
+            found.add(Guarantee::Replayable, || {
                 format!("{job} counted {word} {got} times in {output}, not {expected} times")
             });
         }

@@ -16,7 +16,7 @@ use onefold_checker::history::Nanos;
 use onefold_checker::linearizability::{
     Operation, Register, RegisterInput, RegisterOutput, Unproven, check, simplify,
 };
-use onefold_checker::{Promise, Violation};
+use onefold_checker::{Guarantee, Violation};
 use onefold_files::Removal;
 use onefold_files::limits::PART_BYTES_MIN;
 use onefold_local::retry_for;
@@ -242,13 +242,17 @@ fn judge(history: &[Seen], folder: &str, listed: &[String]) -> anyhow::Result<Ve
         match &seen.event {
             Event::Write(..) | Event::Read(_) => keys.entry(key).or_default().push(seen),
             Event::Garbled(bytes) => {
-                found.add(Promise::Caused, || format!("{key} has {bytes} bytes that nobody wrote"));
+                found.add(Guarantee::Caused, || {
+                    format!("{key} has {bytes} bytes that nobody wrote")
+                });
             }
-            Event::Refused(said) => found.add(Promise::RefusedRightly, || format!("{key}: {said}")),
+            Event::Refused(said) => {
+                found.add(Guarantee::RefusedRightly, || format!("{key}: {said}"))
+            }
         }
     }
     for key in listed {
-        found.check(Promise::Caused, keys.contains_key(key), || format!("nobody wrote {key}"));
+        found.check(Guarantee::Caused, keys.contains_key(key), || format!("nobody wrote {key}"));
     }
     for (key, seen) in keys {
         let is_written =
@@ -256,7 +260,8 @@ fn judge(history: &[Seen], folder: &str, listed: &[String]) -> anyhow::Result<Ve
         let is_deleted = |seen: &&Seen| matches!(seen.event, Event::Write(ABSENT, _));
         let must_exist = seen.iter().any(is_written) && !seen.iter().any(is_deleted);
         if must_exist && key.starts_with(folder) {
-            found.check(Promise::Durable, listed.contains(key), || format!("{key} is not listed"));
+            found
+                .check(Guarantee::Durable, listed.contains(key), || format!("{key} is not listed"));
         }
         let mut steps: Vec<_> = seen.iter().map(|seen| operation(seen)).collect();
         let (input, output) = (RegisterInput::Put(ABSENT), Some(RegisterOutput::Done));
@@ -266,7 +271,7 @@ fn judge(history: &[Seen], folder: &str, listed: &[String]) -> anyhow::Result<Ve
             Ok(()) => {}
             Err(error @ Unproven::BudgetUsedUp { .. }) => bail!("{key}: {error}"),
             Err(Unproven::Violated { at }) => {
-                found.add(Promise::Linearizable, || format!("no order explains {:?}", seen[at]));
+                found.add(Guarantee::Linearizable, || format!("no order explains {:?}", seen[at]));
             }
         }
     }
@@ -289,7 +294,7 @@ mod tests {
     use super::*;
 
     /// What is found in events of one key that follow each other.
-    fn found(events: &[Event], is_listed: bool) -> Vec<Promise> {
+    fn found(events: &[Event], is_listed: bool) -> Vec<Guarantee> {
         let seen = |(time, event): (u64, &Event)| Seen {
             key: "f/k".to_owned(),
             called: 10 * time,
@@ -317,14 +322,14 @@ mod tests {
             [write(1), write(2), Event::Read(1)],
             [write(1), write(ABSENT), Event::Read(1)],
         ] {
-            assert_eq!(found(&events, true), [Promise::Linearizable], "{events:?}");
+            assert_eq!(found(&events, true), [Guarantee::Linearizable], "{events:?}");
         }
     }
 
     #[test]
     fn a_wrong_listing_is_found() {
-        assert_eq!(found(&[Event::Write(1, true)], false), [Promise::Durable]);
-        assert_eq!(found(&[], true), [Promise::Caused]);
+        assert_eq!(found(&[Event::Write(1, true)], false), [Guarantee::Durable]);
+        assert_eq!(found(&[], true), [Guarantee::Caused]);
     }
 
     #[test]
@@ -336,7 +341,7 @@ mod tests {
         flipped[70] ^= 1;
         for wrong in [flipped, right[..99].to_vec(), [&right[..], b"0"].concat()] {
             let event = read_event(Some(wrong.into()));
-            assert_eq!(found(&[event], false), [Promise::Caused]);
+            assert_eq!(found(&[event], false), [Guarantee::Caused]);
         }
     }
 }

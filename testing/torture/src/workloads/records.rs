@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_checker::history::Nanos;
-use onefold_checker::{Promise, Violation};
+use onefold_checker::{Guarantee, Violation};
 use onefold_files::{AppendRequest, Appended, CreateOptions, FileSystem, FilesError, Removal};
 use onefold_local::retry_for;
 use rand::RngExt;
@@ -94,7 +94,7 @@ impl Workload for Records {
                 files.remove_many(BUCKET, &[key], Removal::Final).await?;
             } else {
                 let what = format!("{key} has changed since it was read back");
-                found.push(Violation { promise: Promise::Durable, what, evidence: Vec::new() });
+                found.push(Violation { promise: Guarantee::Durable, what, evidence: Vec::new() });
             }
         }
         let mut report = run.report.lock();
@@ -175,7 +175,7 @@ fn judge(history: &[Seen], content: &[u8]) -> Vec<Violation> {
         match event {
             Event::Append(id, answer) => {
                 let place = places.remove(id);
-                found.check(Promise::Durable, answer.is_none() || *answer == place, || {
+                found.check(Guarantee::Durable, answer.is_none() || *answer == place, || {
                     format!("record {id} was acknowledged at {answer:?}, and is at {place:?}")
                 });
                 let returned = if answer.is_some() { returned } else { Nanos::MAX };
@@ -185,7 +185,7 @@ fn judge(history: &[Seen], content: &[u8]) -> Vec<Violation> {
             Event::Look(offset, bytes) => {
                 let is_same =
                     content.get(*offset as usize..).is_some_and(|it| it.starts_with(bytes));
-                found.check(Promise::Replayable, is_same, || {
+                found.check(Guarantee::Replayable, is_same, || {
                     format!("a reader saw other bytes from {offset} on than the file has now")
                 });
                 sizes.push((offset + bytes.len() as u64, called, returned));
@@ -193,14 +193,14 @@ fn judge(history: &[Seen], content: &[u8]) -> Vec<Violation> {
         }
     }
     for id in places.keys() {
-        found.add(Promise::Caused, || format!("nobody appended record {id}"));
+        found.add(Guarantee::Caused, || format!("nobody appended record {id}"));
     }
     // From the end: nothing is called after the answer to something that saw a longer file.
     sizes.sort_unstable();
     let mut earliest = Nanos::MAX;
     for same in sizes.chunk_by(|one, other| one.0 == other.0).rev() {
         for (size, called, _) in same {
-            found.check(Promise::RealTime, *called <= earliest, || {
+            found.check(Guarantee::RealTime, *called <= earliest, || {
                 format!("a request saw {size} bytes after another one was answered with more")
             });
         }
@@ -215,11 +215,11 @@ fn find_records(content: &[u8], found: &mut Findings) -> BTreeMap<u64, (u64, u64
     let (mut number, mut offset) = (0, 0);
     while offset < content.len() {
         let Some(id) = payload::at_start(&content[offset..]) else {
-            found.add(Promise::Caused, || format!("no whole record begins at byte {offset}"));
+            found.add(Guarantee::Caused, || format!("no whole record begins at byte {offset}"));
             break;
         };
         if let Some((first, _)) = places.insert(id, (number, offset as u64)) {
-            found.add(Promise::ExecutedOnce, || {
+            found.add(Guarantee::ExecutedOnce, || {
                 format!("records {first} and {number} are one append")
             });
         }
@@ -234,7 +234,7 @@ mod tests {
 
     /// What is found when three appends of 10 bytes follow each other, the last without an answer, then
     /// a look at `looked` bytes, and the file has these of them.
-    fn found(kept: &[usize], looked: usize) -> Vec<Promise> {
+    fn found(kept: &[usize], looked: usize) -> Vec<Guarantee> {
         let ids = [10; 3].map(payload::fresh);
         let bytes = |kept: &[usize]| -> Vec<u8> {
             kept.iter().flat_map(|place| payload::bytes(ids[*place])).collect()
@@ -259,14 +259,14 @@ mod tests {
 
     #[test]
     fn a_record_that_is_lost_moved_or_doubled_is_found() {
-        assert!(found(&[0], 10).contains(&Promise::Durable));
-        assert!(found(&[1, 0], 20).contains(&Promise::Durable));
-        assert_eq!(found(&[0, 1, 2, 2], 20), [Promise::ExecutedOnce]);
+        assert!(found(&[0], 10).contains(&Guarantee::Durable));
+        assert!(found(&[1, 0], 20).contains(&Guarantee::Durable));
+        assert_eq!(found(&[0, 1, 2, 2], 20), [Guarantee::ExecutedOnce]);
     }
 
     #[test]
     fn a_reader_that_sees_too_little_or_what_is_lost_later_is_found() {
-        assert_eq!(found(&[0, 1], 10), [Promise::RealTime]);
-        assert_eq!(found(&[0, 1], 30), [Promise::Replayable]);
+        assert_eq!(found(&[0, 1], 10), [Guarantee::RealTime]);
+        assert_eq!(found(&[0, 1], 30), [Guarantee::Replayable]);
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::Context;
 use async_trait::async_trait;
 use onefold_admin::{Mode, ServiceInfo};
-use onefold_checker::Promise;
+use onefold_checker::Guarantee;
 use onefold_checker::history::Nanos;
 use onefold_local::retry_for;
 use tokio::time::Instant;
@@ -123,10 +123,10 @@ impl Workload for Ledger {
         self.tally.count(&seen, under_faults);
         let Seen { mut transfers, mut looks, failures } = seen;
         let mut found = Findings::default();
-        failures.into_iter().for_each(|what| found.add(Promise::RefusedRightly, || what));
+        failures.into_iter().for_each(|what| found.add(Guarantee::RefusedRightly, || what));
         for transfer in transfers.iter().filter(|it| it.answer.is_none()) {
             self.unknown.insert(transfer.operation.id);
-            found.check(Promise::Live, !transfer.has_key, || {
+            found.check(Guarantee::Live, !transfer.has_key, || {
                 format!("{:?} is not answered, however often it is repeated", transfer.operation)
             });
         }

@@ -35,6 +35,16 @@ impl World {
             true => self.put(op, &mut values, None),
             false => self.action(group, op, &mut values),
         };
+        self.ask_for_action(group, op, action)
+    }
+
+    /// The request for an action, which begins now in the history.
+    pub(in super::super) fn ask_for_action(
+        &mut self,
+        group: usize,
+        op: OpId,
+        action: Action,
+    ) -> (Ask, Freshness) {
         let session = self.clients[op.client as usize].session();
         let is_tagged = self.is_healed || self.random.chance(self.plan.store.tagged);
         let mut freshness = Freshness::Linearizable;

@@ -71,7 +71,7 @@ pub(in super::super) enum Own {
     /// A step of compaction.
     Sweep,
     /// That history goes, or what room there is.
-    Tend,
+    Upkeep,
 }
 
 impl StoreDriver {
@@ -99,7 +99,7 @@ impl StoreDriver {
 }
 
 impl World {
-    /// Tells a node's desk what time it is.
+    /// Tells a node's store driver what time it is.
     pub(in super::super) fn show_time(&mut self, id: NodeId, group: usize) {
         let time = self.node(id).clock.monotonic(self.now);
         if let Some(driver) = self.hosted(id, group).and_then(|hosted| hosted.driver.as_ref()) {
@@ -161,7 +161,7 @@ impl World {
                 driver
                     .observer
                     .lease_table(|lease_table, now| lease_table.open(term, note_interval, now));
-                self.schedule(1, Event::Attend { node: id, life, group, term });
+                self.schedule(1, Event::LeaderTick { node: id, life, group, term });
             }
             None => driver.observer.heard().lease_table.close(),
         }
@@ -194,7 +194,7 @@ impl World {
         self.upkeep(id, group);
         let life = self.node(id).life;
         let delay = self.node(id).clock.truly(TICK);
-        self.schedule(delay, Event::Attend { node: id, life, group, term });
+        self.schedule(delay, Event::LeaderTick { node: id, life, group, term });
         Ok(())
     }
 
@@ -266,7 +266,7 @@ impl World {
         let record = known.into_iter().find(|record| record.lease == lease.0.cast_unsigned());
         if let Some(record) = record {
             let request = DeleteRangeRequest::key(record.key.clone().into_bytes());
-            self.propose_own(id, group, request.encode(), Own::Tend);
+            self.propose_own(id, group, request.encode(), Own::Upkeep);
         }
     }
 
@@ -304,13 +304,14 @@ impl World {
             self.propose_own(id, group, LeaderCommand::sweep(events).encode(), Own::Sweep);
         }
         if let Some(command) = upkeep {
-            self.propose_own(id, group, command, Own::Tend);
+            self.propose_own(id, group, command, Own::Upkeep);
         }
     }
 
     fn propose_own(&mut self, id: NodeId, group: usize, command: bytes::Bytes, own: Own) {
         let life = self.node(id).life;
-        let delay = self.random.within(1..=5 * MILLISECOND);
+        let stall = self.node(id).proposals_stalled_until.saturating_sub(self.now);
+        let delay = stall + self.random.within(1..=5 * MILLISECOND);
         self.schedule(delay, Event::Own { node: id, life, group, own, command });
     }
 
@@ -348,7 +349,7 @@ impl World {
             Own::Expire(_) => {}
             Own::Note => driver.noting = false,
             Own::Sweep => driver.sweeping = false,
-            Own::Tend => driver.is_upkeep_pending = false,
+            Own::Upkeep => driver.is_upkeep_pending = false,
             Own::Clear { op, lease, term, left } => {
                 driver.clearing = driver.clearing.saturating_sub(1);
                 let still_leads = driver.leads == Some(term) || is_trusting;

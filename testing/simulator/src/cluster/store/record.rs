@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use onefold_checker::{
-    Looked,
+    Examined,
     history::{
         Action, Copy, Event, History, Nanos, Operation, Outcome, Reading, Record, Refusal, Watch,
     },
@@ -158,7 +158,7 @@ impl Account {
         group: usize,
         replicas: &[(NodeId, impl View)],
         clock_drift_ppm: u64,
-    ) -> Result<Looked, Violation> {
+    ) -> Result<Examined, Violation> {
         let failed = |id: NodeId| {
             move |error: onefold_kv_core::KvError| Violation {
                 invariant: "states can be read",

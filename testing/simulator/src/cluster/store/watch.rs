@@ -3,7 +3,7 @@
 //! A stream is like a connection: what is sent over it arrives in order or not at all, and it breaks
 //! with the process at its other end.
 
-use onefold_checker::history::{Message, News, Span, Stream, Watch};
+use onefold_checker::history::{Message, Span, Stream, Watch, WatchUpdate};
 use onefold_kv_core::{WatchRequest, watch::WatchCursor};
 use onefold_types::{NodeId, Revision};
 
@@ -61,7 +61,7 @@ struct OpenStream {
 }
 
 /// What a replica says on a stream; nothing when the stream is over.
-pub(in super::super) type WatchMessage = Option<(Revision, News)>;
+pub(in super::super) type WatchMessage = Option<(Revision, WatchUpdate)>;
 
 impl Watcher {
     pub(in super::super) fn new(group: usize, span: Span, previous: bool) -> Self {
@@ -112,13 +112,13 @@ impl Watcher {
 
     fn note(&mut self, message: &Message) {
         let next = match &message.news {
-            News::Created => self.next.unwrap_or(message.revision.next()),
-            News::Events { events, .. } => {
+            WatchUpdate::Created => self.next.unwrap_or(message.revision.next()),
+            WatchUpdate::Events { events, .. } => {
                 events.iter().map(|event| event.revision.next()).max().unwrap_or_default()
             }
-            News::Progress => message.revision.next(),
-            News::Compacted { oldest } => *oldest,
-            News::Ended(_) => return,
+            WatchUpdate::Progress => message.revision.next(),
+            WatchUpdate::Compacted { oldest } => *oldest,
+            WatchUpdate::Ended(_) => return,
         };
         self.next = Some(self.next.unwrap_or_default().max(next));
     }
@@ -245,7 +245,7 @@ impl World {
         let watching = WatchCursor::new(hub, request, bytes_max);
         let current = watching.current();
         hosted.watches.insert((watcher, stream), watching);
-        self.send_to_watcher(watcher, stream, Some((current, News::Created)));
+        self.send_to_watcher(watcher, stream, Some((current, WatchUpdate::Created)));
         self.send_update(id, group);
         Ok(())
     }
@@ -264,7 +264,7 @@ impl World {
         let revision = if is_hasty { current } else { Revision(delivered.min(current.get())) };
         // Like the etcd port, a replica that lags behind the watcher does not answer.
         if self.watchers[watcher].current.as_ref().is_some_and(|it| revision >= it.floor) {
-            self.send_to_watcher(watcher, stream, Some((revision, News::Progress)));
+            self.send_to_watcher(watcher, stream, Some((revision, WatchUpdate::Progress)));
         }
     }
 
@@ -279,7 +279,7 @@ impl World {
         if delay_max > 0 {
             hosted.is_telling = true;
             let delay = self.random.within(1..=delay_max);
-            self.schedule(delay, Event::Tell { node: id, life, group });
+            self.schedule(delay, Event::SendUpdate { node: id, life, group });
             return;
         }
         self.send_update_now(id, group);
@@ -313,7 +313,7 @@ impl World {
                     self.send_to_watcher(
                         watcher,
                         stream,
-                        Some((current, News::Compacted { oldest })),
+                        Some((current, WatchUpdate::Compacted { oldest })),
                     );
                     return self.close_stream(id, group, watcher, stream);
                 }
@@ -331,11 +331,11 @@ impl World {
     ) {
         if self.sabotage == Some(Sabotage::WatchSplitsRevision) && events.len() > 1 {
             let rest = events.split_off(1);
-            let news = News::Events { events, is_fragment: false };
+            let news = WatchUpdate::Events { events, is_fragment: false };
             self.send_to_watcher(watcher, stream, Some((current, news)));
             events = rest;
         }
-        let news = News::Events { events, is_fragment: false };
+        let news = WatchUpdate::Events { events, is_fragment: false };
         self.send_to_watcher(watcher, stream, Some((current, news)));
     }
 
@@ -356,7 +356,7 @@ impl World {
             return;
         }
         let Some(current) = state.current.as_mut() else { return };
-        if let Some((revision, News::Progress | News::Events { .. })) = &delivered {
+        if let Some((revision, WatchUpdate::Progress | WatchUpdate::Events { .. })) = &delivered {
             current.floor = current.floor.max(*revision);
         }
         let arrives = if overtakes { now + delay } else { (now + delay).max(current.arrives + 1) };
@@ -402,10 +402,10 @@ impl World {
         let Some((revision, news)) = delivered.filter(|_| !is_lost) else {
             return self.leave_stream(watcher);
         };
-        if matches!(news, News::Events { .. }) {
+        if matches!(news, WatchUpdate::Events { .. }) {
             self.coverage.hit(Branch::WatchDelivered);
         }
-        let is_over = matches!(news, News::Compacted { .. } | News::Ended(_));
+        let is_over = matches!(news, WatchUpdate::Compacted { .. } | WatchUpdate::Ended(_));
         let message = Message { at: nanos(now), revision, news };
         current.heard = now;
         state.note(&message);
