@@ -104,10 +104,9 @@ impl Etcdctl {
         while let Ok(line) = receiver.recv_timeout(TIMEOUT) {
             seen.push(line);
         }
-        // In order, so that it gives up the locks and leases that it has.
+        // So that it gives up its locks and leases. Not SIGINT, which a script's background jobs ignore.
         let pid = rustix::process::Pid::from_child(&child);
-        rustix::process::kill_process(pid, rustix::process::Signal::INT).expect("it runs");
-        // A job in the background of a script ignores that signal.
+        rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it runs");
         let until = Instant::now() + Duration::from_secs(5);
         while child.try_wait().expect("it was started").is_none() {
             if Instant::now() >= until {

@@ -177,7 +177,11 @@ fn prints_the_same_at_onefold_and_at_etcd() {
     let mut ours = Side::new(etcd.etcdctl.at(&cluster.nodes[0].etcd));
     let mut differences = Vec::new();
     for step in steps() {
-        let (their, our) = (theirs.run(&step), ours.run(&step));
+        let (their, our) = std::thread::scope(|scope| {
+            let their = scope.spawn(|| theirs.run(&step));
+            let our = ours.run(&step);
+            (their.join().expect("etcdctl ran"), our)
+        });
         if their != our {
             differences.push(format!("{}\n  etcd    {their:?}\n  onefold {our:?}", step.line));
         }

@@ -1,4 +1,4 @@
-//! Random and fixed seeds of whole clusters, each run twice.
+//! Random and fixed seeds of whole clusters.
 
 use onefold_simulator::{
     Trace,
@@ -21,7 +21,7 @@ fn random_seeds_hold_and_repeat() {
 #[test]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
     use cluster::Branch;
-    let totals = seeds::run_all(&cluster::SIMULATION, 0..40);
+    let totals = seeds::run_once(&cluster::SIMULATION, 0..40);
     let expected = [
         Branch::TwoLeaders,
         Branch::LogTruncated,

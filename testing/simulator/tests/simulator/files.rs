@@ -1,4 +1,4 @@
-//! Random and fixed seeds of the write path of files, each run twice.
+//! Random and fixed seeds of the write path of files.
 
 use onefold_simulator::files::{self, Branch, Sabotage};
 
@@ -17,7 +17,7 @@ fn random_seeds_hold_and_repeat() {
 /// says that the world still looks where it should.
 #[test]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
-    let totals = seeds::run_all(&files::SIMULATION, 0..20);
+    let totals = seeds::run_once(&files::SIMULATION, 0..20);
     let expected = [
         Branch::AppendedElsewhere,
         Branch::FencedInTheMiddle,

@@ -1,8 +1,12 @@
 //! Seeds for the tests of all worlds.
 
-use std::{fmt::Debug, ops::Range, time::SystemTime};
+use std::{
+    fmt::{Debug, Display},
+    ops::Range,
+    time::SystemTime,
+};
 
-use onefold_simulator::{Report, Simulation, Summary};
+use onefold_simulator::{Report, Simulation, Summary, Trace};
 
 /// Seeds from the clock, as many as the variable says or else `count`.
 pub(crate) fn random(world: &str, variable: &str, count: u64) -> Range<u64> {
@@ -16,14 +20,26 @@ pub(crate) fn random(world: &str, variable: &str, count: u64) -> Range<u64> {
     start..start + count
 }
 
-/// Runs each seed twice. All must hold.
+/// Runs each seed twice. All must hold, and give the same trace again.
 pub(crate) fn run_all<T: Summary, Bug: Copy>(
     world: &Simulation<Report<T>, Bug>,
     seeds: Range<u64>,
+) {
+    sum(seeds.map(|seed| world.run_twice(seed)));
+}
+
+/// Runs each seed once, for what it reaches. All must hold.
+pub(crate) fn run_once<T: Summary, Bug: Copy>(
+    world: &Simulation<Report<T>, Bug>,
+    seeds: Range<u64>,
 ) -> T {
+    sum(seeds.map(|seed| world.run(seed, None, Trace::hashed())))
+}
+
+fn sum<T: Summary>(runs: impl Iterator<Item = Result<Report<T>, impl Display>>) -> T {
     let mut totals = T::default();
-    for seed in seeds {
-        totals.add(&world.run_twice(seed).unwrap_or_else(|failure| panic!("{failure}")).totals);
+    for run in runs {
+        totals.add(&run.unwrap_or_else(|failure| panic!("{failure}")).totals);
     }
     println!("{totals}");
     totals

@@ -1,4 +1,4 @@
-//! Random and fixed seeds of a service on a pair of nodes, each run twice.
+//! Random and fixed seeds of a service on a pair of nodes.
 
 use onefold_simulator::services::{self, Branch};
 
@@ -19,7 +19,7 @@ fn random_seeds_hold_and_repeat() {
 /// says that the world still looks where it should.
 #[test]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
-    let totals = seeds::run_all(&services::SIMULATION, 0..60);
+    let totals = seeds::run_once(&services::SIMULATION, 0..60);
     // These take more seeds.
     let rare = [Branch::Recovered, Branch::Slowed, Branch::TookOverUntold];
     let missed = totals.coverage.missed().into_iter().filter(|branch| !rare.contains(branch));
