@@ -27,7 +27,12 @@ const WHOLE: u8 = 4;
 const POST: &[u8] = &[0x83, 0x86, 0x84];
 
 /// Kind, flags, stream and payload.
-type Frame = (u8, u8, u32, Vec<u8>);
+type Frame<Payload = Vec<u8>> = (u8, u8, u32, Payload);
+
+fn encode(kind: u8, flags: u8, id: u32, payload: &[u8]) -> Vec<u8> {
+    let length = (payload.len() as u32).to_be_bytes();
+    [&length[1..], &[kind, flags], &id.to_be_bytes(), payload].concat()
+}
 
 struct Client(Connection);
 
@@ -41,8 +46,7 @@ impl Client {
 
     /// Sends a frame, and tells what event it made.
     fn send(&mut self, kind: u8, flags: u8, id: u32, payload: &[u8]) -> Result<String, Violation> {
-        let length = (payload.len() as u32).to_be_bytes();
-        let bytes = [&length[1..], &[kind, flags], &id.to_be_bytes(), payload].concat();
+        let bytes = encode(kind, flags, id, payload);
         for cut in [0, 8, bytes.len() - 1] {
             let mut part = &bytes[..cut];
             assert_eq!((self.0.receive(&mut part)?, part.len()), (None, cut));
@@ -269,4 +273,82 @@ proptest! {
             }
         }
     }
+}
+
+/// Serves a client's bytes, which arrive in pieces; answers every request, and returns what was sent.
+fn serve(input: &[u8], piece_bytes: usize) -> (Result<(), Violation>, Vec<Frame>) {
+    let (mut client, mut sent, mut taken) = (Client(Connection::new(LIMITS)), Vec::new(), 0);
+    for arrived in (piece_bytes..input.len()).step_by(piece_bytes).chain([input.len()]) {
+        let mut rest = &input[taken..arrived];
+        loop {
+            let before = rest.len();
+            match client.0.receive(&mut rest) {
+                Ok(Some(Event::Request { stream, .. })) => {
+                    client.0.send_head(stream, &Block::new(Some("200"), []), false);
+                    client.0.send_data(stream, vec![7; 20_000].into());
+                    if stream.0 % 4 == 1 {
+                        client.0.end(stream, &Block::default());
+                    }
+                }
+                Ok(Some(Event::Data { stream, bytes, .. })) => {
+                    client.0.release(stream, bytes.len())
+                }
+                Ok(None) if rest.len() == before => break,
+                Ok(_) => {}
+                Err(violation) => {
+                    sent.extend(client.read());
+                    assert!(sent.last().is_some_and(|it| it.0 == GOAWAY) && client.0.is_over());
+                    return (Err(violation), sent);
+                }
+            }
+            sent.extend(client.read());
+        }
+        taken = arrived - rest.len();
+    }
+    (Ok(()), sent)
+}
+
+#[test]
+fn fuzz_connection() {
+    // From RFC 7541, C.4.1 and C.4.3: Huffman codes, and additions to the table.
+    let first = b"\x82\x86\x84\x41\x8c\xf1\xe3\xc2\xe5\xf2\x3a\x6b\xa0\xab\x90\xf4\xff";
+    let custom =
+        b"\x40\x88\x25\xa8\x49\xe9\x5b\xa9\x7d\x7f\x89\x25\xa8\x49\xe9\x5b\xb8\xe8\xb4\xbf";
+    let (padded, prioritized) = (8, 0x20);
+    let conversations: [&[Frame<&[u8]>]; 3] = [
+        &[
+            (HEADERS, WHOLE, 1, &[POST, b"\x0f\x0d\x017"].concat()),
+            (DATA, 0, 1, b"hello"),
+            (DATA, padded, 1, b"\x02hi\0\0"),
+            (HEADERS, WHOLE | END, 1, custom),
+            (PING, 0, 0, b"12345678"),
+        ],
+        &[
+            (HEADERS, END, 1, &first[..7]),
+            (CONTINUATION, WHOLE, 1, &first[7..]),
+            (HEADERS, WHOLE | prioritized, 3, &[b"\0\0\0\x01\x10", POST, b"\xbe", custom].concat()),
+            (HEADERS, WHOLE, 5, &[b"\x3f\x21", POST].concat()),
+            (RST_STREAM, 0, 3, &[0, 0, 0, 8]),
+        ],
+        &[
+            (SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 100, 0, 5, 0, 0, 0x50, 0, 0, 1, 0, 0, 0, 0]),
+            (HEADERS, WHOLE | END, 1, POST),
+            (WINDOW_UPDATE, 0, 1, &[0, 1, 0, 0]),
+            (WINDOW_UPDATE, 0, 0, &[0, 1, 0, 0]),
+            (GOAWAY, 0, 0, &[0; 8]),
+        ],
+    ];
+    let seeds = conversations.map(|frames| {
+        let frames =
+            frames.iter().map(|&(kind, flags, id, payload)| encode(kind, flags, id, payload));
+        [encode(SETTINGS, 0, 0, &[])].into_iter().chain(frames).collect::<Vec<_>>().concat()
+    });
+    onefold_fuzz::Target::new("connection", seeds).run(|input| {
+        let (outcome, sent) = serve(input, [7, 50, usize::MAX][input.len() % 3]);
+        for stream in sent.iter().filter(|frame| frame.0 == DATA).map(|frame| frame.2) {
+            let body = sent.iter().filter(|frame| (frame.0, frame.2) == (DATA, stream));
+            assert!(body.map(|frame| frame.3.len()).sum::<usize>() <= 20_000, "stream {stream}");
+        }
+        outcome
+    });
 }

@@ -256,4 +256,14 @@ mod tests {
             assert!(parse(&format!("\n\n{operation}")).is_err(), "{operation}");
         }
     }
+
+    #[test]
+    fn fuzz_script() {
+        let seeds = [
+            "value(\"k\\x41\\u00e9\\101\") = \"a b\"\nmod(k) > 0\n\nput k 'c d'\nget x --prefix\n\ndel k\n",
+            "\nput \"k\\n\" {\"a\":1}\n\nget a b\n",
+        ];
+        onefold_fuzz::Target::new("script", seeds)
+            .run(|text| parse(&String::from_utf8_lossy(text)));
+    }
 }

@@ -1,4 +1,4 @@
-//! Mutations of good files, by random scripts and by those in `corpus/`.
+//! Mutations of good files, by the scripts in `corpus/scripts` and by a fuzzer.
 //!
 //! A script is lines of text. The first names the file: `etcd` (made by a real one) or `tall` (made
 //! here). The others change it: `cut BYTES`, `flip PLACE BIT`, `set PLACE VALUE` (one byte), `root
@@ -7,15 +7,11 @@
 //! page's number). `first-branch` and `first-leaf` name pages, too. The last line says what must come
 //! of it: `refused`, or `kept` (the same pairs as before).
 //!
-//! Whatever the damage, reading ends, and never with more than the file can hold. A random script
-//! that fails is printed: put it into `corpus/` under a name that says what it is.
+//! Whatever the damage, reading ends, and never with more than the file can hold.
 
-use std::fs;
-use std::path::Path;
+use onefold_fuzz::{Target, corpus};
 
-use proptest::prelude::*;
-
-use super::{read, tall};
+use super::{read, tall, written};
 
 const PAGE: usize = 4096;
 
@@ -63,13 +59,8 @@ impl File {
             "root" if self.0.len() >= 2 * PAGE => {
                 for meta in [0, PAGE] {
                     self.put(meta + 32, &number(1).to_le_bytes());
-                    let hash = self.0[meta + 16..meta + 72]
-                        .iter()
-                        .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-                            (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)
-                        });
-                    self.put(meta + 72, &hash.to_le_bytes());
                 }
+                repair(&mut self.0);
             }
             "page" => {
                 let Some(page) = self.page(words[1]).map(|page| page * PAGE) else { return };
@@ -94,6 +85,16 @@ impl File {
     }
 }
 
+/// Corrects the checksums of both meta pages.
+fn repair(file: &mut [u8]) {
+    for meta in file.chunks_exact_mut(PAGE).take(2) {
+        let hash = meta[16..72].iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+            (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)
+        });
+        meta[72..80].copy_from_slice(&hash.to_le_bytes());
+    }
+}
+
 /// Runs a script; says what is wrong when what came of it is not what it says.
 fn replay(script: &str) -> Result<(), String> {
     let mut lines: Vec<&str> = script.lines().filter(|line| !line.starts_with('#')).collect();
@@ -111,68 +112,22 @@ fn replay(script: &str) -> Result<(), String> {
 }
 
 #[test]
-fn the_corpus_is_replayed() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/corpus");
-    let mut replayed = 0;
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        let script = fs::read_to_string(&path).unwrap();
-        replay(&script).unwrap_or_else(|wrong| panic!("{}: {wrong}", path.display()));
-        replayed += 1;
-    }
-    assert!(replayed >= 15, "the corpus is not where it is looked for");
-}
-
-fn mutation() -> impl Strategy<Value = String> {
-    let page =
-        prop_oneof![Just("first-branch".to_owned()), (0_u64..16).prop_map(|p| p.to_string())];
-    let value =
-        prop_oneof![0_u64..20, Just(0xffff), Just(0xffff_ffff), any::<u32>().prop_map(u64::from)];
-    prop_oneof![
-        (0_usize..70_000).prop_map(|bytes| format!("cut {bytes}")),
-        (any::<u32>(), 0_u8..8).prop_map(|(place, bit)| format!("flip {place} {bit}")),
-        (0_u64..20).prop_map(|page| format!("root {page}")),
-        (
-            page.clone(),
-            prop_oneof![Just("number"), Just("kind"), Just("count"), Just("overflow")],
-            value.clone()
-        )
-            .prop_map(|(page, field, value)| format!("page {page} {field} {value}")),
-        (page, 0_usize..70, 0_usize..4, value)
-            .prop_map(|(page, at, field, value)| format!("element {page} {at} {field} {value}")),
-    ]
-}
-
-/// Damage that is not noticed can only change what is there, not make it endless.
-fn ends(name: &str, script: &[String]) -> Result<(), TestCaseError> {
-    let mut file = File::made(name);
-    script.iter().for_each(|line| file.line(line));
-    if let Ok(buckets) = read(&file.0) {
-        let pairs: usize = buckets.iter().map(|(_, pairs)| pairs.len()).sum();
-        prop_assert!(pairs <= buckets.len() * file.0.len() / 16, "{pairs} pairs");
-    }
-    Ok(())
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
-
-    #[test]
-    fn a_damaged_file_of_etcd_is_read_to_an_end(script in prop::collection::vec(mutation(), 1..6)) {
-        ends("etcd", &script)?;
+fn every_script_of_the_corpus_ends_as_it_says() {
+    for (name, script) in corpus("scripts") {
+        replay(&script).unwrap_or_else(|wrong| panic!("{name}: {wrong}"));
     }
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(40))]
-
-    #[test]
-    fn a_damaged_tall_file_is_read_to_an_end(script in prop::collection::vec(mutation(), 1..4)) {
-        ends("tall", &script)?;
-    }
-
-    #[test]
-    fn noise_is_refused(noise in prop::collection::vec(any::<u8>(), 0..20_000)) {
-        prop_assert!(read(&noise).is_err());
-    }
+#[test]
+fn fuzz_file() {
+    // Several leaves below a branch, one of which overflows its page.
+    let pair = |at: u16| (at.to_be_bytes().to_vec(), vec![0; if at == 7 { 5000 } else { 20 }]);
+    let branched = written(&[("empty", Vec::new()), ("pairs", (0..300).map(pair).collect())]);
+    Target::new("file", [File::made("etcd").0, branched]).repair(repair).run(|file| {
+        // Damage that is not noticed can only change what is there, not make it endless.
+        read(file).inspect(|buckets| {
+            let pairs: usize = buckets.iter().map(|(_, pairs)| pairs.len()).sum();
+            assert!(pairs <= buckets.len() * file.len() / 16, "{pairs} pairs");
+        })
+    });
 }

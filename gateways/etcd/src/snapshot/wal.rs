@@ -398,4 +398,14 @@ mod tests {
         fs::remove_file(log.folder.path().join(format!("{:016x}-{:016x}.wal", 0, 0))).unwrap();
         assert!(matches!(log.read(0), Err(WalError::Gap { after: 0, .. })));
     }
+
+    #[test]
+    fn fuzz_wal() {
+        let mut log = two_files();
+        let last = log.end(4, 2048);
+        onefold_fuzz::Target::new("wal", [fs::read(&last).unwrap()]).cases(500).run(|bytes| {
+            fs::write(&last, bytes).unwrap();
+            log.read(0)
+        });
+    }
 }

@@ -9,6 +9,7 @@ mod errors;
 mod etcdctl;
 mod faults;
 mod fixture;
+mod fuzz;
 mod http;
 mod keys;
 mod lease;

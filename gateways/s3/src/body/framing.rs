@@ -191,4 +191,17 @@ mod tests {
         let framed = run(b"140000000\r\nthe first bytes of 5 GiB", 9).unwrap();
         assert!(framed.starts_with(b"9\r\n") || framed.starts_with(b"7\r\n"), "{framed:?}");
     }
+
+    #[test]
+    fn fuzz_chunked_body() {
+        let seeds = [
+            "a\r\n0123456789\r\n3\r\nabc\r\n0\r\nx-amz-checksum-crc32:AAAA\r\n\r\n",
+            "3;chunk-signature=ff\r\nabc\r\n0;chunk-signature=ee\r\n\r\n",
+        ];
+        onefold_fuzz::Target::new("chunked", seeds).run(|input| {
+            let whole = run(input, usize::MAX).map_err(|fault| format!("{fault:?}"));
+            assert_eq!(run(input, 3).is_ok(), whole.is_ok(), "it depends on how the bytes arrive");
+            whole
+        });
+    }
 }

@@ -235,4 +235,20 @@ mod tests {
             assert!(Form::new(bad, Body::empty()).is_err(), "{bad}");
         }
     }
+
+    #[test]
+    fn fuzz_form() {
+        onefold_fuzz::Target::new("form", [BODY]).run(|input| {
+            let mut form = Form::new(TYPE, Body::from(input.to_vec()))?;
+            futures::executor::block_on(async {
+                while form.next_part().await?.is_some_and(|part| part.file_name.is_none()) {
+                    form.text().await?;
+                }
+                while let Some(piece) = std::future::poll_fn(|it| form.poll_file(it)).await {
+                    piece.map_err(|error| from_body(&error))?;
+                }
+                Ok::<_, S3Error>(())
+            })
+        });
+    }
 }

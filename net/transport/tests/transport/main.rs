@@ -3,7 +3,7 @@
 mod calls;
 mod common;
 mod encrypted;
-mod fuzz_frames;
+mod fuzz;
 mod handshake;
 mod hostile;
 mod lifecycle;

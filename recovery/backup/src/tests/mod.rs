@@ -233,3 +233,20 @@ async fn only_its_key_opens_a_repository_with_or_without_its_marker() {
     let repository = memory.open(Some(&key)).await.expect("the key opens a backup");
     compare(&repository, Choice::Newest, &files).await.expect("it is whole");
 }
+
+#[test]
+fn fuzz_packs_and_heads() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let (runtime, files) = (runtime.expect("a runtime"), Files::new(0..3, 20));
+    let (good, repository) = runtime.block_on(repository());
+    runtime.block_on(create(&repository, &files)).expect("a backup");
+    let objects: Vec<_> = good.objects().all.clone().into_iter().collect();
+    // The first byte says which object is replaced by the others.
+    let seeds = (0..).zip(&objects).map(|(at, (_, (content, _)))| [&[at], &content[..]].concat());
+    onefold_fuzz::Target::new("objects", seeds).cases(500).run(|input| {
+        let (at, content) = input.split_first().unwrap_or((&0, &[]));
+        let (name, memory) = (&objects[usize::from(*at) % objects.len()].0, good.copy());
+        memory.objects().change(name, |old| *old = content.to_vec());
+        runtime.block_on(async { compare(&memory.open(None).await?, Choice::Newest, &files).await })
+    });
+}

@@ -3,13 +3,13 @@
 
 use std::fs;
 
-use bytes::Bytes;
+use onefold_fuzz::Target;
 use onefold_types::{GroupId, LogIndex, NodeId, Term};
 use proptest::prelude::*;
 
 use super::OPTIONS;
 use crate::format::{
-    BatchWriter, EntryRecord, Origin, Record, SEGMENT_HEADER_BYTES, SegmentHeader,
+    BatchWriter, EntryRecord, Origin, Reader, Record, SEGMENT_HEADER_BYTES, SegmentHeader,
 };
 use crate::manifest::Manifest;
 use crate::recovery::recover;
@@ -19,14 +19,10 @@ use crate::types::HardState;
 /// A record as plain numbers: kind, group, two numbers, a payload's length.
 type Plain = (u8, u64, u64, u64, usize);
 
-fn numbers() -> impl Strategy<Value = u64> {
-    prop_oneof![8 => 0..6_u64, 1 => Just(u64::MAX), 1 => Just(u64::MAX - 1), 1 => any::<u64>()]
-}
-
-fn record(plain: Plain, payload: &[u8]) -> Record<'_> {
+fn record(plain: Plain) -> Record<'static> {
     let (kind, group, first, second, bytes) = plain;
     let (group, index, term) = (GroupId(group), LogIndex(first), Term(second));
-    let payload = &payload[..bytes];
+    let payload = &[0; 100][..bytes];
     let entry = EntryRecord { term, index, kind, payload };
     match kind % 6 {
         0 => {
@@ -41,19 +37,21 @@ fn record(plain: Plain, payload: &[u8]) -> Record<'_> {
     }
 }
 
-/// Writes a log of one segment that holds these batches, and perhaps bytes instead of a last one.
-fn read(batches: &[Vec<Plain>], noise: Option<&[u8]>) -> Result<(), crate::LogError> {
+/// Writes a log of one segment that holds a batch for each record, and perhaps bytes behind them.
+fn read(records: &[Record<'_>], noise: Option<&[u8]>) -> Result<(), crate::LogError> {
     let folder = tempfile::tempdir().unwrap();
     let owner = OPTIONS.owner;
-    let manifest = Manifest { owner, oldest: 1, newest: 1 }.write(folder.path())?;
-    let payload = Bytes::from(vec![0; 2000]);
+    let manifest = Manifest { owner, oldest: 1, newest: 1 };
     let mut writer = BatchWriter::default();
     let origin = Origin { owner, segment: 1 };
-    let mut number = 0;
-    for batch in batches {
-        number += 1;
-        let records = batch.iter().map(|plain| record(*plain, &payload));
-        writer.push(origin, SEGMENT_HEADER_BYTES as u64, (number, number - 1), records, |_, _| {});
+    for (record, number) in records.iter().zip(1..) {
+        writer.push(
+            origin,
+            SEGMENT_HEADER_BYTES as u64,
+            (number, number - 1),
+            [*record],
+            |_, _| {},
+        );
     }
     let mut bytes = writer.bytes().to_vec();
     bytes.extend(noise.unwrap_or_default());
@@ -68,32 +66,39 @@ fn read(batches: &[Vec<Plain>], noise: Option<&[u8]>) -> Result<(), crate::LogEr
 
 #[test]
 fn an_entry_before_the_newest_mark_is_refused_even_if_an_older_mark_follows_it() {
-    let batches = [vec![(3, 0, 9, 0, 0)], vec![(5, 0, 1, 0, 100)], vec![(3, 0, 1, 0, 0)]];
-    assert!(read(&batches, None).is_err(), "it is no log that anybody wrote");
+    let records = [(3, 0, 9, 0, 0), (5, 0, 1, 0, 100), (3, 0, 1, 0, 0)].map(record);
+    assert!(read(&records, None).is_err(), "it is no log that anybody wrote");
+}
+
+#[test]
+fn fuzz_records() {
+    let logs: [&[Plain]; 2] = [
+        &[(0, 1, 0, 1, 0), (5, 1, 1, 1, 9), (5, 1, 2, 1, 0), (2, 1, 2, 0, 0), (5, 1, 2, 1, 3)],
+        &[(5, 2, 1, 1, 1), (3, 2, 4, 1, 5), (5, 2, 5, 1, 1), (1, 2, 5, 1, 1), (4, 2, 0, 0, 0)],
+    ];
+    let seeds = logs.map(|log| {
+        let mut bytes = Vec::new();
+        log.iter().for_each(|plain| record(*plain).encode(&mut bytes));
+        bytes
+    });
+    Target::new("records", seeds).cases(1000).run(|bytes| {
+        let mut reader = Reader::new(bytes);
+        let records: Vec<_> = std::iter::from_fn(|| Record::decode(&mut reader)).collect();
+        read(&records, None)
+    });
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_records_with_right_checksums_are_read_or_refused(
-        batches in prop::collection::vec(
-            prop::collection::vec((any::<u8>(), 0..3_u64, numbers(), numbers(), 0..2000_usize), 0..6),
-            0..8,
-        ),
-    ) {
-        // Either is right; what is asked for is that it ends.
-        let _ = read(&batches, None);
-    }
-
-    #[test]
     fn any_bytes_behind_the_batches_are_refused_or_cut(
         noise in prop::collection::vec(any::<u8>(), 1..3000),
         zeros in 0..700_usize,
     ) {
-        let batches = [vec![(5, 1, 1, 1, 100)]];
+        let records = [record((5, 1, 1, 1, 100))];
         let noise = [vec![0; zeros], noise].concat();
-        let outcome = read(&batches, Some(&noise));
+        let outcome = read(&records, Some(&noise));
         let looks_like_a_header = noise.iter().take(32).any(|&byte| byte != 0);
         prop_assert_eq!(outcome.is_err(), looks_like_a_header);
     }

@@ -1,21 +1,17 @@
-//! Mutations of a good log, by random scripts and by those in `corpus/`.
+//! Mutations of a good log, by the scripts in `corpus/scripts` and by a fuzzer.
 //!
 //! A script is lines of text. `append` makes the log, the other lines change its files while it is
 //! closed, in order; a file is `manifest` or a segment's number. The last line says what must come
 //! of it: `refused`, `kept` (nothing is missing), or `torn` (only the last append is gone).
-//!
-//! A random script that fails is printed: put it into `corpus/` under a name that says what it is.
-
-#![allow(clippy::unwrap_used)]
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::mpsc;
 
 use bytes::Bytes;
+use onefold_fuzz::{Target, corpus};
 use onefold_log::{Log, LogError, LogOptions, Recovered, Write};
 use onefold_types::{GroupId, LogIndex, Term};
-use proptest::prelude::*;
 
 const SMALL: LogOptions = LogOptions {
     segment_bytes: 4 << 10,
@@ -118,22 +114,11 @@ fn run(script: &str) -> (World, Option<&str>) {
     (world, verdict)
 }
 
-fn corpus() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/corpus");
-    let mut paths: Vec<PathBuf> =
-        fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-    paths.sort();
-    assert!(paths.len() >= 10, "the corpus is not where it is looked for");
-    paths
-}
-
 #[test]
 fn every_script_of_the_corpus_ends_as_it_says() {
-    for path in corpus() {
-        let script = fs::read_to_string(&path).unwrap();
+    for (shown, script) in corpus("scripts") {
         let (world, verdict) = run(&script);
         let outcome = world.entries();
-        let shown = path.display();
         match verdict.unwrap_or_else(|| panic!("{shown} does not say what must come of it")) {
             "refused" => {
                 let error = outcome.err().unwrap_or_else(|| panic!("{shown}: it was opened"));
@@ -147,56 +132,24 @@ fn every_script_of_the_corpus_ends_as_it_says() {
     }
 }
 
-/// One change to a file of the log.
-fn change() -> impl Strategy<Value = String> {
-    let file = prop_oneof![
-        1 => Just("manifest".to_owned()),
-        6 => (1..4_u8).prop_map(|number| number.to_string()),
-    ];
-    (file, 0..6_u8, 0..4200_usize, 1..700_usize, 1..5_u8).prop_map(
-        |(file, kind, place, length, other)| match kind {
-            0 => format!("fill {file} {place} {length} {}", length % 256),
-            1 => format!("cut {file} {place}"),
-            2 => format!("extend {file} {length}"),
-            3 if place % 4 == 0 => format!("remove {file}"),
-            3 => format!("copy {file} {other}"),
-            _ => format!("flip {file} {place} {other}"),
-        },
-    )
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
-
-    #[test]
-    fn a_changed_log_is_refused_or_holds_all_of_it(
-        appends in prop::collection::vec((1..6_u8, 0..900_usize), 1..3),
-        changes in prop::collection::vec(change(), 1..4),
-    ) {
-        let appends: Vec<_> =
-            appends.iter().map(|(count, bytes)| format!("append {count} {bytes}")).collect();
-        let script = [appends, changes].concat().join("\n");
-        let (world, _) = run(&script);
-        // Zeros up to the very end are what no log can tell from an end; see docs/formats/log.md.
-        let erases = |line: &str| line.starts_with("fill") && line.ends_with(" 0");
-        if let Ok(entries) = world.entries() {
-            prop_assert!(script.lines().any(erases) || entries == world.appended, "{}", script);
+#[test]
+fn fuzz_files() {
+    let (good, _) = run("append 5 900\nappend 2 100");
+    let names = ["manifest", "1", "2"];
+    let files = names.map(|name| fs::read(good.file(name)).unwrap());
+    // The first byte says which file is replaced by the others.
+    let seeds = (0..).zip(&files).map(|(file, bytes)| [&[file][..], bytes].concat());
+    Target::new("files", seeds).cases(400).run(|input| {
+        let (file, bytes) = input.split_first().ok_or("it names no file".to_owned())?;
+        let (world, changed) = (World::new(), usize::from(*file) % names.len());
+        for (at, name) in names.iter().enumerate() {
+            fs::write(world.file(name), if at == changed { bytes } else { &files[at] }).unwrap();
         }
-    }
-
-    #[test]
-    fn any_bytes_in_any_file_are_refused(
-        file in prop_oneof![Just("manifest"), Just("1")],
-        bytes in prop::collection::vec(any::<u8>(), 0..5000),
-        head in 0..70_usize,
-    ) {
-        let (world, _) = run("append 2 100");
-        let path = world.file(file);
-        let good = fs::read(&path).unwrap();
-        // With a good beginning, and without one.
-        let head = head.min(good.len());
-        let bytes = [&good[..head], &bytes].concat();
-        fs::write(path, &bytes).unwrap();
-        prop_assert!(bytes == good || world.entries().is_err());
-    }
+        let entries = world.entries().map_err(|error| error.to_string())?;
+        // Zeros are what no log can tell from an end; see docs/formats/log.md.
+        let erased =
+            bytes.iter().zip(&files[changed]).filter(|(new, old)| **new == 0 && **old != 0);
+        assert!(entries == good.appended || erased.count() > 0, "only {entries} entries are left");
+        Ok::<_, String>(())
+    });
 }

@@ -1,7 +1,5 @@
 //! The log through its public interface, with its thread.
 
-#![allow(clippy::unwrap_used)]
-
 use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};

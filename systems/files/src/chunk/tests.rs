@@ -521,3 +521,26 @@ async fn a_folder_of_another_cluster_is_refused() {
     std::fs::write(folder.path().join("chunks.format"), "onefold chunks 2\n").unwrap();
     assert!(matches!(open(folder.path()), Err(StoreError::Newer { .. })));
 }
+
+#[test]
+fn fuzz_chunk_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("c");
+    let (content, states) = written(&path, &[100, 300]);
+    let seeds = states.into_iter().map(|(_, file)| file);
+    let repair = |file: &mut [u8]| {
+        // The identity and both slots end in the checksum of their first 32 bytes.
+        for at in [0, SLOT_AT[0] as usize, SLOT_AT[1] as usize] {
+            if let Some(record) = file.get_mut(at..at + 36) {
+                let checksum = crc32c(0, &record[..32]);
+                record[32..].copy_from_slice(&checksum.to_le_bytes());
+            }
+        }
+    };
+    onefold_fuzz::Target::new("chunk", seeds).cases(500).repair(repair).run(|bytes| {
+        std::fs::write(&path, bytes).unwrap();
+        let read = read_all(&ChunkFile::open(&Vault::default(), IDENTITY, &path)?)?;
+        assert!(content.starts_with(&read), "{} bytes that were not written", read.len());
+        Ok::<_, ChunkError>(())
+    });
+}

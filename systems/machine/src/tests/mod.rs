@@ -7,10 +7,10 @@ mod counter;
 mod determinism;
 mod events;
 mod faults;
+mod fuzz;
 mod host;
 mod images;
 mod languages;
-mod mutants;
 mod refusals;
 mod wasi;
 

@@ -199,3 +199,17 @@ fn text_of_other_encodings_is_read_in_utf8() {
     let found = read_cut(b"Gr\xf6\xdfe\n", 4, &[3], &Reading::of(&spec, 1000));
     assert_eq!(found.0, "Größe\n".as_bytes());
 }
+
+#[test]
+fn fuzz_input_of_jobs() {
+    let text = "Größe 1\r\n海 2\n\nlast".as_bytes();
+    let utf16 = "\u{feff}one\r\n𝄞\n".encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
+    let ways: [Compress; 7] = [<[u8]>::to_vec, gzip, bzip2, zstd, xz, lz4, snappy];
+    let seeds = ways.iter().flat_map(|compress| [compress(text), compress(&utf16)]);
+    onefold_fuzz::Target::new("input", seeds).cases(300).run(|stored| {
+        let size = stored.len() as u64;
+        let reading = reading(size.is_multiple_of(2));
+        read(stored, 5, (0, size), &reading)?;
+        read(stored, 1000, (size / 2, size - size / 2), &reading)
+    });
+}

@@ -169,3 +169,18 @@ proptest! {
         reads_bytes(&line);
     }
 }
+
+/// The lines are only parsed and rewritten: no shell runs them.
+#[test]
+fn fuzz_command_line() {
+    let seeds = [
+        "cut -f1 | grep -v 'a|b' && sort >&2; echo \"$(cat) ${a:-b}\" # end",
+        "A=1 timeout 5 grep x \\\n | (tr a b || cat) | { wc -l; }",
+    ];
+    onefold_fuzz::Target::new("command-line", seeds).run(|bytes| {
+        let line = String::from_utf8_lossy(bytes);
+        let script = Script::new(&line);
+        script.judge(ExitCodes::default(), Some(1));
+        (script.instrumented() != line).then_some(()).ok_or("it is left as it is")
+    });
+}

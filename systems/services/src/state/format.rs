@@ -222,4 +222,12 @@ mod tests {
         beyond[last] = 200;
         assert_eq!(decode(&beyond, 1000).unwrap_err(), DecodeError("a chunk is beyond the memory"));
     }
+
+    #[test]
+    fn fuzz_state() {
+        let mut small = base();
+        small.image.chunks = vec![None, Some(Arc::new(Chunk::new(&[1; 20])))];
+        let seed = encode(&small).collect::<Vec<_>>().concat();
+        onefold_fuzz::Target::new("state", [seed]).run(|bytes| decode(bytes, 7));
+    }
 }

@@ -54,7 +54,8 @@ pub(crate) const NOTE: MethodId = MethodId(9);
 
 pub(crate) fn echo_router() -> Router {
     let mut router = Router::default();
-    router.call::<Echo, _, _>(|_, request, body| async move { Ok((request + 1, body)) });
+    router
+        .call::<Echo, _, _>(|_, request, body| async move { Ok((request.wrapping_add(1), body)) });
     router
 }
 

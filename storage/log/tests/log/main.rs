@@ -1,0 +1,6 @@
+//! The log from outside.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+
+mod damage;
+mod interface;
