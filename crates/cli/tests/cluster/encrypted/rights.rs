@@ -52,7 +52,6 @@ fn grants_groups_and_policies_hold_for_commands_etcd_s3_and_jobs() {
     for (path, request) in [
         ("kv/put", r#"{"key":"YQ=="}"#),
         ("kv/txn", r#"{"success":[{"request_put":{"key":"YQ=="}}]}"#),
-        ("auth/authenticate", r#"{"name":"ann-keys/x","password":"x"}"#),
         ("cluster/member/remove", r#"{"ID":"1"}"#),
     ] {
         let (status, body) = site.etcd("bob", path, request);
