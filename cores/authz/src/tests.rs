@@ -150,3 +150,14 @@ fn what_is_not_known_is_denied() {
     let at_etcd = |actor| decide(actor, Action::Read, Resource::Keyspace("a"), &etcd).is_allowed();
     assert!(at_etcd(Actor::Anonymous) && !at_etcd(Actor::Revoked) && !at_etcd(Actor::User(&ann)));
 }
+
+#[test]
+fn fuzz_policy() {
+    let seeds = [
+        r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*Object"],"Resource":"arn:aws:s3:::homes/${aws:username}/*"}]}"#,
+        r#"{"Statement":{"Effect":"Deny","NotAction":"s3:Get*","NotResource":["arn:aws:s3:::a/?"],"Condition":{"IpAddress":{"aws:SourceIp":["10.0.0.0/8","::1/128"]}}}}"#,
+        r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"Bool":{"aws:SecureTransport":true},"StringLike":{"s3:prefix":"a/*"}}}}"#,
+    ];
+    onefold_fuzz::Target::new("policy", seeds)
+        .run(|text| crate::s3::check_key_policy(&String::from_utf8_lossy(text)));
+}

@@ -206,14 +206,3 @@ async fn an_unsigned_form_is_stored_where_anybody_may() {
     assert_eq!(send().await.status, 204);
     assert_eq!(client.get("/bucket/in/a").await.text(), "hello");
 }
-
-#[test]
-fn fuzz_policy() {
-    let seeds = [
-        r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*Object"],"Resource":"arn:aws:s3:::homes/${aws:username}/*"}]}"#,
-        r#"{"Statement":{"Effect":"Deny","NotAction":"s3:Get*","NotResource":["arn:aws:s3:::a/?"],"Condition":{"IpAddress":{"aws:SourceIp":["10.0.0.0/8","::1/128"]}}}}"#,
-        r#"{"Statement":{"Effect":"Allow","Action":"*","Resource":"*","Condition":{"Bool":{"aws:SecureTransport":true},"StringLike":{"s3:prefix":"a/*"}}}}"#,
-    ];
-    onefold_fuzz::Target::new("policy", seeds)
-        .run(|text| onefold_s3::check_key_policy(&String::from_utf8_lossy(text)));
-}
