@@ -171,7 +171,7 @@ fn every_sync_goes_through_one_crate() {
 }
 
 /// The commands of a shell script whose failure `set -e` does not see: negations, and all but the last
-/// of an `&&` list that is neither a condition nor the script's end.
+/// of an `&&` list that is neither a condition nor the end of the script or of a subshell.
 fn lost_failures(script: &str) -> Vec<String> {
     let (mut unquoted, mut quote) = (String::new(), None);
     let lines = script.lines().filter(|line| !line.trim_start().starts_with('#'));
@@ -192,6 +192,7 @@ fn lost_failures(script: &str) -> Vec<String> {
             ["if" | "elif" | "while" | "until", ..]
             | [.., "&&", "return" | "break" | "continue"] => false,
             ["!", next, ..] => !next.starts_with('-'),
+            _ if command.ends_with(')') && command.contains('(') => false,
             _ => words.contains(&"&&") && !words.contains(&"||") && at + 1 < commands.len(),
         }
     };
@@ -268,6 +269,8 @@ fn tests_skip_only_through_the_crate_that_counts_last() {
         );
     }
     let lock = fs::read_to_string(root().join("Cargo.lock")).expect("it exists");
-    let last = lock.lines().filter(|line| line.starts_with("name = \"onefold-")).max();
-    assert_eq!(last, Some("name = \"onefold-untested\""), "cargo runs the last name's tests last");
+    // The file is sorted by name, and the workspace's own packages have no source.
+    let last = lock.rsplit("[[package]]").find(|package| !package.contains("source = "));
+    let is_last = last.is_some_and(|package| package.contains("name = \"untested\""));
+    assert!(is_last, "cargo would run the tests of {last:?} after the count of skips");
 }

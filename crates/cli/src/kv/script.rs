@@ -261,7 +261,7 @@ mod tests {
     fn fuzz_script() {
         let seeds = [
             "value(\"k\\x41\\u00e9\\101\") = \"a b\"\nmod(k) > 0\n\nput k 'c d'\nget x --prefix\n\ndel k\n",
-            "\nput \"k\\n\" {\"a\":1}\n\nget a b\n",
+            "\nput \"k\\n\" {\"a\":1}\n\nget a\n",
         ];
         onefold_fuzz::Target::new("script", seeds)
             .run(|text| parse(&String::from_utf8_lossy(text)));
