@@ -202,6 +202,7 @@ fn monitoring(
         backups: backups.clone(),
         standby: standby.clone(),
         certificate_expiry,
+        s3: sampler.s3.clone(),
         inbound,
     });
     MonitoringParts { local, details, doctor, metrics, sampler }

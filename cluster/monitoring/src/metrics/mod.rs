@@ -9,6 +9,7 @@ mod kv;
 mod log;
 mod node;
 mod replica;
+mod s3;
 mod services;
 mod standby;
 #[cfg(test)]
@@ -21,15 +22,16 @@ use std::sync::Arc;
 use onefold_admin::doctor::Disk;
 use onefold_admin::{BackupSchedule, KeyspaceUsage, Ownerless, ServiceReport};
 use onefold_backup::scheduler::Scheduler;
-use onefold_files::FilesMetrics;
+use onefold_files::{FilesDurations, FilesMetrics};
 use onefold_log::LogStatus;
 use onefold_membership::placement::LocalNode;
 use onefold_metrics::{Scrape, process};
 use onefold_replica::{GroupStatus, HostMetrics};
+use onefold_s3::Traffic;
 use onefold_services::ServicesNode;
 use onefold_standby::StandbyServer;
 use onefold_transport::TransportStatus;
-use onefold_types::{GroupId, NodeId};
+use onefold_types::{DurationCounts, GroupId, NodeId};
 
 use crate::details::Details;
 use crate::machine::{CertificateExpiry, clock_ms, disk_of};
@@ -47,6 +49,8 @@ pub struct Metrics {
     pub standby: Arc<StandbyServer>,
     /// When its certificates expire.
     pub certificate_expiry: CertificateExpiry,
+    /// Its S3 requests.
+    pub s3: Arc<Traffic>,
     /// Its peer port.
     pub inbound: Arc<TransportStatus>,
 }
@@ -77,7 +81,13 @@ impl Metrics {
             names: self.local.keyspace_names(),
             keyspaces: self.local.keyspace_usage(),
             files: files.metrics(),
+            file_durations: files.durations(),
+            s3: Arc::clone(&self.s3),
             services: services.as_ref().map(ServicesNode::running).unwrap_or_default(),
+            service_durations: services
+                .as_ref()
+                .map(ServicesNode::request_durations)
+                .unwrap_or_default(),
             compilations: services.as_ref().map_or(0, ServicesNode::compilations_total),
             backups: self.backups.schedule(),
             standby: self.standby.status(),
@@ -105,8 +115,12 @@ struct Reading {
     /// The usage of the keyspaces on this node, the cluster's own included.
     keyspaces: Vec<KeyspaceUsage>,
     files: FilesMetrics,
+    file_durations: FilesDurations,
+    s3: Arc<Traffic>,
     /// The services that this node is the primary of.
     services: Vec<(String, ServiceReport)>,
+    /// The services whose port is open on this node.
+    service_durations: Vec<(String, DurationCounts)>,
     compilations: u64,
     backups: Option<BackupSchedule>,
     /// The cluster's role as a primary or a standby.
@@ -146,8 +160,10 @@ fn collect(reading: &Reading) -> Scrape {
     transport::collect(scope, &reading.outbound, "outbound");
     replica::collect(scope, &reading.host, &reading.groups, &reading.names);
     kv::collect(scope, &reading.keyspaces, &reading.names);
-    files::collect(scope, &reading.files);
+    files::collect(scope, &reading.files, &reading.file_durations);
+    s3::collect(scope, &reading.s3);
     services::collect(scope, &reading.services, reading.compilations);
+    services::collect_requests(scope, &reading.service_durations);
     if let Some(schedule) = &reading.backups {
         backup::collect(scope, schedule, reading.node);
     }

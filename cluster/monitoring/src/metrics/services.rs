@@ -2,6 +2,7 @@
 
 use onefold_admin::ServiceReport;
 use onefold_metrics::Scope;
+use onefold_types::DurationCounts;
 
 /// `primaries` are the services that this node is the primary of.
 pub(super) fn collect(scope: &mut Scope, primaries: &[(String, ServiceReport)], compilations: u64) {
@@ -19,5 +20,15 @@ pub(super) fn collect(scope: &mut Scope, primaries: &[(String, ServiceReport)], 
             ("connections", "On the primary: open client connections.", report.connections),
             ("faults_total", "On the primary: events that the program failed on.", report.faults),
         ]);
+    }
+}
+
+/// `ports` are the services whose port is open on this node, wherever they run.
+pub(super) fn collect_requests(scope: &mut Scope, ports: &[(String, DurationCounts)]) {
+    let mut scope = scope.prefixed("service");
+    for (name, durations) in ports {
+        let mut scope = scope.labelled(&[("service", name)]);
+        let help = "Latency of the requests that came in at this node, until they are replicated.";
+        scope.histogram("request_duration_seconds", help, durations);
     }
 }

@@ -76,6 +76,9 @@ fn reading() -> Reading {
         keyspaces: [GroupId::KV, GroupId(77), GroupId(78)].map(usage).into(),
         files: FilesMetrics { chunks_short: 4, ..FilesMetrics::default() },
         services: vec![("bank".to_owned(), ServiceReport::default())],
+file_durations: FilesDurations::default(),
+s3: Arc::default(),
+service_durations: vec![("bank".to_owned(), DurationCounts::default())],
         compilations: 1,
         backups: Some(BackupSchedule::default()),
         standby: serde_json::from_value(serde_json::json!({

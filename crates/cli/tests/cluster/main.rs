@@ -32,6 +32,7 @@ mod keyspaces;
 mod leases;
 mod local_cluster;
 mod membership;
+mod metrics;
 mod moving;
 mod packaging;
 mod planned;
