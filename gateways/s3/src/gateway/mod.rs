@@ -2,7 +2,7 @@
 //!
 //! Nothing in here knows of signatures, sockets or limits on time: the layers above did that.
 //!
-//! A new call needs a line in the table below, its function, and an action in `policy/actions.rs`.
+//! A new call needs a line in the table below, its function, and an action in `policy.rs`.
 
 mod acl;
 mod buckets;
