@@ -47,6 +47,7 @@ impl Client {
     /// Sends a frame, and tells what event it made.
     fn send(&mut self, kind: u8, flags: u8, id: u32, payload: &[u8]) -> Result<String, Violation> {
         let bytes = encode(kind, flags, id, payload);
+        self.0.check_invariants();
         for cut in [0, 8, bytes.len() - 1] {
             let mut part = &bytes[..cut];
             assert_eq!((self.0.receive(&mut part)?, part.len()), (None, cut));
@@ -281,6 +282,7 @@ fn serve(input: &[u8], piece_bytes: usize) -> (Result<(), Violation>, Vec<Frame>
     for arrived in (piece_bytes..input.len()).step_by(piece_bytes).chain([input.len()]) {
         let mut rest = &input[taken..arrived];
         loop {
+            client.0.check_invariants();
             let before = rest.len();
             match client.0.receive(&mut rest) {
                 Ok(Some(Event::Request { stream, .. })) => {
