@@ -14,7 +14,7 @@ use anyhow::{Context, bail};
 use bytes::Bytes;
 use onefold_transport::{
     CallError, Class, Identity, IdentityCell, Limits, Method, MethodId, Peers, RemoteCode,
-    RemoteError, Router, Server,
+    RemoteError, ResourceKind, Router, Server,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
@@ -59,6 +59,8 @@ struct DevAct;
 impl Method for DevAct {
     const ID: MethodId = MethodId(340);
     const NAME: &'static str = "dev.act";
+    const ACTION: onefold_transport::Action = onefold_transport::Action::Administer;
+    const RESOURCE: ResourceKind = ResourceKind::Cluster;
     type Request = (String, Action);
     type Response = u64;
 }
