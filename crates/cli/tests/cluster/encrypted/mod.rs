@@ -3,8 +3,8 @@
 mod at_rest;
 mod bad_input;
 mod claim;
-mod entry_points;
 mod console;
+mod entry_points;
 mod https;
 mod owners;
 mod programs;
