@@ -5,14 +5,14 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use onefold_authz::s3::{Account, Requester};
 use onefold_authz::{AuditEvent, AuditLog, Origin, Outcome, Permissions, RequestContext};
 use parking_lot::Mutex;
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
 use thiserror::Error;
 
-use crate::access::Requester;
-use crate::acl::{Account, ObjectOwnership};
+use crate::object_ownership::ObjectOwnership;
 use crate::policy::Policy;
 
 /// Longest access key that is looked up; longer ones do not exist.

@@ -27,7 +27,8 @@ use crate::config::Config;
 use crate::credentials::{AccessKeys, ConnectionAuth, Peer, Secret, UnusableKey};
 use crate::front::{Front, Shared};
 use crate::gateway::Gateway;
-use crate::relaxed::{Relaxed, Verified};
+use crate::relaxed::Relaxed;
+use crate::verified::Verified;
 
 /// Bytes of a connection's read buffer, and so the bound on a request's headers.
 const READ_BUFFER_BYTES: usize = 256 << 10;

@@ -22,7 +22,7 @@ use s3s::{S3Result, s3_error};
 
 use crate::credentials::ConnectionAuth;
 use crate::policy::{Needed, Resource, needed};
-use crate::relaxed::Verified;
+use crate::verified::Verified;
 
 pub(crate) use onefold_authz::s3::Requester;
 pub(crate) use opened::Opened;

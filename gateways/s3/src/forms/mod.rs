@@ -30,8 +30,8 @@ use crate::body::FaultCell;
 use crate::convert::percent_encode;
 use crate::credentials::ConnectionAuth;
 use crate::errors::not_implemented;
-use crate::relaxed::Verified;
 use crate::tags::{self, OBJECT_TAGS_MAX, Tags};
+use crate::verified::Verified;
 
 /// Among a request's extensions: its length is that of a form, of which the file is a part.
 #[derive(Clone, Copy, Debug)]

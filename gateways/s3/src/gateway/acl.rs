@@ -13,10 +13,11 @@ use super::Gateway;
 use super::versions::parse_version_id;
 use crate::access::{Opened, Rights};
 use crate::acl::{
-    Account, Directory, GRANTS_HEADER, Grants, OWNER_HEADER, ObjectOwnership, Ownership,
-    RequestedAcl, ToOwner, document,
+    Account, Directory, GRANTS_HEADER, Grants, OWNER_HEADER, Ownership, RequestedAcl, ToOwner,
+    document,
 };
 use crate::errors::{custom, from_files, from_read};
+use crate::object_ownership::ObjectOwnership;
 use crate::settings;
 
 const OWNERSHIP_HEADER: &str = "x-amz-object-ownership";

@@ -34,7 +34,7 @@ use s3s::{S3, S3Request, S3Response, S3Result};
 use crate::admission::Admission;
 use crate::credentials::AccessKeys;
 use crate::errors::from_files;
-use crate::relaxed::Verified;
+use crate::verified::Verified;
 
 type Answer<T> = S3Result<S3Response<T>>;
 

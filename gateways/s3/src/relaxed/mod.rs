@@ -12,49 +12,17 @@ use hyper::header::{CONTENT_LENGTH, HeaderMap, HeaderValue};
 use hyper::http::Extensions;
 use hyper::{Method, Request, Uri};
 use s3s::dto::Tag;
-use s3s::region::Region;
 use s3s::route::S3Route;
 use s3s::service::S3Service;
-use s3s::{
-    Body, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, StdError, TrailingHeaders,
-    s3_error,
-};
+use s3s::{Body, S3Error, S3ErrorCode, S3Request, S3Response, S3Result, StdError, s3_error};
 
-use crate::access::{Requester, requester};
+use crate::access::requester;
 use crate::addressing::Addressing;
 use crate::credentials::ConnectionAuth;
 use crate::errors::from_body;
+use crate::verified::Verified;
 
 pub(crate) use head::join_repeated;
-
-/// Among a request's extensions: somebody in front has verified who sends it.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Verified {
-    pub(crate) requester: Requester,
-    /// What `s3s` only knows of a request whose signature it verifies itself.
-    region: Option<Region>,
-    trailers: Option<TrailingHeaders>,
-    /// Headers that `s3s` could not read and operations look at themselves.
-    withheld: HeaderMap,
-}
-
-impl From<Requester> for Verified {
-    fn from(requester: Requester) -> Self {
-        Self { requester, ..Self::default() }
-    }
-}
-
-impl Verified {
-    /// Gives an operation what was kept from `s3s`.
-    pub(crate) fn restore<T>(request: &mut S3Request<T>) {
-        let Some(Self { region, trailers, withheld, .. }) = request.extensions.remove() else {
-            return;
-        };
-        request.region = region.or(request.region.take());
-        request.trailing_headers = trailers.or(request.trailing_headers.take());
-        request.headers.extend(withheld);
-    }
-}
 
 /// Among a request's extensions: tags of the bucket that it makes.
 #[derive(Clone, Debug)]
