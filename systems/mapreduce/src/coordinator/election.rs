@@ -7,7 +7,7 @@ use onefold_authz::Authorizer;
 use onefold_files::FileSystem;
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, KvError, LeaseGrantRequest,
-    LeaseId, Operation, PutRequest, RangeRequest, TxnRequest,
+    LeaseId, Operation, PutRequest, RangeRequest, RangeResponse, TxnRequest,
 };
 use onefold_transport::Peers;
 use onefold_types::NodeId;
@@ -24,6 +24,9 @@ use crate::timing::Timing;
 
 /// Heartbeats that wait for the coordinator.
 const CALLS_MAX: usize = 1024;
+
+/// How long a read may wait for a quorum before this node counts as cut off.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The elected coordinator, as this node knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,10 +106,7 @@ impl Candidate {
     }
 
     async fn observe_or_lead(&self) -> Result<(), KvError> {
-        let mut request = RangeRequest::key(COORDINATOR);
-        // A stale answer is as good: what matters is decided by a transaction.
-        request.serializable = true;
-        let response = self.kv().range(request).await?;
+        let Some(response) = self.read_record().await else { return Ok(()) };
         let Some(found) = response.kvs.first() else { return self.campaign().await };
         let epoch = found.create_revision.get();
         match decode::<CoordinatorRecord>(&found.key, &found.value) {
@@ -118,6 +118,22 @@ impl Candidate {
             Err(error) => tracing::error!(%error, "the coordinator's record cannot be read"),
         }
         Ok(())
+    }
+
+    /// Reads who is elected from a quorum. A node without one forgets the coordinator, so its worker falls
+    /// silent and loses its tasks. It might still reach the coordinator, but it cannot open their files.
+    async fn read_record(&self) -> Option<RangeResponse> {
+        let mut read = self.kv().range(RangeRequest::key(COORDINATOR));
+        let outcome = match timeout(QUORUM_TIMEOUT, &mut read).await {
+            Ok(outcome) => outcome,
+            Err(_) => {
+                self.publish(None);
+                // A late answer counts, or a node on a slow link would never work.
+                let late = timeout(self.context.timing.worker_timeout, read);
+                self.stop.run_until_cancelled(late).await?.ok()?
+            }
+        };
+        outcome.inspect_err(|_| self.publish(None)).ok()
     }
 
     fn publish(&self, leadership: Option<Leadership>) {
