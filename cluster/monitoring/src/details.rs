@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use onefold_admin::{ForcedCluster, GetStatusDetails, GetWorkers, Ownerless, StatusDetails};
+use onefold_admin::{
+    ForcedCluster, GetStatusDetails, GetWorkers, Ownerless, StatusDetails, group_name,
+};
 use onefold_backup::scheduler::Scheduler;
 use onefold_disaster::Fence;
 use onefold_membership::STATUS_TIMEOUT;
@@ -83,7 +85,18 @@ impl Details {
 
     /// This node's workers by name. Those that every keyspace has are merged, so that the list stays short.
     fn workers(&self) -> Vec<WorkerStatus> {
-        let all: Vec<_> = self.workers.lock().iter().map(Worker::status).collect();
+        let mut all: Vec<_> = self.workers.lock().iter().map(Worker::status).collect();
+        let names = self.local.keyspace_names();
+        for kv in self.local.stores.all_local() {
+            for mut status in kv.workers().iter().map(Worker::status) {
+                if let Some(error) = &mut status.last_error {
+                    let name =
+                        names.get(&kv.group()).cloned().unwrap_or_else(|| group_name(kv.group()));
+                    error.message = format!("{name}: {}", error.message);
+                }
+                all.push(status);
+            }
+        }
         let mut by_name = BTreeMap::<String, WorkerStatus>::new();
         for status in all {
             let merged = match by_name.remove(&status.name) {

@@ -90,8 +90,8 @@ impl AccessControl {
     }
 
     /// Keeps this node's view of the users current. Never ends.
-    pub async fn follow_users(&self) {
-        self.security.directory.follow(&self.system).await;
+    pub async fn follow_users(&self, worker: &onefold_worker::Worker) {
+        self.security.directory.follow(&self.system, worker).await;
     }
 
     /// Enters its methods into the node's router, and has every call of that router authorized.

@@ -84,40 +84,12 @@ pub struct MasterKeys {
     pub old: Option<Key>,
 }
 
-/// Why a data folder and a key do not go together.
-#[derive(Debug, thiserror::Error)]
-pub enum LockError {
-    /// No key was given.
-    #[error(
-        "{0} is encrypted; give its key with --encryption-key-file or --encryption-key-command"
-    )]
-    Locked(PathBuf),
-    /// Another key was given.
-    #[error(
-        "this key does not open {0}; give the right one, or, to change keys, the former one with --old-encryption-key-file"
-    )]
-    WrongKey(PathBuf),
-    /// The folder's own key is gone.
-    #[error(
-        "{0} is encrypted, and its data.key is gone; put it back, or run `onefold node remove` for the node and start on an empty --data-dir"
-    )]
-    Lost(PathBuf),
-    /// It has plain data.
-    #[error(
-        "{0} has data that is not encrypted; start without a key, or run `onefold node repair --renew` first, so that it gets all anew from the other nodes"
-    )]
-    Plain(PathBuf),
-}
-
 /// Why a node has no keys.
 #[derive(Debug, thiserror::Error)]
 pub enum SecurityError {
     /// A certificate or key.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// The key of its data.
-    #[error(transparent)]
-    Lock(#[from] LockError),
     /// It shall join others, and has nothing that they would believe.
     #[error(
         "an encrypted cluster lets nodes in by token: start the first one without --join, and each \

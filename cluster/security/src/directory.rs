@@ -10,6 +10,7 @@ use onefold_image::admins::REMOVED;
 use onefold_kv::{Kv, KvError, LocalKv, RangeRequest, WatchRequest};
 use onefold_tls::Revocation;
 use onefold_types::Revision;
+use onefold_worker::Worker;
 use parking_lot::{Mutex, RwLock};
 
 use crate::record::{GROUPS, GroupRecord, USERS, UserRecord};
@@ -199,20 +200,23 @@ impl Latest {
     }
 
     /// Reads this node's replica after each change. Never ends.
-    pub(crate) async fn follow(&self, system: &LocalKv) {
+    pub(crate) async fn follow(&self, system: &LocalKv, worker: &Worker) {
         loop {
-            if let Err(error) = self.load_until_changed(system).await {
+            if let Err(error) = self.load_until_changed(system, worker).await {
+                worker.fail(&error);
                 tracing::debug!("following the cluster's users: {error}");
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
     }
 
-    async fn load_until_changed(&self, system: &LocalKv) -> Result<(), KvError> {
+    async fn load_until_changed(&self, system: &LocalKv, worker: &Worker) -> Result<(), KvError> {
         let RangeRequest { key, range_end, .. } = RangeRequest::prefix(ALL);
         let from_revision = self.load(system, true).await?.revision.next();
         let request = WatchRequest { key, range_end, from_revision, ..WatchRequest::default() };
-        system.watch(request).await?.next().await.map(drop)
+        let mut watcher = system.watch(request).await?;
+        worker.recover();
+        watcher.next().await.map(drop)
     }
 }
 

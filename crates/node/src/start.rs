@@ -30,14 +30,23 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Starts the workers. Their names are those of `onefold status --workers`, and of `docs/doctor.md`.
 pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
-    let Parts { member, placement, recovery, monitoring, .. } = parts;
+    let Parts { member, placement, systems, recovery, monitoring, .. } = parts;
+    let of_services = systems.services.iter().flat_map(ServicesNode::workers);
+    for worker in
+        systems.files.workers().iter().chain(systems.mapreduce.workers()).chain(of_services)
+    {
+        monitoring.details.add_worker(worker.clone());
+    }
+
     tasks.worker("registry-watch", member, async |member, worker| {
         watch_registry(&member, &worker).await
     });
     tasks.worker("catalog-watch", member, async |member, worker| {
         member.catalog.watch(None, &worker).await
     });
-    tasks.worker("user-watch", &parts.access, async |access, _| access.follow_users().await);
+    tasks.worker("user-watch", &parts.access, async |access, worker| {
+        access.follow_users(&worker).await
+    });
     let state = (member.clone(), monitoring.local.storage.data_dir.clone());
     tasks.worker("level-watch", &state, async |(member, data_dir), worker| {
         member.level.watch(&data_dir, &worker).await
@@ -67,7 +76,7 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     tasks.worker("image-retention", &recovery.images, async |images, worker| {
         images.retain_chunks(&worker).await
     });
-    let services = AllServices(parts.systems.services.clone());
+    let services = AllServices(systems.services.clone());
     tasks.worker("standby-replication", &recovery.standby, async move |standby, worker| {
         standby.run(&services, &worker).await
     });
@@ -116,8 +125,9 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
     });
     let (member, leader) = (parts.member.clone(), files.clone());
     let is_due = move || leader.leads() && check_writable(&member).is_ok();
+    let worker = tasks.new_worker("object-expiry");
     tasks.stopping_itself("the removal of what expired", |stop| {
-        onefold_s3::expire(Arc::new(files), is_due, stop).map(Ok)
+        onefold_s3::expire(Arc::new(files), is_due, worker, stop).map(Ok)
     });
 }
 

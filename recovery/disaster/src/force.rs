@@ -56,7 +56,7 @@ pub async fn begin_forcing(
         return Err(RecoveryError::NoState { paths, group });
     }
     if !is_begun {
-        let found = peers::look_for(config, data_dir, &formed).await?;
+        let found = peers::discover(config, data_dir, &formed).await?;
         found.refuse_if_majority(formed.cluster, node, &replicas)?;
         if replicas.values().all(|it| is_quorum(it.membership(), &[node].into())) {
             tracing::warn!(

@@ -58,7 +58,7 @@ impl Found {
 /// Asks the members that the directory knows, and the addresses in `--join`.
 ///
 /// This node answers probes for the whole time, so that nodes which are forced at once find each other.
-pub(crate) async fn look_for(
+pub(crate) async fn discover(
     config: &PeerConfig,
     data_dir: &DataDir,
     formed: &Formed,

@@ -30,7 +30,7 @@ pub(crate) async fn keep(cluster: &Cluster, site: &Site) -> Result<(), ImageErro
         tracing::warn!("no writes are taken: {REASON}");
     }
     while is_late {
-        tokio::time::sleep(crate::LOOK_INTERVAL).await;
+        tokio::time::sleep(crate::POLL_INTERVAL).await;
         let Some(still) = due(&Site::read(cluster.system()).await?) else { return Ok(()) };
         is_late = still;
     }

@@ -17,9 +17,9 @@ use crate::site::{
     HALTED, Moment, Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put,
 };
 use crate::stage::{self, Stage};
-use crate::{LOOK_INTERVAL, RETRY_PAUSE, Services};
+use crate::{POLL_INTERVAL, RETRY_PAUSE, Services};
 
-/// What clients are told.
+/// The error that clients get.
 const REASON: &str = "the cluster is a standby; write to its primary";
 
 /// How often the primary is asked where its nodes are.
@@ -39,7 +39,11 @@ struct Follower {
 }
 
 /// Carries out the order that this revision wrote. Ends when there is another one, or another follower.
-pub(crate) async fn obey(cluster: &Cluster, ordered: Revision, services: &dyn Services) -> Outcome {
+pub(crate) async fn execute_order(
+    cluster: &Cluster,
+    ordered: Revision,
+    services: &dyn Services,
+) -> Outcome {
     let loader = Loader::claim(cluster).await?;
     // Whoever acts on a later order has a later epoch.
     let site = Site::read(cluster.system()).await?;
@@ -243,7 +247,7 @@ impl Follower {
     async fn play(&self) -> Outcome {
         let left = match stage::play(&self.loader).await {
             Ok(()) => None,
-            // It would be refused for ever. The next round mends what it has left.
+            // It would be refused for ever. The next round repairs what it has left.
             Err(error @ (ImageError::Refused(_) | ImageError::Damaged(_))) => Some(error),
             Err(error) => return Err(error),
         };
@@ -285,7 +289,7 @@ impl Follower {
             let site = Site::read(self.primary.system()).await?;
             match site.order {
                 Some(_) if site.state.is_closed => return Ok(()),
-                Some(_) => sleep(LOOK_INTERVAL / 4).await,
+                Some(_) => sleep(POLL_INTERVAL / 4).await,
                 None => return Err(ImageError::Refused(site.state.problem.unwrap_or_default())),
             }
         }

@@ -29,8 +29,8 @@ use async_trait::async_trait;
 pub use server::StandbyServer;
 pub use site::{current_status, status};
 
-/// How often the records are looked at.
-const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+/// How often the records are read.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The pause after something has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use crate::api::{Follow, Forget, GetStandby, GiveWay, Promote, Report, Status, Switch};
 use crate::site::{Site, status};
-use crate::{LOOK_INTERVAL, RETRY_PAUSE, Services, bound, follower, orders};
+use crate::{POLL_INTERVAL, RETRY_PAUSE, Services, bound, follower, orders};
 
 /// How often the status is read for the metrics.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
@@ -101,7 +101,7 @@ async fn replicate(cluster: &Cluster, system: &dyn Kv, services: &dyn Services, 
         let outcome = carry_out_order(cluster, system, services, worker).await;
         worker.record(&outcome);
         let pause = match outcome {
-            Ok(()) => LOOK_INTERVAL,
+            Ok(()) => POLL_INTERVAL,
             Err(error) => {
                 tracing::warn!("the work for the other site begins anew: {error}");
                 RETRY_PAUSE
@@ -127,12 +127,12 @@ async fn carry_out_order(
     worker.recover();
     let changed = async {
         while Site::read_here(system).await?.ordered == site.ordered {
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     };
     tokio::select! {
-        done = follower::obey(cluster, site.ordered, services) => done,
+        done = follower::execute_order(cluster, site.ordered, services) => done,
         changed = changed => changed,
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use onefold_kv::{EventKind, KvError};
 use onefold_pair::View;
+use onefold_worker::Worker;
 use tokio::sync::watch;
 
 use crate::store::{Deployment, ENTRIES, FAIL_OVERS, Store, VIEWS, decode};
@@ -98,22 +99,24 @@ impl Catalog {
     }
 
     /// Follows the services for as long as the future is polled.
-    pub(crate) async fn follow(&self, store: &Store) {
+    pub(crate) async fn follow(&self, store: &Store, worker: &Worker) {
         loop {
-            if let Err(error) = self.follow_once(store).await {
+            if let Err(error) = self.follow_once(store, worker).await {
+                worker.fail(&error);
                 tracing::debug!("following the services: {error}");
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
-    async fn follow_once(&self, store: &Store) -> Result<(), KvError> {
+    async fn follow_once(&self, store: &Store, worker: &Worker) -> Result<(), KvError> {
         let (pairs, revision) = store.all().await?;
         let mut learned = Learned::default();
         pairs.iter().for_each(|(key, value)| learned.learn(key, Some(value)));
         self.current.send_replace(Arc::new(learned.services()));
         self.is_read.send_replace(true);
         let mut watcher = store.watch(revision.next()).await?;
+        worker.recover();
         loop {
             let batch = watcher.next().await?;
             if batch.compacted.is_some() {

@@ -9,6 +9,7 @@ use futures::{StreamExt, stream};
 use onefold_pair::Mark;
 use onefold_transport::Class;
 use onefold_types::{NodeId, Timestamp};
+use onefold_worker::Worker;
 
 use crate::catalog::{Known, Services};
 use crate::context::wall_ms;
@@ -47,6 +48,7 @@ struct Written {
     writer: snapshots::Writer,
     mark: Mark,
     next_at: Option<Instant>,
+    has_failed: bool,
 }
 
 impl Written {
@@ -66,8 +68,8 @@ struct KnownFront {
 }
 
 /// Works for as long as the future is polled.
-pub(crate) async fn run(supervisor: Arc<Supervisor>) {
-    let (mut written, mut fronts) = (BTreeMap::new(), BTreeMap::new());
+pub(crate) async fn run(supervisor: Arc<Supervisor>, worker: Worker) {
+    let (mut written, mut fronts) = (BTreeMap::<_, Written>::new(), BTreeMap::new());
     let mut looked_at = Instant::now();
     loop {
         tokio::time::sleep(ROUND).await;
@@ -75,16 +77,19 @@ pub(crate) async fn run(supervisor: Arc<Supervisor>) {
         let mut before = std::mem::take(&mut written);
         let mut rounds = Vec::new();
         for member in supervisor.all().into_iter().filter(|member| member.leads()) {
-            let (supervisor, token) = (&supervisor, member.deployment.token);
+            let (supervisor, worker, token) = (&supervisor, &worker, member.deployment.token);
             let mut last: Written = before.remove(&token).unwrap_or_default();
             rounds.push(async move {
                 if last.is_due(&member) {
-                    Box::pin(snapshot(supervisor, &member, &mut last)).await;
+                    Box::pin(snapshot(supervisor, &member, &mut last, worker)).await;
                 }
                 (token, last)
             });
         }
         written = stream::iter(rounds).buffer_unordered(SNAPSHOTS_MAX).collect().await;
+        if written.values().all(|it| !it.has_failed) {
+            worker.recover();
+        }
         if looked_at.elapsed() >= FRONTS_INTERVAL {
             looked_at = Instant::now();
             close_orphans(&supervisor, &mut fronts).await;
@@ -133,7 +138,13 @@ async fn remove_stale_states(supervisor: &Supervisor, services: &Services) {
 }
 
 /// Writes a service's state into the cluster's files.
-async fn snapshot(supervisor: &Supervisor, member: &Arc<Member>, last: &mut Written) {
+async fn snapshot(
+    supervisor: &Supervisor,
+    member: &Arc<Member>,
+    last: &mut Written,
+    worker: &Worker,
+) {
+    let _busy = worker.busy();
     let (service, halt) = (&member.deployment.name, member.halted.current());
     let Some(base) = member.image().await else { return };
     let (Some(view), mark) = (member.view(), base.state.mark()) else { return };
@@ -145,8 +156,13 @@ async fn snapshot(supervisor: &Supervisor, member: &Arc<Member>, last: &mut Writ
     let bytes =
         match last.writer.write(&supervisor.context, &member.deployment, view.epoch, &base).await {
             Ok(bytes) => bytes,
-            Err(error) => return tracing::warn!(service, "no snapshot is written: {error}"),
+            Err(error) => {
+                last.has_failed = true;
+                worker.fail(&format_args!("service {service}: {error}"));
+                return tracing::warn!(service, "no snapshot is written: {error}");
+            }
         };
+    last.has_failed = false;
     member.halted.saved(halt);
     member.note_snapshot(Timestamp(wall_ms()));
     let seconds =

@@ -12,6 +12,7 @@ use onefold_pair::{Inbound, Mode};
 use onefold_replica::LivenessMap;
 use onefold_transport::{Class, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::{DurationCounts, NodeId};
+use onefold_worker::Worker;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -71,6 +72,7 @@ pub struct ServicesNode {
     pub(crate) supervisor: Arc<Supervisor>,
     transfers: Arc<IncomingTransfers>,
     pub(crate) ports: Arc<OnceLock<Arc<Ports>>>,
+    workers: [Worker; 2],
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -106,17 +108,27 @@ impl ServicesNode {
             journals,
             SavedStates::new(vault, folder.join("states")),
         );
+        let workers = ["service-snapshots", "service-watch"].map(Worker::new);
+        let [snapshots, watcher] = workers.clone();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         tasks.spawn(Arc::clone(&supervisor).run(wished, lives, stop.clone()));
-        let (upkeeping, token) = (maintenance::run(Arc::clone(&supervisor)), stop.clone());
+        let (upkeeping, token) =
+            (maintenance::run(Arc::clone(&supervisor), snapshots), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(upkeeping).await });
         let (prefetching, token) = (maintenance::prefetch(Arc::clone(&supervisor)), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(prefetching).await });
         let (prober, token) = (Arc::clone(&supervisor), stop.clone());
         tasks.spawn(async move { token.run_until_cancelled(prober.probe()).await });
         let (catalog, token) = (supervisor.catalog.clone(), stop.clone());
-        tasks.spawn(async move { token.run_until_cancelled(catalog.follow(&store)).await });
-        Self { supervisor, transfers: Arc::default(), ports: Arc::default(), tasks, stop }
+        tasks.spawn(
+            async move { token.run_until_cancelled(catalog.follow(&store, &watcher)).await },
+        );
+        Self { supervisor, transfers: Arc::default(), ports: Arc::default(), workers, tasks, stop }
+    }
+
+    /// Its background workers.
+    pub fn workers(&self) -> &[Worker] {
+        &self.workers
     }
 
     /// Learns which nodes there are.

@@ -93,7 +93,7 @@ fn syncs(who: &str, machine: &Machine) -> Option<Finding> {
     } else {
         return None;
     };
-    let remedy = "every write waits for that: give the data folder an SSD of its own";
+    let remedy = "every write waits for that: give the data directory an SSD of its own";
     Some(Finding::new(severity, Check::Disk, problem, remedy))
 }
 

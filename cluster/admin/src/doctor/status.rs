@@ -88,7 +88,7 @@ fn lost_state(status: &ClusterStatus, group: GroupId) -> Option<Finding> {
     let name = status.group_name(group);
     if whole.is_empty() {
         let problem = format!("no node that answers has the data of {name} any more");
-        let remedy = "start one that has it, with its whole data folder";
+        let remedy = "start one that has it, with its whole data directory";
         return Some(Finding::new(Failure, Check::Replicas, problem, remedy));
     }
     let (lost, all) = (lost.len(), lost.len() + whole.len());

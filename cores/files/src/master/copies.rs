@@ -110,6 +110,11 @@ impl State {
         }
     }
 
+    /// Whether any chunk is being copied.
+    pub(super) fn has_running(&self) -> bool {
+        !self.running.is_empty()
+    }
+
     /// Copies that the node receives.
     fn incoming(&self, node: NodeId) -> usize {
         self.running.values().filter(|copy| copy.target == node).count()

@@ -198,11 +198,21 @@ impl<H: Host> Master<H> {
 
     /// Works whenever this node leads, until it is dropped.
     pub async fn run(self) {
+        self.run_observed(&mut |_, _| ()).await;
+    }
+
+    /// As [`run`](Self::run), and tells `observer` after each tick whether chunks are being copied, and the
+    /// last error of that tick.
+    pub async fn run_observed(self, observer: &mut (dyn FnMut(bool, Option<FilesError>) + Send)) {
         let mut next = self.host.now();
         loop {
             self.host.sleep(next.saturating_sub(self.host.now())).await;
             next = self.host.now() + TICK;
-            let Some(term) = self.host.term() else { continue };
+            let Some(term) = self.host.term() else {
+                observer(false, None);
+                continue;
+            };
+            let mut failure = None;
             for result in [
                 self.seal_abandoned(term).await,
                 self.find_repairs(term).await,
@@ -216,8 +226,11 @@ impl<H: Host> Master<H> {
                     self.host.warn(format_args!(
                         "looking after the chunks was interrupted error={error}"
                     ));
+                    failure = Some(error);
                 }
             }
+            let is_copying = self.state(term).copies.has_running();
+            observer(is_copying, failure);
         }
     }
 

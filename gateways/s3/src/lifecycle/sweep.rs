@@ -8,6 +8,7 @@ use onefold_files::{
     FilesError, RemoveCondition, RemoveTarget, Setting, VersionEntry, VersionedFiles,
     VersionsRequest,
 };
+use onefold_worker::Worker;
 use tokio_util::sync::CancellationToken;
 
 use super::rules::{Candidate, Noncurrent, Rules};
@@ -25,6 +26,7 @@ const PAGE_PAUSE: Duration = Duration::from_millis(100);
 pub async fn expire(
     files: Arc<dyn VersionedFiles>,
     is_my_turn: impl Fn() -> bool + Send,
+    worker: Worker,
     shutdown: CancellationToken,
 ) {
     let mut pause = FIRST_SWEEP;
@@ -34,17 +36,21 @@ pub async fn expire(
             () = shutdown.cancelled() => return,
         }
         if !is_my_turn() {
+            worker.recover();
             continue;
         }
+        let _busy = worker.busy();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-        tokio::select! {
-            swept = sweep(&*files, now_ms, PAGE_PAUSE) => match swept {
-                Ok(0) => {}
-                Ok(removed) => tracing::info!(removed, "what had expired was removed"),
-                Err(error) => tracing::warn!(%error, "what has expired could not be removed"),
-            },
-            () = shutdown.cancelled() => return,
+        let Some(swept) = shutdown.run_until_cancelled(sweep(&*files, now_ms, PAGE_PAUSE)).await
+        else {
+            return;
+        };
+        worker.record(&swept);
+        match swept {
+            Ok(0) => {}
+            Ok(removed) => tracing::info!(removed, "what had expired was removed"),
+            Err(error) => tracing::warn!(%error, "what has expired could not be removed"),
         }
     }
 }

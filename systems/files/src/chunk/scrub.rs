@@ -14,6 +14,7 @@ use bytes::Bytes;
 use onefold_files_core::chunk::{ChunkError, ReplicaReport};
 use onefold_transport::Router;
 use onefold_types::{ChunkId, Timestamp};
+use onefold_worker::Worker;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
@@ -140,11 +141,12 @@ impl Scrubber {
     }
 
     /// Works until shutdown.
-    pub(crate) async fn run(self, shutdown: CancellationToken) {
+    pub(crate) async fn run(self, worker: Worker, shutdown: CancellationToken) {
         let work = async {
-            let mut saved = Instant::now();
+            let (mut saved, mut busy) = (Instant::now(), None);
             loop {
                 let runs = self.progress().runs;
+                busy = runs.then(|| busy.take().unwrap_or_else(|| worker.busy()));
                 if runs {
                     self.verify_next().await;
                 } else if self.0.round.lock().is_next_due(wall_time()) {

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
+use onefold_worker::Worker;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -51,16 +52,25 @@ type Moved = Mutex<BTreeMap<Extent, Vec<Extent>>>;
 
 impl LocalFiles {
     /// Empties chunks whenever this node leads and it is worth it, until shutdown.
-    pub(super) async fn compact_until(self, dead_bytes_min: u64, shutdown: CancellationToken) {
+    pub(super) async fn compact_until(
+        self,
+        dead_bytes_min: u64,
+        worker: Worker,
+        shutdown: CancellationToken,
+    ) {
         let every = EVERY.min(Duration::from_secs(1 + dead_bytes_min));
         while shutdown.run_until_cancelled(tokio::time::sleep(every)).await.is_some() {
             if !self.leads() {
+                worker.recover();
                 continue;
             }
+            let busy = worker.busy();
             let Some(done) = shutdown.run_until_cancelled(self.compact(dead_bytes_min)).await
             else {
                 return;
             };
+            drop(busy);
+            worker.record(&done);
             let is_vain = match done {
                 Ok(None) => false,
                 Ok(Some(bytes)) => {

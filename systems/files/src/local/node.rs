@@ -11,6 +11,7 @@ use onefold_files_core::read::keep_chunks;
 use onefold_replica::Group;
 use onefold_transport::{Peers, Router};
 use onefold_types::{ClusterId, Locations, NodeId};
+use onefold_worker::Worker;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -76,6 +77,7 @@ pub struct FilesNode {
     host: NodeHost,
     scrubber: Scrubber,
     remote: RemoteService,
+    workers: [Worker; 3],
     tasks: TaskTracker,
     shutdown: CancellationToken,
 }
@@ -125,7 +127,9 @@ impl FilesNode {
         let leader =
             Leader { master, host: host.clone(), scrubber: scrubber.clone(), peers: peers.clone() };
         let (pool, reader) = (ChunkPool::new(leader.clone()), ChunkReader::new(host.clone()));
-        host.spawn(leader.master.clone().run());
+        let workers = ["chunk-repair", "chunk-scrub", "chunk-compaction"].map(Worker::new);
+        let [repair, scrub, compaction] = workers.clone();
+        host.spawn(run_master(leader.master.clone(), repair));
         host.spawn(leader.clone().heartbeats(pool.clone()));
         let held = HeldChunks::default();
         let appender = Appender::new(commands.clone(), pool.clone(), held.clone(), reader.clone());
@@ -141,11 +145,12 @@ impl FilesNode {
             caller_reads_settings: false,
         };
         let remote = RemoteService::new(files.clone());
-        let started = Self { files, host, scrubber, remote, tasks, shutdown };
-        started.tasks.spawn(started.scrubber.clone().run(started.shutdown.clone()));
+        let started = Self { files, host, scrubber, remote, workers, tasks, shutdown };
+        started.tasks.spawn(started.scrubber.clone().run(scrub, started.shutdown.clone()));
         started.tasks.spawn(touch(started.files.clone(), garbage_grace, started.shutdown.clone()));
         let compacting = started.files.clone();
-        let compacting = compacting.compact_until(compact_bytes_min, started.shutdown.clone());
+        let compacting =
+            compacting.compact_until(compact_bytes_min, compaction, started.shutdown.clone());
         started.tasks.spawn(compacting);
         started.tasks.spawn(started.remote.clone().expire(started.shutdown.clone()));
         Ok(started)
@@ -162,6 +167,11 @@ impl FilesNode {
     /// The file system, for gateways on this node.
     pub fn files(&self) -> LocalFiles {
         self.files.clone()
+    }
+
+    /// Its background workers.
+    pub fn workers(&self) -> &[Worker] {
+        &self.workers
     }
 
     /// Tells which nodes leave the cluster, or have left it: they get no new chunks, and what they
@@ -197,6 +207,16 @@ async fn touch(files: LocalFiles, grace: Duration, shutdown: CancellationToken) 
         }
     };
     while shutdown.run_until_cancelled(round()).await.is_some() {}
+}
+
+/// Repairs, rebalances and collects chunks whenever this node leads the namespace.
+async fn run_master(master: Master<NodeHost>, worker: Worker) {
+    let mut busy = None;
+    let mut observer = |is_copying: bool, failure: Option<crate::FilesError>| {
+        busy = is_copying.then(|| busy.take().unwrap_or_else(|| worker.busy()));
+        worker.record(&failure.map_or(Ok(()), Err));
+    };
+    master.run_observed(&mut observer).await;
 }
 
 impl Drop for FilesNode {

@@ -12,6 +12,7 @@ use onefold_kv_core::leader::{Inherited, LeaderCommand, TICK};
 use onefold_kv_core::store::Answer;
 use onefold_replica::Group;
 use onefold_types::Term;
+use onefold_worker::Worker;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Shared, propose};
@@ -27,26 +28,33 @@ const NOTES_PER_TICK_MAX: usize = 1000;
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Runs until it is aborted. `note_interval` is the time after which what a lease has left is noted.
-pub(super) async fn run(group: Group, shared: Arc<Shared>, note_interval: Duration) {
+pub(super) async fn run(
+    group: Group,
+    shared: Arc<Shared>,
+    note_interval: Duration,
+    worker: Worker,
+) {
     let mut leadership = group.leadership();
     loop {
         let now = *leadership.borrow_and_update();
         if now.is_self {
             shared.book().open(now.term, note_interval, shared.now());
             tokio::select! {
-                () = lead(&group, &shared, now.term) => {}
+                () = lead(&group, &shared, now.term, &worker) => {}
                 changed = leadership.changed() => if changed.is_err() { return },
             }
         } else if leadership.changed().await.is_err() {
             return;
         }
         shared.book().close();
+        worker.recover();
     }
 }
 
 /// Keeps the book of a term. Dropped when leadership changes.
-async fn lead(group: &Group, shared: &Shared, term: Term) {
+async fn lead(group: &Group, shared: &Shared, term: Term, worker: &Worker) {
     while let Err(error) = propose(group, LeaderCommand::lead(term)).await {
+        worker.fail(&error);
         tracing::debug!(group = %group.id(), %term, %error, "announcing the lessor failed");
         sleep(RETRY).await;
     }
@@ -55,9 +63,11 @@ async fn lead(group: &Group, shared: &Shared, term: Term) {
         Err(error) => {
             // Damage of the table stops the node; until then nothing expires.
             tracing::error!(group = %group.id(), %error, "reading the leases failed");
+            worker.fail(&error);
             return std::future::pending().await;
         }
     }
+    worker.recover();
     let mut clock = Clock { last: Instant::now() };
     loop {
         clock.tick(group, shared).await;
@@ -65,8 +75,13 @@ async fn lead(group: &Group, shared: &Shared, term: Term) {
             continue;
         }
         let due = shared.book().due(shared.now(), EXPIRIES_PER_TICK_MAX);
+        if due.is_empty() {
+            // A lease whose expiry failed may have been revoked since.
+            worker.recover();
+        }
+        let _busy = (!due.is_empty()).then(|| worker.busy());
         for id in due {
-            clock.tick_during(group, shared, expire(group, shared, id, term)).await;
+            clock.tick_during(group, shared, expire(group, shared, id, term, worker)).await;
         }
         clock.tick_during(group, shared, checkpoint(group, shared, term)).await;
     }
@@ -105,8 +120,10 @@ impl Clock {
     }
 }
 
-async fn expire(group: &Group, shared: &Shared, id: LeaseId, term: Term) {
-    match propose(group, LeaderCommand::expire(id, term)).await {
+async fn expire(group: &Group, shared: &Shared, id: LeaseId, term: Term, worker: &Worker) {
+    let outcome = propose(group, LeaderCommand::expire(id, term)).await;
+    worker.record(&outcome);
+    match outcome {
         // It is due again at the next tick.
         Ok(Answer::LeaseGoesOn) => {}
         // The store has told the book; but one that it did not know stays only in the book.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use onefold_kv_core::leader::{KvOptions, LeaderCommand};
 use onefold_replica::Group;
+use onefold_worker::Worker;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -19,14 +20,16 @@ pub(super) async fn run(
     group: Group,
     shared: Arc<Shared>,
     mut options: watch::Receiver<Option<KvOptions>>,
+    worker: Worker,
 ) {
     let mut leadership = group.leadership();
     loop {
         if leadership.borrow_and_update().is_self {
             tokio::select! {
-                never = lead(&group, &shared, &mut options) => match never {},
+                never = lead(&group, &shared, &mut options, &worker) => match never {},
                 changed = leadership.changed() => if changed.is_err() { return },
             }
+            worker.recover();
         } else if leadership.changed().await.is_err() {
             return;
         }
@@ -38,6 +41,7 @@ async fn lead(
     group: &Group,
     shared: &Shared,
     options: &mut watch::Receiver<Option<KvOptions>>,
+    worker: &Worker,
 ) -> Infallible {
     let mut ticks = 0;
     loop {
@@ -46,7 +50,10 @@ async fn lead(
             chosen.and_then(|it| LeaderCommand::upkeep(&it, &shared.position(), ticks))
             && let Err(error) = propose(group, duty).await
         {
+            worker.fail(&error);
             tracing::debug!(group = %group.id(), %error, "the upkeep was not done");
+        } else {
+            worker.recover();
         }
         ticks += 1;
         // A store that becomes full does not wait, nor does another choice.

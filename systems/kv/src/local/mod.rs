@@ -33,6 +33,7 @@ use onefold_kv_core::store::{Answer, Question};
 use onefold_replica::{Group, Leadership};
 use onefold_transport::Peers;
 use onefold_types::{GroupId, SessionTag};
+use onefold_worker::Worker;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{AbortHandle, JoinHandle, spawn_blocking};
 
@@ -78,6 +79,7 @@ struct Inner {
     /// What the leader keeps the store within; nothing while that is not known.
     limits: watch::Sender<Option<KvOptions>>,
     tasks: Vec<AbortHandle>,
+    workers: [Worker; 3],
 }
 
 impl Drop for Inner {
@@ -106,9 +108,13 @@ impl LocalKv {
     ) -> Self {
         let shared = feed.shared;
         let (limits, chosen) = watch::channel(None);
-        let lessor = tokio::spawn(lessor::run(group.clone(), shared.clone(), note_interval));
-        let sweeper = tokio::spawn(sweeper::run(group.clone(), shared.clone()));
-        let maintenance = tokio::spawn(maintenance::run(group.clone(), shared.clone(), chosen));
+        let workers = ["lease-expiry", "history-compaction", "keyspace-limits"].map(Worker::new);
+        let [expiry, compaction, keeping_limits] = workers.clone();
+        let lessor =
+            tokio::spawn(lessor::run(group.clone(), shared.clone(), note_interval, expiry));
+        let sweeper = tokio::spawn(sweeper::run(group.clone(), shared.clone(), compaction));
+        let maintenance =
+            tokio::spawn(maintenance::run(group.clone(), shared.clone(), chosen, keeping_limits));
         let tasks = [&lessor, &sweeper, &maintenance].map(JoinHandle::abort_handle).into();
         let inner = Inner {
             leadership: group.leadership(),
@@ -123,8 +129,14 @@ impl LocalKv {
             renewals: Renewals::default(),
             limits,
             tasks,
+            workers,
         };
         Self { inner: Arc::new(inner), caller: Caller::Trusted, session: None }
+    }
+
+    /// The background workers of this replica. They have work only while it leads.
+    pub fn workers(&self) -> &[Worker] {
+        &self.inner.workers
     }
 
     /// Has the leader keep the store within this from now on. How often the time of leases is noted

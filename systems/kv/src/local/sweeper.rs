@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use onefold_kv_core::leader::LeaderCommand;
 use onefold_replica::Group;
+use onefold_worker::Worker;
 use tokio::time::sleep;
 
 use super::Shared;
@@ -20,13 +21,17 @@ const REST: Duration = Duration::from_millis(2);
 const RETRY: Duration = Duration::from_millis(500);
 
 /// Runs until it is aborted.
-pub(super) async fn run(group: Group, shared: Arc<Shared>) {
+pub(super) async fn run(group: Group, shared: Arc<Shared>, worker: Worker) {
+    let mut busy = None;
     let mut leadership = group.leadership();
     loop {
         let is_due = shared.position().sweep_is_due;
         if is_due && leadership.borrow_and_update().is_self {
             let step = LeaderCommand::sweep(EVENTS_PER_STEP);
-            let rest = match group.propose(step.encode(), None, REQUEST_TIMEOUT).await {
+            busy.get_or_insert_with(|| worker.busy());
+            let outcome = group.propose(step.encode(), None, REQUEST_TIMEOUT).await;
+            worker.record(&outcome);
+            let rest = match outcome {
                 Ok(_) => REST,
                 Err(error) => {
                     tracing::debug!(group = %group.id(), %error, "a step of compaction failed");
@@ -35,6 +40,8 @@ pub(super) async fn run(group: Group, shared: Arc<Shared>) {
             };
             sleep(rest).await;
         } else {
+            busy = None;
+            worker.recover();
             tokio::select! {
                 () = shared.sweep_wake.notified() => {}
                 changed = leadership.changed() => if changed.is_err() { return },

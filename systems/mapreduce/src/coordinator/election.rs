@@ -11,6 +11,7 @@ use onefold_kv::{
 };
 use onefold_transport::Peers;
 use onefold_types::NodeId;
+use onefold_worker::Worker;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -54,6 +55,8 @@ pub(crate) struct Context {
 pub(crate) struct Coordinator {
     leadership: watch::Receiver<Option<Leadership>>,
     calls: watch::Receiver<Option<mpsc::Sender<Call>>>,
+    /// Busy while this node is the coordinator.
+    pub(crate) worker: Worker,
 }
 
 impl Coordinator {
@@ -61,10 +64,16 @@ impl Coordinator {
     pub(crate) fn start(context: Context, tasks: &TaskTracker, stop: CancellationToken) -> Self {
         let (leadership_sender, leadership) = watch::channel(None);
         let (calls_sender, calls) = watch::channel(None);
-        let candidate =
-            Candidate { context, leadership: leadership_sender, calls: calls_sender, stop };
+        let worker = Worker::new("job-coordinator");
+        let candidate = Candidate {
+            context,
+            leadership: leadership_sender,
+            calls: calls_sender,
+            worker: worker.clone(),
+            stop,
+        };
         tasks.spawn(candidate.run());
-        Self { leadership, calls }
+        Self { leadership, calls, worker }
     }
 
     /// Who is elected, as far as this node knows.
@@ -85,13 +94,16 @@ struct Candidate {
     context: Context,
     leadership: watch::Sender<Option<Leadership>>,
     calls: watch::Sender<Option<mpsc::Sender<Call>>>,
+    worker: Worker,
     stop: CancellationToken,
 }
 
 impl Candidate {
     async fn run(self) {
         while !self.stop.is_cancelled() {
-            if let Err(error) = self.observe_or_lead().await {
+            let outcome = self.observe_or_lead().await;
+            self.worker.record(&outcome);
+            if let Err(error) = outcome {
                 tracing::debug!(%error, "the election of a coordinator has to wait");
             }
             tokio::select! {
@@ -187,6 +199,8 @@ impl Candidate {
     async fn lead(&self, epoch: u64, lease: LeaseId, granted: Instant) {
         let node = self.context.node;
         tracing::info!(%node, epoch, "this node coordinates the jobs now");
+        let _busy = self.worker.busy();
+        self.worker.recover();
         let (calls, inbox) = mpsc::channel(CALLS_MAX);
         self.calls.send_replace(Some(calls));
         self.publish(Some(Leadership { node, epoch }));

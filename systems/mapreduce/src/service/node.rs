@@ -165,6 +165,11 @@ impl MapReduceNode {
         Arc::new(self.local.clone())
     }
 
+    /// Its background workers, which are not the workers that run tasks.
+    pub fn workers(&self) -> &[onefold_worker::Worker] {
+        std::slice::from_ref(&self.coordinator.worker)
+    }
+
     /// Answers the calls of other nodes and of clients.
     pub fn register(&self, router: &mut Router) {
         let coordinator = self.coordinator.clone();
