@@ -13,7 +13,12 @@ pub fn host(address: &str) -> &str {
 
 /// The host of an address without brackets, as a certificate names it.
 pub fn bare_host(address: &str) -> &str {
-    host(address).trim_matches(['[', ']'])
+    without_brackets(host(address))
+}
+
+/// A host as it is written where no port follows: `::1` for `[::1]`.
+pub fn without_brackets(host: &str) -> &str {
+    host.trim_matches(['[', ']'])
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use hyper::http::uri::Authority;
 use hyper::{Method, Request, StatusCode};
 use onefold_s3::Embedded;
 use onefold_transport::{Peers, Router};
-use onefold_types::{ClusterId, NodeId};
+use onefold_types::{ClusterId, NodeId, address};
 use parking_lot::RwLock;
 use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -172,7 +172,7 @@ impl Connection {
 
 /// Whoever owns another name can make it lead here, and their page would be of the console's origin.
 fn is_own(host: &str, names: &[String]) -> bool {
-    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+    address::without_brackets(host).parse::<IpAddr>().is_ok()
         || names.iter().any(|name| name.eq_ignore_ascii_case(host))
 }
 

@@ -1,6 +1,6 @@
 //! What the coordinating process asks of its nodes, over the product's own transport.
 
-use onefold_transport::{Action, ResourceKind, Method, MethodId};
+use onefold_transport::{Action, Method, MethodId, ResourceKind};
 use serde::{Deserialize, Serialize};
 
 /// Proposes the body as a command to a group.

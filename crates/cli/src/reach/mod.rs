@@ -30,7 +30,7 @@ pub async fn learn(client: &Client) {
 
 /// Whether a host is this machine, and reached by no other.
 pub fn is_loopback(host: &str) -> bool {
-    let bare = host.trim_start_matches('[').trim_end_matches(']');
+    let bare = onefold_types::address::without_brackets(host);
     bare == "localhost"
         || bare.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }
