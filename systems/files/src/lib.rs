@@ -33,6 +33,11 @@ mod chunk;
 mod commands;
 mod content;
 #[cfg(feature = "node")]
+// Not under test, where the harness itself would be warned of the module's tests.
+#[cfg_attr(not(test), deprecated(since = "0.3.0", note = "use `onefold-files-core`"))]
+#[allow(deprecated)]
+pub mod core;
+#[cfg(feature = "node")]
 mod durations;
 pub mod encryption;
 mod hasher;

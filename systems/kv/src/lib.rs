@@ -19,6 +19,11 @@
 
 pub mod api;
 #[cfg(feature = "node")]
+// Not under test, where the harness itself would be warned of the module's tests.
+#[cfg_attr(not(test), deprecated(since = "0.3.0", note = "use `onefold-kv-core`"))]
+#[allow(deprecated)]
+pub mod core;
+#[cfg(feature = "node")]
 mod local;
 mod remote;
 #[cfg(feature = "node")]

@@ -7,5 +7,8 @@
 
 #[path = "../../../tests/released/api/0.2.0/client.rs"]
 mod client_0_2_0;
+#[cfg(feature = "node")]
+#[path = "../../../tests/released/api/0.1.0/crates.rs"]
+mod crates_0_1_0;
 #[path = "../../../tests/released/api/0.2.0/service.rs"]
 mod service_0_2_0;

@@ -59,7 +59,7 @@ impl Image {
 
     /// Whether a file that starts with `header` is surely the same on disk as in memory: it is
     /// sealed, and nothing is left behind its end, which is cut off only once the seal is durable.
-    pub(super) fn is_settled(header: &[u8], file_bytes: u64, crc32c: Crc32c) -> bool {
+    pub fn is_settled(header: &[u8], file_bytes: u64, crc32c: Crc32c) -> bool {
         let newest = format::slots(header, crc32c).into_iter().next();
         newest.is_some_and(|slot| slot.sealed && file_bytes <= DATA_AT + slot.length)
     }
@@ -69,7 +69,10 @@ impl Image {
     /// The newest slot counts if the bytes that were written with it are there: slot and data went
     /// to disk in one sync, and a crash may have kept the slot alone. The older slot's bytes were
     /// durable before the newer one was written.
-    pub(super) fn recover<M: Medium>(file: &M, header: &[u8]) -> Result<Self, ChunkError> {
+    ///
+    /// # Errors
+    /// When no slot matches its checksums, or the file cannot be read.
+    pub fn recover<M: Medium>(file: &M, header: &[u8]) -> Result<Self, ChunkError> {
         let slots = format::slots(header, M::CRC32C);
         let mut problem = None;
         for (place, &slot) in slots.iter().enumerate() {
@@ -155,13 +158,13 @@ impl Image {
     }
 
     /// Whether the chunk ends at this length here, under this version or a newer one.
-    pub(super) fn is_sealed_at(&self, version: ChunkVersion, length: u64) -> bool {
+    pub fn is_sealed_at(&self, version: ChunkVersion, length: u64) -> bool {
         self.slot.sealed && self.slot.length == length && self.slot.version >= version
     }
 
     /// Ends the chunk at a length that is durable; `tail` are the bytes of its last block, if that is
     /// not full.
-    pub(super) fn seal(&self, version: ChunkVersion, length: u64, tail: &[u8]) -> Change {
+    pub fn seal(&self, version: ChunkVersion, length: u64, tail: &[u8]) -> Change {
         assert!(length <= self.slot.length, "a replica is sealed at a length that it has");
         assert_eq!(tail.len() as u64, length % CHUNK_BLOCK_BYTES, "the tail is the last block's");
         let mut next = self.next();
@@ -174,7 +177,7 @@ impl Image {
     }
 
     /// Remembers that a checksum did not match, unless that is known.
-    pub(super) fn damage(&self) -> Option<Change> {
+    pub fn damage(&self) -> Option<Change> {
         if self.slot.damaged {
             return None;
         }

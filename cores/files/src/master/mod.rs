@@ -10,6 +10,7 @@ mod allocate;
 mod balance;
 mod collect;
 mod copies;
+pub mod deprecated;
 mod load;
 mod meter;
 mod plan;

@@ -27,7 +27,7 @@ const AGAIN_MAX: usize = 32;
 
 /// An open chunk is sealed when its writer has not been heard of for this long: its primary has
 /// stopped by itself before.
-const ABANDONED_AFTER_MS: u64 = LEASE_MS + 2_000;
+pub(super) const ABANDONED_AFTER_MS: u64 = LEASE_MS + 2_000;
 
 /// Open chunks that are looked at in one step.
 const OPEN_PAGE: usize = 500;

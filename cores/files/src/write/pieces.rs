@@ -164,12 +164,17 @@ impl<A: Allocator> PieceWriter<A> {
     /// Has everything on disk, makes sure that it is still there, and says where. The caller commits
     /// it at once.
     pub async fn settle(&mut self) -> Result<Content, FilesError> {
+        let content = self.settle_unconfirmed().await?;
+        self.confirm(&content.extents).await?;
+        Ok(content)
+    }
+
+    /// Has everything on disk and says where, without asking replicas whether it is still there.
+    pub async fn settle_unconfirmed(&mut self) -> Result<Content, FilesError> {
         while !self.appends.is_empty() {
             self.settle_one().await?;
         }
-        let content = core::mem::take(&mut self.content);
-        self.confirm(&content.extents).await?;
-        Ok(content)
+        Ok(core::mem::take(&mut self.content))
     }
 
     /// Makes sure that a running node has each of these settled extents.

@@ -20,3 +20,6 @@ pub(crate) use scrub::{Scrubber, wall_time};
 pub(crate) use server::ChunkServer;
 pub(crate) use store::ChunkStore;
 pub use stored::StoredChunks;
+
+/// The checksum of the blocks of a replica.
+pub(crate) const CRC32C: onefold_files_core::chunk::Crc32c = file::crc32c;

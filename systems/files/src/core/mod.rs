@@ -1,0 +1,26 @@
+//! Deprecated: the file system without a node around it, under the names of release 0.1.0. Each item
+//! passes on to `onefold-files-core`.
+
+mod image;
+pub mod namespace;
+mod replicas;
+#[cfg(test)]
+mod tests;
+pub mod write;
+
+/// What a chunkserver decides, and what its files are.
+pub mod chunk {
+    pub use onefold_files_core::chunk::{
+        At, CopyRequest, CreateRequest, DATA_AT, DeleteRequest, FenceRequest, LEASE_MS, Operation,
+        Order, ReadRequest, ReplicaReport, SealRequest, Summary, WriteRequest,
+    };
+
+    pub use super::image::{Blocks, Change, Image, Unreadable};
+    pub use super::replicas::{Answer, Input, Output, Replicas};
+}
+
+/// What the namespace's leader decides.
+pub mod master {
+    pub use onefold_files_core::master::Grant;
+    pub use onefold_files_core::master::deprecated::*;
+}
