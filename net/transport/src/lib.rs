@@ -82,3 +82,7 @@ pub use router::{Caller, Router};
 pub use server::Server;
 pub use status::{Counter, KindCounter, TransportStatus};
 pub use traffic::{NodeTraffic, Traffic};
+
+/// The former name of [`RequestContext`].
+#[deprecated(since = "0.3.0", note = "use `RequestContext`")]
+pub type Visitor = RequestContext;

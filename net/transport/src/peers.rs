@@ -82,6 +82,13 @@ impl Peers {
         Self { context: Arc::clone(&self.context), book: Arc::default(), in_process }
     }
 
+    /// The former name of [`in_process`](Self::in_process).
+    #[deprecated(since = "0.3.0", note = "use `in_process`")]
+    #[must_use]
+    pub fn within(&self, router: Arc<Router>, client: RequestContext) -> Self {
+        self.in_process(router, client)
+    }
+
     /// Enters or changes a node's address, `host:port`. A change closes the connections to the old
     /// address once their calls are answered.
     pub fn set_address(&self, node: NodeId, address: impl Into<String>) {

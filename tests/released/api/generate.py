@@ -193,7 +193,7 @@ class Generator:
     def struct(self, item: Item, writer: Writer, name: str) -> str:
         parameters, own, bounds = self.own_type(item, writer)
         fields, is_whole = self.fields(item, writer)
-        if is_whole and item.is_exhaustive:
+        if is_whole and item.is_exhaustive and not self.is_left_out(f"{self.names[item]}::literal"):
             inputs = ", ".join(f"{variable(field)}: {type}" for field, type in fields.items())
             literal = self.literal(item, self.names[item], fields)
             return f"fn {name}{parameters}({inputs}) -> {own}{bounds} {{ {literal} }}"

@@ -1352,7 +1352,7 @@ fn onefold_cipher_Vault_open_file(a: &onefold_cipher::Vault, b: &std::path::Path
 fn onefold_cipher_Vault_traits() where onefold_cipher::Vault: Clone + Debug + Default + Send + Sync + Unpin {}
 fn onefold_sandbox_Sandbox_prepare(a: &onefold_sandbox::Sandbox, b: &onefold_sandbox::Job<'_>) -> Result<(std::process::Command, onefold_sandbox::Cgroup), String> { onefold_sandbox::Sandbox::prepare(a, b) }
 fn onefold_sandbox_Sandbox_traits() where onefold_sandbox::Sandbox: Debug + Send + Sync + Unpin {}
-fn onefold_tls_Subject(name: String, role: Option<client::Role>, user: Option<u64>) -> onefold_tls::Subject { onefold_tls::Subject { name, role, user } }
+fn onefold_tls_Subject(it: onefold_tls::Subject) { is::<String>(&it.name); is::<Option<client::Role>>(&it.role); is::<Option<u64>>(&it.user); }
 fn onefold_tls_Subject_traits() where onefold_tls::Subject: Clone + Debug + Eq + PartialEq + Send + Sync + Unpin {}
 fn onefold_transport_Peers_within(a: &onefold_transport::Peers, b: Arc<onefold_transport::Router>, c: onefold_transport::Visitor) -> onefold_transport::Peers { onefold_transport::Peers::within(a, b, c) }
 fn onefold_transport_Peers_set_address(a: &onefold_transport::Peers, b: types::NodeId, c: impl Into<String>) { onefold_transport::Peers::set_address(a, b, c) }
