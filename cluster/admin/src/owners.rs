@@ -14,6 +14,7 @@ methods! {
 
 /// The user whose rights a service has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct ServiceOwner {
     /// The service's name.
     pub service: String,
@@ -24,6 +25,11 @@ pub struct ServiceOwner {
 }
 
 impl ServiceOwner {
+    /// A service with its owner, and whether that user was removed since.
+    pub fn new(service: String, user: Option<String>, is_removed: bool) -> Self {
+        Self { service, user, is_removed }
+    }
+
     /// What an operator has to know, if the service has no owner or has lost it.
     pub fn finding(&self) -> Option<Finding> {
         let name = &self.service;

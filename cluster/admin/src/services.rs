@@ -141,6 +141,7 @@ pub struct ServiceReport {
 
 /// A module that a node is compiling.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Compilation {
     /// The service that needs it.
     pub service: String,
@@ -150,6 +151,13 @@ pub struct Compilation {
     pub module_bytes: u64,
     /// Seconds since the node began.
     pub elapsed_s: u64,
+}
+
+impl Compilation {
+    /// A module of so many bytes that a node has been compiling for so many seconds.
+    pub fn new(service: String, node: NodeId, module_bytes: u64, elapsed_s: u64) -> Self {
+        Self { service, node, module_bytes, elapsed_s }
+    }
 }
 
 /// A line of a service's log.

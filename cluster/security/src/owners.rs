@@ -27,10 +27,9 @@ async fn list(control: &AccessControl) -> Result<Vec<ServiceOwner>, RemoteError>
     let is_removed =
         |owner: &Principal| directory.with(|it| it.permissions_of_owner(owner).is_none());
     let owners = services.owners().await.map_err(unavailable)?.into_iter();
-    let describe = |(service, owner): (String, Option<Principal>)| ServiceOwner {
-        service,
-        is_removed: owner.as_ref().is_some_and(is_removed),
-        user: owner.map(|it| it.name),
+    let describe = |(service, owner): (String, Option<Principal>)| {
+        let is_removed = owner.as_ref().is_some_and(is_removed);
+        ServiceOwner::new(service, owner.map(|it| it.name), is_removed)
     };
     Ok(owners.map(describe).collect())
 }

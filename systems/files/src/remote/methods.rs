@@ -28,6 +28,7 @@ pub struct Piece {
 
 /// The beginning of a file that is on disk: all that another node needs to go on behind it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Checkpoint {
     /// Where its bytes are.
     pub content: Content,
@@ -37,6 +38,7 @@ pub struct Checkpoint {
 
 /// How the checkpoint of a file has advanced; the body vouches for its extents.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Advance {
     /// Extents of the checkpoint before that stay as they are.
     pub(crate) kept: usize,
@@ -46,6 +48,7 @@ pub struct Advance {
 
 /// A file to be started, or resumed from its checkpoint; the body vouches for the checkpoint's extents.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct ResumeCall {
     /// What it becomes.
     pub target: WriteTarget,
@@ -59,6 +62,7 @@ pub struct ResumeCall {
 
 /// What became of a [`ResumeCall`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Resumed {
     /// The node takes pieces.
     Writer {

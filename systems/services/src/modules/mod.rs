@@ -284,12 +284,8 @@ impl ModuleStore {
     fn own_compilations(&self) -> Vec<Compilation> {
         let compilation = |slot: &Slot| {
             let Phase::Compiling(since) = *slot.phase.borrow() else { return None };
-            Some(Compilation {
-                service: slot.service.clone(),
-                node: self.node,
-                module_bytes: slot.module_bytes,
-                elapsed_s: since.elapsed().as_secs(),
-            })
+            let elapsed_s = since.elapsed().as_secs();
+            Some(Compilation::new(slot.service.clone(), self.node, slot.module_bytes, elapsed_s))
         };
         self.slots.lock().values().filter_map(compilation).collect()
     }
