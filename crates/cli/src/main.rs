@@ -24,6 +24,8 @@ mod node;
 mod output;
 mod reach;
 mod recovery;
+#[cfg(test)]
+mod reference;
 mod s3;
 mod security;
 mod service;
@@ -35,6 +37,7 @@ mod store_options;
 mod torture;
 mod transfer;
 mod upgrade;
+mod version;
 mod watchdog;
 
 use std::io::{IsTerminal, Write};
@@ -62,7 +65,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 ///
 /// To see it work: `onefold demo`. To play with a cluster on this machine: `onefold dev`.
 #[derive(Parser)]
-#[command(name = "onefold", version, max_term_width = 100, args_override_self = true)]
+#[command(name = "onefold", version = version::long())]
+#[command(max_term_width = 100, args_override_self = true)]
 struct Cli {
     #[command(flatten)]
     global: Global,
