@@ -3,6 +3,8 @@
 //!
 //! The types and the numbers of the calls are here, and in [`doctor`] what their answers mean;
 //! nodes answer them and `onefold-client` makes them.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod access;
 mod backups;

@@ -12,6 +12,8 @@
 //! ```
 //!
 //! Which node holds which keyspace is decided in `onefold-membership`, never here.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod control;
 mod frontend;

@@ -11,6 +11,8 @@
 //! ```
 //!
 //! This crate only reads the other parts. It must answer without a majority.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 pub mod bundle;
 pub mod details;

@@ -13,6 +13,8 @@
 //! ```
 //!
 //! This crate must never allow a request by a rule of its own, or write a secret to a log.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod access_control;
 mod access_keys;

@@ -13,6 +13,8 @@
 //! This crate never reads state: the caller brings the user's permissions and the bucket's rules. etcd's users and
 //! roles are enforced by the replicated store, and can only narrow what is allowed here; see
 //! [`Permissions::is_bound_by_etcd_roles`].
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #![no_std]
 

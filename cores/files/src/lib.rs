@@ -2,6 +2,8 @@
 //! nodes, and the simulator under faults.
 //!
 //! Without the feature `node` only what clients need is here.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #![cfg_attr(not(test), no_std)]
 // Clients need only a part of what nodes share with them.

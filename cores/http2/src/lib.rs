@@ -18,6 +18,8 @@
 //! | a block of headers, whatever the frames that carry it | four times [`Limits::head_bytes_max`] |
 //! | what it decodes to | [`Limits::head_bytes_max`], and a table of 4 KiB |
 //! | answers to pings, settings and errors | none is made while [`Connection::wants_input`] is false |
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #![cfg_attr(not(test), no_std)]
 

@@ -10,6 +10,8 @@
 //! Nothing in memory grows with the number of keys: the table is the index.
 //!
 //! Clocks, locks and all waiting are the driver's: `onefold-kv` on a node, or the simulator.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #![cfg_attr(not(test), no_std)]
 

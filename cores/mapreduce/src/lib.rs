@@ -1,6 +1,8 @@
 //! The scheduler of MapReduce as a pure state machine, and what users are told of a job.
 //!
 //! Its drivers are in `onefold-mapreduce`: the coordinator of a cluster, and the loop of a local run.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #![cfg_attr(not(test), no_std)]
 

@@ -59,6 +59,8 @@
 //! - Orders are carried out in their order, with a guard against one that a deposed primary is late with.
 //!
 //! No clock, disk, network, thread or random source: the compiler sees to it.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #![no_std]
 

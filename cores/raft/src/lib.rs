@@ -56,6 +56,8 @@
 //! Sections cited as "§5.2" are those of *In Search of an Understandable Consensus Algorithm
 //! (Extended Version)*, Ongaro and Ousterhout; those cited as "dissertation" are of *Consensus:
 //! Bridging Theory and Practice*, Ongaro, 2014.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #![cfg_attr(not(test), no_std)]
 

@@ -3,6 +3,8 @@
 //! [`consensus`] steps the Raft cores of all groups and says what is to be sent, written and applied.
 //! [`state`] makes state and answers of what is committed, through a [`StateMachine`]. The threads of
 //! `onefold-replica` drive both on a node that serves, and the simulator drives the same under faults.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #![cfg_attr(not(test), no_std)]
 

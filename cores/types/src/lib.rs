@@ -3,6 +3,8 @@
 //! The room at the bottom of the house: plain values without behaviour, so that a term can never be
 //! passed where an index is meant. Nothing in here does I/O, and nothing depends on another crate of
 //! the workspace.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #![cfg_attr(not(test), no_std)]
 

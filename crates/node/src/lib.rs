@@ -10,6 +10,8 @@
 //! | `tasks`, `stop` | running those, and graceful shutdown |
 //! | `security`, `repair`, `settings` | what these need of the configuration |
 //! | `listening`, `open_files` | binding ports; dividing the limit of open files |
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod config;
 mod listening;

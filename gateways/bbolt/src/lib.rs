@@ -12,6 +12,8 @@
 //! a file in place: that is bbolt's own business.
 //!
 //! Bbolt does not protect its pages with checksums. A flipped bit in a value is not noticed here.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod error;
 mod format;

@@ -26,6 +26,8 @@
 //! This crate translates. It keeps no data, takes no decision about it and knows no consensus; what
 //! a request means is the store's business, who the members are and what happens to them is the
 //! node's ([`ClusterView`], [`ClusterControl`]).
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod admission;
 mod authorization;

@@ -17,6 +17,8 @@
 //!
 //! `s3s` logs every refused request as an error; a process that serves S3 wants
 //! [`TRACING_DIRECTIVE`] in its log filter.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod access;
 mod acl;

@@ -9,6 +9,8 @@
 //! lock for each observation, and cores have no `std`. So nothing here is on the path of a request.
 //!
 //! Internal to Onefold: this crate's API may change in any release.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod family;
 pub mod process;

@@ -11,6 +11,8 @@
 //!
 //! What this crate must never do: fall back to plain text, take a certificate unverified, or show a
 //! secret in an error or in `Debug`.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod acceptor;
 mod authority;

@@ -45,6 +45,8 @@
 //! What this crate must never do: retry a call unasked (only the caller knows whether that is
 //! safe; see [`CallError::is_unsent`]), hold an unbounded queue, or let a malformed frame do more
 //! than end the connection that it came on.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod connection;
 mod error;

@@ -11,6 +11,8 @@
 //!
 //! What this crate must never do: hand out a byte that does not match its digest, remove a pack that a
 //! backup may refer to, or show a secret in an error.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod create;
 mod error;

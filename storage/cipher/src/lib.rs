@@ -7,6 +7,8 @@
 //! | [`Sectors`] | objects, which keep their length and whose parts may be sent twice | XTS |
 //!
 //! Only the first tells forgery. The others lie under checksums, which tell damage.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod file;
 mod key;

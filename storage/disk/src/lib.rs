@@ -14,6 +14,8 @@
 //! A sync that failed is never retried: the kernel may have dropped what it could not write.
 //!
 //! Tests [`observe`] the syncs to learn what a power loss could leave; see `onefold-crash`.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod folder;
 mod observer;

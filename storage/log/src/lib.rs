@@ -18,6 +18,8 @@
 //! acknowledged is cut when the log is opened, everything else that can't be read is an error. It
 //! never retries a sync that failed. It knows nothing of Raft's rules but that entries of a group
 //! are contiguous.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod cleaner;
 mod error;

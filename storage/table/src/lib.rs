@@ -1,6 +1,8 @@
 //! The ordered table on a node's disk, and the tests that every table has to pass.
 //!
 //! What a table is stands in [`onefold_table_core`].
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 pub mod conformance;
 mod fjall_table;

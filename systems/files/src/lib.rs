@@ -22,6 +22,8 @@
 //! What this crate must never do: show a file before all its bytes are durable on every in-sync
 //! replica, change a byte that was acknowledged, or hand out a byte whose checksum it has not
 //! verified.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 // Clients need only a part of what nodes share with them.
 #![cfg_attr(not(feature = "node"), allow(dead_code))]

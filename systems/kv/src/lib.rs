@@ -13,6 +13,8 @@
 //! (watches) or a network is here.
 //!
 //! Without the feature `node` only what clients need is here: `api` and `RemoteKv`.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 // Clients need only a part of what nodes share with them.
 #![cfg_attr(not(feature = "node"), allow(dead_code))]

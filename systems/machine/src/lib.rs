@@ -28,6 +28,8 @@
 //! assert_eq!(program.image().chunks.len(), 4, "64 KiB in chunks of 16");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod check;
 mod compiled;

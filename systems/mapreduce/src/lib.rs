@@ -20,6 +20,8 @@
 //! What this crate must never do: show output that is not complete under a final name, count an
 //! input record twice or not at all because something was executed again, or hold more in memory
 //! than its stated bounds.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod api;
 mod attempt;

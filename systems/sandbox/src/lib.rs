@@ -7,6 +7,8 @@
 //! ```
 //!
 //! The helper ends as the shell did. When it is killed, process 1 dies, and with that all in its namespace.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #[cfg(target_os = "linux")]
 mod linux;

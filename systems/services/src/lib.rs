@@ -15,6 +15,8 @@
 //!
 //! The protocol between the members of a pair is `onefold-pair`; this crate drives it. The caller supplies
 //! the [`Engine`] that runs modules, so this crate does not depend on a WebAssembly compiler.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod admin;
 mod bucket;

@@ -17,6 +17,8 @@
 //! a violation of its own, and the tests show that each is found.
 //!
 //! Everything in here is a function of the history. Nothing reads a clock, a file or a socket.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod copies;
 mod event_log;

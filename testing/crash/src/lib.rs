@@ -14,6 +14,8 @@
 //! This is the model of Pillai et al., "All File Systems Are Not Created Equal" (OSDI 2014), for the
 //! weakest file system that keeps POSIX's promises. It does not cover a disk that lies about syncs or tears
 //! a sector, nor a change that is made and undone between two looks.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod history;
 mod recording;

@@ -4,6 +4,8 @@
 //! An error here means that a change breaks programs of users. Mend the change, never the generated
 //! file: keep a renamed item as a deprecated alias, and put a new variant or field into a new type.
 //! `docs/decisions/0045-what-stays-and-what-grows.md` has the rules.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 #[path = "../../../tests/released/api/0.2.0/client.rs"]
 mod client_0_2_0;
@@ -12,3 +14,6 @@ mod client_0_2_0;
 mod crates_0_1_0;
 #[path = "../../../tests/released/api/0.2.0/service.rs"]
 mod service_0_2_0;
+
+#[cfg(test)]
+mod rules;

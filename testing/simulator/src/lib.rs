@@ -10,6 +10,8 @@
 //! what writes files: chunkservers, writers, and the work of the namespace's leader. [`services`] runs
 //! a service on a pair of nodes. [`check`] leaves nothing to chance: it looks at every interleaving of a
 //! small group, to a stated depth.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod clock;
 mod counted;

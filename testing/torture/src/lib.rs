@@ -14,6 +14,8 @@
 //! network    the relays between them
 //! report     what is printed in the end
 //! ```
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 // `pub` marks what a module offers to its neighbours.
 #![allow(unreachable_pub)]
