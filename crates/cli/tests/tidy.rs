@@ -1,5 +1,8 @@
 //! The house rules that a program can check.
 
+#[path = "tidy/pages.rs"]
+mod pages;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
