@@ -9,14 +9,10 @@ previous=${2:-$work/target/release/onefold}
 mkdir -p "$work"
 if [ $# -lt 2 ]; then
   if [ ! -e "$previous" ]; then
-    # Third-party crates need not be built again. The sources get the present time, so the workspace's own are.
-    mkdir -p "$work/target/release"
-    for part in .fingerprint build deps; do
-      [ ! -d "$root/target/release/$part" ] || cp -a "$root/target/release/$part" "$work/target/release"
-    done
     git -C "$root" archive "$release" | tar -xm -C "$work"
   fi
-  (cd "$work" && cargo build --release --locked --target-dir target)
+  # With the profile of that release's own checks, which builds in a third of the time; without their lints.
+  (cd "$work" && RUSTC_WORKSPACE_WRAPPER='' cargo build --release --locked --target-dir target --config .ci/profile.toml)
 fi
 go build -C "$root/tests/clients/go" -o "$work/load" ./load
 python3 -B "$root/tests/released/upgrade.py" "$1" "$previous" "$work/load"

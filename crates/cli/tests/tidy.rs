@@ -99,14 +99,14 @@ fn every_dependency_is_explained() {
 #[test]
 fn checks_install_run_and_test_as_the_readme_says() {
     let read = |path: &str| fs::read_to_string(root().join(path)).expect("it exists");
-    let (readme, checks) = (read("README.md"), read(".ci/run"));
-    for command in [
-        "cargo install --locked --path crates/cli",
-        "onefold demo",
-        "cargo test --release --workspace",
+    for (command, check) in [
+        ("cargo install --locked --path crates/cli", ".ci/long"),
+        ("onefold demo", ".ci/long"),
+        ("cargo test --workspace", ".ci/run"),
     ] {
-        for (name, text) in [("README.md", &readme), (".ci/run", &checks)] {
-            assert!(text.lines().any(|line| line == command), "{name} lacks {command:?}");
+        for name in ["README.md", check] {
+            let has_it = read(name).lines().any(|line| line.trim() == command);
+            assert!(has_it, "{name} lacks {command:?}");
         }
     }
 }

@@ -5,7 +5,7 @@ use clap::builder::StyledStr;
 
 use super::{Verb, default_of, in_repository};
 
-const REGENERATE: &str = "UPDATE=1 cargo test --release --workspace --bin onefold reference::page";
+const REGENERATE: &str = "UPDATE=1 cargo test --workspace --bin onefold reference::page";
 
 fn page() -> String {
     let verbs: Vec<_> = Verb::all().into_iter().filter(|verb| !verb.is_hidden).collect();

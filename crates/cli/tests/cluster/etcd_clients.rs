@@ -50,7 +50,7 @@ fn must(what: &str, command: &mut Command) {
 fn drive(what: &str, command: impl Fn(&Path, &Path) -> Command) {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cluster = LocalCluster::start(folder.path(), 3);
-    let onefold = Path::new(env!("CARGO_BIN_EXE_onefold"));
+    let onefold = Path::new(crate::local_cluster::program_path());
     must(what, &mut command(onefold, &cluster.data_dir()));
     cluster.stop();
 }

@@ -187,9 +187,16 @@ impl Drop for LocalCluster {
     }
 }
 
+/// The program under test: the one that cargo has built, or another, such as the release build.
+pub fn program_path() -> &'static str {
+    static OTHER: std::sync::LazyLock<Option<String>> =
+        std::sync::LazyLock::new(|| std::env::var("ONEFOLD_TEST_PROGRAM").ok());
+    OTHER.as_deref().unwrap_or(env!("CARGO_BIN_EXE_onefold"))
+}
+
 /// The program, without anything from the environment that could change what it does.
 pub fn onefold() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_onefold"));
+    let mut command = Command::new(program_path());
     for (name, _) in std::env::vars() {
         if name.starts_with("ONEFOLD_") {
             command.env_remove(name);

@@ -28,7 +28,8 @@ const NEGATIONS: &str = r#"exits() { local code=0; "${@:3}" || code=$?; [ $code 
 
 /// A shell that finds the program, and stops at the first command that fails.
 pub fn shell(folder: &Path, commands: &str) -> Command {
-    let program = Path::new(env!("CARGO_BIN_EXE_onefold")).parent().expect("it is in a folder");
+    let program =
+        Path::new(crate::local_cluster::program_path()).parent().expect("it is in a folder");
     let path = format!("{}:{}", program.display(), std::env::var("PATH").expect("there is one"));
     let mut bash = Command::new("bash");
     for (name, value) in onefold().get_envs() {

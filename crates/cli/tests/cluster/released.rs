@@ -8,7 +8,7 @@ fn check(script: &str) {
     let Some(python) = onefold_untested::program("python3") else { return };
     let script = format!("{}/../../tests/released/{script}", env!("CARGO_MANIFEST_DIR"));
     let output = Command::new(python)
-        .args(["-B", &script, env!("CARGO_BIN_EXE_onefold")])
+        .args(["-B", &script, crate::local_cluster::program_path()])
         .arg(format!("--base-port={}", free_base_port()))
         .output()
         .expect("Python starts");

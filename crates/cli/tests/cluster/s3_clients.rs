@@ -71,7 +71,7 @@ fn boto3_with_policies_forms_and_web_pages() {
     });
 }
 
-/// The same with 200 MiB a transfer: `cargo test --release -p onefold-cli --test cluster -- --ignored boto3`.
+/// The same with 200 MiB a transfer: `cargo test -p onefold-cli --test cluster -- --ignored boto3`.
 #[test]
 #[ignore = "half a minute; docs/testing.md"]
 fn boto3_with_large_transfers() {
@@ -182,7 +182,7 @@ fn rclone_syncs_and_checks_a_tree() {
     rclone_syncs_and_checks(400);
 }
 
-/// `cargo test --release -p onefold-cli --test cluster -- --ignored rclone`.
+/// `cargo test -p onefold-cli --test cluster -- --ignored rclone`.
 #[test]
 #[ignore = "some minutes; docs/testing.md"]
 fn rclone_syncs_and_checks_50_000_files() {

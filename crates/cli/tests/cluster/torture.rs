@@ -98,7 +98,7 @@ fn a_node_from_another_program_that_does_not_come_back_is_a_violation() {
     // A shell writes it: this process must not hold open for writing what another one executes.
     let script = format!(
         "#!/bin/sh\n[ ! -d \"$3\" ] || {{ echo 'error: only once' >&2; exit 1; }}\nexec '{}' \"$@\"",
-        env!("CARGO_BIN_EXE_onefold")
+        crate::local_cluster::program_path()
     );
     let program = folder.path().join("once");
     let mut write = std::process::Command::new("sh");
