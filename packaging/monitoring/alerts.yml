@@ -74,7 +74,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The disk of node {{ $labels.node }} often takes over 256 ms for a sync.
-          description: Every write waits for that. Give the data folder an SSD of its own.
+          description: Every write waits for that. Give the data directory an SSD of its own.
       - alert: OnefoldDiskFillsUp
         expr: >-
           onefold_node_disk_free_bytes / onefold_node_disk_size_bytes < 0.1

@@ -1,6 +1,6 @@
 //! The root login that a node keeps at `tls/admin.pem` for whoever operates its machine.
 //!
-//! An encrypted data folder must hold no key in the clear. There the login is an anonymous file in the memory of
+//! An encrypted data directory must hold no key in the clear. There the login is an anonymous file in the memory of
 //! the process, and `admin.pem` is a link to its descriptor in `/proc`: the kernel frees it however the process
 //! ends, also after SIGKILL.
 
@@ -14,12 +14,12 @@ use super::SecurityConfig;
 use super::ca::delete;
 use crate::Startup;
 
-/// What the names of logins outside the data folder begin with.
+/// What the names of logins outside the data directory begin with.
 const TEMPORARY_PREFIX: &str = "onefold-login-";
 
 /// Where the login is written.
 pub(super) enum AdminLogin {
-    /// In a plain data folder, beside the authority's key.
+    /// In a plain data directory, beside the authority's key.
     File(PathBuf),
     /// Behind a link, which is removed with this value.
     Linked { link: PathBuf, target: volatile::File },
@@ -48,7 +48,7 @@ impl AdminLogin {
 
 impl Drop for AdminLogin {
     fn drop(&mut self) {
-        // A later process may have taken the data folder, and made its own link.
+        // A later process may have taken the data directory, and made its own link.
         if let Self::Linked { link, target } = self
             && fs::read_link(&link).ok() == target.path().ok()
         {

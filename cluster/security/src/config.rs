@@ -40,7 +40,7 @@ pub struct SecurityConfig {
     pub etcd_auto_tls: bool,
     /// For the ports of S3, HTTP and services.
     pub https: Option<KeyFiles>,
-    /// With these, the data folder is encrypted.
+    /// With these, the data directory is encrypted.
     pub at_rest: Option<MasterKeys>,
     /// How commands of jobs are contained; without it, not at all.
     pub jobs: Option<onefold_sandbox::Config>,
@@ -111,12 +111,12 @@ pub enum SecurityError {
     Lost(PathBuf),
     /// Token and folder do not go together.
     #[error(
-        "the token is of another cluster than this data folder; leave it out, or start on an empty folder"
+        "the token is of another cluster than this data directory; leave it out, or start on an empty folder"
     )]
     OtherCluster,
     /// Key and folder do not go together.
     #[error(
-        "--authority-key-file is not the key that this data folder's cluster was formed with; give \
+        "--authority-key-file is not the key that this data directory's cluster was formed with; give \
          that one, or leave the flag out"
     )]
     OtherKey,

@@ -185,7 +185,7 @@ pub enum ConfigError {
     /// The entries have a hole or go backwards.
     #[error(
         "the restored log is not contiguous at index {index}: its file is damaged; remove this node \
-         from the cluster, and let the machine join as a new node on an empty data folder"
+         from the cluster, and let the machine join as a new node on an empty data directory"
     )]
     LogNotContiguous {
         /// The first entry out of place.
@@ -195,7 +195,7 @@ pub enum ConfigError {
     #[error(
         "the restored term {term} is before the log's last term {last_term}: the hard state was \
          lost; remove this node from the cluster, and let the machine join as a new node on an empty \
-         data folder"
+         data directory"
     )]
     TermLost {
         /// Of the hard state.
@@ -206,7 +206,7 @@ pub enum ConfigError {
     /// The log ends before what it acknowledged.
     #[error(
         "the restored log ends at {last_index}, before {what} {index}: its end was lost; remove this \
-         node from the cluster, and let the machine join as a new node on an empty data folder"
+         node from the cluster, and let the machine join as a new node on an empty data directory"
     )]
     LogEndLost {
         /// The log's last index.

@@ -157,8 +157,8 @@ pub enum StepError {
     /// must stop this replica.
     #[error(
         "the log ends at {last_index}, but entry {acknowledged} was acknowledged: the disk lost data, \
-         or this is an older copy of the data folder; remove this node from the cluster, and let the machine \
-         join as a new node on an empty data folder"
+         or this is an older copy of the data directory; remove this node from the cluster, and let the machine \
+         join as a new node on an empty data directory"
     )]
     AcknowledgedEntriesLost {
         /// The log's last index.
@@ -170,7 +170,7 @@ pub enum StepError {
     /// The message has had no effect.
     #[error(
         "both node {known} and node {from} lead term {term}: two processes run as one node, or on \
-         copies of one data folder, and voted twice; stop one of them and give it a folder of its own"
+         copies of one data directory, and voted twice; stop one of them and give it a folder of its own"
     )]
     TwoLeaders {
         /// The term.
@@ -184,7 +184,7 @@ pub enum StepError {
     /// this replica: one of the two has answered clients with what the other does not know.
     #[error(
         "node {from} leads with another entry at {index} than the one committed here: a majority \
-         lost its log, or runs on copied or old data folders; stop this replica, and compare the \
+         lost its log, or runs on copied or old data directories; stop this replica, and compare the \
          replicas before one is rebuilt from the others"
     )]
     CommittedEntryReplaced {

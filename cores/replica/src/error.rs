@@ -288,7 +288,7 @@ pub enum ReplicaError {
     #[error(
         "group {group}: the table has applied index {applied}, but the log has nothing of the \
          group, so that votes and acknowledged entries are forgotten: put the log back that was \
-         there, or run `onefold node repair --renew` on the data folder and start the node again: it \
+         there, or run `onefold node repair --renew` on the data directory and start the node again: it \
          will join as a new node and get everything from the others"
     )]
     LogLost {

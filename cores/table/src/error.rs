@@ -26,7 +26,9 @@ pub enum TableError {
         source: io::Error,
     },
     /// Another process has the table open.
-    #[error("table {0} is in use by another process; stop that one or choose another data folder")]
+    #[error(
+        "table {0} is in use by another process; stop that one or choose another data directory"
+    )]
     InUse(PathBuf),
     /// The folder holds files, but none that say that it is a table.
     #[error(
@@ -35,18 +37,18 @@ pub enum TableError {
          in it from them"
     )]
     Foreign(PathBuf),
-    /// The table was made for another data folder. Nothing was changed.
+    /// The table was made for another data directory. Nothing was changed.
     #[error(
-        "table {path} belongs to data folder {found:016x}, not to this one, {expected:016x}. Put the \
+        "table {path} belongs to data directory {found:016x}, not to this one, {expected:016x}. Put the \
          folders back to where they were made; or, if other nodes hold the data as well, delete this \
          one and start the node again: it gets what was in it from them"
     )]
     OtherOwner {
         /// The table's folder.
         path: PathBuf,
-        /// The number of the data folder that it was made for.
+        /// The number of the data directory that it was made for.
         found: u64,
-        /// The number of the data folder that it was opened for.
+        /// The number of the data directory that it was opened for.
         expected: u64,
     },
     /// A newer program wrote the table.

@@ -16,7 +16,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Run a local cluster of separate node processes, until Ctrl-C or SIGTERM.
 ///
-/// Everything is kept in the data folder; the same command on the same folder goes on with it.
+/// Everything is kept in the data directory; the same command on the same folder goes on with it.
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct DevArgs {
@@ -56,7 +56,7 @@ enum DevCommand {
         /// What to do.
         #[command(subcommand)]
         action: Action,
-        /// The data folder of the running `onefold dev`.
+        /// The data directory of the running `onefold dev`.
         #[arg(
             long,
             global = true,

@@ -70,12 +70,12 @@ pub enum NodeCommand {
         #[arg(long)]
         no_wait: bool,
     },
-    /// Mend the damaged data folder of a node that does not run, with what the other nodes have.
+    /// Repair the damaged data directory of a node that does not run, with what the other nodes have.
     ///
     /// Run it on the node's own machine, and start the node again afterwards. Nothing is deleted: what
     /// is damaged is set aside within the folder. A node that is encrypted at rest needs its key, or --login.
     Repair {
-        /// The node's data folder.
+        /// The node's data directory.
         #[arg(long, env = "ONEFOLD_DATA_DIR", value_name = "DIR")]
         data_dir: PathBuf,
         /// Have the node come back as a new one although its log can be read: for a node that says that
@@ -88,7 +88,7 @@ pub enum NodeCommand {
         #[command(flatten)]
         key: KeyArgs,
     },
-    /// Say what the data folders of stopped nodes hold, and which is best for `start
+    /// Say what the data directories of stopped nodes hold, and which is best for `start
     /// --force-new-cluster`. Needs no cluster, and changes nothing.
     Inspect(recovery::InspectArgs),
 }
@@ -116,7 +116,7 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
                 return Ok(());
             }
             wait(&client, node, Goal::Removed { force }).await?;
-            print_state(format, node, "removed", "its data folder can be deleted")
+            print_state(format, node, "removed", "its data directory can be deleted")
         }
         NodeCommand::Drain { node, undo, no_wait } => {
             let (client, node) = (global.client().await?, NodeId(node));

@@ -12,7 +12,7 @@ use crate::security::keys::KeyArgs;
 /// The folders to compare.
 #[derive(Args)]
 pub struct InspectArgs {
-    /// Data folders of stopped nodes of one cluster. Their logs and tables are copied to TMPDIR.
+    /// Data directories of stopped nodes of one cluster. Their logs and tables are copied to TMPDIR.
     #[arg(required = true, value_name = "DIR")]
     data_dirs: Vec<PathBuf>,
     /// Name up to so many of the files that lack chunks.

@@ -30,7 +30,7 @@ const COPY_RATE_MIN: u64 = 1 << 20;
 /// Run one node of a cluster, until Ctrl-C or SIGTERM.
 ///
 /// Beyond loopback a cluster is encrypted: the first node founds it, and each other one joins with a
-/// --token. Else nodes that are started with the same --join list form one. After that the data folder
+/// --token. Else nodes that are started with the same --join list form one. After that the data directory
 /// alone says which cluster the node belongs to.
 #[derive(Args)]
 pub struct StartArgs {

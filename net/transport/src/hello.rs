@@ -29,7 +29,7 @@ pub enum Refusal {
     /// The two belong to different clusters.
     #[error(
         "the node there belongs to cluster {listener}, the process that connected to cluster \
-         {dialler}; correct the address, or give the node the data folder of its own cluster"
+         {dialler}; correct the address, or give the node the data directory of its own cluster"
     )]
     OtherCluster {
         /// The cluster of the process that connected.
@@ -53,7 +53,7 @@ pub enum Refusal {
     },
     /// Two processes claim to be one node.
     #[error(
-        "two running processes claim to be node {node}; stop the one whose data folder is a copy"
+        "two running processes claim to be node {node}; stop the one whose data directory is a copy"
     )]
     DuplicateNode {
         /// The node.
@@ -79,7 +79,7 @@ pub enum Refusal {
     /// One of the two was removed from the cluster.
     #[error(
         "node {node} was removed from the cluster and its number is never used again; stop that \
-         process, and let the machine join as a new node on an empty data folder"
+         process, and let the machine join as a new node on an empty data directory"
     )]
     Removed {
         /// The node.

@@ -88,7 +88,7 @@ impl IdentityCell {
     }
 
     /// Says which nodes were removed from the cluster: numbers are never given again, so whoever
-    /// comes with one runs on a data folder whose votes and copies count for nothing any more. Such
+    /// comes with one runs on a data directory whose votes and copies count for nothing any more. Such
     /// a node is refused in both directions, and the connections that it has are closed.
     pub fn set_removed(&self, removed: BTreeSet<NodeId>) {
         self.current.send_if_modified(|known| {
@@ -118,7 +118,7 @@ impl IdentityCell {
     }
 
     /// Whom somebody of a cluster looked for at this process's address while it belonged to none:
-    /// most likely it is that member, and its data folder is gone.
+    /// most likely it is that member, and its data directory is gone.
     pub fn mistaken_for(&self) -> Option<(ClusterId, NodeId)> {
         *lock(&self.mistaken_for)
     }

@@ -59,7 +59,7 @@ pub(crate) struct Codec(Vault);
 
 impl Codec {
     pub(crate) fn new(key: Option<&Key>) -> Self {
-        // So that the same key may also be that of a data folder.
+        // So that the same key may also be that of a data directory.
         Self(key.map(|key| Vault::new(Key::new(key.derive("backup", &[])))).unwrap_or_default())
     }
 

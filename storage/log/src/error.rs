@@ -21,7 +21,7 @@ pub enum LogError {
         source: Arc<io::Error>,
     },
     /// Another process has the log open.
-    #[error("log {0} is in use by another process; stop that one or choose another data folder")]
+    #[error("log {0} is in use by another process; stop that one or choose another data directory")]
     InUse(PathBuf),
     /// There are files that are not those of a log.
     #[error(
@@ -40,26 +40,26 @@ pub enum LogError {
         /// Its format.
         found: u32,
     },
-    /// The log, or a file of it, was made for another data folder. Nothing was changed.
+    /// The log, or a file of it, was made for another data directory. Nothing was changed.
     #[error(
-        "log file {path} belongs to data folder {found:016x}, not to this one, {expected:016x}: \
+        "log file {path} belongs to data directory {found:016x}, not to this one, {expected:016x}: \
          with another node's votes and entries this one must not go on. Put the folders and files \
-         back to where they were made, or run `onefold node repair` on the data folder and start the \
+         back to where they were made, or run `onefold node repair` on the data directory and start the \
          node again: it will join as a new node and get everything from the others"
     )]
     OtherOwner {
         /// The file.
         path: PathBuf,
-        /// The number of the data folder that it was made for.
+        /// The number of the data directory that it was made for.
         found: u64,
-        /// The number of the data folder that it was opened for.
+        /// The number of the data directory that it was opened for.
         expected: u64,
     },
     /// A file is damaged in a place that was acknowledged. Nothing was changed or repaired.
     #[error(
         "log file {file} is damaged at byte {offset}: {reason}. Acknowledged entries or votes may \
          be lost, so this replica must not go on, and an older copy of the folder would not know \
-         them either: run `onefold node repair` on the data folder and start the node again: it will \
+         them either: run `onefold node repair` on the data directory and start the node again: it will \
          join as a new node and get everything from the others"
     )]
     Corrupt {
@@ -73,7 +73,7 @@ pub enum LogError {
     /// A file of the log is gone.
     #[error(
         "log file {0} is missing. Acknowledged entries or votes may be lost, so this replica must \
-         not go on: bring that very file back, or run `onefold node repair` on the data folder and \
+         not go on: bring that very file back, or run `onefold node repair` on the data directory and \
          start the node again: it will join as a new node and get everything from the others"
     )]
     Missing(PathBuf),

@@ -40,7 +40,7 @@ pub struct LogOptions {
     pub retained_bytes: u64,
     /// Bytes of appends that may wait; beyond it [`Log::append`] waits.
     pub queue_bytes: u64,
-    /// Whose log it is: the number of the data folder that it belongs to, written into each of its
+    /// Whose log it is: the number of the data directory that it belongs to, written into each of its
     /// files. A log, or a file of it, that was made for another one is refused.
     pub owner: u64,
     /// Whether there must be a log already. One that is gone took promises along, and is not begun

@@ -48,7 +48,7 @@ pub enum HostError {
     /// The log holds a group that this node should not host.
     #[error(
         "the log holds group {group}, but this node is not set up to host it; start the node with \
-         the configuration or program version that wrote this data folder"
+         the configuration or program version that wrote this data directory"
     )]
     UnknownGroup {
         /// The group.
@@ -77,7 +77,7 @@ pub enum HostError {
         first: LogIndex,
     },
     /// What log and table hold of a group contradicts itself, which no crash of this program causes.
-    #[error("group {group} cannot start from this data folder: {source}")]
+    #[error("group {group} cannot start from this data directory: {source}")]
     Restore {
         /// The group.
         group: GroupId,

@@ -83,7 +83,7 @@ impl Host {
     /// Recovers the groups from log and table, and starts to take part in them. Call it within a
     /// tokio runtime; [`register`](Self::register) its methods, or it hears from nobody.
     ///
-    /// `recovered` is what [`Log::open`] gave, and `table` must be opened from the same data folder.
+    /// `recovered` is what [`Log::open`] gave, and `table` must be opened from the same data directory.
     /// Groups that are in neither are formed as their [`GroupSpec`] says.
     ///
     /// # Errors

@@ -223,7 +223,7 @@ impl LocalCluster {
         Ok(id)
     }
 
-    /// Removes a node from the cluster and forgets it. Its data folder stays.
+    /// Removes a node from the cluster and forgets it. Its data directory stays.
     pub async fn remove_node(&mut self, id: u64) -> anyhow::Result<()> {
         let position = self.slot(id)?;
         let others = self.slots.iter().filter(|slot| slot.entry.id != id);

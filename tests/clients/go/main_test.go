@@ -22,7 +22,7 @@ const patience = 60 * time.Second
 
 var (
 	onefold = flag.String("onefold", "", "the program onefold")
-	dataDir = flag.String("data-dir", "", "the data folder of a running `onefold dev`")
+	dataDir = flag.String("data-dir", "", "the data directory of a running `onefold dev`")
 )
 
 // A node of the cluster, as dev.json lists it.

@@ -28,7 +28,7 @@ pub enum ChangeRefused {
     /// The node left for good.
     #[error(
         "node {0} was removed from the cluster, and its number is not given again; let the machine \
-         join as a new node on an empty data folder"
+         join as a new node on an empty data directory"
     )]
     Removed(NodeId),
     /// Nobody could connect to it.

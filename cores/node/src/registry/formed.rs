@@ -1,4 +1,4 @@
-//! The part of the registry that a node keeps in its data folder, and tells those that join.
+//! The part of the registry that a node keeps in its data directory, and tells those that join.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -14,7 +14,7 @@ pub struct Member {
     pub id: NodeId,
     /// Where other nodes reach it: `HOST:PORT`.
     pub address: String,
-    /// Which data folder is meant.
+    /// Which data directory is meant.
     pub incarnation: u64,
 }
 
@@ -51,7 +51,7 @@ impl Formed {
         self.founders.clone()
     }
 
-    /// The member whose data folder has this incarnation.
+    /// The member whose data directory has this incarnation.
     pub fn member(&self, incarnation: u64) -> Option<&Member> {
         self.members.iter().find(|member| member.incarnation == incarnation)
     }

@@ -37,7 +37,7 @@ pub struct NodeRecord {
     pub id: NodeId,
     /// Where it is reached.
     pub address: String,
-    /// Its data folder; none before it came.
+    /// Its data directory; none before it came.
     pub incarnation: Option<u64>,
     /// What it is to the cluster.
     pub state: NodeState,
@@ -157,7 +157,7 @@ impl Registry {
         self.members().find(|record| record.replaces == Some(of))
     }
 
-    /// The members as data folders list them.
+    /// The members as data directories list them.
     pub fn as_members(&self) -> Vec<Member> {
         let member = |record: &NodeRecord| {
             let (id, address) = (record.id, record.address.clone());

@@ -166,7 +166,7 @@ pub(super) fn wrong_format(found: u8, read: u8) -> String {
     }
     format!(
         "its format is {found}, which no released version wrote, and this program reads {read}; \
-         start with a new data folder"
+         start with a new data directory"
     )
 }
 
@@ -223,7 +223,7 @@ mod tests {
         decode::<State>(GroupId::KV, "state", &bytes).expect_err("a newer format");
         bytes[0] = 1;
         let error = decode::<State>(GroupId::KV, "state", &bytes).expect_err("an older format");
-        assert!(error.to_string().contains("new data folder"), "{error}");
+        assert!(error.to_string().contains("new data directory"), "{error}");
         decode::<State>(GroupId::KV, "state", &[]).expect_err("no format");
         decode::<State>(GroupId::KV, "state", &[FORMAT]).expect_err("cut off");
     }

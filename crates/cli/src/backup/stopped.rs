@@ -19,7 +19,7 @@ const FILES_NAMED: usize = 100;
 #[derive(Args)]
 #[command(next_help_heading = "From stopped nodes")]
 pub struct StoppedArgs {
-    /// Read the data folder of a stopped node instead of a running cluster; repeat it for each node that
+    /// Read the data directory of a stopped node instead of a running cluster; repeat it for each node that
     /// is left. The folder is not changed: its log and table are copied to TMPDIR.
     #[arg(long, value_name = "DIR")]
     data_dir: Vec<PathBuf>,

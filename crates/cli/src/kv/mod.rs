@@ -174,7 +174,7 @@ pub enum KvCommand {
     /// Save, check and restore files of the whole keyspace.
     #[command(subcommand)]
     Snapshot(etcd::snapshot::SnapshotCommand),
-    /// Fill the empty keyspace from a file of `etcdctl snapshot save`, or a stopped member's data folder,
+    /// Fill the empty keyspace from a file of `etcdctl snapshot save`, or a stopped member's data directory,
     /// with all revisions, versions, leases, users and roles. An import that was interrupted goes on.
     ImportEtcd {
         /// The file, or the folder that etcd was started with.

@@ -34,7 +34,7 @@ pub struct SandboxArgs {
 enum ModeName {
     /// Installed programs, to read. Where the kernel cannot do that, commands are refused.
     Strict,
-    /// All but data folders and keys. Where the kernel cannot do that, everything.
+    /// All but data directories and keys. Where the kernel cannot do that, everything.
     Relaxed,
     /// Everything, and there are no limits.
     Off,

@@ -101,7 +101,7 @@ pub fn offer(login: &Path) -> bool {
             (usual_path()?, std::path::absolute(login).ok().filter(|it| it.exists())?);
         if !usual.exists() {
             std::fs::create_dir_all(usual.parent()?).ok()?;
-            // It may lead to a data folder that is gone.
+            // It may lead to a data directory that is gone.
             drop(std::fs::remove_file(&usual));
             std::os::unix::fs::symlink(&login, &usual).ok()?;
         }

@@ -310,7 +310,7 @@ fn a_damaged_or_foreign_log_keeps_its_node_down_and_the_others_serve() {
     copy(&second.join("log"), &own_log);
     replace(&second.join("log"), &other_log);
     let line = cluster.refuses(2);
-    assert!(line.contains("belongs to data folder"), "{line}");
+    assert!(line.contains("belongs to data directory"), "{line}");
     cluster.assert_serves("without node 2");
     replace(&second.join("log"), &own_log);
     cluster.act("start", 2);

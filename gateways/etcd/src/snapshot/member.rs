@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use super::read::{EtcdFile, SnapshotError};
 use super::{WriteError, replay, wal, write};
 
-/// How the name of a member's file ends, from its data folder on.
+/// How the name of a member's file ends, from its data directory on.
 const DB: &str = "snap/db";
 
 /// An etcd's content, wherever it was found.
@@ -46,7 +46,7 @@ pub enum Log {
 }
 
 impl Found {
-    /// Opens a snapshot, a member's `db` file, or the data folder of a member that is stopped.
+    /// Opens a snapshot, a member's `db` file, or the data directory of a member that is stopped.
     ///
     /// # Errors
     /// When there is nothing of these, or it is damaged or in use.
@@ -63,7 +63,7 @@ impl Found {
     }
 }
 
-/// The `db` file in a data folder, in the `member` folder within, or in the one of snapshots within that.
+/// The `db` file in a data directory, in the `member` folder within, or in the one of snapshots within that.
 fn db_in(folder: &Path) -> Result<PathBuf, SnapshotError> {
     let places = [folder.join("member").join(DB), folder.join(DB), folder.join("db")];
     let found = places.into_iter().find(|place| place.is_file());

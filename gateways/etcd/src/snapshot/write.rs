@@ -23,7 +23,7 @@ pub(crate) enum WriteError {
     Store(#[from] KvError),
     /// The file's error.
     #[error(
-        "the snapshot cannot be written to the data folder: {0}; make room there, then try again"
+        "the snapshot cannot be written to the data directory: {0}; make room there, then try again"
     )]
     File(#[from] BoltError),
 }

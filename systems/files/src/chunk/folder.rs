@@ -31,7 +31,7 @@ pub enum StoreError {
     /// The folder belongs to another cluster.
     #[error(
         "the chunk folder {path} belongs to cluster {found}, and this node to {expected}; start it \
-         with the data folder of its own cluster"
+         with the data directory of its own cluster"
     )]
     OtherCluster {
         /// The folder.

@@ -58,7 +58,7 @@ pub(crate) enum TaskError {
     #[error(transparent)]
     Files(#[from] FilesError),
     /// The worker's own disk refused.
-    #[error("cannot {action} {}: {source}; check the disk that holds the data folder", path.display())]
+    #[error("cannot {action} {}: {source}; check the disk that holds the data directory", path.display())]
     Disk {
         /// What was tried.
         action: &'static str,

@@ -153,7 +153,7 @@ fn print_log_summary(log: Log) {
         Log::NotNeeded | Log::Read { requests: 0, .. } => {}
         Log::Missing => eprintln!(
             "note: this is a member's db file alone; if that member was killed, its last writes are only \
-             in its log: name its data folder instead of the file to have them, too"
+             in its log: name its data directory instead of the file to have them, too"
         ),
         Log::Read { requests, unconfirmed } => eprintln!(
             "note: {requests} requests of the member's log are newer than its db file and are included; \

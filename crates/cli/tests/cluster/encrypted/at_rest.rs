@@ -1,4 +1,4 @@
-//! What a thief finds in a data folder.
+//! What a thief finds in a data directory.
 
 use super::{S3, Site, has};
 
