@@ -11,11 +11,10 @@ use onefold_kv::LocalKv;
 use onefold_mapreduce::{JobId, MapReduceError};
 use onefold_node_core::catalog::DEFAULT_NAME;
 use onefold_services::ServicesNode;
-use onefold_transport::{Peers, RemoteCode, RemoteError, Router};
+use onefold_transport::{Peers, RemoteCode, RemoteError};
 use onefold_types::{GroupId, NodeId};
 
-use crate::{S3Keys, Security, access_keys, authentication, console, explain, logins, rpc};
-use crate::{owners, propagation, tokens, users};
+use crate::{S3Keys, Security};
 
 /// What access control asks of the parts of a node that stand above it.
 #[async_trait]
@@ -94,19 +93,6 @@ impl AccessControl {
         self.security.directory.follow(&self.system, worker).await;
     }
 
-    /// Enters its methods into the node's router, and has every call of that router authorized.
-    pub fn register(self: &Arc<Self>, router: &mut Router) {
-        router.set_interceptor(Arc::new(rpc::Authorizing::new(self)));
-        access_keys::register(self, router);
-        console::register(self, router);
-        explain::register(self, router);
-        logins::register(self, router);
-        owners::register(self, router);
-        propagation::register(self, router);
-        tokens::register(self, router);
-        users::register(self, router);
-    }
-
     /// The name of the users' keyspace that a group holds.
     pub(crate) fn keyspace_of(&self, group: GroupId) -> Option<String> {
         if group == GroupId::KV {
@@ -123,15 +109,5 @@ impl AccessControl {
                 known.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
             }
         }
-    }
-
-    /// Looks up access keys for the S3 gateway.
-    pub fn for_s3(self: &Arc<Self>) -> Arc<dyn onefold_s3::AccessKeys> {
-        Arc::new(authentication::S3Authenticator(self.clone()))
-    }
-
-    /// Looks up sessions and their users for the console.
-    pub fn for_console(self: &Arc<Self>) -> Box<dyn onefold_console::Authenticator> {
-        Box::new(console::ConsoleAuthenticator(self.clone()))
     }
 }

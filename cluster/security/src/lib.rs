@@ -26,6 +26,7 @@ mod ca;
 mod config;
 mod console;
 mod directory;
+mod entry_points;
 mod explain;
 mod logins;
 mod owners;

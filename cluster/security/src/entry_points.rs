@@ -1,0 +1,33 @@
+//! Connects access control to the peer port, the S3 gateway and the console.
+
+use std::sync::Arc;
+
+use onefold_transport::Router;
+
+use crate::{AccessControl, access_keys, authentication, console, explain, logins, rpc};
+use crate::{owners, propagation, tokens, users};
+
+impl AccessControl {
+    /// Enters its methods into the node's router, and has every call of that router authorized.
+    pub fn register(self: &Arc<Self>, router: &mut Router) {
+        router.set_interceptor(Arc::new(rpc::Authorizing::new(self)));
+        access_keys::register(self, router);
+        console::register(self, router);
+        explain::register(self, router);
+        logins::register(self, router);
+        owners::register(self, router);
+        propagation::register(self, router);
+        tokens::register(self, router);
+        users::register(self, router);
+    }
+
+    /// Looks up access keys for the S3 gateway.
+    pub fn for_s3(self: &Arc<Self>) -> Arc<dyn onefold_s3::AccessKeys> {
+        Arc::new(authentication::S3Authenticator(self.clone()))
+    }
+
+    /// Looks up sessions and their users for the console.
+    pub fn for_console(self: &Arc<Self>) -> Box<dyn onefold_console::Authenticator> {
+        Box::new(console::ConsoleAuthenticator(self.clone()))
+    }
+}
