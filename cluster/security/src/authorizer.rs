@@ -275,9 +275,12 @@ pub(crate) async fn ask_etcd_roles(
         let probe = TxnRequest { failure: vec![operation], ..TxnRequest::default() };
         kv.on_behalf_of(caller).txn(probe).await.map(|_| true)
     };
-    ask.await.map_err(|error: KvError| match error.is_worth_another_try() || error.is_closed() {
-        true => unavailable(error),
-        false => Denial::Denied(format!("as the etcd user {name}: {error}")),
+    ask.await.map_err(|error: KvError| match error {
+        _ if error.is_worth_another_try() || error.is_closed() => unavailable(error),
+        KvError::Auth(onefold_kv::AuthError::InvalidToken) => Denial::Denied(format!(
+            "as the etcd user {name}: the keyspace has no such user; add it with `onefold kv user add`"
+        )),
+        _ => Denial::Denied(format!("as the etcd user {name}: {error}")),
     })
 }
 

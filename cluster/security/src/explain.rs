@@ -16,6 +16,7 @@ use onefold_transport::{RemoteError, Router};
 
 use crate::authorizer::{BucketRules, ask_etcd_roles, etcd_user};
 use crate::directory::root;
+use crate::rpc::READS_OF_A_MODULE;
 use crate::users::{absent, current};
 use crate::{AccessControl, invalid, to_remote};
 
@@ -82,6 +83,23 @@ async fn explain(
         (explanation.is_allowed, action, resource)
     {
         add_etcd_roles(control, &user, action, keyspace, within, &mut explanation).await?;
+    }
+    match (explanation.is_allowed, action, resource) {
+        (true, Action::Own, Resource::Keyspace(_)) => explanation.notes.push(
+            "if etcd's users are enabled there, managing them also takes etcd's role root"
+                .to_owned(),
+        ),
+        (true, Action::Write | Action::Own, Resource::Service(_)) => {
+            for read in READS_OF_A_MODULE {
+                let also = describe(rules.decide(Actor::User(&user), Action::Read, read));
+                if !also.is_allowed {
+                    explanation
+                        .notes
+                        .push(format!("deploy and upgrade are denied: {}", also.reason));
+                }
+            }
+        }
+        _ => {}
     }
     if control.security.ports.peer.is_none() {
         explanation

@@ -91,7 +91,8 @@ async fn set_role(control: &AccessControl, user: &User) -> Result<(), RemoteErro
             if *role == Role::Admin { Vec::new() } else { note_removal(&directory, &record) };
         if record.user.role != *role {
             record.user.role = *role;
-            record.revocations.get_or_insert_default();
+            let revocations = record.revocations.get_or_insert_default();
+            revocations.role_changes = revocations.role_changes.saturating_add(1);
         }
         Ok((record, notes))
     };
@@ -113,6 +114,11 @@ async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(
                 return invalid(format!(
                     "{name} has {LOGINS_MAX} revoked logins, which is the most; use --all"
                 ));
+            }
+            Logins::All if name == crate::directory::root().name => {
+                return invalid(
+                    "each node issues root's admin.pem without a generation, so --all would not end it; name each login with --certificate",
+                );
             }
             Logins::All if !has_foreign_ca(control) => {
                 revoked.generation = revoked.generation.saturating_add(1);

@@ -26,6 +26,9 @@ pub(crate) struct Revocations {
     pub(crate) logins: BTreeSet<LoginId>,
     /// Certificates of the cluster's own CA with a lower generation are void.
     pub(crate) generation: u32,
+    /// How often the role was changed. By it two sites tell which of them has the later role.
+    #[serde(default)]
+    pub(crate) role_changes: u32,
 }
 
 impl UserRecord {

@@ -140,6 +140,13 @@ async fn remove(
 }
 
 async fn remove_user(control: &AccessControl, name: &str) -> Result<bool, RemoteError> {
+    // An admin.pem is valid without any record, so only this one keeps a revoked copy out.
+    if name == crate::directory::root().name
+        && let Some(entry) = current(control).await?.users.get(name)
+        && entry.record.revocations.as_ref().is_some_and(|it| !it.logins.is_empty())
+    {
+        return invalid("root has revoked logins, which would be valid again without it; keep it");
+    }
     for (access_key, _) in control.keys.of_users().await?.iter().filter(|(_, user)| user.0 == name)
     {
         control.keys.remove(access_key).await?;

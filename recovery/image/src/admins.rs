@@ -45,9 +45,10 @@ fn kept(source: &Records, target: &Records, are_partners: bool) -> BTreeSet<Stri
     }
     // The source has not heard of a removal in the target, and must not undo it.
     for (name, number) in &theirs {
-        // A demotion leaves the same note. If both have it, and the user, then the source has promoted her again.
+        // A demotion leaves the same note. It is undone only by a later change of that user's role.
+        let changes = role_changes(source, name, *number).zip(role_changes(target, name, *number));
         let is_promoted =
-            removed(source, name) == Some(*number) && number_of(target, name) == Some(*number);
+            changes.is_some_and(|(theirs, ours)| theirs > ours) || ours.get(name) == Some(number);
         if removed(target, name) == Some(*number) && !is_promoted {
             kept.extend([format!("{USERS}{name}"), format!("{REMOVED}{name}")]);
         }
@@ -65,10 +66,12 @@ fn admins(records: &Records) -> BTreeMap<&str, u64> {
     admins.collect()
 }
 
-/// The number of the user of this name, whatever its role.
-fn number_of(records: &Records, name: &str) -> Option<u64> {
+/// How often the role of this user was changed; none if there is no user of this name and number.
+fn role_changes(records: &Records, name: &str, number: u64) -> Option<u64> {
     let record = records.get(format!("{USERS}{name}").as_bytes())?;
-    serde_json::from_slice::<Value>(record).ok()?["number"].as_u64()
+    let record = serde_json::from_slice::<Value>(record).ok()?;
+    let changes = record["amended"]["revocations"]["role_changes"].as_u64();
+    (record["number"] == number).then(|| changes.unwrap_or(0))
 }
 
 /// The number of the last administrator of this name who was removed.
@@ -93,6 +96,15 @@ mod tests {
         user.into_iter().chain(removal).map(record).collect()
     }
 
+    /// A cluster that has demoted `ada` once, and has changed her role so many times in all.
+    fn changed(role: &str, times: u64) -> Records {
+        let amended = json!({ "revocations": { "role_changes": times } });
+        let record = json!({ "user": { "role": role }, "number": 1, "amended": amended });
+        let mut records = site(None, Some(1));
+        records.insert(format!("{USERS}ada").into(), record.to_string().into());
+        records
+    }
+
     #[test]
     fn a_target_keeps_its_own_administrators_and_no_removal_is_undone() {
         for (case, source, target, are_partners, kept_keys) in [
@@ -105,7 +117,9 @@ mod tests {
             ("that was before they met", site(None, Some(2)), site(Some(1), None), false, 1),
             ("that is no news", site(None, Some(2)), site(Some(1), Some(2)), true, 1),
             ("removed at the target", site(Some(1), None), site(None, Some(1)), true, 2),
-            ("demoted and promoted again", site(Some(1), Some(1)), site(Some(1), Some(1)), true, 0),
+            ("promoted again at the source", changed("admin", 2), changed("member", 1), true, 0),
+            ("then demoted at the target", changed("admin", 2), changed("member", 3), true, 2),
+            ("promoted again at both", changed("admin", 2), changed("admin", 2), true, 0),
             ("then removed at the target", site(Some(1), Some(1)), site(None, Some(1)), true, 2),
         ] {
             assert_eq!(kept(&source, &target, are_partners).len(), kept_keys, "{case}");

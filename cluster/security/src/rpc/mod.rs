@@ -26,6 +26,8 @@ use tokio::sync::OnceCell;
 use crate::authorizer::actor;
 use crate::{AccessControl, to_remote};
 
+pub(crate) use services::READS_OF_A_MODULE;
+
 type Answer = Result<EncodedAnswer, RemoteError>;
 
 pub(crate) struct Authorizing {

@@ -10,6 +10,10 @@ use onefold_transport::{EncodedAnswer, Method, PendingCall};
 
 use super::{Answer, UserCall};
 
+/// What a program can read on a node of an earlier release, and so whoever supplies one must be able to.
+pub(crate) const READS_OF_A_MODULE: [Resource<'static>; 2] =
+    [Resource::Keyspace(DEFAULT_NAME), Resource::AllBuckets];
+
 impl UserCall<'_> {
     pub(super) async fn on_service(&self, call: PendingCall) -> Answer {
         let sees = |name: &str| self.sees(Resource::Service(name));
@@ -35,9 +39,9 @@ impl UserCall<'_> {
         };
         self.require_on(Resource::Service(&name))?;
         if matches!(call.method, DeployService::ID | UpgradeService::ID) {
-            // What a program can read on a node of an earlier release.
-            self.require(Action::Read, Resource::Keyspace(DEFAULT_NAME))?;
-            self.require(Action::Read, Resource::AllBuckets)?;
+            for resource in READS_OF_A_MODULE {
+                self.require(Action::Read, resource)?;
+            }
         }
         let (Some(services), owner) = (&self.control.services, self.owner()) else {
             return call.run().await;

@@ -204,7 +204,7 @@ fn the_schedule_outlives_the_node_that_runs_it_and_tells_of_failures() {
 #[test]
 fn a_backup_names_the_keyspace_that_has_lost_its_majority_and_status_shows_the_failing_worker() {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut cluster = LocalCluster::start(&folder.path().join("cluster"), 5);
+    let mut cluster = LocalCluster::start(folder.path(), 5);
     let target = |name: &str| folder.path().join(name).display().to_string();
     cluster.must(&["kv", "keyspace", "create", "team"]);
     let keyspaces = json(&cluster.must(&["kv", "keyspace", "list", "--output", "json"]));

@@ -19,7 +19,9 @@ fn histograms_count_the_requests_of_clients_and_promtool_accepts_both_pages() {
     site.start(1, "");
     site.until("grep 'is ready' n1.log");
     let port = site.base_port + 60;
-    site.must(&format!("onefold service deploy --name counter --port {port} '{COUNTER}'"));
+    site.must(&format!(
+        "onefold --endpoint $PEER1 service deploy --name counter --port {port} '{COUNTER}'"
+    ));
     // The node adds its offset to the port.
     let service = format!("{curl} -fsS http://127.0.0.1:{}/", port + 1);
     site.until(&service);
@@ -28,7 +30,7 @@ fn histograms_count_the_requests_of_clients_and_promtool_accepts_both_pages() {
 
     let before = scrape("HTTP1");
     site.must(&format!(
-        "seq 100000 >large; onefold fs mkdir /data; onefold fs put large /data/a
+        "export ONEFOLD_ENDPOINT=$PEER1; seq 100000 >large; onefold fs mkdir /data; onefold fs put large /data/a
          onefold fs cat /data/a | cmp - large; echo record | onefold fs append /data/b
          {service}; {service}
          {curl} -sS http://$S31/data/a; {curl} -sS -T large http://$S31/data/c

@@ -61,3 +61,17 @@ fn a_withdrawn_grant_key_role_or_login_ends_at_every_node() {
            grep -h node.list n?/audit/refusals.jsonl | grep '"role":"member"'; grep 'login was revoked' n?/audit/refusals.jsonl"#,
     );
 }
+
+#[test]
+fn a_revoked_login_of_root_does_not_come_back() {
+    let site = Site::of_three("");
+    site.must(
+        "cp n2/tls/admin.pem stolen; onefold --login stolen user list
+         onefold user add root --role admin | onefold --login own login
+         onefold --login own user revoke-login root --certificate stolen
+         fails onefold --login own user revoke-login root --all
+         fails onefold --login own user remove root
+         fails onefold --login stolen user list
+         onefold --login own user list",
+    );
+}
