@@ -262,7 +262,8 @@ mod tests {
         let (laptop, desktop, later) =
             (login(b"laptop", 0), login(b"desktop", 0), login(b"later", 1));
         let before = directory(Role::Admin, None);
-        let one = Revocations { logins: laptop.login.into_iter().collect(), generation: 0 };
+        let logins = laptop.login.into_iter().collect();
+        let one = Revocations { logins, ..Revocations::default() };
         let all = Revocations { generation: 1, ..Revocations::default() };
         for (revocations, expected) in [(one, [false, true, true]), (all, [false, false, true])] {
             let after = directory(Role::Admin, Some(revocations));
