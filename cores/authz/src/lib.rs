@@ -5,8 +5,10 @@
 //! action        what is asked for, and on what
 //! grants        rights such as `write:bucket/logs-*`
 //! permissions   all that one user holds: role, grants and policies, also those of its groups
-//! decision      the rules; what no rule allows is denied
-//! s3            the rules for buckets and objects: IAM policies and ACLs
+//! iam           S3's policies and ACLs, each alone
+//! rules         what no rule allows is denied
+//! s3            the rules for buckets and objects: how policies and ACLs combine
+//! decision      the answer, with its reason
 //! authorizer    the trait through which ports and systems ask a node, and the audit event
 //! ```
 //!
@@ -24,8 +26,10 @@ mod action;
 mod authorizer;
 mod decision;
 pub mod grants;
+mod iam;
 mod permissions;
 mod principal;
+mod rules;
 pub mod s3;
 #[cfg(test)]
 mod tests;
@@ -34,6 +38,7 @@ pub use action::{Action, Resource, ResourceKind, UnknownAction};
 pub use authorizer::{
     Agent, AuditEvent, AuditLog, Authorizer, Origin, Outcome, Request, RequestContext,
 };
-pub use decision::{Actor, Basis, Context, Decision, decide};
+pub use decision::{Basis, Decision};
 pub use permissions::{Permissions, Source};
 pub use principal::{Denial, InvalidLoginId, LoginId, Principal, Role, Subject};
+pub use rules::{Actor, Context, decide};

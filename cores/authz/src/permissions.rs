@@ -7,7 +7,7 @@ use core::fmt;
 
 use crate::Role;
 use crate::grants::{Access, Grant, Kind, RESERVED_NAME, Rights};
-use crate::s3::{Policy, PolicyError};
+use crate::iam::{Policy, PolicyError};
 
 /// Where a right or a prohibition comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]

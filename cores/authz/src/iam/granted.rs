@@ -62,12 +62,12 @@ impl Policy {
     }
 
     /// Whether it allows everything.
-    pub(super) fn is_unlimited(&self) -> bool {
+    pub(crate) fn is_unlimited(&self) -> bool {
         self.0.iter().all(|it| it.allows) && self.0.contains(&on_buckets(true, &["*"], "*"))
     }
 
     /// Whether it may allow anything with a bucket.
-    pub(super) fn mentions(&self, bucket: &str) -> bool {
+    pub(crate) fn mentions(&self, bucket: &str) -> bool {
         let (whole, within) = (format!("{ARN}{bucket}"), format!("{ARN}{bucket}/"));
         let mut allowing =
             self.0.iter().filter(|it| it.allows && it.actions.items != [LIST_BUCKETS]);

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 /// The account of whatever no other one has.
 const FIRST: &str = "onefold";
-pub(super) static FIRST_ACCOUNT: Account = Account(Cow::Borrowed(FIRST));
+pub(crate) static FIRST_ACCOUNT: Account = Account(Cow::Borrowed(FIRST));
 /// Fewer than a canonical id has, so that no account has the name of another one's.
 const NAME_CHARS: core::ops::RangeInclusive<usize> = 3..=63;
 const ID_CHARS: usize = 64;

@@ -1,7 +1,6 @@
-//! The rules for buckets and objects, at whichever port they are asked for.
+//! The languages in which S3 states rights: IAM policies and ACLs.
 //!
 //! ```text
-//! rules        how the policies of key, user and bucket and the ACLs combine
 //! policy       what one policy says of a request;  document, conditions, facts: its parts
 //! granted      a grant on buckets, as a policy
 //! acl          access control lists
@@ -17,11 +16,11 @@ mod document;
 mod facts;
 mod granted;
 mod policy;
-mod rules;
 
+pub(crate) use account::FIRST_ACCOUNT;
 pub use account::{Account, InvalidAccount};
 pub use actions::{Action, Level};
 pub use facts::Attributes;
+pub(crate) use facts::Facts;
+pub(crate) use policy::Verdict;
 pub use policy::{Policy, PolicyError, Resource, check_key_policy};
-pub use rules::{Bucket, Context, Object, Requester};
-pub(crate) use rules::{Signer, decide};

@@ -1,4 +1,5 @@
-//! How policies and ACLs combine ("How Amazon S3 authorizes a request", S3 user guide).
+//! The rules for buckets and objects, at whichever port they are asked for: how policies and ACLs combine
+//! ("How Amazon S3 authorizes a request", S3 user guide).
 //!
 //! Within its own account, an access key without a policy may do whatever the bucket's policy does not deny; a key
 //! with one, or a user, needs a permission from one of the two. For what another account owns, that account also has
@@ -8,11 +9,12 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 
-use super::account::FIRST_ACCOUNT;
-use super::acl::{Grants, Permission};
-use super::facts::Facts;
-use super::policy::Verdict;
-use super::{Account, Action, Attributes, Level, Policy, Resource};
+use crate::iam::acl::{Grants, Permission};
+pub use crate::iam::{
+    Account, Action, Attributes, InvalidAccount, Level, Policy, PolicyError, Resource, acl,
+    check_key_policy,
+};
+use crate::iam::{FIRST_ACCOUNT, Facts, Verdict};
 use crate::{Basis, Decision, Permissions, Source};
 
 /// Who sent a request to the S3 API. The default is an anonymous client.

@@ -39,13 +39,13 @@ impl Attributes {
 
 /// One request, as far as policies look at it.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Facts<'a> {
+pub(crate) struct Facts<'a> {
     /// The account, and the access key or the user's name.
-    pub(super) requester: Option<(&'a Account, &'a str)>,
+    pub(crate) requester: Option<(&'a Account, &'a str)>,
     /// The bucket's owner.
-    pub(super) owner: &'a Account,
-    pub(super) auth_type: Option<&'static str>,
-    pub(super) attributes: &'a Attributes,
+    pub(crate) owner: &'a Account,
+    pub(crate) auth_type: Option<&'static str>,
+    pub(crate) attributes: &'a Attributes,
 }
 
 impl<'r> Facts<'r> {

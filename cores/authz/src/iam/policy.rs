@@ -68,7 +68,7 @@ pub(super) enum Principal {
 
 /// What a policy says of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(crate) enum Verdict {
     Allowed,
     /// Nothing; somebody else may allow it.
     Silent,
@@ -78,7 +78,7 @@ pub(super) enum Verdict {
 
 impl Policy {
     /// What it says of an action on a bucket or an object, and the index of the statement that says so.
-    pub(super) fn judge(
+    pub(crate) fn judge(
         &self,
         action: Action,
         resource: &Resource<'_>,
@@ -94,7 +94,7 @@ impl Policy {
 
     /// The same of all keys that begin with that of `resource`: one statement has to allow them all, and
     /// one that may deny any denies.
-    pub(super) fn judge_below(
+    pub(crate) fn judge_below(
         &self,
         action: Action,
         resource: &Resource<'_>,
