@@ -16,9 +16,9 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use crate::ChangeError;
-use crate::cell::GroupCell;
-use crate::inbox::Event;
 use crate::leader::{GivenUp, Search};
+use crate::shared::cell::GroupCell;
+use crate::shared::inbox::Event;
 use crate::shared::{Shared, Unanswered};
 use crate::wire::{self, ChangeMembershipRequest, milliseconds};
 

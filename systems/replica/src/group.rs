@@ -6,49 +6,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_raft::MembershipChange;
 use onefold_table::SpaceView;
-pub use onefold_types::Leadership;
-use onefold_types::{GroupId, LogIndex, NodeId, SessionTag};
+use onefold_types::{GroupId, Leadership, LogIndex, NodeId, SessionTag};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::cell::GroupCell;
+use crate::command::{AnswerSize, Command, Consistency};
 use crate::host::ShutdownGuard;
-use crate::inbox::Event;
+use crate::shared::cell::GroupCell;
+use crate::shared::inbox::Event;
 use crate::shared::{Shared, Unanswered};
 use crate::{
     ChangeError, GroupStatus, Pause, ProposeError, ReadError, TransferError, change, propose, read,
 };
-
-/// How large the answer to a command may be.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum AnswerSize {
-    /// At most a few KiB, like an acknowledgement: on its way to the leader the command may share a
-    /// call with others. A larger answer is lost ([`ProposeError::Unknown`]).
-    Small,
-    /// Up to a frame.
-    #[default]
-    Any,
-}
-
-/// A command on its way to the log.
-#[derive(Clone, Debug)]
-pub(crate) struct Command {
-    pub(crate) bytes: Bytes,
-    pub(crate) session: Option<SessionTag>,
-    pub(crate) answer: AnswerSize,
-}
-
-/// How fresh a read must be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Consistency {
-    /// Shows every write that was acknowledged anywhere before the read began (Raft dissertation,
-    /// section 6.4).
-    Linearizable,
-    /// Shows every write that was acknowledged longer ago than this.
-    BoundedStale(Duration),
-    /// Whatever this replica has applied.
-    Local,
-}
 
 /// How long a transfer of leadership may take before it is asked for again.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);

@@ -4,8 +4,8 @@ use onefold_transport::LeaderSearch;
 use onefold_types::{GroupId, NodeId};
 use tokio::time::Instant;
 
-use crate::cell::GroupCell;
 use crate::shared::Shared;
+use crate::shared::cell::GroupCell;
 use crate::wire::milliseconds;
 use crate::{ChangeError, ProposeError, ReadError};
 

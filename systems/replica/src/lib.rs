@@ -20,16 +20,14 @@
 //! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
 mod apply;
-mod cell;
 mod change;
 mod clock;
+mod command;
 mod driver;
 mod error;
 mod forward;
 mod group;
-mod groups;
 mod host;
-mod inbox;
 mod leader;
 mod lifecycle;
 mod maintenance;
@@ -43,8 +41,9 @@ mod start;
 mod stored;
 mod wire;
 
+pub use command::{AnswerSize, Consistency};
 pub use error::{GroupError, HostError};
-pub use group::{AnswerSize, Consistency, Group, Leadership};
+pub use group::Group;
 pub use host::{Formation, GroupSpec, Host};
 pub use liveness::{LivenessMap, PeerLiveness};
 pub use onefold_raft::{Membership, MembershipChange};
@@ -54,7 +53,7 @@ pub use onefold_replica_core::{
     ProposeError, ReadError, ReplicaError, Role, StateMachine, TransferError, divergence, liveness,
     replicated_time, state,
 };
-pub use onefold_types::SessionTag;
+pub use onefold_types::{Leadership, SessionTag};
 pub use pause::Pause;
 pub use state::{SESSION_ANSWERS_MAX, SESSION_IDLE_MS_MIN, SESSIONS_MAX};
 pub use stored::StoredReplica;

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use onefold_types::GroupId;
 use tokio::sync::oneshot;
 
-use crate::cell::GroupCell;
-use crate::inbox::Event;
+use crate::shared::cell::GroupCell;
+use crate::shared::inbox::Event;
 use crate::shared::{Shared, lock};
 use crate::start::restore;
 use crate::state::presence;

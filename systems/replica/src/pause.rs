@@ -8,28 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_table::SpaceView;
-use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
-use crate::cell::GroupCell;
 use crate::shared::Shared;
+use crate::shared::cell::GroupCell;
 use crate::{Consistency, Leadership, ReadError, read};
-
-/// When each pause of a group ends at the latest.
-#[derive(Default)]
-pub(crate) struct Pauses(watch::Sender<Vec<Instant>>);
-
-impl Pauses {
-    /// Waits until the pauses of now are over. Later ones are not waited for: the command began before them.
-    pub(crate) async fn pass(&self) {
-        let present = self.0.borrow().clone();
-        let Some(&latest) = present.iter().max() else { return };
-        let mut pauses = self.0.subscribe();
-        let are_over = pauses.wait_for(|now| !now.iter().any(|pause| present.contains(pause)));
-        // One that runs out is over, too.
-        let _ = timeout_at(latest, are_over).await;
-    }
-}
 
 /// While it lives, and no longer than it was asked for, the leader takes no commands: they wait.
 pub struct Pause {
@@ -47,7 +30,7 @@ impl Pause {
         time_max: Duration,
     ) -> Option<Self> {
         let until = Instant::now() + time_max;
-        cell.pauses.0.send_modify(|pauses| pauses.push(until));
+        cell.pauses.begin(until);
         let leadership = *cell.leadership.borrow();
         let pause = Self { shared: shared.clone(), cell: cell.clone(), leadership, until };
         leadership.is_self.then_some(pause)
@@ -73,10 +56,6 @@ impl Pause {
 
 impl Drop for Pause {
     fn drop(&mut self) {
-        self.cell.pauses.0.send_modify(|pauses| {
-            if let Some(own) = pauses.iter().position(|until| *until == self.until) {
-                pauses.swap_remove(own);
-            }
-        });
+        self.cell.pauses.end(self.until);
     }
 }

@@ -8,12 +8,12 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::ProposeError;
-use crate::cell::GroupCell;
+use crate::command::Command;
 use crate::forward::proposals::{forward, outcome, submit};
-use crate::group::Command;
-use crate::inbox::Proposal;
 use crate::leader::Search;
 use crate::shared::Shared;
+use crate::shared::cell::GroupCell;
+use crate::shared::inbox::Proposal;
 
 /// Replicates a command, wherever the leader is.
 ///

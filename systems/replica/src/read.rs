@@ -8,9 +8,9 @@ use onefold_types::LogIndex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::cell::GroupCell;
 use crate::forward::reads::forward;
 use crate::leader::Search;
+use crate::shared::cell::GroupCell;
 use crate::shared::{Shared, Unanswered};
 use crate::{Consistency, ReadError, clock};
 

@@ -14,28 +14,23 @@ use onefold_transport::Peers;
 use onefold_types::GroupId;
 use tokio::sync::watch;
 
-use crate::apply::{self, Appliers, Taker};
-use crate::cell::GroupCell;
+use crate::apply::{self, Appliers};
 use crate::driver::{self, Wiring};
-use crate::groups::Groups;
-use crate::inbox::Inbox;
-use crate::maintenance::{self, Maintenance};
 use crate::persist::stored;
 use crate::shared::Shared;
-use crate::snapshot::{self, Transfers};
+use crate::shared::cell::GroupCell;
+use crate::shared::groups::Groups;
+use crate::shared::inbox::{Inbox, Restored};
+use crate::shared::maintenance::Maintenance;
+use crate::shared::queue::Taker;
+use crate::shared::transfers::Transfers;
 use crate::state::{Checkpoint, Generations, GroupState, Logged, stored_groups};
-use crate::{Formation, GroupSpec, HostConfig, HostError};
+use crate::{Formation, GroupSpec, HostConfig, HostError, maintenance, snapshot};
 
 /// A host that was just started: what it shares, and its threads.
 pub(crate) struct Started {
     pub(crate) shared: Arc<Shared>,
     pub(crate) threads: Vec<JoinHandle<()>>,
-}
-
-/// A group between recovery and the consensus thread.
-pub(crate) struct Restored {
-    pub(crate) seat: GroupSetup<Arc<GroupCell>>,
-    pub(crate) state: GroupState,
 }
 
 /// Recovers every group and starts the threads.

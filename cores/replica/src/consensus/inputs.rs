@@ -7,11 +7,10 @@ use bytes::Bytes;
 use onefold_raft::{PersistSequence, SnapshotMark, SnapshotOutcome};
 use onefold_types::{GroupId, LogIndex, NodeId};
 
-use super::Outputs;
 use crate::liveness::Beat;
 use crate::state::{Checkpoint, StateHash};
 
-/// What became of an [output](Outputs).
+/// What became of an [output](super::Outputs).
 #[derive(Debug)]
 pub enum Report {
     /// One append to the log is durable.
@@ -51,7 +50,7 @@ impl Report {
 }
 
 /// What came from other nodes and from clients since the last round.
-pub struct Arrived<O: Outputs> {
+pub struct Arrived<P, R> {
     /// The last beat of each node that sent any.
     pub beats: BTreeMap<NodeId, Beat>,
     /// Checkpoints of other nodes.
@@ -59,12 +58,12 @@ pub struct Arrived<O: Outputs> {
     /// Frames of Raft messages, as they came.
     pub frames: Vec<(NodeId, Bytes)>,
     /// Commands.
-    pub proposals: Vec<Proposal<O::Proposer>>,
+    pub proposals: Vec<Proposal<P>>,
     /// Who asks what is committed now.
-    pub reads: Vec<(GroupId, O::Reader)>,
+    pub reads: Vec<(GroupId, R)>,
 }
 
-impl<O: Outputs> Default for Arrived<O> {
+impl<P, R> Default for Arrived<P, R> {
     fn default() -> Self {
         Self {
             beats: BTreeMap::new(),

@@ -139,7 +139,11 @@ impl<O: Outputs> Consensus<O> {
     ///
     /// # Errors
     /// What stops the host.
-    pub fn take_in(&mut self, out: &mut O, arrived: Arrived<O>) -> Result<(), ReplicaError> {
+    pub fn take_in(
+        &mut self,
+        out: &mut O,
+        arrived: Arrived<O::Proposer, O::Reader>,
+    ) -> Result<(), ReplicaError> {
         for (from, beat) in arrived.beats {
             self.step_beat(out, from, beat)?;
         }

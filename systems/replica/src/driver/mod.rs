@@ -1,9 +1,6 @@
 //! The consensus thread: brings the [`Consensus`] what waits in the inbox, round by round.
 //!
 //! It never waits for the disk (but for room in the log's queue) and never for the network.
-//!
-//! Waking a thread costs more than a small round, and a lone command would wake this one eight times on three
-//! nodes. So on a node that has little to do, the thread that submits work [runs the round](submit_inline).
 
 mod commits;
 mod notices;
@@ -21,16 +18,13 @@ use onefold_types::NodeId;
 
 use self::commits::Commits;
 pub(crate) use self::wiring::Wiring;
-use crate::inbox::{Event, Inbox, Round};
+use crate::shared::inbox::{Event, Restored, Round};
+use crate::shared::rounds::{Rounds, submit_inline};
 use crate::shared::{Shared, lock};
-use crate::start::Restored;
 use crate::{HostError, clock};
 
-/// Most bytes of commands whose round their submitter runs. Where there are more, rounds gain by being larger.
-const INLINE_BYTES_MAX: usize = 2 << 10;
-
-/// What a round works on. The thread that holds it takes from the inbox, so that rounds keep the order of arrival.
-pub(crate) struct Driver {
+/// Consensus, and where its outputs go.
+struct Driver {
     consensus: Consensus<Wiring>,
     out: Wiring,
     next_tick: Instant,
@@ -38,7 +32,7 @@ pub(crate) struct Driver {
 }
 
 /// Ends the driver, and with it log and apply threads, however the consensus thread ends.
-struct Ending<'a>(&'a Mutex<Option<Driver>>);
+struct Ending<'a>(&'a Mutex<Option<Box<dyn Rounds>>>);
 
 impl Drop for Ending<'_> {
     fn drop(&mut self) {
@@ -64,7 +58,7 @@ pub(crate) fn run(
     }
     let now = Instant::now();
     let (next_tick, commits) = (now + shared.config.tick, Commits::new(now));
-    *lock(&shared.driver) = Some(Driver { consensus, out, next_tick, commits });
+    *lock(&shared.driver) = Some(Box::new(Driver { consensus, out, next_tick, commits }));
     let _ending = Ending(&shared.driver);
     loop {
         {
@@ -80,30 +74,11 @@ pub(crate) fn run(
     }
 }
 
-/// Puts something about so many bytes of commands into the inbox, and does its round at once if the node has
-/// nothing else to do. Never waits.
-pub(crate) fn submit_inline<T>(
-    shared: &Shared,
-    bytes: usize,
-    bring: impl FnOnce(&Inbox) -> T,
-) -> T {
-    let is_little = bytes <= INLINE_BYTES_MAX && shared.awaited.get() <= 1;
-    let mut held = is_little.then(|| shared.driver.try_lock().ok()).flatten();
-    let driver = held.as_deref_mut().and_then(Option::as_mut);
-    let Some(driver) = driver.filter(|driver| driver.out.has_room() && shared.inbox.claim_round())
-    else {
-        drop(held);
-        return bring(&shared.inbox);
-    };
-    let brought = bring(&shared.inbox);
-    let round = shared.inbox.take();
-    let due = shared.guarded("consensus", || driver.round(shared, round));
-    shared.inbox.end_round(due.unwrap_or_else(Instant::now));
-    brought
-}
+impl Rounds for Driver {
+    fn has_room(&self) -> bool {
+        self.out.has_room()
+    }
 
-impl Driver {
-    /// Answers when the next round is due if nothing arrives.
     fn round(&mut self, shared: &Shared, round: Round) -> Result<Instant, HostError> {
         let Self { consensus, out, next_tick, commits } = self;
         if shared.config.lease_reads {

@@ -12,12 +12,13 @@ use onefold_types::{GroupId, LogIndex, NodeId};
 use tokio::sync::Semaphore;
 
 use super::notices::Notices;
-use super::submit_inline;
-use crate::apply::{Appliers, Replica, Waiter, Work};
-use crate::cell::GroupCell;
-use crate::inbox::{Proposal, Proposer, Reader};
+use crate::apply::Appliers;
 use crate::liveness::LivenessChange;
 use crate::shared::Shared;
+use crate::shared::cell::GroupCell;
+use crate::shared::inbox::{Proposal, Proposer, Reader};
+use crate::shared::rounds::submit_inline;
+use crate::shared::work::{Waiter, Work};
 use crate::state::GroupState;
 use crate::wire::{BEATS, CHECKPOINTS, MESSAGES};
 use crate::{HostError, ProposeError, ReadError, persist, snapshot};
@@ -67,7 +68,7 @@ impl Wiring {
         let freest = (0..groups.len()).min_by_key(|&applier| groups[applier]).unwrap_or(0);
         self.pinned.insert(cell.id, freest);
         cell.set_applier(self.appliers.0[freest].clone());
-        cell.send_to_applier(Work::Host(Box::new(Replica::new(cell.clone(), state))));
+        cell.send_to_applier(Work::Host { cell: cell.clone(), state: Box::new(state) });
     }
 
     /// Log and apply thread forget a group.

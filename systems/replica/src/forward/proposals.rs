@@ -3,36 +3,31 @@
 //! A call for each command would cost more than the command itself, on both sides. A lonely command
 //! leaves at once; under load the calls grow and their number does not.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use onefold_replica_core::metrics::Counter;
 use onefold_transport::{CallError, Class};
-use onefold_types::{GroupId, NodeId};
+use onefold_types::{GroupId, Leadership, NodeId};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::cell::GroupCell;
-use crate::driver::submit_inline;
-use crate::group::{AnswerSize, Command};
-use crate::inbox::{Inbox, Proposal};
+use crate::ProposeError;
+use crate::command::{AnswerSize, Command};
+use crate::shared::cell::GroupCell;
+use crate::shared::forwarding::Item;
+use crate::shared::inbox::{Inbox, Proposal};
+use crate::shared::rounds::submit_inline;
 use crate::shared::{Shared, Unanswered, lock};
 use crate::wire::{
     self, ProposeItem, ProposeManyRequest, ProposeManyResponse, ReadIndex, ReadIndexRequest,
     milliseconds, split_body,
 };
-use crate::{Leadership, ProposeError, SessionTag};
 
 /// Calls of one group that are under way at once: enough that a command need not wait for a whole
 /// round of the leader's disk, few enough that calls are shared.
 const CALLS_MAX: usize = 4;
-
-/// Most commands in one call.
-const COMMANDS_PER_CALL_MAX: usize = 1024;
-
-/// Bytes of commands at which a call is full; one command may make it longer.
-const CALL_BYTES: usize = 1 << 20;
 
 /// How long a leader may be silent about what it was asked once another node leads. One that handed over
 /// still has the answers to what was committed; one that is frozen or cut off will not answer.
@@ -40,56 +35,6 @@ const LATE_ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// Most bytes of an answer that shares its call with others: all of them fit into one frame.
 const SHARED_ANSWER_BYTES_MAX: usize = 16 << 10;
-
-/// A command that waits for its call.
-struct Item {
-    command: Bytes,
-    session: Option<SessionTag>,
-    leader: NodeId,
-    until: Instant,
-    /// Whether its answer is [small](AnswerSize::Small).
-    is_sharing: bool,
-    reply: oneshot::Sender<Result<Bytes, ProposeError>>,
-}
-
-/// The commands of one group that wait.
-#[derive(Default)]
-pub(crate) struct Forwarding {
-    state: Mutex<State>,
-}
-
-#[derive(Default)]
-struct State {
-    waiting: Vec<Item>,
-    bytes: usize,
-    /// Tasks that take what waits.
-    calls: usize,
-}
-
-impl State {
-    /// The oldest commands for one leader, as many as a call takes.
-    fn take(&mut self) -> Vec<Item> {
-        let Some(first) = self.waiting.first() else { return Vec::new() };
-        let leader = first.leader;
-        let (mut count, mut bytes) = (1, first.command.len());
-        if first.is_sharing {
-            for item in &self.waiting[1..] {
-                if !item.is_sharing
-                    || item.leader != leader
-                    || bytes >= CALL_BYTES
-                    || count == COMMANDS_PER_CALL_MAX
-                {
-                    break;
-                }
-                count += 1;
-                bytes += item.command.len();
-            }
-        }
-        self.bytes -= self.waiting[..count].iter().map(|item| item.command.len()).sum::<usize>();
-        let rest = self.waiting.split_off(count);
-        std::mem::replace(&mut self.waiting, rest)
-    }
-}
 
 /// Has the leader execute a command.
 ///
@@ -108,7 +53,7 @@ pub(crate) async fn forward(
     let is_sharing = size == AnswerSize::Small;
     {
         let limits = &shared.config.limits;
-        let mut state = lock(&cell.forwarding_proposals.state);
+        let mut state = lock(&cell.forwarding_proposals);
         let bytes = state.bytes + command.len();
         if state.waiting.len() >= limits.proposals_waiting_max
             || bytes > limits.proposals_waiting_bytes_max
@@ -138,7 +83,7 @@ async fn run(shared: Arc<Shared>, cell: Arc<GroupCell>) {
     let mut leadership = cell.leadership.subscribe();
     loop {
         let items = {
-            let mut state = lock(&cell.forwarding_proposals.state);
+            let mut state = lock(&cell.forwarding_proposals);
             let items = state.take();
             if items.is_empty() {
                 state.calls -= 1;
@@ -353,49 +298,5 @@ impl<'a> Awaited<'a> {
 impl Drop for Awaited<'_> {
     fn drop(&mut self) {
         self.0.subtract(1);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn state(items: &[(u64, bool, usize)]) -> State {
-        let item = |&(leader, is_sharing, bytes): &(u64, bool, usize)| Item {
-            command: vec![0; bytes].into(),
-            session: None,
-            leader: NodeId(leader),
-            until: Instant::now(),
-            is_sharing,
-            reply: oneshot::channel().0,
-        };
-        let waiting: Vec<_> = items.iter().map(item).collect();
-        State { bytes: waiting.iter().map(|item| item.command.len()).sum(), waiting, calls: 0 }
-    }
-
-    /// How many commands each call takes.
-    fn calls(items: &[(u64, bool, usize)]) -> Vec<usize> {
-        let mut state = state(items);
-        let taken = std::iter::from_fn(|| Some(state.take().len()).filter(|count| *count > 0));
-        let calls = taken.collect();
-        assert_eq!((state.bytes, state.waiting.len()), (0, 0));
-        calls
-    }
-
-    #[test]
-    fn commands_for_one_leader_share_a_call_in_their_order() {
-        assert_eq!(calls(&[(1, true, 5), (1, true, 5), (2, true, 5), (1, true, 5)]), [2, 1, 1]);
-    }
-
-    #[test]
-    fn a_command_with_a_large_answer_has_a_call_of_its_own() {
-        assert_eq!(calls(&[(1, true, 5), (1, false, 5), (1, false, 5), (1, true, 5)]), [1; 4]);
-    }
-
-    #[test]
-    fn a_call_is_bounded_in_commands_and_bytes() {
-        let many = vec![(1, true, 1); COMMANDS_PER_CALL_MAX + 1];
-        assert_eq!(calls(&many), [COMMANDS_PER_CALL_MAX, 1]);
-        assert_eq!(calls(&[(1, true, CALL_BYTES), (1, true, 1), (1, true, 1)]), [1, 2]);
     }
 }

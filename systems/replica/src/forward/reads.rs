@@ -3,7 +3,7 @@
 //! A task asks as long as reads wait, and there is none while nobody reads: most groups of a node
 //! are idle most of the time.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,27 +11,14 @@ use onefold_transport::{CallError, Class};
 use onefold_types::{LogIndex, NodeId};
 
 use crate::ReadError;
-use crate::cell::GroupCell;
-use crate::inbox::Reader;
+use crate::shared::cell::GroupCell;
+use crate::shared::inbox::Reader;
 use crate::shared::{Shared, lock};
 use crate::wire::{ReadIndex, ReadIndexRequest, milliseconds};
 
 /// How long the leader may take to answer, which needs two round trips; a read that has more time asks
 /// again.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(4);
-
-/// The reads of one group that wait.
-#[derive(Default)]
-pub(crate) struct Forwarding {
-    state: Mutex<State>,
-}
-
-#[derive(Default)]
-struct State {
-    waiting: Vec<Reader>,
-    /// Whether a task takes what waits.
-    is_asking: bool,
-}
 
 /// Has the leader asked what is committed.
 ///
@@ -42,7 +29,7 @@ pub(crate) fn forward(
     cell: &Arc<GroupCell>,
     read: Reader,
 ) -> Result<(), ReadError> {
-    let mut state = lock(&cell.forwarding_reads.state);
+    let mut state = lock(&cell.forwarding_reads);
     if state.waiting.len() >= shared.config.limits.reads_waiting_max {
         return Err(ReadError::Overloaded { group: cell.id });
     }
@@ -60,7 +47,7 @@ async fn run(shared: Arc<Shared>, cell: Arc<GroupCell>) {
     let mut leadership = cell.leadership.subscribe();
     loop {
         let batch = {
-            let mut state = lock(&cell.forwarding_reads.state);
+            let mut state = lock(&cell.forwarding_reads);
             state.is_asking = !state.waiting.is_empty();
             if !state.is_asking {
                 return;

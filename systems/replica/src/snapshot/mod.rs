@@ -16,7 +16,7 @@
 mod receive;
 mod send;
 
-pub(crate) use receive::{Transfers, register, resume};
+pub(crate) use receive::{register, resume};
 pub(crate) use send::send;
 
 use std::time::Duration;

@@ -1,20 +1,19 @@
 //! The follower's side of a transfer.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use onefold_raft::SnapshotMark;
-use onefold_replica_core::metrics::{SnapshotCounters, SnapshotMetrics};
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
 
 use super::GIVEN_UP_AFTER;
 use crate::HostError;
-use crate::cell::GroupCell;
+use crate::shared::cell::GroupCell;
+use crate::shared::transfers::Transfer;
 use crate::shared::{Shared, lock};
-use crate::state::{Generation, Piece, PieceError, Staged, Staging};
+use crate::state::{Piece, PieceError};
 use crate::wire::{
     SnapshotBegin, SnapshotBeginRequest, SnapshotBegun, SnapshotPiece, SnapshotPieceRequest,
 };
@@ -24,83 +23,6 @@ const STALLED_AFTER: Duration = Duration::from_secs(30);
 
 /// Time between two looks for transfers that nobody goes on with.
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
-
-/// The snapshots that are coming in or wait to be installed, at most one for each group; and the
-/// counts of both directions.
-#[derive(Default)]
-pub(crate) struct Transfers {
-    by_group: Mutex<BTreeMap<GroupId, Arc<Transfer>>>,
-    pub(super) counts: SnapshotCounters,
-}
-
-/// One snapshot on its way.
-struct Transfer {
-    id: u64,
-    mark: SnapshotMark,
-    generation: Generation,
-    /// Held while a piece is written, so that pieces are written one after the other and none after
-    /// the transfer was given up.
-    received: Mutex<Received>,
-}
-
-struct Received {
-    staging: Staging,
-    last_piece_at: Instant,
-    /// Given up, or taken to be installed.
-    is_over: bool,
-}
-
-impl Transfer {
-    fn new(staging: Staging) -> Self {
-        Self {
-            id: staging.transfer(),
-            mark: staging.mark().clone(),
-            generation: staging.generation(),
-            received: Mutex::new(Received {
-                staging,
-                last_piece_at: Instant::now(),
-                is_over: false,
-            }),
-        }
-    }
-
-    fn is_idle_for(&self, time: Duration) -> bool {
-        // One whose piece is just being taken is not idle, and need not be waited for.
-        self.received.try_lock().is_ok_and(|received| received.last_piece_at.elapsed() > time)
-    }
-}
-
-impl Transfers {
-    /// Takes the staged snapshot with this mark, to be installed. What else there is of the group
-    /// stays: it is replaced by the next transfer.
-    pub(crate) fn take_staged(&self, group: GroupId, mark: &SnapshotMark) -> Option<Staged> {
-        let mut by_group = lock(&self.by_group);
-        let transfer = by_group.get(&group).filter(|transfer| transfer.mark == *mark)?;
-        let mut received = lock(&transfer.received);
-        let staged = received.staging.staged()?;
-        received.is_over = true;
-        drop(received);
-        by_group.remove(&group);
-        Some(staged)
-    }
-
-    /// Ends the transfer of a group that is destroyed. Whoever would begin another one under the
-    /// lock sees that.
-    pub(crate) fn forget(&self, group: GroupId) {
-        if let Some(transfer) = lock(&self.by_group).remove(&group) {
-            lock(&transfer.received).is_over = true;
-        }
-    }
-
-    /// The counts of both directions.
-    pub(crate) fn metrics(&self) -> SnapshotMetrics {
-        self.counts.values()
-    }
-
-    fn find(&self, group: GroupId, id: u64) -> Option<Arc<Transfer>> {
-        lock(&self.by_group).get(&group).filter(|transfer| transfer.id == id).cloned()
-    }
-}
 
 /// Takes up the transfers that the end of the last process interrupted, if they can go on, and
 /// removes all else that transfers have left. From now on, those that nobody goes on with are given

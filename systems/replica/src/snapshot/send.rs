@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 use super::VIEW_KEPT_FOR;
 use crate::HostError;
-use crate::cell::GroupCell;
 use crate::shared::Shared;
+use crate::shared::cell::GroupCell;
 use crate::state::{Export, Piece, Position};
 use crate::wire::{
     SnapshotBegin, SnapshotBeginRequest, SnapshotBegun, SnapshotPiece, SnapshotPieceRequest,

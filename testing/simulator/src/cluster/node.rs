@@ -80,7 +80,7 @@ pub(super) struct Process {
     pub(super) counters: Arc<NodeCounters>,
     /// What waits for the next round.
     pub(super) reports: Vec<Report>,
-    pub(super) arrived: Arrived<World>,
+    pub(super) arrived: Arrived<Reply, Question>,
     /// What the others' clocks show.
     pub(super) clocks: Clocks,
     /// In truth: the time between ticks, when the next is due, and when the process wakes for ticks.

@@ -6,20 +6,19 @@
 //! that they answer. Groups share the room, see [`share`]: a busy one leaves some for others.
 
 use std::collections::BTreeMap;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
 use onefold_raft::MembershipChange;
-use onefold_replica_core::consensus::{self, Arrived, ChangeStep, Report};
+use onefold_replica_core::consensus::{self, Arrived, ChangeStep, GroupSetup, Report};
 use onefold_replica_core::metrics::NodeCounters;
 use onefold_types::{GroupId, LogIndex, NodeId, share};
 use tokio::sync::oneshot;
 
-use crate::driver::Wiring;
+use super::cell::GroupCell;
 use crate::liveness::Beat;
-use crate::start::Restored;
-use crate::state::Checkpoint;
+use crate::state::{Checkpoint, GroupState};
 use crate::{ChangeError, Limits, ProposeError, ReadError, TransferError};
 
 /// Most nodes whose beats wait.
@@ -31,6 +30,12 @@ const CHECKPOINTS_WAITING_MAX: usize = 64 << 10;
 pub(crate) type Proposer = oneshot::Sender<Result<Bytes, ProposeError>>;
 pub(crate) type Reader = oneshot::Sender<Result<LogIndex, ReadError>>;
 pub(crate) type Proposal = consensus::Proposal<Proposer>;
+
+/// A group between recovery and the consensus thread.
+pub(crate) struct Restored {
+    pub(crate) seat: GroupSetup<Arc<GroupCell>>,
+    pub(crate) state: GroupState,
+}
 
 /// Something that the host's own threads and tasks report.
 pub(crate) enum Event {
@@ -60,7 +65,7 @@ impl From<Report> for Event {
 #[derive(Default)]
 pub(crate) struct Round {
     pub(crate) events: Vec<Event>,
-    pub(crate) arrived: Arrived<Wiring>,
+    pub(crate) arrived: Arrived<Proposer, Reader>,
     /// The host stops; there will be no further round.
     pub(crate) is_closed: bool,
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use onefold_types::GroupId;
 
-use crate::cell::GroupCell;
+use super::cell::GroupCell;
 
 /// The groups of a node. Read by everybody, changed by [`crate::lifecycle`] only.
 #[derive(Default)]

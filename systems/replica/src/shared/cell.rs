@@ -11,11 +11,12 @@ use onefold_table::SpaceView;
 use onefold_types::{GroupId, LogIndex, NodeId, Timestamp};
 use tokio::sync::watch;
 
-use crate::apply::{Queue, Work};
-use crate::forward::{proposals, reads};
-use crate::pause::Pauses;
+use super::forwarding::{Commands, Reads};
+use super::pauses::Pauses;
+use super::queue::Queue;
+use super::work::Work;
+use super::{Shared, lock};
 use crate::replicated_time::ReplicatedTime;
-use crate::shared::{Shared, lock};
 use crate::state::{Generations, GroupState, seal_command};
 use crate::{
     GroupMetrics, GroupStatus, Leadership, MemberProgress, ProposeError, Role, SessionTag, clock,
@@ -45,8 +46,8 @@ pub(crate) struct GroupCell {
     confirmed: Mutex<Option<(u64, LogIndex)>>,
     time: Mutex<ReplicatedTime>,
     pub(crate) pauses: Pauses,
-    pub(crate) forwarding_reads: reads::Forwarding,
-    pub(crate) forwarding_proposals: proposals::Forwarding,
+    pub(crate) forwarding_reads: Mutex<Reads>,
+    pub(crate) forwarding_proposals: Mutex<Commands>,
 }
 
 /// Who belongs to a group, as its consensus thread sees it.
@@ -81,8 +82,8 @@ impl GroupCell {
             confirmed: Mutex::new(None),
             time: Mutex::new(ReplicatedTime::new(state.time(), clock::monotonic_micros())),
             pauses: Pauses::default(),
-            forwarding_reads: reads::Forwarding::default(),
-            forwarding_proposals: proposals::Forwarding::default(),
+            forwarding_reads: Mutex::default(),
+            forwarding_proposals: Mutex::default(),
         }
     }
 

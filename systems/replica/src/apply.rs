@@ -9,19 +9,17 @@
 //! same few records anew. A leader applies at once, since somebody waits for the answers; followers
 //! have time to gather, until somebody wants to read.
 
-mod queue;
-
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onefold_raft::{Entry, SnapshotMark};
-use onefold_replica_core::consensus::{self, Report};
+use onefold_replica_core::consensus::Report;
 use onefold_types::GroupId;
 
-pub(crate) use self::queue::{Queue, Taker};
-use crate::cell::GroupCell;
-use crate::inbox::Proposer;
+use crate::shared::cell::GroupCell;
+use crate::shared::queue::{Queue, Taker};
+use crate::shared::work::{Waiter, Work};
 use crate::shared::{Shared, lock};
 use crate::state::{Applied, Checkpoint, GroupState};
 use crate::{HostError, ProposeError};
@@ -40,39 +38,13 @@ const GATHERED_BYTES_MAX: usize = 1 << 20;
 const APPLYING_DIVISOR: usize = 32;
 
 /// One group's state on its apply thread, and those who see it from others.
-pub(crate) struct Replica {
-    pub(crate) cell: Arc<GroupCell>,
+struct Replica {
+    cell: Arc<GroupCell>,
     state: GroupState,
     /// When somebody wanted to read last.
     hurried: Option<Instant>,
     /// Bytes of entries that were applied since consensus was woken for that.
     unreported_bytes: usize,
-}
-
-impl Replica {
-    pub(crate) fn new(cell: Arc<GroupCell>, state: GroupState) -> Self {
-        Self { cell, state, hurried: None, unreported_bytes: 0 }
-    }
-}
-
-pub(crate) type Waiter = consensus::Waiter<Proposer>;
-
-/// What the consensus thread hands to an apply thread.
-pub(crate) enum Work {
-    /// Apply these entries, and answer who waits for them; both in the order of the log.
-    Apply { group: GroupId, entries: Vec<Entry>, waiters: Vec<Waiter> },
-    /// Replace the state by the staged snapshot.
-    Install { group: GroupId, mark: SnapshotMark },
-    /// A group is on this thread from now on.
-    Host(Box<Replica>),
-    /// A group is on this node no more.
-    Abandon { group: GroupId },
-    /// Give the state up, since it is wrong. Nothing is to be applied until a snapshot is installed.
-    Discard { group: GroupId },
-    /// Somebody wants to read what was committed.
-    Hurry { group: GroupId },
-    /// Do what came before this, and end.
-    End,
 }
 
 /// The consensus thread's ways to the apply threads, which end when it does.
@@ -158,8 +130,10 @@ pub(crate) fn run(shared: &Arc<Shared>, work: &Taker) -> Result<(), HostError> {
                     }
                     shared.inbox.report(install(shared, replica, mark)?);
                 }
-                Work::Host(replica) => {
-                    replicas.insert(replica.cell.id, *replica);
+                Work::Host { cell, state } => {
+                    let replica =
+                        Replica { cell, state: *state, hurried: None, unreported_bytes: 0 };
+                    replicas.insert(replica.cell.id, replica);
                 }
                 Work::Abandon { group } => {
                     if let Some(backlog) = backlogs.remove(&group) {

@@ -1,4 +1,15 @@
-//! What the threads, the tasks and the handles of one host share.
+//! What the threads, the tasks and the handles of one host share: state and queues. Nothing here calls them.
+
+pub(crate) mod cell;
+pub(crate) mod forwarding;
+pub(crate) mod groups;
+pub(crate) mod inbox;
+pub(crate) mod maintenance;
+pub(crate) mod pauses;
+pub(crate) mod queue;
+pub(crate) mod rounds;
+pub(crate) mod transfers;
+pub(crate) mod work;
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,14 +23,14 @@ use onefold_types::GroupId;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::cell::GroupCell;
-use crate::driver::Driver;
-use crate::groups::Groups;
-use crate::inbox::Inbox;
+use self::cell::GroupCell;
+use self::groups::Groups;
+use self::inbox::Inbox;
+use self::maintenance::Maintenance;
+use self::rounds::Rounds;
+use self::transfers::Transfers;
 use crate::liveness::LivenessMap;
-use crate::maintenance::Maintenance;
 use crate::replicated_time::Clocks;
-use crate::snapshot::Transfers;
 use crate::{HostConfig, HostError};
 
 /// What everything in one host shares.
@@ -27,7 +38,7 @@ pub(crate) struct Shared {
     pub(crate) config: HostConfig,
     pub(crate) inbox: Inbox,
     /// For as long as the consensus thread runs.
-    pub(crate) driver: Mutex<Option<Driver>>,
+    pub(crate) driver: Mutex<Option<Box<dyn Rounds>>>,
     /// Whether a follower has passed on a request since the last round.
     pub(crate) has_follower_asked: AtomicBool,
     pub(crate) groups: Groups,

@@ -10,7 +10,7 @@ use onefold_raft::Entry;
 use onefold_types::{GroupId, LogIndex};
 use parking_lot::{Condvar, Mutex};
 
-use super::Work;
+use super::work::Work;
 
 /// Most bytes of entries that are left at once without a word.
 const QUIET_BYTES_MAX: usize = 4 << 10;
@@ -65,7 +65,7 @@ pub(crate) struct Taker(pub(crate) Arc<Queue>);
 
 impl Taker {
     /// Takes all work, once some is urgent or the first of these groups is due.
-    pub(super) fn take(&self, due: impl Iterator<Item = (GroupId, Instant)> + Clone) -> Vec<Work> {
+    pub(crate) fn take(&self, due: impl Iterator<Item = (GroupId, Instant)> + Clone) -> Vec<Work> {
         let Queue { state, arrived } = &*self.0;
         let mut state = state.lock();
         state.gathering.extend(due.clone().map(|(group, _)| group));
