@@ -3,4 +3,4 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 . ../common/record.sh
-record security python3 cost.py "$(onefold_program)" --data-dir "$data" $extra
+PYTHONPATH=../common record security python3 cost.py "$(onefold_program)" --data-dir "$data" $extra
