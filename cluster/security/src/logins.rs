@@ -121,7 +121,9 @@ async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(
                 );
             }
             Logins::All if !has_foreign_ca(control) => {
-                revoked.generation = revoked.generation.saturating_add(1);
+                // At least the time, so that it is also above what another site has raised it to before.
+                let seconds = u32::try_from(now().as_secs()).unwrap_or(0);
+                revoked.generation = revoked.generation.saturating_add(1).max(seconds);
                 revoked.logins.clear();
             }
             _ => {
@@ -137,12 +139,10 @@ async fn revoke(control: &AccessControl, name: &str, logins: Logins) -> Result<(
 
 /// Oldest first.
 async fn issued_to(control: &AccessControl, user: u64) -> Result<Vec<Issued>, RemoteError> {
-    let found =
+    let mut found =
         control.system.range(RangeRequest::prefix(prefix(user))).await.map_err(unavailable)?;
-    let mut all: Vec<Issued> =
-        found.kvs.iter().filter_map(|it| serde_json::from_slice(&it.value).ok()).collect();
-    all.sort_by_key(|it| it.issued_s);
-    Ok(all)
+    found.kvs.sort_unstable_by_key(|it| it.mod_revision);
+    Ok(found.kvs.iter().filter_map(|it| serde_json::from_slice(&it.value).ok()).collect())
 }
 
 async fn list(control: &AccessControl, name: &str) -> Result<Vec<LoginInfo>, RemoteError> {

@@ -28,6 +28,7 @@ pub mod pages;
 mod plan;
 pub mod records;
 mod restore;
+mod revocations;
 pub mod server;
 mod take;
 

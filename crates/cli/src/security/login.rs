@@ -47,7 +47,7 @@ pub async fn run(arguments: LoginArgs, named: Option<&Path>, format: Format) -> 
     let subject = keys.subject().context("the certificate names nobody")?;
     let text = format!("logged in as {}; the login is {}", subject.name, path.display());
     if let (Some(id), Format::Table) = (subject.login, format) {
-        eprintln!("`onefold user logins` lists it as {id}");
+        eprintln!("`onefold user revoke-login` knows it as {id}");
     }
     let login = path.display().to_string();
     print_outcome(

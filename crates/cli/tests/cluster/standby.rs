@@ -165,6 +165,10 @@ fn encrypted_sites_keep_their_own_administrators_and_share_the_other_users() {
     second.until("onefold standby status | grep following");
     second.must("onefold user add ann --role reader | onefold login --login ann.pem; onefold kv get colour --login ann.pem | grep blue");
     second.refuses("onefold user add bob", "is a standby");
+    second.must("onefold user add link --role admin | onefold login --login lost.pem");
+    second.must("onefold kv get colour --login lost.pem");
+    first.must(&format!("onefold user revoke-login link --certificate {here}/lost.pem"));
+    second.until("fails onefold kv get colour --login lost.pem");
     second.refuses("onefold standby switch", "--login-back");
     second.must(&format!(
         "onefold standby switch --login-back {here}/link.pem; onefold kv put colour red"

@@ -10,7 +10,7 @@ use onefold_kv::{DeleteRangeRequest, Operation, PutRequest};
 
 pub(crate) use self::keyspaces::Wanted;
 use crate::records::{self, held, is_among};
-use crate::{Copier, Image, ImageError, Sink, Source, Step};
+use crate::{Copier, Image, ImageError, Sink, Source, Step, revocations};
 
 /// What a restore leaves of a target's records that its image lacks: the keys to the cluster.
 const LOGINS: [&str; 2] = ["s3/", "security/"];
@@ -89,7 +89,7 @@ impl Plan<'_> {
     }
 
     /// The steps for users, access keys, jobs and services. The records `own` stay as they are; so do, unless it
-    /// `is_exact`, users and access keys that only the target has.
+    /// `is_exact`, users and access keys that only the target has. If it is, users keep the revocations of both sides.
     ///
     /// # Errors
     /// When an image cannot be read, or the sink fails.
@@ -101,10 +101,17 @@ impl Plan<'_> {
     ) -> Result<(), ImageError> {
         let (mut wanted, mut has) =
             (records::read(self.source).await?, records::read(self.target).await?);
-        for key in own {
-            wanted.remove(key.as_bytes());
-            has.remove(key.as_bytes());
-        }
+        let is_own = |key: &[u8]| str::from_utf8(key).is_ok_and(|key| own.contains(key));
+        // Not in a restore, which would end the login of the administrator who runs it.
+        let is_merged = |key: &[u8]| is_exact && key.starts_with(records::USERS.as_bytes());
+        wanted.retain(|key, value| match has.get(key) {
+            Some(present) if is_merged(key) => {
+                *value = revocations::merged(value, present, is_own(key));
+                true
+            }
+            _ => !is_own(key),
+        });
+        has.retain(|key, _| wanted.contains_key(key) || !is_own(key));
         let mut changes = Vec::new();
         for (key, value) in wanted {
             if has.remove(&key).as_ref() != Some(&value) {

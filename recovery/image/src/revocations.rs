@@ -1,0 +1,87 @@
+//! A login that either of two sites has revoked stays revoked when one takes the users of the other.
+//!
+//! Revocations stand in a user's record, which `onefold-security` defines. A standby that replaced its record, or
+//! kept its own administrator's, would otherwise lose those of one site.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Revocations {
+    logins: BTreeSet<String>,
+    generation: u32,
+    #[serde(default)]
+    role_changes: u32,
+}
+
+impl Revocations {
+    fn of(record: &Value) -> Self {
+        Self::deserialize(&record["amended"]["revocations"]).unwrap_or_default()
+    }
+}
+
+/// What the target stores of a user whose name both sites have: the source's record, or with `keeps_own` its own,
+/// with the revocations of both.
+pub(crate) fn merged(source: &Bytes, target: &Bytes, keeps_own: bool) -> Bytes {
+    let unchanged = if keeps_own { target } else { source }.clone();
+    let read = |bytes: &Bytes| serde_json::from_slice::<Value>(bytes).ok().filter(Value::is_object);
+    let (Some(source), Some(target)) = (read(source), read(target)) else { return unchanged };
+    let (theirs, ours) = (Revocations::of(&source), Revocations::of(&target));
+    // Another user of the same name takes the place of the target's, whose generations end with it.
+    let is_one_person = keeps_own || source["number"] == target["number"];
+    let (mut record, before) = if keeps_own { (target, &ours) } else { (source, &theirs) };
+
+    let mut both = Revocations { role_changes: before.role_changes, ..theirs.clone() };
+    // A later generation has voided all that the target lists, so the list does not grow for ever.
+    if theirs.generation <= ours.generation {
+        both.logins.extend(ours.logins.iter().cloned());
+    }
+    if is_one_person {
+        both.generation = theirs.generation.max(ours.generation);
+    }
+    if both == *before {
+        return unchanged;
+    }
+    if !record["amended"].is_object() {
+        record["amended"] = json!({ "rights": record["rights"].take() });
+    }
+    record["amended"]["revocations"] = json!(both);
+    record.to_string().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn user(number: u64, generation: u32, logins: &[&str]) -> Value {
+        let rights = json!({ "grants": [format!("read:bucket/{number}")] });
+        if generation == 0 && logins.is_empty() {
+            return json!({ "number": number, "rights": rights });
+        }
+        let revocations = json!({ "logins": logins, "generation": generation, "role_changes": 0 });
+        let amended = json!({ "rights": rights, "revocations": revocations });
+        json!({ "number": number, "rights": null, "amended": amended })
+    }
+
+    #[test]
+    fn no_revocation_of_either_site_is_lost_and_a_second_round_changes_nothing() {
+        let plain = |number| user(number, 0, &[]);
+        for (case, source, target, keeps_own, expected) in [
+            ("none anywhere", plain(1), plain(1), false, plain(1)),
+            ("one at each", user(1, 0, &["a"]), user(1, 0, &["b"]), false, user(1, 0, &["a", "b"])),
+            ("all at the target", plain(1), user(1, 5, &[]), false, user(1, 5, &[])),
+            ("all at the source", user(1, 5, &[]), user(1, 0, &["b"]), false, user(1, 5, &[])),
+            ("another user", plain(1), user(2, 5, &[]), false, plain(1)),
+            ("one of a namesake", user(1, 0, &["a"]), user(2, 5, &[]), true, user(2, 5, &["a"])),
+            ("all of a namesake", user(1, 5, &[]), plain(2), true, user(2, 5, &[])),
+        ] {
+            let (source, target) = (source.to_string().into(), target.to_string().into());
+            let once = merged(&source, &target, keeps_own);
+            assert_eq!(serde_json::from_slice::<Value>(&once).unwrap(), expected, "{case}");
+            assert_eq!(merged(&source, &once, keeps_own), once, "{case}");
+        }
+    }
+}
