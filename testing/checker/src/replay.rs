@@ -111,6 +111,10 @@ impl<'a> Replay<'a> {
                 _ => revision,
             };
             if at < history.begin {
+                // A replica that lags, as one does that has just joined, may show a state that is not known here.
+                if operation.is_serializable() {
+                    continue;
+                }
                 return Err(Unjudged(format!("it reads before the history begins: {operation}")));
             }
             reads.entry(at).or_default().push(operation);

@@ -21,6 +21,19 @@ fn a_stale_read_is_not_linearizable_and_not_in_real_time() {
 }
 
 #[test]
+fn only_a_serializable_read_may_be_older_than_the_history() {
+    let mut story = Story::new();
+    story.put("r/1", "a");
+    let read = story.get("r/1");
+    story.operation(read).outcome =
+        Outcome::Answered { revision: Revision(0), answer: Answer::Range(Vec::new()) };
+    assert!(story.judge().is_err());
+    story.operation(read).action =
+        Action::Range { span: Span::key("r/1"), at: None, serializable: true };
+    assert_broken(&story, &[]);
+}
+
+#[test]
 fn a_read_that_mislabels_what_it_saw_cannot_be_replayed() {
     let mut story = Story::new();
     story.put("r/1", "a");
