@@ -7,6 +7,8 @@ mod confirm;
 mod held;
 mod pieces;
 mod pool;
+#[cfg(test)]
+mod tests;
 
 use onefold_types::ChunkId;
 

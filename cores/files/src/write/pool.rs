@@ -118,8 +118,11 @@ impl<A: Allocator> ChunkPool<A> {
     /// Appends a piece to one chunk.
     pub(super) async fn append_to(&self, grant: Grant, bytes: Bytes) -> Result<Extent, ChunkError> {
         let (Grant { at, primary }, length) = (grant, bytes.len());
-        let offset =
-            self.0.master.host().ask(primary, Request::Append(at, bytes)).await?.appended();
+        let answer = self.0.master.host().ask(primary, Request::Append(at, bytes)).await;
+        if matches!(answer, Err(ChunkError::Unreachable { .. })) {
+            self.retire_shared_beside(at.chunk);
+        }
+        let offset = answer?.appended();
         let end = offset + length as u64;
         if length == 0 || end > CHUNK_BYTES_MAX {
             let reason = format!("{length} bytes were placed at {offset}");
@@ -250,6 +253,16 @@ impl<A: Allocator> ChunkPool<A> {
         if known {
             self.seal(chunk);
         }
+    }
+
+    /// A replica of this chunk does not answer. Its node may hold the other shared chunks too, and a writer that
+    /// tried them in turn would wait for it each time. A chunk that is retired already tells nothing new.
+    fn retire_shared_beside(&self, failed: ChunkId) {
+        if !self.writing().contains(&failed) {
+            return;
+        }
+        let shared: Vec<_> = self.state().shared.iter().map(|shared| shared.chunk.id()).collect();
+        shared.into_iter().filter(|chunk| *chunk != failed).for_each(|chunk| self.retire(chunk));
     }
 
     /// Appends a piece to a new chunk after the append to the last one failed; answers the chunk

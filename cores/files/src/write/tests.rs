@@ -1,0 +1,141 @@
+//! The pool against chunkservers that answer at once, or never.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt::Arguments;
+use core::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use onefold_table_core::SpaceView;
+use onefold_types::{ChunkId, ChunkVersion, Locations, NodeId, Timestamp};
+use parking_lot::Mutex;
+
+use super::{Allocator, ChunkPool};
+use crate::api::FilesError;
+use crate::chunk::{Answer, At, ChunkError, ReadRequest, Request};
+use crate::host::Host;
+use crate::master::Grant;
+use crate::namespace::{Command, Reply};
+
+#[derive(Clone, Default)]
+struct Cluster(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    allocated: u64,
+    /// Chunks up to this one have a replica on a silent node.
+    silent_up_to: u64,
+    timeouts: usize,
+    sealed: BTreeSet<ChunkId>,
+}
+
+impl Allocator for Cluster {
+    type Host = Self;
+
+    fn host(&self) -> &Self {
+        self
+    }
+
+    async fn allocate(&self) -> Result<Grant, FilesError> {
+        let mut state = self.0.lock();
+        state.allocated += 1;
+        let at = At { chunk: ChunkId(state.allocated), version: ChunkVersion(1) };
+        Ok(Grant { at, primary: NodeId(1) })
+    }
+
+    async fn seal(&self, chunk: ChunkId) -> Result<(), FilesError> {
+        self.0.lock().sealed.insert(chunk);
+        Ok(())
+    }
+}
+
+impl Host for Cluster {
+    type Lock = parking_lot::RawMutex;
+    type Turn = ();
+
+    async fn ask(&self, _: NodeId, request: Request) -> Result<Answer, ChunkError> {
+        let Request::Append(At { chunk, .. }, _) = request else { unreachable!() };
+        let mut state = self.0.lock();
+        if chunk.0 > state.silent_up_to {
+            return Ok(Answer::Appended(0));
+        }
+        state.timeouts += 1;
+        Err(ChunkError::Unreachable { chunk, node: NodeId(2), reason: "silent".into() })
+    }
+
+    async fn sleep(&self, _: Duration) {}
+
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        done(work);
+    }
+
+    // A pool needs nothing of the rest.
+    fn node(&self) -> NodeId {
+        unreachable!()
+    }
+    fn now(&self) -> Duration {
+        unreachable!()
+    }
+    fn wall_time(&self) -> Timestamp {
+        unreachable!()
+    }
+    fn warn(&self, _: Arguments<'_>) {
+        unreachable!()
+    }
+    fn info(&self, _: Arguments<'_>) {
+        unreachable!()
+    }
+    fn debug(&self, _: Arguments<'_>) {
+        unreachable!()
+    }
+    fn hosts(&self) -> BTreeSet<NodeId> {
+        unreachable!()
+    }
+    fn leaving(&self) -> BTreeSet<NodeId> {
+        unreachable!()
+    }
+    fn locations(&self) -> Arc<Locations> {
+        unreachable!()
+    }
+    fn term(&self) -> Option<u64> {
+        unreachable!()
+    }
+    fn view(&self) -> SpaceView {
+        unreachable!()
+    }
+    async fn fresh_view(&self) -> Result<SpaceView, FilesError> {
+        unreachable!()
+    }
+    fn turn(&self) {
+        unreachable!()
+    }
+    async fn propose(&self, _: &Command, (): &()) -> Result<Reply, FilesError> {
+        unreachable!()
+    }
+    async fn read(&self, _: NodeId, _: ReadRequest) -> Result<Bytes, ChunkError> {
+        unreachable!()
+    }
+}
+
+fn done<T>(work: impl Future<Output = T>) -> T {
+    work.now_or_never().expect("nothing waits here")
+}
+
+#[test]
+fn a_writer_waits_for_a_silent_node_once_and_not_for_each_shared_chunk() {
+    let cluster = Cluster::default();
+    let pool = ChunkPool::new(cluster.clone());
+    let taken: Vec<_> = (0..4).map(|_| done(pool.take()).unwrap()).collect();
+    drop(taken);
+    cluster.0.lock().silent_up_to = 4;
+    let extent = done(pool.append_shared(Bytes::from_static(b"small"))).unwrap();
+    assert_eq!((extent.chunk, cluster.0.lock().timeouts), (ChunkId(5), 1));
+    assert_eq!(cluster.0.lock().sealed, (1..=4).map(ChunkId).collect());
+
+    // An append that was still under way in one of them does not take the new chunk along.
+    let late = Grant { at: At { chunk: ChunkId(2), version: ChunkVersion(1) }, primary: NodeId(1) };
+    assert!(done(pool.append_to(late, Bytes::from_static(b"late"))).is_err());
+    assert_eq!(pool.writing(), [ChunkId(5)]);
+}
