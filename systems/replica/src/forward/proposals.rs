@@ -98,6 +98,11 @@ async fn run(shared: Arc<Shared>, cell: Arc<GroupCell>) {
             () = &mut call => {}
             // The one that was asked may be gone. It holds up nobody who has a command for the next.
             () = replaced(leader, &mut leadership) => {
+                // Sent to it, these would take up every call again until a connection times out.
+                let unsent = lock(&cell.forwarding_proposals).withdraw(leader);
+                for item in unsent {
+                    let _ = item.reply.send(Err(ProposeError::NotLeader { group: cell.id, leader: None }));
+                }
                 shared.runtime.spawn(await_deposed_leader(shared.clone(), cell.id, leader, call));
             }
         }

@@ -43,6 +43,13 @@ pub(crate) struct Commands {
 }
 
 impl Commands {
+    /// All commands for a node that leads no more.
+    pub(crate) fn withdraw(&mut self, leader: NodeId) -> Vec<Item> {
+        let items: Vec<_> = self.waiting.extract_if(.., |item| item.leader == leader).collect();
+        self.bytes -= items.iter().map(|item| item.command.len()).sum::<usize>();
+        items
+    }
+
     /// The oldest commands for one leader, as many as a call takes.
     pub(crate) fn take(&mut self) -> Vec<Item> {
         let Some(first) = self.waiting.first() else { return Vec::new() };
@@ -101,6 +108,13 @@ mod tests {
     #[test]
     fn a_command_with_a_large_answer_has_a_call_of_its_own() {
         assert_eq!(calls(&[(1, true, 5), (1, false, 5), (1, false, 5), (1, true, 5)]), [1; 4]);
+    }
+
+    #[test]
+    fn commands_for_a_deposed_leader_stand_before_no_others() {
+        let mut state = state(&[(1, false, 5), (1, false, 5), (2, true, 7), (1, true, 5)]);
+        assert_eq!(state.withdraw(NodeId(1)).len(), 3);
+        assert_eq!((state.bytes, state.take()[0].leader), (7, NodeId(2)));
     }
 
     #[test]
