@@ -8,6 +8,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use hyper::body::{Body as _, Frame, Incoming, SizeHint};
 use hyper::header::{
     ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONNECTION,
@@ -104,6 +105,14 @@ impl Front {
         }
         traffic.record(&self.auth.operation(), began.elapsed());
         Ok(response.map(|body| AnswerBody { body, traffic, _place: place }))
+    }
+
+    /// [`Self::handle`] for other crates, which would otherwise compile all of it again.
+    pub(crate) fn handle_boxed(
+        self,
+        request: Request<Incoming>,
+    ) -> BoxFuture<'static, Result<Response<AnswerBody>, Infallible>> {
+        Box::pin(self.handle(request))
     }
 
     /// Answers a browser that asks what a page may do. It needs no signature, and learns nothing

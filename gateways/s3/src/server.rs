@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use hyper::body::{Body, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -37,14 +38,26 @@ const HEADERS_MAX: usize = 200;
 
 /// Serves S3 until `shutdown` is cancelled and the open requests are answered, or
 /// [`Config::shutdown_grace`] is over.
-pub async fn serve(
-    listener: impl Into<Listener>,
+///
+/// The future is boxed so that the path of a request is compiled in this crate, at its level of
+/// optimisation, and not in the caller's.
+pub fn serve(
+    listener: Listener,
+    files: Arc<dyn VersionedFiles>,
+    credentials: Arc<dyn AccessKeys>,
+    config: Config,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(accept_all(listener, files, credentials, config, shutdown))
+}
+
+async fn accept_all(
+    listener: Listener,
     files: Arc<dyn VersionedFiles>,
     credentials: Arc<dyn AccessKeys>,
     config: Config,
     shutdown: CancellationToken,
 ) {
-    let listener = listener.into();
     let places = Arc::new(Semaphore::new(config.connections_max));
     let grace = config.shutdown_grace;
     let listening = Arc::new(Listening::new(files, credentials, config));
@@ -113,7 +126,7 @@ impl Embedded {
             .map_err(|error| UnusableKey(error.message().unwrap_or_default().to_owned()))?;
         request.extensions_mut().insert(client);
         request.extensions_mut().insert(Verified::from(requester));
-        let Ok(response) = front.handle(request).await;
+        let Ok(response) = front.handle_boxed(request).await;
         Ok(response)
     }
 }

@@ -66,7 +66,7 @@ impl Server {
         let shutdown = CancellationToken::new();
         let files = Arc::new(MemoryFiles::new());
         let served = Arc::clone(&files);
-        tokio::spawn(serve(listener, served, Arc::new(Keys), config, shutdown.clone()));
+        tokio::spawn(serve(listener.into(), served, Arc::new(Keys), config, shutdown.clone()));
         Self { address, files, _shutdown: shutdown.drop_guard() }
     }
 
