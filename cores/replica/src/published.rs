@@ -18,6 +18,7 @@ pub struct Published {
     pub(crate) last: Counter,
     pub(crate) is_quiet: AtomicBool,
     is_state_lost: AtomicBool,
+    is_retired: AtomicBool,
     losses: AtomicU64,
 }
 
@@ -58,8 +59,20 @@ impl Published {
         }
     }
 
+    /// The replica has left its group and given up its state.
+    pub fn is_retired(&self) -> bool {
+        self.is_retired.load(Ordering::SeqCst)
+    }
+
+    /// From now on the replica is retired, until it is whole again.
+    pub fn set_retired(&self) {
+        self.is_retired.store(true, Ordering::SeqCst);
+        self.set_state_lost();
+    }
+
     /// A snapshot made the state whole.
     pub(crate) fn set_whole(&self) {
+        self.is_retired.store(false, Ordering::SeqCst);
         self.is_state_lost.store(false, Ordering::SeqCst);
     }
 }

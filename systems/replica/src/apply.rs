@@ -144,9 +144,9 @@ pub(crate) fn run(shared: &Arc<Shared>, work: &Taker) -> Result<(), HostError> {
                     shared.maintenance.reclaim(group);
                 }
                 Work::Discard { group } => {
-                    // What waits would be answered out of a wrong state.
+                    // What waits may be answered out of a wrong state.
                     if let Some(backlog) = backlogs.remove(&group) {
-                        give_up(group, backlog, "this replica's state was found to be wrong");
+                        give_up(group, backlog, "this replica has given up its state");
                     }
                     discard(shared, hosted(&mut replicas, group))?;
                 }
@@ -209,10 +209,11 @@ fn give_up(group: GroupId, backlog: Backlog, reason: &str) {
 fn discard(shared: &Shared, replica: &mut Replica) -> Result<(), HostError> {
     let group = replica.cell.id;
     let _root = lock(&replica.cell.root);
-    let wrong = replica.state.discard()?;
+    let is_retired = replica.cell.published.is_retired();
+    let given_up = if is_retired { replica.state.retire()? } else { replica.state.discard()? };
     replica.cell.forget_gathered();
     replica.cell.applied.send_replace(replica.state.applied());
-    shared.maintenance.wipe(group, wrong);
+    shared.maintenance.wipe(group, given_up);
     Ok(())
 }
 

@@ -126,6 +126,20 @@ impl Group {
         self.cell.status()
     }
 
+    /// Has a replica that has left the group give up its data. It keeps what it has promised as a voter, and
+    /// becomes whole again by a snapshot if the node is added again. False if it leads or installs a snapshot,
+    /// or the host has stopped.
+    pub async fn retire(&self) -> bool {
+        let (reply, answer) = oneshot::channel();
+        self.shared.inbox.report(Event::Retire { group: self.cell.id, reply });
+        answer.await.unwrap_or(false)
+    }
+
+    /// Whether the replica is [retired](Self::retire).
+    pub fn is_retired(&self) -> bool {
+        self.cell.published.is_retired()
+    }
+
     /// Sees each change of leadership.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.cell.leadership.subscribe()

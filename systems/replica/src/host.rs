@@ -182,7 +182,7 @@ impl Host {
     /// Says whether the group was here. Other nodes keep theirs.
     ///
     /// Only for groups that shall be nowhere any more: a voter that forgets can break what others
-    /// rely on.
+    /// rely on. A replica that moves away [retires](Group::retire).
     ///
     /// # Errors
     /// See [`GroupError`].
@@ -191,9 +191,9 @@ impl Host {
         on_blocking_thread(move || lifecycle::destroy(&shared, group)).await
     }
 
-    /// What this node knows of each of its groups, in the order of their numbers.
+    /// What this node knows of each of its groups, in the order of their numbers. Retired replicas are left out.
     pub fn status(&self) -> Vec<GroupStatus> {
-        self.shared.groups.all().iter().map(|cell| cell.status()).collect()
+        self.shared.groups.unretired().map(|cell| cell.status()).collect()
     }
 
     /// What this node's transfers of snapshots amount to since it was started.
@@ -205,8 +205,7 @@ impl Host {
     pub fn metrics(&self) -> HostMetrics {
         let counters = &self.shared.counters;
         self.shared.inbox.count(counters);
-        let groups = self.shared.groups.all();
-        let groups = groups.iter().map(|cell| (cell.id, cell.metrics())).collect();
+        let groups = self.shared.groups.unretired().map(|cell| (cell.id, cell.metrics())).collect();
         HostMetrics { node: counters.values(), snapshots: self.snapshot_metrics(), groups }
     }
 

@@ -133,11 +133,17 @@ pub(crate) fn restore(
     let raft = Raft::new(config.raft(id, election_rank, seed()), restored)
         .map_err(|source| HostError::Restore { group: id, source })?;
     let (applied, first) = (state.applied(), raft.first_index());
-    if applied.next() < first && raft.membership().voters == BTreeSet::from([config.node]) {
+    let is_retired = state.generations().is_retired()?;
+    if !is_retired
+        && applied.next() < first
+        && raft.membership().voters == BTreeSet::from([config.node])
+    {
         return Err(HostError::StateLost { group: id, applied, first });
     }
     let cell = Arc::new(GroupCell::new(config.node, &state));
-    if raft.is_state_lost() {
+    if is_retired {
+        cell.published.set_retired();
+    } else if raft.is_state_lost() {
         tracing::error!(
             group = %id,
             %applied,

@@ -24,6 +24,7 @@ pub struct StoredReplica {
     node: NodeId,
     raft: Raft,
     state: GroupState,
+    is_retired: bool,
     /// The entries that the state does not have yet.
     unapplied: VecDeque<Entry>,
 }
@@ -47,7 +48,8 @@ impl StoredReplica {
             .map_err(|source| HostError::Restore { group, source })?;
         // The core drops entries that an installed snapshot has replaced.
         unapplied.retain(|entry| entry.index > state.applied() && entry.index <= raft.last_index());
-        Ok(Self { node, raft, state, unapplied })
+        let is_retired = state.generations().is_retired()?;
+        Ok(Self { node, raft, state, is_retired, unapplied })
     }
 
     /// Term and index of its last entry. Of two replicas, the greater one is more up to date (Raft paper,
@@ -62,9 +64,9 @@ impl StoredReplica {
         self.raft.membership()
     }
 
-    /// Whether it has the group's data: it has received something, and does not wait for a snapshot.
+    /// Whether it has the group's data: it has received something, is not retired, and waits for no snapshot.
     pub fn has_state(&self) -> bool {
-        self.raft.last_index() > LogIndex::ZERO && !self.raft.is_state_lost()
+        self.raft.last_index() > LogIndex::ZERO && !self.is_retired && !self.raft.is_state_lost()
     }
 
     /// When its last command was proposed; zero without any.

@@ -112,7 +112,9 @@ impl<O: Outputs> Consensus<O> {
     /// Whether the group needs ticks may have changed.
     fn note_activity(&mut self, out: &mut O, group: GroupId) -> Result<(), ReplicaError> {
         let driven = self.groups.get_mut(&group).expect("it was stepped");
-        if driven.raft.is_quiet() {
+        if driven.published.is_retired() {
+            self.active.remove(&group);
+        } else if driven.raft.is_quiet() {
             if self.active.remove(&group) {
                 driven.fell_quiet(out);
                 self.note_checkpoint_if_quiet(out, group)?;

@@ -318,7 +318,8 @@ impl<O: Outputs> ConsensusGroup<O> {
         if !core::mem::take(&mut self.may_have_new_members) {
             return None;
         }
-        let now = self.raft.membership().members();
+        let is_retired = self.published.is_retired();
+        let now = if is_retired { BTreeSet::new() } else { self.raft.membership().members() };
         (now != self.members).then(|| core::mem::replace(&mut self.members, now))
     }
 

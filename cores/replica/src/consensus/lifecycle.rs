@@ -1,10 +1,10 @@
-//! Groups that come, and groups that go.
+//! Groups that come, replicas that retire, and groups that go.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use onefold_raft::{Input, Raft};
+use onefold_raft::{Input, Raft, Role};
 use onefold_types::{GroupId, LogIndex};
 
 use super::group::ConsensusGroup;
@@ -46,6 +46,10 @@ impl<O: Outputs> Consensus<O> {
         let driven = self.at(out, group);
         driven.publish();
         driven.publish_membership(out);
+        if driven.published.is_retired() {
+            // A log that still begins at its first entry would be applied again.
+            return driven.step(out, Input::StateLost);
+        }
         let members = driven.raft.membership();
         if members.members() == BTreeSet::from([node]) && members.is_voter(node) {
             // A group with one voter needs no timeout to elect it.
@@ -60,6 +64,34 @@ impl<O: Outputs> Consensus<O> {
     /// What stops the host.
     pub fn campaign(&mut self, out: &mut O, group: GroupId) -> Result<(), ReplicaError> {
         self.at(out, group).step(out, Input::Campaign)
+    }
+
+    /// Gives up the state and the applied entries of a replica that has left its group. False if it is not here,
+    /// leads, or installs a snapshot.
+    ///
+    /// Term, vote and the end of the log stay, and requests for votes are still answered by them. So the node may
+    /// join again under the same number, as a member that has lost its state: a snapshot ends the retirement.
+    /// Until then the replica gets no ticks, and beats with nobody.
+    ///
+    /// # Errors
+    /// What stops the host.
+    pub fn retire(&mut self, out: &mut O, group: GroupId) -> Result<bool, ReplicaError> {
+        let Some(driven) = self.groups.get(&group) else { return Ok(false) };
+        if driven.published.is_retired() {
+            return Ok(true);
+        }
+        if driven.raft.role() == Role::Leader || driven.is_installing {
+            return Ok(false);
+        }
+        let applied = driven.raft.applied_index();
+        self.retaining(out, group, |driven, out| driven.compact_to(out, applied, 0))?;
+        let driven = self.at(out, group);
+        driven.published.set_retired();
+        driven.give_up_all_waiters(out, "this node has left the group");
+        driven.step(out, Input::StateLost)?;
+        driven.publish_membership(out);
+        out.discard(&driven.handle);
+        Ok(true)
     }
 
     /// Takes no part in a group any more, if it is here. Whatever comes of it later is dropped.

@@ -11,8 +11,8 @@ use spin::mutex::SpinMutex;
 
 pub use super::records::Generation;
 use super::records::{
-    GENERATIONS, PROGRESS, Progress, ROOT, Root, encode, progress_key, read_progress, read_root,
-    read_state,
+    GENERATIONS, PROGRESS, Progress, RETIRED, ROOT, Root, encode, progress_key, read_progress,
+    read_root, read_state,
 };
 use super::{Export, Staging};
 use crate::ReplicaError;
@@ -71,6 +71,14 @@ impl Generations {
     /// The last snapshot that was installed, and where the log goes on for that reason.
     pub fn installed(&self) -> Option<SnapshotMark> {
         self.root.lock().installed.clone()
+    }
+
+    /// Whether the replica was [retired](crate::consensus::Consensus::retire), and has had no snapshot since.
+    ///
+    /// # Errors
+    /// When the table can't be read.
+    pub fn is_retired(&self) -> Result<bool, TableError> {
+        Ok(self.space.get(RETIRED)?.is_some())
     }
 
     /// The generation that is the state.
@@ -182,26 +190,33 @@ impl Generations {
         generation: Generation,
         mark: &SnapshotMark,
     ) -> Result<Generation, TableError> {
-        self.switch(generation, |root| root.installed = Some(mark.clone()))
+        self.switch(generation, |root, batch| {
+            root.installed = Some(mark.clone());
+            batch.delete(RETIRED);
+        })
     }
 
-    /// Makes a new, empty generation the state, durably. Gives it and the one that it replaces.
-    pub(super) fn discard(&self) -> Result<Generation, TableError> {
+    /// Makes a new, empty generation the state, durably. Gives the one that it replaces.
+    pub(super) fn discard(&self, is_retired: bool) -> Result<Generation, TableError> {
         let generation = self.fresh()?;
-        self.switch(generation, |_| {})
+        self.switch(generation, |_, batch| {
+            if is_retired {
+                batch.put(RETIRED, encode(&()));
+            }
+        })
     }
 
     fn switch(
         &self,
         generation: Generation,
-        change: impl FnOnce(&mut Root),
+        change: impl FnOnce(&mut Root, &mut Batch),
     ) -> Result<Generation, TableError> {
         let mut root = self.root.lock();
         let replaced = root.current;
         let mut changed = root.clone();
         changed.current = generation;
-        change(&mut changed);
         let mut batch = Batch::new();
+        change(&mut changed, &mut batch);
         batch.put(ROOT, encode(&changed));
         batch.delete(progress_key(generation));
         self.space.write(batch)?;

@@ -363,7 +363,17 @@ impl GroupState {
     /// # Errors
     /// When the table fails.
     pub fn discard(&mut self) -> Result<Generation, ReplicaError> {
-        let replaced = self.generations.discard()?;
+        let replaced = self.generations.discard(false)?;
+        self.read_generation()?;
+        Ok(replaced)
+    }
+
+    /// As [`discard`](Self::discard), and notes in the same write that the replica is retired.
+    ///
+    /// # Errors
+    /// When the table fails.
+    pub fn retire(&mut self) -> Result<Generation, ReplicaError> {
+        let replaced = self.generations.discard(true)?;
         self.read_generation()?;
         Ok(replaced)
     }

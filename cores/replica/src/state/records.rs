@@ -6,6 +6,7 @@
 //!         │                 │ 'h' …         sessions, see `sessions`
 //!         │                 │ 'm' …         the state machine's own keys
 //!         │ 02 generation 4                 how far a snapshot is staged, see `staging`
+//!         │ 04                              the replica is retired, until a snapshot is installed
 //! group 9 │ 03                              tombstone: the group was destroyed
 //! ```
 //!
@@ -39,6 +40,8 @@ pub(crate) const GENERATIONS: u8 = 1;
 pub(crate) const PROGRESS: u8 = 2;
 /// The key that says that the group was destroyed.
 pub(crate) const TOMBSTONE: &[u8] = b"\x03";
+/// The key that says that the replica has left its group and given up its state.
+pub(crate) const RETIRED: &[u8] = b"\x04";
 /// The host's part of a generation.
 pub(crate) const HOST: &[u8] = b"h";
 /// The state machine's part of a generation.

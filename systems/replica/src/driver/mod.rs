@@ -132,6 +132,9 @@ fn step(
             out.forget(group);
             let _ = gone.send(());
         }
+        Event::Retire { group, reply } => {
+            let _ = reply.send(consensus.retire(out, group)?);
+        }
         Event::ChangeMembership { group, change, reply } => {
             let _ = reply.send(consensus.change_membership(out, group, change));
         }

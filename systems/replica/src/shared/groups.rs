@@ -37,6 +37,11 @@ impl Groups {
         self.read().hosted.values().cloned().collect()
     }
 
+    /// Those of them that are not retired.
+    pub(crate) fn unretired(&self) -> impl Iterator<Item = Arc<GroupCell>> {
+        self.all().into_iter().filter(|cell| !cell.published.is_retired())
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.read().hosted.len()
     }

@@ -45,6 +45,8 @@ pub(crate) enum Event {
     GroupCreated { restored: Box<Restored>, taken: oneshot::Sender<()> },
     /// A group that is destroyed in the table shall be taken part in no more.
     GroupDestroyed { group: GroupId, gone: oneshot::Sender<()> },
+    /// A replica that has left its group shall give up its state.
+    Retire { group: GroupId, reply: oneshot::Sender<bool> },
     /// Somebody asked for other members.
     ChangeMembership {
         group: GroupId,

@@ -22,7 +22,7 @@ pub(crate) enum Work {
     Host { cell: Arc<GroupCell>, state: Box<GroupState> },
     /// A group is on this node no more.
     Abandon { group: GroupId },
-    /// Give the state up, since it is wrong. Nothing is to be applied until a snapshot is installed.
+    /// Give the state up, since it is wrong or the replica retires. Nothing is to be applied until a snapshot is installed.
     Discard { group: GroupId },
     /// Somebody wants to read what was committed.
     Hurry { group: GroupId },

@@ -305,3 +305,33 @@ async fn three_to_five_to_three_under_load_with_kills_of_the_leader() {
     let bytes = Bytes::from_static(b"add");
     loaded.cluster.group(late).propose(bytes, None, LONG).await.expect("all three run");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_retires_keeps_its_term_and_its_place_in_the_log_and_can_join_again() {
+    let mut cluster = Cluster::start(Setup { storage: Storage::Disk, ..Setup::new(3) }).await;
+    let (leader, leaver) = (cluster.leader().await, cluster.follower().await);
+    let group = cluster.group(leader);
+    propose(&group, "put before 1").await.expect("a majority");
+    cluster.agreed().await;
+    assert!(!group.retire().await, "a leader does not retire");
+    group.change_membership(remove([leaver.get()]), LONG).await.expect("a majority");
+    let before = cluster.group(leaver).status();
+    assert!(cluster.group(leaver).retire().await);
+    propose(&group, "put meanwhile 2").await.expect("a majority");
+
+    cluster.stop(leaver).await;
+    cluster.restart(leaver).await;
+    let retired = cluster.group(leaver);
+    let after = retired.status();
+    assert!(retired.is_retired() && crate::cluster::pairs(&retired.view()).is_empty());
+    assert!(after.term >= before.term && after.last >= before.last, "{before:?} {after:?}");
+
+    group.change_membership(join([leaver.get()]), LONG).await.expect("a majority");
+    voters(&retired, 1..=3).await;
+    cluster.agreed().await;
+    eventually("the retirement ends", || async { (!retired.is_retired()).then_some(()) }).await;
+    drop(retired);
+    cluster.stop(leaver).await;
+    cluster.restart(leaver).await;
+    assert!(!cluster.group(leaver).is_retired());
+}
