@@ -25,6 +25,9 @@ pub enum TableError {
         /// What the system said.
         source: io::Error,
     },
+    /// The table is another node's, which did not answer.
+    #[error("the replica on another node cannot be read: {0}; try again")]
+    Remote(String),
     /// Another process has the table open.
     #[error(
         "table {0} is in use by another process; stop that one or choose another data directory"

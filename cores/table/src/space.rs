@@ -71,6 +71,11 @@ pub struct SpaceView {
 }
 
 impl SpaceView {
+    /// All of a view as one space.
+    pub fn whole(view: Arc<dyn View>) -> Self {
+        Self { view, prefix: Bytes::new() }
+    }
+
     /// The view of a space within this one, of the same state.
     #[must_use]
     pub fn inner(&self, prefix: &[u8]) -> Self {

@@ -2,10 +2,12 @@
 //!
 //! ```text
 //! gateways, mapreduce, cli ──►  dyn Kv ──┬── LocalKv   over the node's replica of the group
-//!                                        └── RemoteKv  over calls to any node
+//!                                        ├── RemoteKv  over calls to any node
+//!                                        └── RoutedKv  whichever of the two serves at the moment
 //! api      requests, responses, errors and the trait that hides where the store runs
 //! local    the driver on a node: reads, watches, leases, compaction, quota
 //! remote   the client's side, and the methods that carry it
+//! routed   where a node finds each keyspace, while replicas move
 //! server   a node's side of those methods, for all its keyspaces
 //! ```
 //!
@@ -29,6 +31,8 @@ pub mod core;
 mod local;
 mod remote;
 #[cfg(feature = "node")]
+mod routed;
+#[cfg(feature = "node")]
 mod server;
 #[cfg(feature = "node")]
 pub mod testing;
@@ -46,4 +50,6 @@ pub use onefold_kv_core::{
 };
 pub use remote::{RemoteKv, methods};
 #[cfg(feature = "node")]
-pub use server::{Keyspaces, register};
+pub use routed::{Keyspaces, RoutedKv};
+#[cfg(feature = "node")]
+pub use server::register;

@@ -127,6 +127,12 @@ impl Hub {
         }
     }
 
+    /// Wakes every watcher, and frees the ring: the replica is no longer served from.
+    pub fn release(&mut self) {
+        self.forget();
+        self.subscriptions.iter().for_each(|(_, entry)| entry.wake.wake_by_ref());
+    }
+
     /// Takes a subscription for a span, from a revision on; zero means from the next one on.
     pub(super) fn subscribe(&mut self, span: KeySpan, from: Revision) -> Subscription {
         let next = self.current.next();

@@ -191,6 +191,16 @@ impl LocalKv {
         Self { inner: self.inner.clone(), caller, session }
     }
 
+    /// Wakes the watchers, so that they find that the keyspace is served from elsewhere.
+    pub(crate) fn release_watchers(&self) {
+        self.inner.shared.hub().release();
+    }
+
+    /// Whether the replica has left its group and given up its data.
+    pub(crate) fn is_retired(&self) -> bool {
+        self.inner.group.is_retired()
+    }
+
     /// The group that holds the keyspace.
     pub fn group(&self) -> GroupId {
         self.inner.group.id()
@@ -204,7 +214,7 @@ async fn propose(group: &Group, duty: LeaderCommand) -> Result<Answer, KvError> 
 }
 
 /// Runs what may read much from the table where it stops nobody.
-async fn blocking<T: Send + 'static>(
+pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, KvError> + Send + 'static,
 ) -> Result<T, KvError> {
     spawn_blocking(work).await.map_err(unfinished)?

@@ -70,7 +70,7 @@ impl LocalKv {
     }
 
     /// The latest view, if the caller may do everything in it.
-    pub(super) async fn view_for_root(&self) -> Result<SpaceView, KvError> {
+    pub(crate) async fn view_for_root(&self) -> Result<SpaceView, KvError> {
         let view = self.view(false).await?;
         AuthQuery::IsRoot.ask_as(&view, &self.asker())?;
         Ok(view)
@@ -126,7 +126,7 @@ impl LocalKv {
         }
     }
 
-    pub(super) fn term(&self) -> Term {
+    pub(crate) fn term(&self) -> Term {
         self.inner.leadership.borrow().term
     }
 }

@@ -1,7 +1,5 @@
 //! A node's side: it answers calls from the keyspaces that it hosts, and passes on those for others.
 
-mod keyspaces;
-
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -10,8 +8,6 @@ use onefold_kv_core::store::question::Page;
 use onefold_transport::{CallError, Class, Method, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
 
-pub use self::keyspaces::Keyspaces;
-use self::keyspaces::{Holders, Location};
 use crate::limits::{ANSWER_BYTES_MAX, WATCH_WAIT_MAX};
 use crate::remote::error_of_call;
 use crate::remote::methods::{
@@ -19,7 +15,8 @@ use crate::remote::methods::{
     KeepAliveHere, LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, LeftHere,
     Once, Part, Poll, Put, Range, RenewHere, Status, Txn,
 };
-use crate::{Auth, Kv, KvError, LocalKv};
+use crate::routed::{Holders, Route, register_exports};
+use crate::{Auth, Keyspaces, Kv, KvError, LocalKv};
 
 /// How long one of the other nodes may take to answer what is passed on to it, beside the time that
 /// a request itself waits: a node that does not answer leaves time for another one.
@@ -28,6 +25,7 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Enters the methods through which other processes reach these keyspaces into a node's router.
 /// `peers` reaches the nodes that have what this one has not.
 pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
+    register_exports(keyspaces, router);
     let mut entry = Entry { keyspaces, peers, router };
     entry.on::<Range>(|kv, request| {
         Box::pin(kv.read(Page { request, bytes_max: ANSWER_BYTES_MAX }))
@@ -52,9 +50,9 @@ pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
     entry.on::<AskAuth>(|kv, query| kv.ask(query));
     entry.on::<Authenticate>(|kv, (name, password)| kv.authenticate(name, password));
     entry.on::<Identify>(|kv, token| Box::pin(async move { kv.identify(&token).await }));
-    entry.on::<KeepAliveHere>(|kv, id| Box::pin(kv.keep_alive_here(id)));
-    entry.on::<RenewHere>(|kv, ids| Box::pin(async move { kv.renew_here(&ids).await }));
-    entry.on::<LeftHere>(|kv, id| Box::pin(kv.left_here(id)));
+    entry.on_leader::<KeepAliveHere>(|kv, id| Box::pin(kv.keep_alive_here(id)));
+    entry.on_leader::<RenewHere>(|kv, ids| Box::pin(async move { kv.renew_here(&ids).await }));
+    entry.on_leader::<LeftHere>(|kv, id| Box::pin(kv.left_here(id)));
     entry.on_waiting::<Poll>(
         |kv, poll| kv.watch_poll(poll),
         |at| at.request.wait.min(WATCH_WAIT_MAX),
@@ -79,6 +77,18 @@ impl Entry<'_> {
         self.on_waiting::<M>(answer, |_| Duration::ZERO);
     }
 
+    /// Has the replica answer what is asked of the leader, which may lead before or after it is served from.
+    fn on_leader<M: Method<Request: Envelope> + 'static>(&mut self, answer: Handler<M>) {
+        let keyspaces = self.keyspaces.clone();
+        self.router.call::<M, _, _>(move |_, request, _| {
+            let group = request.group();
+            let replica = keyspaces.find(group).and_then(|route| route.borrow().replica.clone());
+            async move {
+                answer_with::<M>(answer, &replica.ok_or_else(|| not_hosted(group))?, request).await
+            }
+        });
+    }
+
     /// Registers the handler of a request that may `wait` so long for something to happen.
     fn on_waiting<M: Method<Request: Envelope> + 'static>(
         &mut self,
@@ -87,23 +97,41 @@ impl Entry<'_> {
     ) {
         let (keyspaces, peers) = (self.keyspaces.clone(), self.peers.clone());
         self.router.call::<M, _, _>(move |asker, request, _| {
-            let (location, peers) = (keyspaces.find(request.group()), peers.clone());
+            let (group, wait) = (request.group(), wait(&request));
+            let (changes, peers) = (keyspaces.find(group), peers.clone());
             async move {
-                match location {
-                    Some(Location::Local(kv)) => {
-                        let (kv, request) = request.open(&kv);
-                        Ok((answer(&kv, request).await.map_err(to_remote)?, Bytes::new()))
+                let mut changes = changes.ok_or_else(|| not_hosted(group))?;
+                let route = changes.borrow_and_update().clone();
+                let answering = async {
+                    match route {
+                        Route { replica: Some(kv), holders: None } => {
+                            answer_with::<M>(answer, &kv, request).await
+                        }
+                        // Nodes know where to ask; one that asks here knows an older state than this one.
+                        Route { holders: Some(holders), .. } if asker.node.is_none() => {
+                            forward::<M>(&peers, &holders, &request, wait + FORWARD_TIMEOUT).await
+                        }
+                        _ => Err(not_hosted(group)),
                     }
-                    // Nodes know where to ask; one that asks here knows an older state than this one.
-                    Some(Location::Remote(holders)) if asker.node.is_none() => {
-                        forward::<M>(&peers, &holders, &request, wait(&request) + FORWARD_TIMEOUT)
-                            .await
-                    }
-                    _ => Err(not_hosted(request.group())),
+                };
+                tokio::select! {
+                    biased;
+                    answer = answering => answer,
+                    // A replica that leaves hears of no more events. The caller asks again.
+                    Ok(()) = changes.changed(), if !wait.is_zero() => Err(not_hosted(group)),
                 }
             }
         });
     }
+}
+
+async fn answer_with<M: Method<Request: Envelope>>(
+    answer: Handler<M>,
+    kv: &LocalKv,
+    request: M::Request,
+) -> Result<(M::Response, Bytes), RemoteError> {
+    let (kv, request) = request.open(kv);
+    Ok((answer(&kv, request).await.map_err(to_remote)?, Bytes::new()))
 }
 
 fn not_hosted(group: GroupId) -> RemoteError {

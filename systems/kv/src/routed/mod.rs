@@ -1,0 +1,206 @@
+//! A keyspace from any node, wherever its replicas are and while they move.
+//!
+//! ```text
+//! keyspaces   the route of each keyspace: the local replica, or the nodes to ask
+//! watcher     a watch that goes on at the next revision when the route changes
+//! export      a keyspace's table, read from another node
+//! ```
+
+mod export;
+mod keyspaces;
+mod watcher;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use onefold_transport::Peers;
+use onefold_types::GroupId;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+pub(crate) use self::export::register_exports;
+pub use self::keyspaces::Keyspaces;
+pub(crate) use self::keyspaces::{Holders, Route};
+use self::watcher::RoutedWatcher;
+use crate::{
+    Auth, AuthAnswer, AuthChange, AuthQuery, AuthToken, Caller, CompactRequest, CompactResponse,
+    DeleteRangeRequest, DeleteRangeResponse, Export, HashResponse, HashScope, Header,
+    ImportResponse, ImportStep, Kv, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
+    LeaseKeepAliveResponse, LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    LeasesResponse, PutRequest, PutResponse, RangePart, RangePartRequest, RangeRequest,
+    RangeResponse, RemoteKv, StatusResponse, TxnRequest, TxnResponse, WatchBatch, WatchPoll,
+    WatchRequest, Watcher,
+};
+
+/// A keyspace that takes the [route](Keyspaces) of the moment for each request. Cheap to clone.
+#[derive(Clone)]
+pub struct RoutedKv {
+    inner: Arc<Inner>,
+    caller: Caller,
+}
+
+struct Inner {
+    group: GroupId,
+    peers: Peers,
+    target: Mutex<Target>,
+}
+
+/// The store for a route, made anew when that has changed.
+struct Target {
+    route: watch::Receiver<Route>,
+    kv: Arc<dyn Kv>,
+}
+
+impl RoutedKv {
+    /// The keyspace of `group`; `peers` reaches the nodes that hold it.
+    pub fn new(keyspaces: &Keyspaces, group: GroupId, peers: Peers) -> Self {
+        let mut route = keyspaces.sender(group).subscribe();
+        let kv = store(&route.borrow_and_update(), group, &peers);
+        let target = Mutex::new(Target { route, kv });
+        Self { inner: Arc::new(Inner { group, peers, target }), caller: Caller::Trusted }
+    }
+
+    /// The store that serves now.
+    fn target(&self) -> Arc<dyn Kv> {
+        let Inner { group, peers, target } = &*self.inner;
+        let kv = {
+            let mut target = target.lock();
+            // Without its sender the keyspace is gone, and the last store says so.
+            if target.route.has_changed().unwrap_or(false) {
+                let kv = store(&target.route.borrow_and_update(), *group, peers);
+                target.kv = kv;
+            }
+            target.kv.clone()
+        };
+        if self.caller == Caller::Trusted { kv } else { kv.on_behalf_of(self.caller.clone()) }
+    }
+
+    /// The route, and its changes from now on.
+    fn route(&self) -> watch::Receiver<Route> {
+        let mut route = self.inner.target.lock().route.clone();
+        route.mark_unchanged();
+        route
+    }
+
+    fn for_caller(&self, caller: Caller) -> Self {
+        Self { inner: self.inner.clone(), caller }
+    }
+}
+
+fn store(route: &Route, group: GroupId, peers: &Peers) -> Arc<dyn Kv> {
+    if let Some(local) = route.local() {
+        return Arc::new(local.clone());
+    }
+    let nodes = route.holders.iter().flat_map(|holders| holders.in_turn());
+    let addresses = nodes.filter_map(|node| peers.address(node)).collect();
+    Arc::new(RemoteKv::new(peers.clone(), group, addresses))
+}
+
+#[async_trait]
+impl Kv for RoutedKv {
+    async fn range(&self, request: RangeRequest) -> Result<RangeResponse, KvError> {
+        self.target().range(request).await
+    }
+
+    async fn range_part(&self, request: RangePartRequest) -> Result<RangePart, KvError> {
+        self.target().range_part(request).await
+    }
+
+    async fn put(&self, request: PutRequest) -> Result<PutResponse, KvError> {
+        self.target().put(request).await
+    }
+
+    async fn delete_range(
+        &self,
+        request: DeleteRangeRequest,
+    ) -> Result<DeleteRangeResponse, KvError> {
+        self.target().delete_range(request).await
+    }
+
+    async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, KvError> {
+        self.target().txn(request).await
+    }
+
+    async fn compact(&self, request: CompactRequest) -> Result<CompactResponse, KvError> {
+        self.target().compact(request).await
+    }
+
+    async fn status(&self) -> Result<StatusResponse, KvError> {
+        self.target().status().await
+    }
+
+    async fn hash(&self, scope: HashScope) -> Result<HashResponse, KvError> {
+        self.target().hash(scope).await
+    }
+
+    async fn lease_grant(&self, request: LeaseGrantRequest) -> Result<LeaseGrantResponse, KvError> {
+        self.target().lease_grant(request).await
+    }
+
+    async fn lease_revoke(&self, id: LeaseId) -> Result<LeaseRevokeResponse, KvError> {
+        self.target().lease_revoke(id).await
+    }
+
+    async fn lease_keep_alive(&self, id: LeaseId) -> Result<LeaseKeepAliveResponse, KvError> {
+        self.target().lease_keep_alive(id).await
+    }
+
+    async fn lease_time_to_live(
+        &self,
+        request: LeaseTimeToLiveRequest,
+    ) -> Result<LeaseTimeToLiveResponse, KvError> {
+        self.target().lease_time_to_live(request).await
+    }
+
+    async fn leases(&self) -> Result<LeasesResponse, KvError> {
+        self.target().leases().await
+    }
+
+    async fn watch_poll(&self, request: WatchPoll) -> Result<WatchBatch, KvError> {
+        self.target().watch_poll(request).await
+    }
+
+    async fn import(&self, step: ImportStep) -> Result<ImportResponse, KvError> {
+        self.target().import(step).await
+    }
+
+    async fn watch(&self, request: WatchRequest) -> Result<Box<dyn Watcher>, KvError> {
+        Ok(Box::new(RoutedWatcher::start(self, request).await?))
+    }
+
+    async fn export(&self) -> Result<Export, KvError> {
+        let Inner { group, peers, .. } = &*self.inner;
+        let holders = self.route().borrow().holders.clone();
+        match holders {
+            Some(holders) => export::from_holder(peers, &holders, *group, &self.caller).await,
+            None => self.target().export().await,
+        }
+    }
+
+    fn auth(&self) -> &dyn Auth {
+        self
+    }
+
+    fn on_behalf_of(&self, caller: Caller) -> Arc<dyn Kv> {
+        Arc::new(self.for_caller(caller))
+    }
+}
+
+#[async_trait]
+impl Auth for RoutedKv {
+    async fn change(&self, change: AuthChange) -> Result<Header, KvError> {
+        self.target().auth().change(change).await
+    }
+
+    async fn ask(&self, query: AuthQuery) -> Result<AuthAnswer, KvError> {
+        self.target().auth().ask(query).await
+    }
+
+    async fn authenticate(&self, name: String, password: String) -> Result<AuthToken, KvError> {
+        self.target().auth().authenticate(name, password).await
+    }
+
+    async fn identify(&self, token: &str) -> Result<Caller, KvError> {
+        self.target().auth().identify(token).await
+    }
+}

@@ -1,0 +1,105 @@
+//! A watcher that outlives the replica which it began with.
+
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use onefold_types::Revision;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use super::{Route, RoutedKv};
+use crate::{Buffered, EventSink, Header, KvError, WatchBatch, WatchRequest, Watcher};
+
+/// Pause before the new route is tried again, and for how long it is.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Follows a span on the route of the moment.
+pub(super) struct RoutedWatcher {
+    /// For a caller who was let in.
+    kv: RoutedKv,
+    request: WatchRequest,
+    /// Has seen the route on which `current` began, and no later one.
+    route: watch::Receiver<Route>,
+    current: Box<dyn Watcher>,
+}
+
+impl RoutedWatcher {
+    pub(super) async fn start(kv: &RoutedKv, request: WatchRequest) -> Result<Self, KvError> {
+        let route = kv.route();
+        let current = kv.target().watch(request.clone()).await?;
+        Ok(Self { kv: kv.for_caller(kv.caller.let_in()), request, route, current })
+    }
+
+    fn is_stale(&self) -> bool {
+        self.route.has_changed().unwrap_or(false)
+    }
+
+    /// Goes on at the next revision on the new route, if there is one. Changes nothing until that has
+    /// succeeded, so the future may be dropped.
+    async fn follow_route(&mut self) -> Result<(), KvError> {
+        let until = Instant::now() + RETRY_TIMEOUT;
+        while self.is_stale() {
+            let (route, from_revision) = (self.kv.route(), self.current.next_revision());
+            let request = WatchRequest { from_revision, ..self.request.clone() };
+            match self.kv.target().watch(request).await {
+                Ok(watcher) => (self.route, self.current) = (route, watcher),
+                Err(error) if error.is_worth_another_try() && Instant::now() < until => {
+                    sleep(RETRY_PAUSE).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Watcher for RoutedWatcher {
+    async fn next(&mut self) -> Result<WatchBatch, KvError> {
+        loop {
+            self.follow_route().await?;
+            let mut route = self.route.clone();
+            tokio::select! {
+                biased;
+                batch = self.current.next() => if batch.is_ok() || !self.is_stale() { return batch },
+                Ok(()) = route.changed() => {}
+            }
+        }
+    }
+
+    async fn catch_up(&mut self) -> Result<WatchBatch, KvError> {
+        loop {
+            self.follow_route().await?;
+            let batch = self.current.catch_up().await;
+            if batch.is_ok() || !self.is_stale() {
+                return batch;
+            }
+        }
+    }
+
+    fn poll_buffered(
+        &mut self,
+        context: &mut Context<'_>,
+        sink: &mut EventSink<'_>,
+    ) -> Poll<Result<Buffered, KvError>> {
+        // The route is looked at after the waker is with the hub, which wakes all after a change of route.
+        match self.current.poll_buffered(context, sink) {
+            Poll::Pending if self.is_stale() => Poll::Ready(Ok(Buffered::Behind)),
+            Poll::Ready(Ok(Buffered::Delivered)) if self.is_stale() => {
+                context.waker().wake_by_ref();
+                Poll::Ready(Ok(Buffered::Delivered))
+            }
+            found => found,
+        }
+    }
+
+    fn next_revision(&self) -> Revision {
+        self.current.next_revision()
+    }
+
+    fn header(&self) -> Header {
+        self.current.header()
+    }
+}
