@@ -15,6 +15,7 @@ pub mod doctor;
 mod keys;
 mod logins;
 mod owners;
+mod placement;
 mod services;
 mod status;
 mod upgrade;
@@ -47,10 +48,11 @@ pub use onefold_node_core::api::*;
 pub use onefold_pair::{Epoch, Mode, ModuleId, Position};
 pub use onefold_worker::{WorkerError, WorkerState, WorkerStatus};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
+pub use placement::{GetEvents, GetPlacement, SetMaintenance};
 pub use services::{
     Compilation, DeployService, GetCompilation, GetServiceLog, ListServices, MoveService,
     NewService, Protocol, RemoveService, ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport,
     ServiceState, UpgradeService,
 };
 pub use status::{ClusterStatus, NodeReport};
-pub use upgrade::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, Upgrade};
+pub use upgrade::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, LEVEL_2, Upgrade};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use onefold_types::{ClusterId, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{DATA_DIR_FORMAT, DataDir, DataDirError, Formed};
+use super::{DataDir, DataDirError, FORCED_FORMAT, Formed};
 
 /// That part of the identity file.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +67,7 @@ impl DataDir {
         assert_ne!(formed.cluster, forcing.former, "former members must be refused");
         assert!(formed.member(self.incarnation()).is_some(), "the directory must be a member");
         self.change(|identity| {
-            identity.format = DATA_DIR_FORMAT;
+            identity.format = identity.format.max(FORCED_FORMAT);
             identity.formed = Some(formed);
             identity.forced = Forced {
                 is_flag_spent: true,

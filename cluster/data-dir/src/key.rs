@@ -88,7 +88,7 @@ impl DataDir {
         }
         if !self.identity.encrypted {
             self.change(|identity| {
-                (identity.format, identity.encrypted) = (LEVEL_2_FORMAT, true);
+                (identity.format, identity.encrypted) = (identity.format.max(LEVEL_2_FORMAT), true);
             })?;
         }
         assert!(Vault::encrypt_scratch(), "an encrypted node is the first in its process");

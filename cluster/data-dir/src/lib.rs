@@ -41,9 +41,11 @@ pub use self::read_only::ReadOnlyDataDir;
 pub use self::shared::{SharedDataDir, blocking};
 pub use self::storage::decrypted;
 
-/// The newest layout of data directories that this program reads. A directory has it once its node was made a
-/// new cluster by force.
-pub const DATA_DIR_FORMAT: u32 = 5;
+/// The newest layout of data directories that this program reads. A directory has it once its cluster has reached
+/// level 3.
+pub const DATA_DIR_FORMAT: u32 = 6;
+/// The layout of a directory whose node was made a new cluster by force.
+const FORCED_FORMAT: u32 = 5;
 /// The layout of a directory that is encrypted, or whose cluster has reached level 2.
 const LEVEL_2_FORMAT: u32 = 4;
 /// The layout of all others, which older programs read, too.
@@ -215,12 +217,17 @@ impl DataDir {
         self.change(|identity| identity.table_damaged = true)
     }
 
-    /// Keeps older programs from starting on the directory.
-    pub fn raise_format(&mut self) -> Result<(), DataDirError> {
-        if self.identity.format >= LEVEL_2_FORMAT {
+    /// Keeps programs from starting on the directory that do not know this level of its cluster.
+    pub fn raise_format(&mut self, level: u32) -> Result<(), DataDirError> {
+        let format = match level {
+            ..2 => FORMER_FORMAT,
+            2 => LEVEL_2_FORMAT,
+            3.. => DATA_DIR_FORMAT,
+        };
+        if self.identity.format >= format {
             return Ok(());
         }
-        self.change(|identity| identity.format = LEVEL_2_FORMAT)
+        self.change(|identity| identity.format = format)
     }
 
     /// Members of the cluster that the directory is to join.

@@ -29,13 +29,12 @@ const DOWNGRADE_KEY: &str = "etcd/downgrade";
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often the voters are checked meanwhile.
-const PROMOTION_POLL_INTERVAL: Duration = Duration::from_millis(50);
+const PROMOTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What the clients of one keyspace may change.
 pub(crate) struct Control {
     pub(crate) placement: Arc<Placement>,
-    /// The keyspace's replica, if this node holds one.
-    pub(crate) group: Option<Group>,
+    pub(crate) group: GroupId,
 }
 
 #[async_trait]
@@ -101,8 +100,8 @@ impl ClusterControl for Control {
     }
 
     async fn move_leader(&self, to: u64) -> Result<(), ControlError> {
-        transfer(self.group.as_ref().ok_or(ControlError::NotLeader)?, to, &self.placement.pinned)
-            .await
+        let replica = self.placement.member.host.group(self.group).filter(|it| !it.is_retired());
+        transfer(&replica.ok_or(ControlError::NotLeader)?, to, &self.placement.pinned).await
     }
 
     async fn set_downgrade(&self, target: Option<String>) -> Result<(), ControlError> {
@@ -140,7 +139,7 @@ impl ClusterControl for Control {
 impl Control {
     /// The root user of another keyspace than the default one is not one of the cluster.
     fn may_change_cluster(&self) -> Result<(), ControlError> {
-        if self.group.as_ref().is_some_and(|group| group.id() == GroupId::KV) {
+        if self.group == GroupId::KV {
             return Ok(());
         }
         let text = "the cluster is not changed through a keyspace; ask at the port of the default \
@@ -156,7 +155,12 @@ impl Control {
     /// Waits until a node votes in the group.
     async fn until_votes(&self, node: NodeId) -> Result<(), ControlError> {
         let until = Instant::now() + PROMOTION_TIMEOUT;
-        while !self.placement.member.group(GroupId::KV).status().voters.contains(&node) {
+        // This node may hold no replica.
+        while !is_active_voter(
+            &nodes::world(&self.placement).await.map_err(from_membership)?,
+            GroupId::KV,
+            node,
+        ) {
             if Instant::now() > until {
                 let text = "the learner has a vote as soon as the group has a seat for it";
                 return Err(ControlError::TimedOut(text.to_owned()));

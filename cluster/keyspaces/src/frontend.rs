@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use onefold_etcd::{Capacity, Keyspace, Options, ServeError};
-use onefold_kv::{Kv, LocalKv, RemoteKv};
+use onefold_kv::{Keyspaces, RoutedKv};
 use onefold_membership::placement::Placement;
 use onefold_node_core::catalog::DEFAULT_NAME;
-use onefold_replica::Group;
 use onefold_tls::Listener;
 use onefold_types::GroupId;
 use tokio_util::sync::CancellationToken;
@@ -14,14 +13,6 @@ use tokio_util::sync::CancellationToken;
 use crate::control::Control;
 use crate::served::ServedKeyspaces;
 use crate::view::{KeyspaceView, NodeStatistics, Reports};
-
-/// What a keyspace is served from.
-pub(crate) enum Source {
-    /// This node's replica.
-    Here(Group, LocalKv),
-    /// The nodes at these addresses, with what they say of their groups.
-    There(GroupId, Vec<String>, Reports),
-}
 
 /// What the etcd gateway needs of a node, for every keyspace.
 pub struct EtcdFrontend {
@@ -35,21 +26,23 @@ pub struct EtcdFrontend {
     pub capacity: Capacity,
     /// The keyspaces beside the default one.
     pub served: ServedKeyspaces,
+    /// Where each keyspace is served from.
+    pub stores: Keyspaces,
+    /// What other nodes say of the keyspaces that are served through them.
+    pub reports: Reports,
 }
 
 impl EtcdFrontend {
-    /// Serves the default keyspace, `kv`, until `until` is cancelled. Its port leads to the other keyspaces too.
+    /// Serves the default keyspace until `until` is cancelled. Its port leads to the other keyspaces too.
     ///
     /// # Errors
     /// When the port fails.
     pub async fn serve_default(
         &self,
         listener: Listener,
-        kv: LocalKv,
         until: CancellationToken,
     ) -> Result<(), ServeError> {
-        let source = Source::Here(self.placement.member.group(GroupId::KV), kv);
-        let own = self.keyspace(DEFAULT_NAME, source, until.clone());
+        let own = self.keyspace(DEFAULT_NAME, GroupId::KV, until.clone());
         onefold_etcd::serve_keyspace(listener, own, Arc::new(self.served.clone()), until).await
     }
 
@@ -57,22 +50,14 @@ impl EtcdFrontend {
     pub(crate) fn keyspace(
         &self,
         name: &str,
-        source: Source,
+        id: GroupId,
         until: CancellationToken,
     ) -> Arc<Keyspace> {
-        let (id, kv, replica, reports): (_, Arc<dyn Kv>, _, _) = match source {
-            Source::Here(group, kv) => {
-                (group.id(), Arc::new(kv.clone()), Some((group, kv)), Reports::default())
-            }
-            Source::There(id, addresses, reports) => {
-                let peers = self.placement.member.peers.clone();
-                (id, Arc::new(RemoteKv::new(peers, id, addresses)), None, reports)
-            }
-        };
-        let group = replica.as_ref().map(|(group, _)| group.clone());
+        let kv = Arc::new(RoutedKv::new(&self.stores, id, self.placement.member.peers.clone()));
         let (placement, statistics) = (self.placement.clone(), self.statistics.clone());
-        let control = Arc::new(Control { placement: placement.clone(), group });
-        let view = Arc::new(KeyspaceView { placement, statistics, id, replica, reports });
+        let control = Arc::new(Control { placement: placement.clone(), group: id });
+        let (stores, reports) = (self.stores.clone(), self.reports.clone());
+        let view = Arc::new(KeyspaceView { placement, statistics, id, stores, reports });
         let bounds = ((self.options)(name), self.capacity.clone());
         Arc::new(Keyspace::new(name.to_owned(), kv, view, control, bounds, until))
     }

@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! reconcile     creates and destroys replicas, and opens and closes ports, as the catalog says
+//! routes        whether each keyspace is served from this node's replica, or through other nodes
 //! frontend      makes what the etcd gateway serves of one keyspace, from these two:
 //!  ├ view       what etcd clients are shown of the cluster
 //!  └ control    what they may change in it; `votes` is etcd's strict reconfiguration check
@@ -19,6 +20,7 @@ mod control;
 mod frontend;
 mod ports;
 mod reconcile;
+mod routes;
 mod served;
 mod service_logs;
 mod view;
@@ -28,4 +30,4 @@ pub use frontend::EtcdFrontend;
 pub use reconcile::{ReconcileConfig, reconcile};
 pub use served::ServedKeyspaces;
 pub use service_logs::journals;
-pub use view::NodeStatistics;
+pub use view::{NodeStatistics, Reports};

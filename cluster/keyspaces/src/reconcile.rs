@@ -5,27 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_admin::{GroupReport, History, KeyspaceLimits, KeyspaceState, Role};
+use onefold_admin::{History, KeyspaceLimits, KeyspaceState};
 use onefold_etcd::Keyspace;
-use onefold_kv::{AutoCompaction, Feed, Keyspaces, KvOptions, KvStore, LocalKv};
+use onefold_kv::{AutoCompaction, Feed, KvOptions, KvStore, LocalKv};
 use onefold_membership::Membership;
 use onefold_membership::groups::group_spec;
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
-use onefold_replica::{Group, GroupError};
+use onefold_replica::GroupError;
 use onefold_tls::Acceptor;
-use onefold_types::{GroupId, NodeId};
+use onefold_types::GroupId;
 use onefold_worker::Worker;
 use tokio_util::sync::CancellationToken;
 
-use crate::frontend::{EtcdFrontend, Source};
+use crate::frontend::EtcdFrontend;
 use crate::ports::{Ports, Wanted};
-use crate::view::Reports;
+use crate::routes::Routes;
 
 /// Pause between two rounds when nothing has changed: what failed is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How long another node may take to say how the groups are that this one lacks.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What the node was started with for its keyspaces.
 pub struct ReconcileConfig {
@@ -43,45 +40,30 @@ pub struct ReconcileConfig {
 struct Reconciler {
     member: Arc<Membership>,
     frontend: Arc<EtcdFrontend>,
-    stores: Keyspaces,
     config: ReconcileConfig,
     worker: Worker,
+    /// Retired ones included.
     replicas: BTreeMap<GroupId, LocalKv>,
-    /// Keyspaces that are answered for through other nodes.
-    there: BTreeMap<GroupId, BTreeSet<NodeId>>,
+    routes: Routes,
     /// The keyspaces that etcd clients are served here.
-    served: BTreeMap<GroupId, Serving>,
+    served: BTreeMap<GroupId, Arc<Keyspace>>,
     ports: Ports,
-    reports: Reports,
 }
 
-/// A keyspace that is served.
-struct Serving {
-    /// The addresses of the nodes that it is served from, if it is not here: when that changes, it is
-    /// served anew.
-    elsewhere: Option<Vec<String>>,
-    keyspace: Arc<Keyspace>,
-}
-
-/// Keeps the node in line with the catalog until `stop`, and then lets open requests end. `stores` is where
-/// calls of other processes find each keyspace.
+/// Keeps the node in line with the catalog until `stop`, and then lets open requests end.
 pub async fn reconcile(
     frontend: Arc<EtcdFrontend>,
-    stores: Keyspaces,
     config: ReconcileConfig,
     worker: Worker,
     stop: CancellationToken,
 ) {
-    let stored = stores.all_local().into_iter().filter(|kv| kv.group().is_keyspace());
     let reconciler = Reconciler {
         member: frontend.placement.member.clone(),
-        replicas: stored.map(|kv| (kv.group(), kv)).collect(),
-        there: BTreeMap::new(),
+        replicas: frontend.stores.replicas().into_iter().map(|kv| (kv.group(), kv)).collect(),
+        routes: Routes::default(),
         served: BTreeMap::new(),
         ports: Ports::new(frontend.served.clone(), config.acceptor.clone()),
-        reports: Reports::default(),
         frontend,
-        stores,
         config,
         worker,
     };
@@ -90,27 +72,32 @@ pub async fn reconcile(
 
 impl Reconciler {
     async fn run(mut self, stop: CancellationToken) {
-        let mut changes = self.member.catalog.subscribe();
+        let (mut changes, mut assigned) =
+            (self.member.catalog.subscribe(), self.member.assignments.subscribe());
         let mut rounds = tokio::time::interval(RETRY_INTERVAL);
         rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            tokio::select! {
+            let is_due = tokio::select! {
                 () = stop.cancelled() => break,
-                _ = rounds.tick() => self.ask_others().await,
-                _ = changes.changed() => {}
-            }
-            let is_read = self.member.catalog.is_read();
+                _ = rounds.tick() => true,
+                _ = changes.changed() => false,
+                _ = assigned.changed() => false,
+            };
+            let is_read = self.member.catalog.is_read() && self.member.assignments.is_read();
             let catalog = self.member.catalog.get();
             self.sync_replicas(&catalog).await;
             self.configure(&catalog);
             self.route(&catalog);
             self.serve(&catalog);
             self.open_ports(&catalog).await;
-            if is_read {
+            if is_read && !self.routes.lacks_report(&self.frontend, GroupId::KV) {
                 self.frontend.served.complete();
             }
+            if is_due || self.routes.lacks_report(&self.frontend, GroupId::KV) {
+                self.routes.ask_holders(&self.frontend).await;
+            }
         }
-        self.served.values().for_each(|serving| serving.keyspace.close());
+        self.served.values().for_each(|keyspace| keyspace.close());
         self.ports.close().await;
     }
 
@@ -124,7 +111,7 @@ impl Reconciler {
                     failure = self.create_replica(record).await.err().or(failure);
                 }
                 KeyspaceState::Deleting => self.destroy(record.group).await,
-                // A node that shall not hold it any more is about to leave the cluster.
+                // The controller has a replica retire once it has left its group.
                 KeyspaceState::Creating | KeyspaceState::Active => {}
             }
         }
@@ -149,7 +136,15 @@ impl Reconciler {
         match self.member.host.create_group(spec).await {
             Ok(handle) => {
                 tracing::info!(%group, "holds the keyspace {}", record.name);
-                self.start_store(handle, feed);
+                let (peers, interval) =
+                    (self.member.peers.clone(), self.config.kv.lease_checkpoint_interval);
+                let kv = LocalKv::start_unconfigured(handle, feed, peers, interval);
+                // A founder misses nothing; one that comes later is served from when it has caught up.
+                match record.founders == record.members {
+                    true => self.frontend.stores.set_local(kv.clone()),
+                    false => self.frontend.stores.add_replica(kv.clone()),
+                }
+                self.replicas.insert(group, kv);
                 Ok(())
             }
             Err(error) => {
@@ -160,20 +155,12 @@ impl Reconciler {
         }
     }
 
-    fn start_store(&mut self, group: Group, feed: Feed) {
-        let interval = self.config.kv.lease_checkpoint_interval;
-        let kv = LocalKv::start_unconfigured(group, feed, self.member.peers.clone(), interval);
-        self.there.remove(&kv.group());
-        self.stores.set_local(kv.clone());
-        self.replicas.insert(kv.group(), kv);
-    }
-
     async fn destroy(&mut self, group: GroupId) {
         if self.replicas.remove(&group).is_none() {
             return;
         }
         let _busy = self.worker.busy();
-        self.stores.forget(group);
+        self.frontend.stores.forget(group);
         match self.member.host.destroy_group(group).await {
             Ok(_) => tracing::info!(%group, "destroyed a keyspace"),
             // The host stops, and the next start finds the group again or its tombstone.
@@ -191,99 +178,43 @@ impl Reconciler {
         }
     }
 
-    /// Has calls find the keyspaces that are on other nodes.
+    /// Has calls find each keyspace where it is now.
     fn route(&mut self, catalog: &Catalog) {
-        let serving = catalog.all.values().filter(|record| record.state == KeyspaceState::Active);
-        let elsewhere: BTreeMap<_, _> = serving
-            .filter(|record| !self.replicas.contains_key(&record.group))
-            .map(|record| (record.group, record.members.clone()))
-            .collect();
-        for group in self.there.keys().filter(|group| !elsewhere.contains_key(group)) {
-            if !self.replicas.contains_key(group) {
-                self.stores.forget(*group);
-            }
-        }
-        for (group, nodes) in &elsewhere {
-            if self.there.get(group) != Some(nodes) {
-                self.stores.set_remote(*group, nodes.iter().copied().collect());
-            }
-        }
-        self.there = elsewhere;
-    }
-
-    /// Serves etcd clients the keyspaces that there are, each from where it is now.
-    fn serve(&mut self, catalog: &Catalog) {
-        let mut before = std::mem::take(&mut self.served);
+        let (frontend, assignments) = (&*self.frontend, self.member.assignments.get());
+        let default = self.replicas.get(&GroupId::KV);
+        self.routes.update(frontend, GroupId::KV, assignments.of(GroupId::KV), default);
+        let mut serving = BTreeSet::from([GroupId::KV]);
         for record in catalog.all.values().filter(|it| it.state == KeyspaceState::Active) {
-            let is_here = self.replicas.contains_key(&record.group);
-            let elsewhere = (!is_here).then(|| self.addresses(&record.members));
-            let serving = match before.remove(&record.group) {
-                Some(serving) if serving.elsewhere == elsewhere => Some(serving),
-                former => {
-                    former.iter().for_each(|it| it.keyspace.close());
-                    self.begin_to_serve(record, elsewhere)
-                }
-            };
-            if let Some(serving) = serving {
-                self.served.insert(record.group, serving);
-            }
+            serving.insert(record.group);
+            let replica = self.replicas.get(&record.group);
+            self.routes.update(frontend, record.group, Some(&record.members), replica);
         }
-        before.values().for_each(|serving| serving.keyspace.close());
-        let by_name = catalog.all.values().filter_map(|record| {
-            let serving = self.served.get(&record.group)?;
-            Some((record.name.clone(), (record.group, Arc::clone(&serving.keyspace))))
-        });
-        self.frontend.served.set(by_name.collect());
+        self.routes.retain(frontend, |group| serving.contains(&group));
     }
 
-    fn addresses(&self, nodes: &BTreeSet<NodeId>) -> Vec<String> {
-        let registry = self.member.registry.get();
-        let known = nodes.iter().filter_map(|node| registry.all.get(node));
-        known.map(|record| record.address.clone()).collect()
-    }
-
-    fn begin_to_serve(
-        &self,
-        record: &KeyspaceRecord,
-        elsewhere: Option<Vec<String>>,
-    ) -> Option<Serving> {
-        let id = record.group;
-        let source = match elsewhere.clone() {
-            None => Source::Here(self.member.host.group(id)?, self.replicas.get(&id)?.clone()),
-            Some(addresses) => Source::There(id, addresses, self.reports.clone()),
-        };
-        let keyspace = self.frontend.keyspace(&record.name, source, CancellationToken::new());
-        Some(Serving { elsewhere, keyspace })
+    /// Serves etcd clients the keyspaces that there are.
+    fn serve(&mut self, catalog: &Catalog) {
+        let (mut before, mut by_name) = (std::mem::take(&mut self.served), BTreeMap::new());
+        for record in catalog.all.values().filter(|it| it.state == KeyspaceState::Active) {
+            let begin =
+                || self.frontend.keyspace(&record.name, record.group, CancellationToken::new());
+            let keyspace = before.remove(&record.group).unwrap_or_else(begin);
+            by_name.insert(record.name.clone(), (record.group, Arc::clone(&keyspace)));
+            self.served.insert(record.group, keyspace);
+        }
+        before.values().for_each(|keyspace| keyspace.close());
+        self.frontend.served.set(by_name);
     }
 
     async fn open_ports(&mut self, catalog: &Catalog) {
         let wanted = catalog.all.values().filter_map(|record| {
-            let serving = self.served.get(&record.group)?;
+            let keyspace = Arc::clone(self.served.get(&record.group)?);
             let port = record.port?.checked_add(self.config.port_offset)?;
             let address = format!("{}:{port}", self.config.host);
-            Some((record.group, Wanted { address, keyspace: Arc::clone(&serving.keyspace) }))
+            Some((record.group, Wanted { address, keyspace }))
         });
         let wanted = wanted.collect();
         self.ports.set(wanted).await;
-    }
-
-    /// Asks the nodes that hold what this one lacks how those groups are.
-    async fn ask_others(&self) {
-        let nodes: BTreeSet<NodeId> = self.there.values().flatten().copied().collect();
-        let statuses = self.frontend.placement.statuses(nodes, REPORT_TIMEOUT).await;
-        let mut latest: BTreeMap<GroupId, GroupReport> = BTreeMap::new();
-        for report in statuses.into_values().flat_map(|status| status.groups) {
-            if !self.there.contains_key(&report.group) {
-                continue;
-            }
-            let rank = |report: &GroupReport| (report.term, report.role == Role::Leader);
-            let is_later =
-                latest.get(&report.group).is_none_or(|known| rank(known) < rank(&report));
-            if is_later {
-                latest.insert(report.group, report);
-            }
-        }
-        *self.reports.write() = latest;
     }
 }
 

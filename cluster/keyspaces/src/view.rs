@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use onefold_admin::{GroupReport, NodeState};
 use onefold_etcd::{Alarm, AlarmKind, ClusterView, Member, PeerView, StatusView};
-use onefold_kv::LocalKv;
+use onefold_kv::{Keyspaces, LocalKv};
 use onefold_log::Log;
 use onefold_membership::Membership;
 use onefold_membership::placement::Placement;
@@ -33,21 +33,31 @@ pub struct NodeStatistics {
 }
 
 /// What other nodes say of groups that are not on this one.
-pub(crate) type Reports = Arc<RwLock<BTreeMap<GroupId, GroupReport>>>;
+pub type Reports = Arc<RwLock<BTreeMap<GroupId, GroupReport>>>;
 
 /// The cluster as the clients of one keyspace see it.
 pub(crate) struct KeyspaceView {
     pub(crate) placement: Arc<Placement>,
     pub(crate) statistics: Arc<NodeStatistics>,
     pub(crate) id: GroupId,
-    /// The replica and the store over it, if this node holds one.
-    pub(crate) replica: Option<(Group, LocalKv)>,
+    pub(crate) stores: Keyspaces,
     pub(crate) reports: Reports,
 }
 
 impl KeyspaceView {
+    /// The replica and the store over it, if the keyspace is served from this node's.
+    fn replica(&self) -> Option<(Group, LocalKv)> {
+        let kv = self.stores.local(self.id)?;
+        Some((self.placement.member.host.group(self.id)?, kv))
+    }
+
+    /// What a holder says of the group. Until one is asked, a replica that is about to leave knows it, too.
     fn report(&self) -> Option<GroupReport> {
-        self.reports.read().get(&self.id).cloned()
+        let report = self.reports.read().get(&self.id).cloned();
+        report.or_else(|| {
+            self.placement.member.host.group(self.id).filter(|it| !it.is_retired())?;
+            self.placement.local.status().groups.into_iter().find(|it| it.group == self.id)
+        })
     }
 }
 
@@ -71,7 +81,7 @@ impl ClusterView for KeyspaceView {
     }
 
     fn leader(&self) -> Option<u64> {
-        let leader = match &self.replica {
+        let leader = match self.replica() {
             Some((group, _)) => group.leadership().borrow().leader,
             None => self.report().and_then(|report| report.leader),
         };
@@ -79,7 +89,7 @@ impl ClusterView for KeyspaceView {
     }
 
     fn status(&self) -> StatusView {
-        if let Some((group, kv)) = &self.replica {
+        if let Some((group, kv)) = &self.replica() {
             return replica_status(self, group, kv);
         }
         let Some(report) = self.report() else { return StatusView::default() };
@@ -97,8 +107,9 @@ impl ClusterView for KeyspaceView {
 
     /// Those of this node's replica: nobody asks the others.
     fn alarms(&self) -> Vec<Alarm> {
-        let here = self.replica.as_ref();
-        here.map(|(group, kv)| alarms(&self.placement.member, group, kv)).unwrap_or_default()
+        self.replica()
+            .map(|(group, kv)| alarms(&self.placement.member, &group, &kv))
+            .unwrap_or_default()
     }
 
     fn own_metrics(&self) -> String {
@@ -108,7 +119,10 @@ impl ClusterView for KeyspaceView {
 
 /// The nodes that stay or are expected, as clients of the default keyspace see them.
 fn members_of_cluster(view: &KeyspaceView) -> Vec<Member> {
-    let voters = view.placement.member.group(GroupId::KV).status().voters;
+    let voters = match view.replica() {
+        Some((group, _)) => group.status().voters,
+        None => view.report().map(|report| report.members.voters).unwrap_or_default(),
+    };
     let describe = |record: &NodeRecord| match record.state {
         // One that has not come yet has no name, as in etcd.
         NodeState::Invited => {

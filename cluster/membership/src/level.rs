@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
-use onefold_admin::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, Upgrade};
-use onefold_data_dir::{DataDir, SharedDataDir};
+use onefold_admin::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, LEVEL_2, Upgrade};
+use onefold_data_dir::SharedDataDir;
 use onefold_kv::{Kv, KvError, LocalKv, PutRequest, RangeRequest};
 use onefold_node_core::registry::NodeRecord;
 use onefold_transport::{CallError, Peers, RemoteCode, RemoteError, Router};
@@ -63,7 +63,12 @@ impl Level {
         });
     }
 
-    /// Whether the cluster uses the level of this build; none until the leader has answered once.
+    /// Whether replicas may move between nodes, as far as this node has heard.
+    pub fn may_move_replicas(&self) -> bool {
+        self.seen.load(Ordering::Relaxed) >= LEVEL
+    }
+
+    /// Whether the cluster uses level 2 or a later one; none until the leader has answered once.
     pub fn is_raised(&self) -> watch::Receiver<Option<bool>> {
         self.is_raised.subscribe()
     }
@@ -83,12 +88,14 @@ impl Level {
         Ok(self.seen.load(Ordering::Relaxed))
     }
 
-    /// Checks that the cluster uses the level of this build, which the feature `what` needs.
+    /// Checks that the cluster uses level 2 or a later one, which the feature `what` needs.
     ///
     /// # Errors
     /// When it does not, or the system keyspace does not answer.
     pub async fn require(&self, what: &str) -> Result<(), RemoteError> {
-        if Box::pin(self.is_reached(false)).await? {
+        if self.seen.load(Ordering::Relaxed) >= LEVEL_2
+            || Box::pin(self.refresh(false)).await? >= LEVEL_2
+        {
             return Ok(());
         }
         let reason = format!(
@@ -97,36 +104,45 @@ impl Level {
         Err(RemoteError::new(RemoteCode::Conflict, reason))
     }
 
-    /// Closes the data directory to older builds once the level is raised. Never ends.
+    /// Closes the data directory to the builds that do not know the cluster's level. Never ends.
     pub async fn watch(&self, data_dir: &SharedDataDir, worker: &Worker) {
+        let mut written = FIRST_LEVEL;
         loop {
             match self.poll().await {
-                Ok(true) => match data_dir.write(DataDir::raise_format).await {
-                    Ok(()) => break,
-                    Err(error) => worker.fail(&error),
-                },
+                Ok(level) if level > written => {
+                    let outcome = data_dir.write(move |it| it.raise_format(level)).await;
+                    worker.record(&outcome);
+                    written = outcome.map_or(written, |()| level);
+                }
                 outcome => worker.record(&outcome),
+            }
+            if written >= LEVEL {
+                return std::future::pending().await;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        worker.recover();
-        std::future::pending().await
     }
 
     /// Asks this node's replica; and the leader, until that has answered once.
-    async fn poll(&self) -> Result<bool, RemoteError> {
+    async fn poll(&self) -> Result<u32, RemoteError> {
+        let level = self.refresh(true).await?;
         let is_known = self.is_raised.borrow().is_some();
-        Ok(self.is_reached(true).await? || !is_known && self.is_reached(false).await?)
+        if is_known { Ok(level) } else { self.refresh(false).await }
     }
 
-    async fn is_reached(&self, serializable: bool) -> Result<bool, RemoteError> {
-        let is_reached = self.current(serializable).await? >= LEVEL
-            || self.is_founding && self.raise().await.is_ok();
-        // A replica that lags may not have heard of it.
-        if is_reached || !serializable {
-            self.is_raised.send_modify(|known| *known = (*known).max(Some(is_reached)));
+    async fn refresh(&self, serializable: bool) -> Result<u32, RemoteError> {
+        let mut level = self.current(serializable).await?;
+        if level < LEVEL && self.is_founding && self.raise().await.is_ok() {
+            level = self.seen.fetch_max(LEVEL, Ordering::Relaxed).max(LEVEL);
         }
-        Ok(is_reached)
+        // A replica that lags may not have heard of it.
+        if level >= LEVEL_2 || !serializable {
+            self.is_raised.send_if_modified(|known| {
+                let now = (*known).max(Some(level >= LEVEL_2));
+                std::mem::replace(known, now) != now
+            });
+        }
+        Ok(level)
     }
 
     async fn status(&self) -> Result<Upgrade, RemoteError> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use onefold_kv::LocalKv;
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
+use onefold_node_core::placement::assignments::Assignment;
 use onefold_node_core::registry::{Formed, NodeRecord, Registry};
 use onefold_replica::{Group, Host};
 use onefold_transport::Peers;
@@ -33,6 +34,8 @@ pub struct Membership {
     pub registry: Arc<WatchedRecords<NodeRecord>>,
     /// Which keyspaces there are, and who holds each.
     pub catalog: WatchedRecords<KeyspaceRecord>,
+    /// Who holds those of the cluster's own groups that are not on every node.
+    pub assignments: WatchedRecords<Assignment>,
     /// Which formats the cluster may write.
     pub level: Level,
 }
@@ -51,12 +54,25 @@ impl Membership {
         let known = Registry::of_folder(&formed);
         let registry = Arc::new(WatchedRecords::new(Arc::new(system.clone()), known));
         let catalog = WatchedRecords::new(Arc::new(system.clone()), Catalog::default());
+        let assignments = WatchedRecords::new(Arc::new(system.clone()), Default::default());
         let level = Level::new(id, peers.clone(), system.clone(), registry.clone(), is_founding);
         let cluster = formed.cluster;
-        Self { id, cluster, address, formed, peers, host, system, registry, catalog, level }
+        Self {
+            id,
+            cluster,
+            address,
+            formed,
+            peers,
+            host,
+            system,
+            registry,
+            catalog,
+            assignments,
+            level,
+        }
     }
 
-    /// This node's replica of one of the groups that are on every node.
+    /// This node's replica of one of the cluster's own groups. That of the default keyspace may be retired.
     pub fn group(&self, common: GroupId) -> Group {
         common_group(&self.host, common)
     }

@@ -19,7 +19,13 @@ use tokio::sync::watch;
 pub const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Attempts at a change that others keep overtaking.
-const ATTEMPTS_MAX: usize = 16;
+const ATTEMPTS_MAX: u32 = 32;
+
+/// The longest pause before the next attempt grows by this with each, so that two nodes do not meet again.
+const BACKOFF_STEP: Duration = Duration::from_millis(2);
+
+/// How long a change waits for those that this node makes before it.
+const TURN_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Why records were not read or changed.
 #[derive(Debug, thiserror::Error)]
@@ -73,12 +79,19 @@ pub struct WatchedRecords<R: Record> {
     kv: Arc<dyn Kv>,
     current: watch::Sender<Arc<Records<R>>>,
     is_read: AtomicBool,
+    /// Changes of one node take turns: at once, all but one would have to be made again.
+    turn: tokio::sync::Mutex<()>,
 }
 
 impl<R: Record> WatchedRecords<R> {
     /// The set in `kv`, the system keyspace, of which this is `known` to begin with.
     pub fn new(kv: Arc<dyn Kv>, known: Records<R>) -> Self {
-        Self { kv, current: watch::Sender::new(Arc::new(known)), is_read: false.into() }
+        Self {
+            kv,
+            current: watch::Sender::new(Arc::new(known)),
+            is_read: false.into(),
+            turn: Default::default(),
+        }
     }
 
     /// What is known now.
@@ -183,7 +196,12 @@ impl<R: Record> WatchedRecords<R> {
         &self,
         decide: impl Fn(&Records<R>) -> Result<Change<R, T>, R::Refused>,
     ) -> Outcome<R, T> {
-        for _ in 0..ATTEMPTS_MAX {
+        // Without its turn it is made all the same, and so gets the error that holds up the others.
+        let _turn = tokio::time::timeout(TURN_TIMEOUT, self.turn.lock()).await;
+        for attempt in 0..ATTEMPTS_MAX {
+            if attempt > 0 {
+                tokio::time::sleep((BACKOFF_STEP * attempt).mul_f32(rand::random())).await;
+            }
             let (records, _) = self.read_at().await?;
             if records.next == 0 {
                 R::begin().map_err(RecordsError::Refused)?;

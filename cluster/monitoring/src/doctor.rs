@@ -67,6 +67,7 @@ async fn facts(doctor: &Doctor) -> Facts {
     let world = World::new(
         (*known).clone(),
         &member.catalog.get(),
+        &member.assignments.get(),
         &statuses.collect(),
         Default::default(),
     );

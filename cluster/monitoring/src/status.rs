@@ -162,6 +162,10 @@ impl LocalNode for LocalStatus {
         usage.leaving.into_iter().filter(|(id, _)| going.contains(id) && !is_needed(*id)).collect()
     }
 
+    async fn until_released(&self, group: GroupId) {
+        self.stores.until_released(group).await;
+    }
+
     fn check_writable(&self) -> Result<(), RemoteError> {
         onefold_image::server::check_writable(&self.member)
     }

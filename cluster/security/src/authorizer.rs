@@ -15,7 +15,7 @@ use onefold_etcd::Authorization;
 use onefold_files::{FilesNode, LocalFiles};
 use onefold_kv::{
     AuthQuery, Caller, DeleteRangeRequest, Kv, KvError, LocalKv, Operation, Proof, RangeRequest,
-    TxnRequest,
+    RoutedKv, TxnRequest,
 };
 use onefold_node_core::catalog::DEFAULT_NAME;
 use serde_json::json;
@@ -35,7 +35,7 @@ pub(crate) struct NodeAuthorizer {
 struct Stores {
     system: LocalKv,
     /// The default keyspace.
-    kv: LocalKv,
+    kv: RoutedKv,
     files: LocalFiles,
 }
 
@@ -44,7 +44,7 @@ impl Security {
     pub fn authorizer(
         &self,
         system: &LocalKv,
-        kv: &LocalKv,
+        kv: &RoutedKv,
         files: &FilesNode,
     ) -> Option<Arc<dyn Authorizer>> {
         let stores = || Stores { system: system.clone(), kv: kv.clone(), files: files.files() };
@@ -122,7 +122,7 @@ impl NodeAuthorizer {
     }
 
     /// The default keyspace.
-    pub(crate) fn kv(&self) -> Result<&LocalKv, Denial> {
+    pub(crate) fn kv(&self) -> Result<&RoutedKv, Denial> {
         Ok(&self.stores()?.kv)
     }
 

@@ -113,6 +113,15 @@ impl<R: Record, T> Change<R, T> {
         Self { put, ..Self::none(answer) }
     }
 
+    /// Both changes as one. They must be about different records.
+    #[must_use]
+    pub fn and(mut self, other: Change<R>) -> Self {
+        self.put.extend(other.put);
+        self.remove.extend(other.remove);
+        self.next = self.next.max(other.next);
+        self
+    }
+
     /// Whether nothing is to be written.
     pub fn is_empty(&self) -> bool {
         self.put.is_empty() && self.remove.is_empty() && self.next.is_none()

@@ -22,6 +22,7 @@ mod log_output;
 mod mr;
 mod node;
 mod output;
+mod placement;
 mod reach;
 mod recovery;
 #[cfg(test)]

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use clap::Subcommand;
-use onefold_admin::{NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat, group_name};
+use onefold_admin::{
+    Maintenance, NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat, group_name,
+};
 use onefold_client::Client;
 use onefold_node::{
     Repair, RepairOptions, SecurityConfig, connector_of_encrypted_data_dir, repair,
@@ -14,10 +16,10 @@ use onefold_tls::{Connector, Protocol};
 use onefold_types::NodeId;
 
 use crate::Global;
-use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_rows};
-use crate::recovery;
+use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_rows, time};
 use crate::security::keys::KeyArgs;
 use crate::security::{TokenArgs, login};
+use crate::{recovery, store_options};
 
 /// How often a node that goes is looked at.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -59,7 +61,7 @@ pub enum NodeCommand {
         #[arg(long)]
         no_wait: bool,
     },
-    /// Take leaderships and files' data from a node, for instance before maintenance. It still votes.
+    /// Take leaderships and files' data from a node, and its votes and keyspaces as far as other nodes can have them.
     Drain {
         /// The node's number.
         node: u64,
@@ -69,6 +71,17 @@ pub enum NodeCommand {
         /// Return as soon as the cluster has noted it.
         #[arg(long)]
         no_wait: bool,
+    },
+    /// Announce that a node will be silent for a while, so that it keeps its votes and keyspaces meanwhile.
+    Maintenance {
+        /// The node's number.
+        node: u64,
+        /// For how long from now, such as 30m or 4h; at most a week.
+        #[arg(long = "for", default_value = "1h", value_name = "TIME", value_parser = store_options::time)]
+        time: Duration,
+        /// End the maintenance now.
+        #[arg(long, conflicts_with = "time")]
+        end: bool,
     },
     /// Repair the damaged data directory of a node that does not run, with what the other nodes have.
     ///
@@ -139,6 +152,16 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
                 "drained",
                 "it can be stopped; `--undo` makes it active again",
             )
+        }
+        NodeCommand::Maintenance { node, time: length, end } => {
+            let (node, seconds) = (NodeId(node), if end { 0 } else { length.as_secs() });
+            let until =
+                global.client().await?.set_maintenance(Maintenance::new(node, seconds)).await?;
+            let text = match seconds {
+                0 => format!("node {node} is not under maintenance"),
+                _ => format!("node {node} is under maintenance until {} UTC", time(until.get())),
+            };
+            print_outcome(format, &serde_json::json!({ "node": node, "until": until }), &text)
         }
         // The folder names the other nodes, and its own, which `--endpoint` may mean, does not run.
         NodeCommand::Repair { data_dir, renew, force, key } => {

@@ -126,6 +126,17 @@ pub struct StartArgs {
     )]
     undelete_hours: u32,
 
+    /// How long a node is silent before other nodes get its votes and its replicas of keyspaces; 0 for never.
+    /// All nodes should have the same: the one that leads the system group decides.
+    #[arg(
+        long,
+        env = "ONEFOLD_REPLACE_DEAD_AFTER",
+        default_value = "5m",
+        value_name = "TIME",
+        value_parser = crate::placement::replace_dead_after
+    )]
+    replace_dead_after: Duration,
+
     /// Let leaders answer reads without asking the others each time, for as long as their lease lasts.
     /// It relies on clocks: a read may miss a write that was acknowledged elsewhere while two nodes'
     /// clocks run at rates that differ by more than 1 %, or after a virtual machine was paused and its
@@ -235,6 +246,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
             rack: arguments.rack.clone().unwrap_or_default(),
         },
         copy_bytes_per_second: arguments.copy_bytes_per_second,
+        replace_dead_after: arguments.replace_dead_after,
         lease_reads: arguments.lease_reads,
         undelete_grace: Duration::from_secs(3600 * u64::from(arguments.undelete_hours)),
         join,

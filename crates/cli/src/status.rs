@@ -18,6 +18,7 @@ use tokio::time::timeout;
 
 use crate::copying::copying;
 use crate::output::{Format, bytes, plain, print_json, print_rows, time};
+use crate::placement;
 
 /// Keyspaces that a row names; further ones are only counted.
 const KEYSPACES_SHOWN_MAX: usize = 4;
@@ -31,6 +32,12 @@ pub struct StatusArgs {
     /// Also list each node's background workers, with their states and last errors.
     #[arg(long)]
     workers: bool,
+    /// Also list where each group is, and what groups and nodes take and write, the busiest first.
+    #[arg(long)]
+    placement: bool,
+    /// Also list the latest events: nodes that joined, fell silent or died, replicas that moved, elections.
+    #[arg(long)]
+    events: bool,
 }
 
 /// The details in `answer`. If the node that gave it runs an older release, those of any newer one.
@@ -71,8 +78,12 @@ pub async fn run(
     client: &Client,
     format: Format,
 ) -> anyhow::Result<ExitCode> {
-    let (status, answer) = tokio::join!(client.status(), client.status_details());
+    let (status, answer, placement) =
+        tokio::join!(client.status(), client.status_details(), client.placement());
     let status = status?;
+    // An older node, or a cluster without a controller, still has a status.
+    let placement = if arguments.placement { Some(placement?) } else { placement.ok() };
+    let events = if arguments.events { Some(client.events().await?) } else { None };
     let details = details(client, answer, &status).await;
     let troubles = judge_status(&status);
     match format {
@@ -81,6 +92,10 @@ pub async fn run(
             // The number does not fit into what many readers of JSON take for numbers.
             value["cluster"] = status.cluster.to_string().into();
             add_details(&mut value, &status, details.as_ref());
+            value["placement"] = json!(placement);
+            if let Some(events) = events {
+                value["events"] = json!(events);
+            }
             print_json(&value)?;
         }
         Format::Table => {
@@ -90,6 +105,17 @@ pub async fn run(
                 println!("{sites}");
             }
             details.iter().flat_map(notices).for_each(|line| println!("{line}"));
+            if let Some(placement) = &placement {
+                placement::notices(placement, arguments.placement)
+                    .iter()
+                    .for_each(|line| println!("{line}"));
+                if arguments.placement {
+                    placement::print_loads(placement)?;
+                }
+            }
+            if let Some(events) = events {
+                placement::print_events(&events)?;
+            }
             if arguments.workers {
                 print_workers(&status, details.as_ref())?;
             }

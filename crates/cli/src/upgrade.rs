@@ -1,7 +1,7 @@
 //! `onefold upgrade`: which release each node has, and switching on what is new.
 
 use clap::Subcommand;
-use onefold_admin::LEVEL;
+use onefold_admin::LEVEL_2;
 use onefold_client::{Client, ClientError, RemoteCode};
 
 use crate::output::{Format, print_outcome};
@@ -19,10 +19,10 @@ fn is_older(error: &ClientError) -> bool {
     matches!(error, ClientError::Call(error) if error.remote_code() == Some(RemoteCode::Unsupported))
 }
 
-/// Refuses `what` while a node is known to run the release before. Not everybody may ask for that.
+/// Refuses `what` while a node is known to run a release before 0.2.0. Not everybody may ask for that.
 pub async fn check_no_older_node(client: &Client, what: &str) -> anyhow::Result<()> {
     let has_older = match client.upgrade().await {
-        Ok(upgrade) => upgrade.nodes.values().flatten().any(|level| *level < LEVEL),
+        Ok(upgrade) => upgrade.nodes.values().flatten().any(|level| *level < LEVEL_2),
         Err(error) => is_older(&error),
     };
     anyhow::ensure!(

@@ -26,6 +26,7 @@
 mod doctor;
 mod logins;
 mod owners;
+mod placement;
 mod services;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -38,6 +38,8 @@ pub struct NodeConfig {
     pub copy_bytes_per_second: u64,
     /// How long removed files can be brought back, while there is room for them.
     pub undelete_grace: Duration,
+    /// How long a node is silent before others get its seats; zero for never.
+    pub replace_dead_after: Duration,
     /// Whether leaders answer reads by their leases, which relies on clocks: see
     /// [`HostConfig::lease_reads`](onefold_replica::HostConfig::lease_reads).
     pub lease_reads: bool,

@@ -9,7 +9,7 @@ use onefold_files::{FilesConfig, FilesNode, Namespace};
 use onefold_keyspaces::journals;
 use onefold_kv::{
     AutoCompaction, Feed, Keyspaces, KvOptions, KvStore, LEASE_CHECKPOINT_INTERVAL_DEFAULT,
-    LocalKv, RETENTION_DEFAULT,
+    LocalKv, RETENTION_DEFAULT, RoutedKv,
 };
 use onefold_log::{Log, Recovered};
 use onefold_mapreduce::{MapReduceNode, Protection};
@@ -47,7 +47,7 @@ type Feeds = BTreeMap<GroupId, Feed>;
 /// What users' data and programs are in.
 pub(crate) struct Systems {
     /// The default keyspace.
-    pub(crate) kv: LocalKv,
+    pub(crate) kv: RoutedKv,
     /// Where calls of other processes find each keyspace.
     pub(crate) stores: Keyspaces,
     pub(crate) files: FilesNode,
@@ -104,7 +104,7 @@ pub(crate) async fn open(
     })
 }
 
-/// Starts the groups that are on every node, and the keyspaces that were on this one.
+/// Starts the cluster's own groups, and the keyspaces that were on this one.
 async fn start_groups(
     config: &NodeConfig,
     joined: &Joined,
@@ -155,20 +155,27 @@ fn start_stores(
     peers: &Peers,
     host: &Host,
     feeds: Feeds,
-) -> (LocalKv, LocalKv, Keyspaces) {
+) -> (LocalKv, RoutedKv, Keyspaces) {
     let start = |group, options| {
         LocalKv::start(common_group(host, group), feeds[&group].clone(), peers.clone(), options)
     };
     let (system, kv) = (start(GroupId::SYSTEM, SYSTEM_OPTIONS), start(GroupId::KV, config.kv));
     let stores = Keyspaces::default();
-    stores.set_local(system.clone());
-    stores.set_local(kv.clone());
+    // The reconciler finds the route of a replica that has retired, or has yet to get its data.
+    let is_empty =
+        |it: Group| it.is_retired() || it.id().is_keyspace() && it.applied() == LogIndex::ZERO;
+    let enter = |kv: LocalKv| match is_empty(common_group(host, kv.group())) {
+        true => stores.add_replica(kv),
+        false => stores.set_local(kv),
+    };
+    enter(system.clone());
+    enter(kv);
     for (group, feed) in feeds.into_iter().filter(|(group, _)| group.is_keyspace()) {
         // What was chosen for it is known once the catalog is.
         let (group, interval) = (common_group(host, group), config.kv.lease_checkpoint_interval);
-        stores.set_local(LocalKv::start_unconfigured(group, feed, peers.clone(), interval));
+        enter(LocalKv::start_unconfigured(group, feed, peers.clone(), interval));
     }
-    (system, kv, stores)
+    (system, RoutedKv::new(&stores, GroupId::KV, peers.clone()), stores)
 }
 
 async fn start_files(
@@ -197,7 +204,7 @@ async fn start_mapreduce(
     data_dir: &DataDir,
     member: &Membership,
     security: &Security,
-    kv: &LocalKv,
+    kv: &RoutedKv,
     files: &FilesNode,
 ) -> Result<MapReduceNode, NodeError> {
     let authorizer = security.authorizer(&member.system, kv, files);
@@ -225,7 +232,7 @@ fn start_services(
     data_dir: &DataDir,
     member: &Membership,
     security: &Security,
-    kv: &LocalKv,
+    kv: &RoutedKv,
     files: &FilesNode,
 ) -> Option<ServicesNode> {
     let Membership { peers, host, system, catalog, .. } = member;

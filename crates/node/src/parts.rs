@@ -97,6 +97,7 @@ impl Parts {
             addresses: Default::default(),
             pinned: local.pinned.clone(),
             local: local.clone(),
+            last_round: Default::default(),
         });
         let recovery = recovery(security, &placement, &systems, fence);
         let monitoring = monitoring(process, local, &placement, &recovery, inbound);
@@ -157,7 +158,7 @@ fn recovery(
     fence: Arc<Fence>,
 ) -> RecoveryParts {
     let (member, Systems { kv, stores, files, .. }) = (&placement.member, systems);
-    let images = ImageServer::new(placement.clone(), kv.clone(), stores.clone(), files.files());
+    let images = ImageServer::new(placement.clone(), stores.clone(), files.files());
     let authorizer = security.authorizer(&member.system, kv, files);
     let security = security.clone();
     let backups = Scheduler::new(
@@ -199,6 +200,7 @@ fn monitoring(
     let metrics = Arc::new(Metrics {
         local: local.clone(),
         details: details.clone(),
+        placement: placement.clone(),
         backups: backups.clone(),
         standby: standby.clone(),
         certificate_expiry,
@@ -233,5 +235,7 @@ fn etcd_frontend(
         }),
         capacity: sampler.etcd.clone(),
         served: local.served.clone(),
+        stores: local.stores.clone(),
+        reports: Default::default(),
     }
 }

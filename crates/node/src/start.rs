@@ -44,6 +44,9 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     tasks.worker("catalog-watch", member, async |member, worker| {
         member.catalog.watch(None, &worker).await
     });
+    tasks.worker("assignment-watch", member, async |member, worker| {
+        member.assignments.watch(None, &worker).await
+    });
     tasks.worker("user-watch", &parts.access, async |access, worker| {
         access.follow_users(&worker).await
     });
@@ -66,8 +69,9 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     tasks.worker("location-update", member, async move |member, worker| {
         publish_location(&member, &location, &worker).await
     });
-    tasks.worker("placement-controller", placement, async |placement, worker| {
-        controller::run(&placement, &worker).await
+    let replace_dead_after = config.replace_dead_after;
+    tasks.worker("placement-controller", placement, async move |placement, worker| {
+        controller::run(&placement, replace_dead_after, &worker).await
     });
 
     tasks.worker("backup-schedule", &recovery.backups, async |backups, worker| {
@@ -93,9 +97,9 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
 
 /// Starts the ports of etcd clients: the default one, and those of keyspaces.
 pub(crate) fn etcd(process: &Process, parts: &Parts, listener: Listener, tasks: &mut Tasks) {
-    let (frontend, kv) = (parts.etcd.clone(), parts.systems.kv.clone());
+    let frontend = parts.etcd.clone();
     tasks.for_clients("the etcd port", async move |until| {
-        frontend.serve_default(listener, kv, until).await.map_err(|error| error.to_string())
+        frontend.serve_default(listener, until).await.map_err(|error| error.to_string())
     });
     let config = ReconcileConfig {
         kv: process.config.kv,
@@ -103,10 +107,10 @@ pub(crate) fn etcd(process: &Process, parts: &Parts, listener: Listener, tasks: 
         port_offset: process.config.keyspace_port_offset,
         acceptor: process.security.ports.etcd.clone(),
     };
-    let (frontend, stores) = (parts.etcd.clone(), parts.systems.stores.clone());
+    let frontend = parts.etcd.clone();
     let worker = tasks.new_worker("keyspace-reconciler");
     tasks.for_clients("serving the keyspaces", |until| {
-        reconcile(frontend, stores, config, worker, until).map(Ok)
+        reconcile(frontend, config, worker, until).map(Ok)
     });
 }
 

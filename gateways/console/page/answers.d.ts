@@ -234,7 +234,19 @@ interface Duration {
   nanos: number;
 }
 
+interface Placement {
+  moves: { name: string; to: number; reason: string; waits_for: string; elapsed_s: number }[];
+}
+interface ClusterEvent {
+  time: number;
+  kind: string;
+  node: number;
+  text: string;
+}
+
 interface Calls {
+  "call/cluster.placement": [null, Placement];
+  "call/cluster.events": [null, ClusterEvent[]];
   "call/health": [null, Health];
   "call/console.history": [{ seconds: number; node: number | null }, Chart];
   "call/node.drain": [{ node: number; undo: boolean }, null];

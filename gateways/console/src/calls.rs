@@ -58,6 +58,7 @@ impl Calls {
             };
         }
         pass_on!(GetHistory, DrainNode, RemoveNode, InviteNode, ScrubFiles);
+        pass_on!(GetPlacement, GetEvents);
         pass_on!(ListKeyspaces, CreateKeyspace, DeleteKeyspace);
         pass_on!(ListMethod, StatusMethod, TimelineMethod, LogsMethod, CancelMethod);
         pass_on!(ListServices, GetServiceLog, MoveService, RemoveService);

@@ -8,6 +8,7 @@ use onefold_files::StoredChunks;
 use onefold_kv::{Kv, PutRequest, RangeRequest, StoreImage};
 use onefold_membership::Membership;
 use onefold_node_core::catalog::{Catalog, DEFAULT_NAME};
+use onefold_node_core::placement::assignments;
 use onefold_node_core::recovery::{keep_held, keep_only};
 use onefold_node_core::registry::Member;
 use onefold_replica::{Consistency, ReadError};
@@ -146,6 +147,11 @@ async fn rewrite_records(
     let (registry, catalog) = (&member.registry, &member.catalog);
     registry.change(|it| Ok(keep_only(it, &own, lost))).await.map_err(RecoveryError::data)?;
     catalog.change(|it| Ok(keep_held(it, member.id, held))).await.map_err(RecoveryError::data)?;
+    member
+        .assignments
+        .change(|it| Ok(assignments::clear(it)))
+        .await
+        .map_err(RecoveryError::data)?;
     // The node's tasks begin with what was read last.
     registry.read().await.map_err(RecoveryError::data)?;
     catalog.read().await.map(drop).map_err(RecoveryError::data)

@@ -39,7 +39,7 @@ pub(crate) fn open_replicas(
     Ok(replicas)
 }
 
-/// The first of the groups that every node needs and that is not among these.
+/// The first of the cluster's own groups that is not among these.
 pub(crate) fn lacking_common_group<T>(groups: &BTreeMap<GroupId, T>) -> Option<String> {
     let lacking = COMMON_GROUPS.into_iter().find(|group| !groups.contains_key(group));
     lacking.map(onefold_admin::group_name)

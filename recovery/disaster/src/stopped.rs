@@ -64,7 +64,7 @@ impl StoppedNode {
 /// wherever it is. No node starts on their directories while this lives.
 pub struct StoppedNodes {
     pub(crate) cluster: ClusterId,
-    /// The newest state of each group; the three that are on every node are there.
+    /// The newest state of each group; the cluster's own three are there.
     pub(crate) views: BTreeMap<GroupId, SpaceView>,
     pub(crate) catalog: Catalog,
     pub(crate) nodes: Vec<StoppedNode>,
@@ -75,8 +75,8 @@ impl StoppedNodes {
     /// in the system's temporary directory.
     ///
     /// # Errors
-    /// When a directory is in use, unreadable or of another cluster, or when all lack one of the groups that
-    /// every node has.
+    /// When a directory is in use, unreadable or of another cluster, or when all lack one of the cluster's
+    /// own groups.
     pub fn open(paths: &[PathBuf], key: Option<&Key>) -> Result<Self, RecoveryError> {
         let mut data_dirs: Vec<ReadOnlyDataDir> = Vec::new();
         for path in paths {

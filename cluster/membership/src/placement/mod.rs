@@ -1,24 +1,29 @@
 //! Placement: which nodes hold each group, and who leads it.
 //!
 //! Operators' calls about [`nodes`] and [`keyspaces`] only record what shall be. The [`controller`] observes
-//! the cluster, has the core plan steps, and takes them; it does not move [`pinned`] leaders.
+//! the cluster, has the core plan steps, and takes them; it does not move [`pinned`] leaders, and leaves its seats
+//! to a node under maintenance. It keeps a log of events.
 
 pub mod controller;
+mod events;
 pub mod keyspaces;
+mod maintenance;
 pub mod nodes;
 pub mod pinned;
+mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use onefold_admin::{GetKeyspaceUsage, GetNodeStatus, KeyspaceUsage, NodeStatus};
+use onefold_admin::{GetKeyspaceUsage, GetNodeStatus, KeyspaceUsage, NodeStatus, PlacementStatus};
 use onefold_node_core::placement::World;
 use onefold_node_core::registry::Registry;
 use onefold_transport::{CallError, RemoteError, Router};
-use onefold_types::NodeId;
+use onefold_types::{GroupId, NodeId, Timestamp};
+use parking_lot::Mutex;
 
 use self::pinned::PinnedLeaders;
 use crate::addresses::ClientAddresses;
@@ -38,6 +43,9 @@ pub trait LocalNode: Send + Sync {
     /// unknown, or while it has a service to hand over.
     async fn chunks_left(&self, registry: &Registry) -> BTreeMap<NodeId, u64>;
 
+    /// Waits until no request is served from this node's replica of a keyspace.
+    async fn until_released(&self, group: GroupId);
+
     /// Checks that the cluster takes writes.
     ///
     /// # Errors
@@ -55,6 +63,8 @@ pub struct Placement {
     pub pinned: Arc<PinnedLeaders>,
     /// The systems on this node.
     pub local: Arc<dyn LocalNode>,
+    /// What the controller saw in its last round, while it runs on this node.
+    pub last_round: Mutex<Option<Arc<PlacementStatus>>>,
 }
 
 impl Placement {
@@ -62,7 +72,10 @@ impl Placement {
     pub fn register(self: &Arc<Self>, router: &mut Router) {
         nodes::register(self, router);
         keyspaces::register(self, router);
-        controller::register(&self.member, router);
+        controller::register(self, router);
+        steps::register(self, router);
+        events::register(&self.member, router);
+        maintenance::register(&self.member, router);
     }
 
     /// The status of one node.
@@ -92,7 +105,10 @@ impl Placement {
         let members = registry.members().map(|record| record.id).collect();
         let statuses = self.statuses(members, STATUS_TIMEOUT).await;
         let chunks_left = self.local.chunks_left(&registry).await;
-        (World::new(registry, &self.member.catalog.get(), &statuses, chunks_left), statuses)
+        let (catalog, assignments) = (self.member.catalog.get(), self.member.assignments.get());
+        let mut world = World::new(registry, &catalog, &assignments, &statuses, chunks_left);
+        world.may_move = self.member.level.may_move_replicas() && self.member.assignments.is_read();
+        (world, statuses)
     }
 
     /// What the keyspaces on a node take; nothing if it does not answer.
@@ -102,4 +118,8 @@ impl Placement {
         }
         self.member.peers.ask::<GetKeyspaceUsage>(id, &(), STATUS_TIMEOUT).await.unwrap_or_default()
     }
+}
+
+fn wall_time() -> Timestamp {
+    Timestamp(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64)
 }

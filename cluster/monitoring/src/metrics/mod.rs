@@ -8,6 +8,7 @@ mod files;
 mod kv;
 mod log;
 mod node;
+mod placement;
 mod replica;
 mod s3;
 mod services;
@@ -20,11 +21,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use onefold_admin::doctor::Disk;
-use onefold_admin::{BackupSchedule, KeyspaceUsage, Ownerless, ServiceReport};
+use onefold_admin::{BackupSchedule, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport};
 use onefold_backup::scheduler::Scheduler;
 use onefold_files::{FilesDurations, FilesMetrics};
 use onefold_log::LogStatus;
-use onefold_membership::placement::LocalNode;
+use onefold_membership::placement::{LocalNode, Placement};
 use onefold_metrics::{Scrape, process};
 use onefold_replica::{GroupStatus, HostMetrics};
 use onefold_s3::Traffic;
@@ -43,6 +44,8 @@ pub struct Metrics {
     pub local: Arc<LocalStatus>,
     /// Whether the cluster was forced, and what has no owner.
     pub details: Arc<Details>,
+    /// What the controller sees.
+    pub placement: Arc<Placement>,
     /// The schedule of backups.
     pub backups: Arc<Scheduler>,
     /// The replication from or to another site.
@@ -93,6 +96,7 @@ impl Metrics {
             standby: self.standby.status(),
             is_forced: self.details.forced().is_some(),
             ownerless: self.details.ownerless(),
+            placement: self.placement.last_round.lock().clone(),
             inbound: Some(Arc::clone(&self.inbound)),
             outbound: member.peers.status(),
         }
@@ -128,6 +132,8 @@ struct Reading {
     /// Whether the cluster came from `--force-new-cluster`.
     is_forced: bool,
     ownerless: Ownerless,
+    /// Only on the node that runs the controller.
+    placement: Option<Arc<PlacementStatus>>,
     /// Connections that other processes opened; none before the peer port is served.
     inbound: Option<Arc<TransportStatus>>,
     /// Connections that this process opened.
@@ -153,6 +159,9 @@ fn collect(reading: &Reading) -> Scrape {
     node::collect(scope, reading.uptime_s, reading.clock_s, reading.certificate_expiry_s);
     node::collect_disk(scope, reading.disk, reading.table_bytes);
     node::collect_cluster(scope, reading.is_forced, &reading.ownerless);
+    if let Some(status) = &reading.placement {
+        placement::collect(scope, status);
+    }
     log::collect(scope, &reading.log);
     if let Some(inbound) = &reading.inbound {
         transport::collect(scope, inbound, "inbound");

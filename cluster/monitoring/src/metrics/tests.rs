@@ -88,6 +88,7 @@ service_durations: vec![("bank".to_owned(), DurationCounts::default())],
             },
         }))
         .expect("a status"),
+        placement: Some(Arc::default()),
         is_forced: true,
         ownerless,
         inbound: Some(Arc::default()),

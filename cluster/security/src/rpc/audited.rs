@@ -36,6 +36,7 @@ pub(super) fn target(control: &AccessControl, call: &PendingCall) -> Option<Valu
         AddNode(node) => node,
         GetSupportBundle(node) => node,
         DrainNode(drain) => drain,
+        SetMaintenance(maintenance) => maintenance,
         RemoveNode(removal) => removal,
         FinishUpgrade(()) => (),
         ScrubFiles(()) => (),

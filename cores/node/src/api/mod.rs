@@ -2,6 +2,7 @@
 
 mod keyspaces;
 mod nodes;
+mod placement;
 mod status;
 
 pub use keyspaces::{
@@ -10,5 +11,8 @@ pub use keyspaces::{
 };
 pub use nodes::{
     GroupSeat, Invitation, Members, NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat,
+};
+pub use placement::{
+    AbsentNode, ClusterEvent, GroupLoad, Maintenance, NodeLoad, PlacementStatus, ReplicaMove,
 };
 pub use status::{ClientPort, GroupMembers, GroupReport, NodeStatus, Role, group_name};

@@ -4,26 +4,17 @@
 //! who answers, a [`Planner`] derives the next small step of each group. Nothing is remembered that
 //! matters: whoever leads the system group next derives the same from what it sees, so a step that
 //! was lost half-way is simply taken again.
-//!
-//! Four rules keep it safe. A group takes one change at a time, and none that would leave it
-//! without a majority of voters that answer. No change leaves it with fewer voters than the nodes
-//! that stay can give it. Who shall leave goes last: after those who come were made voters, and
-//! after its chunks were copied. And a leader hands over before it leaves.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use onefold_raft::MembershipChange;
 use onefold_types::{GroupId, NodeId, Term};
 
-use crate::api::{GroupMembers, NodeState, group_name};
+use crate::api::NodeState;
+use crate::placement::members::{change, is_released, may_retire};
 use crate::placement::{GroupView, World};
 use crate::registry::NodeRecord;
-
-/// Voters that a group gets by itself. Founders keep their votes beyond that; other nodes are
-/// learners, which take a voter's place when one is removed.
-pub(crate) const VOTERS_MAX: usize = 5;
 
 /// Rounds in a row that a node must have answered before it is given a leadership that another
 /// active node has.
@@ -42,7 +33,8 @@ const TRANSFER_PAUSE_ROUNDS: u32 = 3;
 const ELECTION_PAUSE_ROUNDS: u32 = 20;
 
 /// Steps that change one group each, in one round: a node that goes may be in very many groups.
-const GROUP_STEPS_MAX: usize = 16;
+const GROUP_STEPS_MIN: usize = 16;
+const GROUP_STEPS_PER_NODE: usize = 2;
 
 /// Leaderships moved for balance in one round.
 const BALANCE_STEPS_MAX: usize = 8;
@@ -65,6 +57,8 @@ pub enum Step {
         /// Who shall lead it.
         to: NodeId,
     },
+    /// A node that has left a group gives up its replica.
+    Retire(GroupId, NodeId),
     /// The node has joined.
     Settle(NodeId),
     /// The node has left.
@@ -111,8 +105,9 @@ impl Planner {
 
         let mut steps = Vec::new();
         let mut loads = loads(world);
+        let steps_max = GROUP_STEPS_MIN.max(GROUP_STEPS_PER_NODE * world.up.len());
         for view in &world.groups {
-            if steps.len() == GROUP_STEPS_MAX {
+            if steps.len() == steps_max {
                 break;
             }
             if let Some(step) = hand_over(world, view, &mut loads) {
@@ -134,6 +129,9 @@ impl Planner {
                 self.moved.insert(*group, *to);
             }
         }
+        let held = world.hosting.iter().flat_map(|(node, all)| all.iter().map(|it| (*it, *node)));
+        let left = held.filter(|(group, node)| may_retire(world, *group, *node));
+        steps.extend(left.take(steps_max).map(|(group, node)| Step::Retire(group, node)));
         for record in world.registry.members() {
             match record.state {
                 NodeState::Joining if has_joined(world, record.id) => {
@@ -225,9 +223,9 @@ fn leaders_possible<'a>(
 ) -> impl Iterator<Item = NodeId> + 'a {
     view.members.voters.iter().copied().filter(|node| {
         world.registry.state(*node) == Some(NodeState::Active)
-            && world.up.contains(node)
+            && world.is_ready(view, *node)
+            && world.is_wanted(view.group, *node)
             && !world.stalled.contains_key(node)
-            && view.lag.get(node).is_some_and(|lag| *lag <= CAUGHT_UP_ENTRIES)
     })
 }
 
@@ -248,15 +246,15 @@ pub fn election_rank(group: GroupId, voters: &BTreeSet<NodeId>, node: NodeId) ->
     u32::from(preference(group, voters, node) >= 2)
 }
 
-/// Takes a group from a leader that is drained or removed, or whose disk stands still. A group that
-/// waits for that disk finds out by itself; the others would with their next write.
+/// Takes a group from a leader that is drained or removed, whose replica moves away, or whose disk stands
+/// still. A group that waits for that disk finds out by itself; the others would with their next write.
 fn hand_over(world: &World, view: &GroupView, loads: &mut BTreeMap<NodeId, usize>) -> Option<Step> {
     let goes = matches!(
         world.registry.state(view.leader),
         Some(NodeState::Draining | NodeState::Removing | NodeState::Removed)
     );
     let is_stuck = world.stalled.get(&view.leader).is_some_and(|seconds| *seconds >= STUCK_S);
-    if !goes && !is_stuck {
+    if !goes && !is_stuck && world.is_wanted(view.group, view.leader) {
         return None;
     }
     let to =
@@ -268,186 +266,26 @@ fn hand_over(world: &World, view: &GroupView, loads: &mut BTreeMap<NodeId, usize
     Some(Step::Transfer { group: view.group, from: view.leader, to })
 }
 
-/// The next change of a group's members.
-fn change(world: &World, view: &GroupView) -> Option<MembershipChange> {
-    let members = &view.members;
-    if !members.outgoing.is_empty() {
-        return None;
-    }
-    let comes = |record: &&NodeRecord| {
-        matches!(record.state, NodeState::Joining | NodeState::Active | NodeState::Draining)
-            && world.up.contains(&record.id)
-    };
-    let promoted = promotions(world, view);
-    let strangers: BTreeSet<NodeId> = world
-        .registry
-        .members()
-        .filter(comes)
-        .map(|record| record.id)
-        .filter(|node| is_wanted(world, view.group, *node))
-        .filter(|node| !members.contains(*node) && !promoted.contains(node))
-        .collect();
-    if !promoted.is_empty() || !strangers.is_empty() {
-        let (join, learn) = (promoted, strangers);
-        return Some(MembershipChange { join, learn, remove: BTreeSet::new() });
-    }
-    let remove = departures(world, view);
-    (!remove.is_empty()).then(|| MembershipChange { remove, ..MembershipChange::default() })
-}
-
-/// Whether a node shall hold a replica of a group.
-fn is_wanted(world: &World, group: GroupId, node: NodeId) -> bool {
-    !group.is_keyspace() || world.placed.get(&group).is_some_and(|nodes| nodes.contains(&node))
-}
-
-/// Nodes that should become voters and were not told to: as many as there are free seats.
-fn promotions(world: &World, view: &GroupView) -> BTreeSet<NodeId> {
-    let members = &view.members;
-    let is =
-        |node: NodeId, picks: fn(NodeState) -> bool| world.registry.state(node).is_some_and(picks);
-    let seated = members.voters.iter().chain(&members.joining).copied();
-    let seated: Vec<_> = seated.filter(|node| is(*node, NodeState::is_staying)).collect();
-    let mut candidates: Vec<NodeId> = world
-        .registry
-        .members()
-        .filter(|record| record.may_get_vote())
-        .map(|record| record.id)
-        .filter(|node| world.up.contains(node) && is_wanted(world, view.group, *node))
-        .filter(|node| !members.voters.contains(node) && !members.joining.contains(node))
-        .collect();
-    // Who has the log already becomes a voter sooner.
-    candidates.sort_by_key(|node| (!members.learners.contains(node), *node));
-    // With the voters in several zones, the loss of one leaves a majority.
-    let free = VOTERS_MAX.saturating_sub(seated.len());
-    world.registry.locations().choose(&seated, &candidates, free).into_iter().collect()
-}
-
-/// Members that may leave the group now: every learner that shall, and at most one voter.
-fn departures(world: &World, view: &GroupView) -> BTreeSet<NodeId> {
-    let members = &view.members;
-    let goes = |node: &NodeId| match world.registry.all.get(node) {
-        Some(record) if record.state == NodeState::Removing => is_released(world, record),
-        Some(record) => record.state == NodeState::Removed,
-        None => false,
-    };
-    // Its clients turn to others as soon as it leaves one group; who leads is not ready for that.
-    let leads = |node: &NodeId| world.groups.iter().any(|view| view.leader == *node);
-    let goes = |node: &NodeId| goes(node) && !leads(node);
-    let mut leaving: BTreeSet<NodeId> = members.learners.iter().copied().filter(goes).collect();
-    // Those that answer and are about to vote come first: they make up for who leaves.
-    let awaited = members.joining.iter().any(|node| world.up.contains(node) && !goes(node));
-    if awaited {
-        return leaving;
-    }
-    let mut voters: Vec<NodeId> = members.voters.iter().copied().filter(goes).collect();
-    // The dead first: they only raise the number that a majority needs.
-    voters.sort_by_key(|node| (world.up.contains(node), *node));
-    let safe = |node: &NodeId| {
-        keeps_majority(world, members, &BTreeSet::from([*node]))
-            && members.voters.len() > voters_needed(world, view, *node)
-    };
-    leaving.extend(voters.into_iter().find(safe));
-    leaving
-}
-
-/// The voters that a group must still have when `leaver` has gone: its full number, or as many as
-/// there are nodes for. It does not depend on where the catalog places a keyspace, which follows later.
-fn voters_needed(world: &World, view: &GroupView, leaver: NodeId) -> usize {
-    // A replica that works is not given up for a node that is down; one that is lost anyway is.
-    let is_forced = world.registry.all.get(&leaver).is_some_and(|record| record.force);
-    let awaits_all = world.up.contains(&leaver) && !is_forced;
-    let can_vote = |record: &&NodeRecord| {
-        view.members.voters.contains(&record.id)
-            || record.may_get_vote() && (awaits_all || world.up.contains(&record.id))
-    };
-    let full = world.replicas.get(&view.group).copied().unwrap_or(VOTERS_MAX);
-    world.registry.having(NodeState::is_staying).filter(can_vote).count().min(full)
-}
-
-/// Whether a majority of the voters answers, now and without those who leave.
-fn keeps_majority(world: &World, members: &GroupMembers, leaving: &BTreeSet<NodeId>) -> bool {
-    let rest = &members.voters - leaving;
-    has_majority(world, &members.voters) && has_majority(world, &rest)
-}
-
-fn has_majority(world: &World, voters: &BTreeSet<NodeId>) -> bool {
-    2 * voters.intersection(&world.up).count() > voters.len()
-}
-
-/// Whether a node that is removed has nothing that is still needed.
-fn is_released(world: &World, record: &NodeRecord) -> bool {
-    record.force || world.chunks_left.get(&record.id) == Some(&0)
-}
-
 fn has_joined(world: &World, node: NodeId) -> bool {
     let is_in = |view: &GroupView| {
         let is_seated = view.members.voters.contains(&node)
             || view.members.learners.contains(&node) && !view.members.joining.contains(&node);
         is_seated && view.lag.get(&node).is_some_and(|lag| *lag <= CAUGHT_UP_ENTRIES)
     };
-    // Keyspaces are for active nodes.
-    let own = world.groups.iter().filter(|view| !view.group.is_keyspace());
+    // Placed groups are for active nodes.
+    let own = world.groups.iter().filter(|view| !world.placed.contains_key(&view.group));
     own.clone().count() + world.placed.len() == world.hosted && own.clone().all(is_in)
 }
 
 fn has_left(world: &World, record: &NodeRecord) -> bool {
     let is_out = |view: &GroupView| !view.members.contains(record.id);
-    // A keyspace without a leader holds up only the nodes that have a replica of it.
-    let common = world.groups.iter().filter(|view| !view.group.is_keyspace()).count();
+    // A placed group without a leader holds up only the nodes that have a replica of it.
+    let common = world.groups.iter().filter(|view| !world.placed.contains_key(&view.group)).count();
     let mut held = world.placed.iter().filter(|(_, nodes)| nodes.contains(&record.id));
     common + world.placed.len() == world.hosted
         && held.all(|(group, _)| world.group(*group).is_some())
         && is_released(world, record)
         && world.groups.iter().all(is_out)
-}
-
-/// Why a node is better not removed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "removing node {node} would leave the group {} with {} {} as voters, and only {} of {} would \
-     answer, which is no majority; start those that do not, remove a dead one first, or add a node",
-    group_name(*group),
-    if rest.len() == 1 { "node" } else { "nodes" },
-    list(rest),
-    up.len(),
-    rest.len()
-)]
-pub struct MajorityLost {
-    /// The node.
-    pub node: NodeId,
-    /// The group.
-    pub group: GroupId,
-    /// The voters that would be left.
-    pub rest: BTreeSet<NodeId>,
-    /// Those of them that answer.
-    pub up: BTreeSet<NodeId>,
-}
-
-fn list(nodes: &BTreeSet<NodeId>) -> String {
-    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
-}
-
-/// Whether the groups can go on without a node, with those who would take its seats.
-///
-/// # Errors
-/// The group that could not.
-pub fn may_remove(world: &World, node: NodeId) -> Result<(), MajorityLost> {
-    let mut after = world.clone();
-    if let Some(record) = after.registry.all.get_mut(&node) {
-        record.state = NodeState::Removing;
-    }
-    for view in &after.groups {
-        let leaves = |voter: &NodeId| after.registry.state(*voter) == Some(NodeState::Removing);
-        let mut rest = view.members.voters.clone();
-        rest.extend(promotions(&after, view));
-        rest.extend(view.members.joining.intersection(&after.up));
-        rest.retain(|voter| !leaves(voter));
-        if view.members.voters.contains(&node) && !has_majority(&after, &rest) {
-            let up = rest.intersection(&after.up).copied().collect();
-            return Err(MajorityLost { node, group: view.group, rest, up });
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -1,9 +1,4 @@
-//! Which nodes hold which keyspaces, and how far each keyspace is: pure decisions of the controller.
-//!
-//! A replica is put on a node when a keyspace is created, when a node that has one goes, and when
-//! there are more nodes than replicas: in different zones and racks if there are several. It is never
-//! moved for balance, and never comes back to a node that had it: a node that forgot how it voted must
-//! not vote in that group again.
+//! How far each keyspace is, and on which nodes a new one begins: in different zones and racks if there are several.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
@@ -12,7 +7,7 @@ use alloc::vec::Vec;
 use onefold_types::{GroupId, NodeId};
 
 use crate::api::{KeyspaceState, NodeState};
-use crate::catalog::{Catalog, KeyspaceRecord, replicas};
+use crate::catalog::{Catalog, replicas};
 use crate::placement::World;
 use crate::registry::Registry;
 
@@ -28,21 +23,18 @@ pub enum KeyspaceStep {
     RollBack(String, GroupId),
     /// Nothing of it is left.
     Forget(String, GroupId),
-    /// These nodes shall hold it.
-    Place(String, GroupId, BTreeSet<NodeId>),
 }
 
 /// Derives steps, round by round. What it remembers only makes it patient.
 #[derive(Debug, Default)]
-pub struct KeyspacePlanner {
+pub(super) struct KeyspacePlanner {
     /// For how many rounds each keyspace has been coming.
     creating: BTreeMap<GroupId, u32>,
 }
 
 impl KeyspacePlanner {
     /// The steps of one round.
-    pub fn plan(&mut self, catalog: &Catalog, world: &World) -> Vec<KeyspaceStep> {
-        let mut loads = loads(catalog);
+    pub(super) fn plan(&mut self, catalog: &Catalog, world: &World) -> Vec<KeyspaceStep> {
         let mut creating = BTreeMap::new();
         let mut steps = Vec::new();
         for record in catalog.all.values() {
@@ -50,18 +42,14 @@ impl KeyspacePlanner {
             match record.state {
                 KeyspaceState::Creating => {
                     let rounds = self.creating.get(&group).copied().unwrap_or_default() + 1;
-                    if world.groups.iter().any(|view| view.group == group) {
+                    if world.group(group).is_some() {
                         steps.push(KeyspaceStep::Activate(name, group));
                     } else if rounds > CREATION_ROUNDS_MAX {
                         steps.push(KeyspaceStep::RollBack(name, group));
                     }
                     creating.insert(group, rounds);
                 }
-                KeyspaceState::Active => {
-                    if let Some(members) = placed(record, world, &mut loads) {
-                        steps.push(KeyspaceStep::Place(name, group, members));
-                    }
-                }
+                KeyspaceState::Active => {}
                 KeyspaceState::Deleting => {
                     // A node that does not answer destroys its replica when it comes back.
                     if !world.hosting.values().any(|groups| groups.contains(&group)) {
@@ -84,39 +72,6 @@ fn loads(catalog: &Catalog) -> BTreeMap<NodeId, usize> {
     loads
 }
 
-/// The nodes that shall hold a keyspace, if they are others than those that are to now.
-fn placed(
-    record: &KeyspaceRecord,
-    world: &World,
-    loads: &mut BTreeMap<NodeId, usize>,
-) -> Option<BTreeSet<NodeId>> {
-    let registry = &world.registry;
-    let view = world.group(record.group);
-    let is_gone = |node: &NodeId| match registry.state(*node) {
-        None | Some(NodeState::Removed) => true,
-        Some(NodeState::Removing) => view.is_some_and(|view| !view.members.contains(*node)),
-        Some(_) => false,
-    };
-    let mut members = record.members.clone();
-    members.retain(|node| !is_gone(node));
-    // A learner that holds a replica makes up for no voter; founders vote in any case.
-    let is_staying = |node: NodeId| {
-        registry.all.get(&node).is_some_and(|it| {
-            it.state.is_staying() && (!it.is_learner || record.founders.contains(&node))
-        })
-    };
-    let staying = members.iter().filter(|node| is_staying(**node)).count();
-    let present: BTreeSet<_> = members.union(&record.members).copied().collect();
-    let more = replicas(&record.name).saturating_sub(staying);
-    let candidates = emptiest(registry, &world.up, loads, record.group, &present);
-    let beside: Vec<_> = members.iter().copied().filter(|node| is_staying(*node)).collect();
-    members.extend(registry.locations().choose(&beside, &candidates, more));
-    for node in members.difference(&record.members) {
-        *loads.entry(*node).or_default() += 1;
-    }
-    (members != record.members).then_some(members)
-}
-
 /// The nodes with which a new keyspace begins.
 pub fn founders(
     name: &str,
@@ -125,7 +80,7 @@ pub fn founders(
     up: &BTreeSet<NodeId>,
 ) -> BTreeSet<NodeId> {
     let loads = loads(catalog);
-    let nodes = emptiest(registry, up, &loads, catalog.next_group(), &BTreeSet::new());
+    let nodes = emptiest(registry, up, &loads, catalog.next_group());
     registry.locations().choose(&[], &nodes, replicas(name)).into_iter().collect()
 }
 
@@ -136,13 +91,12 @@ fn emptiest(
     up: &BTreeSet<NodeId>,
     loads: &BTreeMap<NodeId, usize>,
     group: GroupId,
-    except: &BTreeSet<NodeId>,
 ) -> Vec<NodeId> {
     let nodes: Vec<NodeId> = registry
         .having(|state| state == NodeState::Active)
         .filter(|record| record.may_get_vote())
         .map(|record| record.id)
-        .filter(|node| up.contains(node) && !except.contains(node))
+        .filter(|node| up.contains(node))
         .collect();
     let first = (group.get() % nodes.len().max(1) as u64) as usize;
     let turned = nodes.iter().cycle().skip(first).take(nodes.len());
@@ -164,10 +118,6 @@ mod tests {
     /// A cluster of active nodes, all of which answer.
     fn world(nodes: usize) -> World {
         testing::world(&vec![NodeState::Active; nodes])
-    }
-
-    fn become_state(world: &mut World, node: u64, state: NodeState) {
-        world.registry.all.get_mut(&NodeId(node)).unwrap().state = state;
     }
 
     fn create(catalog: &mut Catalog, world: &World, name: &str) -> GroupId {
@@ -209,16 +159,10 @@ mod tests {
     }
 
     #[test]
-    fn the_logs_of_services_get_five_replicas_also_where_they_had_three() {
-        let mut world = world(7);
+    fn the_logs_of_services_get_five_replicas() {
         let mut catalog = Catalog::default();
-        let group = create(&mut catalog, &world, RESERVED_NAME);
-        let record = catalog.all.get_mut(RESERVED_NAME).unwrap();
-        assert_eq!(record.founders.len(), 5);
-        (record.state, record.members) = (KeyspaceState::Active, set(&[1, 2, 3]));
-        world.groups.push(view(group.get(), 1, voters(&[1, 2, 3])));
-        let steps = KeyspacePlanner::default().plan(&catalog, &world);
-        assert!(matches!(&steps[..], [KeyspaceStep::Place(_, _, nodes)] if nodes.len() == 5));
+        create(&mut catalog, &world(7), RESERVED_NAME);
+        assert_eq!(catalog.all[RESERVED_NAME].founders.len(), 5);
     }
 
     #[test]
@@ -262,36 +206,5 @@ mod tests {
         world.hosting.clear();
         let forgotten = [KeyspaceStep::Forget("a".to_owned(), group)];
         assert_eq!(planner.plan(&catalog, &world), forgotten);
-    }
-
-    #[test]
-    fn a_node_that_goes_is_made_up_for_before_it_is_struck_off() {
-        let mut world = world(4);
-        let mut catalog = served(&mut world, &[1, 2, 3]);
-        let group = catalog.all["a"].group;
-        let mut planner = KeyspacePlanner::default();
-        assert_eq!(planner.plan(&catalog, &world), [], "nothing moves for balance");
-        become_state(&mut world, 2, NodeState::Removing);
-        let place = |members| [KeyspaceStep::Place("a".to_owned(), group, set(members))];
-        assert_eq!(planner.plan(&catalog, &world), place(&[1, 2, 3, 4]));
-        catalog.all.get_mut("a").unwrap().members = set(&[1, 2, 3, 4]);
-        assert_eq!(planner.plan(&catalog, &world), [], "its group has it still");
-        world.groups[0].members.voters = set(&[1, 3, 4]);
-        assert_eq!(planner.plan(&catalog, &world), place(&[1, 3, 4]));
-        become_state(&mut world, 2, NodeState::Removed);
-        assert_eq!(planner.plan(&catalog, &world), place(&[1, 3, 4]));
-    }
-
-    #[test]
-    fn a_keyspace_of_a_small_cluster_grows_with_it_and_skips_nodes_that_are_down_or_drained() {
-        let mut world = world(1);
-        let catalog = served(&mut world, &[1]);
-        let group = catalog.all["a"].group;
-        let mut grown = self::world(5);
-        grown.groups = world.groups;
-        grown.up.remove(&NodeId(2));
-        become_state(&mut grown, 3, NodeState::Draining);
-        let steps = KeyspacePlanner::default().plan(&catalog, &grown);
-        assert_eq!(steps, [KeyspaceStep::Place("a".to_owned(), group, set(&[1, 4, 5]))]);
     }
 }

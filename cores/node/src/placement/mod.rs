@@ -1,13 +1,37 @@
 //! Who is where: from a [`World`], the next small steps towards what registry and catalog ask for.
+//!
+//! ```text
+//! controller   one round: runs all of these
+//! health       which nodes are dead, and which are steady enough to be given replicas
+//! load         what each group takes and writes
+//! keyspaces    how far each keyspace is, and where a new one begins
+//! replicas     which nodes shall hold each placed group
+//! members      changes of a group's members towards that
+//! groups       those changes and moves of leaders, paced; when a node has joined or left
+//! events       what has happened between two rounds
+//! assignments  the records of the cluster's own groups that are not on every node
+//! ```
 
+pub mod assignments;
+mod controller;
+mod events;
 mod groups;
+mod health;
 mod keyspaces;
+mod load;
+mod members;
+mod replicas;
+#[cfg(test)]
+mod simulation;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
 mod tests;
 mod world;
 
-pub use groups::{CAUGHT_UP_ENTRIES, MajorityLost, Planner, Step, election_rank, may_remove};
-pub use keyspaces::{KeyspacePlanner, KeyspaceStep, founders};
+pub use controller::{Controller, Observation, Plan};
+pub use groups::{CAUGHT_UP_ENTRIES, Planner, Step, election_rank};
+pub use keyspaces::{KeyspaceStep, founders};
+pub use members::{MajorityLost, may_remove};
+pub use replicas::{Place, Reason};
 pub use world::{COMMON_GROUPS, GroupView, World, views};

@@ -5,7 +5,7 @@
 use alloc::collections::BTreeSet;
 use alloc::format;
 
-use onefold_types::{GroupId, NodeId, Term};
+use onefold_types::{GroupId, LogIndex, NodeId, Term};
 
 use crate::api::{GroupMembers, NodeState};
 use crate::placement::{GroupView, Step, World};
@@ -35,7 +35,14 @@ pub(super) fn world(states: &[NodeState]) -> World {
 
 pub(super) fn view(group: u64, leader: u64, members: GroupMembers) -> GroupView {
     let lag = (1..10).map(|node| (NodeId(node), 0)).collect();
-    GroupView { group: GroupId(group), leader: NodeId(leader), term: Term(1), members, lag }
+    GroupView {
+        group: GroupId(group),
+        leader: NodeId(leader),
+        term: Term(1),
+        members,
+        commit: LogIndex(1),
+        lag,
+    }
 }
 
 /// Takes a step as a cluster would.
@@ -49,6 +56,7 @@ pub(super) fn take(world: &mut World, step: &Step) {
                 members.voters.remove(gone);
                 members.learners.remove(gone);
             }
+            members.voters.retain(|node| !change.learn.contains(node));
             members.learners.extend(&change.learn);
             // The leader promotes who has caught up.
             members.voters.extend(&change.join);
@@ -62,6 +70,7 @@ pub(super) fn take(world: &mut World, step: &Step) {
             view.leader = *to;
             view.term = view.term.next();
         }
+        Step::Retire(group, node) => drop(world.hosting.entry(*node).or_default().remove(group)),
         Step::Settle(node) => world.registry.all.get_mut(node).unwrap().state = NodeState::Active,
         Step::Bury(node) => {
             world.registry.all.get_mut(node).unwrap().state = NodeState::Removed;

@@ -1,4 +1,4 @@
-//! Both planners together, as the controller runs them: no planned change lowers the number of voters.
+//! The controller where nodes are removed: no planned change lowers the number of voters.
 
 #![allow(clippy::unwrap_used)]
 
@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use onefold_types::{GroupId, NodeId};
 
 use super::testing::{set, take, view, voters, world};
-use super::{KeyspacePlanner, KeyspaceStep, Planner, World};
+use super::{Controller, Observation, Place, World};
 use crate::api::{KeyspaceLimits, KeyspaceState, NewKeyspace, NodeState};
 use crate::catalog::{Catalog, change};
 
@@ -19,8 +19,7 @@ use NodeState::{Active, Joining, Removed, Removing};
 struct Cluster {
     world: World,
     catalog: Catalog,
-    planner: Planner,
-    keyspaces: KeyspacePlanner,
+    controller: Controller,
 }
 
 impl Cluster {
@@ -35,7 +34,7 @@ impl Cluster {
         world.placed.insert(group, set(&[1, 2, 3]));
         world.replicas.insert(group, 3);
         world.hosted = 2;
-        Self { world, catalog, planner: Planner::default(), keyspaces: KeyspacePlanner::default() }
+        Self { world, catalog, controller: Controller::new(core::time::Duration::ZERO) }
     }
 
     fn voters(&self) -> Vec<BTreeSet<NodeId>> {
@@ -45,13 +44,12 @@ impl Cluster {
     /// Takes the steps of some rounds; the groups never have fewer voters than `floors`.
     fn run(&mut self, rounds: usize, floors: [usize; 2]) {
         for _ in 0..rounds {
-            let seen = self.world.clone();
-            for step in self.planner.plan(&seen) {
+            let plan =
+                self.controller.plan(&mut self.world, &self.catalog, &Observation::default());
+            for step in plan.steps {
                 take(&mut self.world, &step);
             }
-            for step in self.keyspaces.plan(&self.catalog, &seen) {
-                let KeyspaceStep::Place(name, group, members) = step else { panic!("{step:?}") };
-                self.catalog.apply(change::place(&self.catalog, &name, group, &members).unwrap());
+            for Place { group, members, .. } in plan.places {
                 self.world.placed.insert(group, members);
             }
             for (voters, floor) in self.voters().iter().zip(floors) {

@@ -3,13 +3,16 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use onefold_types::{GroupId, NodeId, Term};
+use onefold_types::{GroupId, LogIndex, NodeId, Term};
 
-use crate::api::{GroupMembers, GroupReport, KeyspaceState, NodeStatus, Role};
+use crate::api::{GroupMembers, GroupReport, KeyspaceState, NodeState, NodeStatus, Role};
 use crate::catalog::{Catalog, replicas};
+use crate::placement::CAUGHT_UP_ENTRIES;
+use crate::placement::assignments::Assignments;
+use crate::placement::members::VOTERS_MAX;
 use crate::registry::Registry;
 
-/// The groups that are on every node.
+/// The cluster's own groups, which every node starts.
 pub const COMMON_GROUPS: [GroupId; 3] = [GroupId::SYSTEM, GroupId::KV, GroupId::NAMESPACE];
 
 /// What is known at one moment.
@@ -17,11 +20,11 @@ pub const COMMON_GROUPS: [GroupId; 3] = [GroupId::SYSTEM, GroupId::KV, GroupId::
 pub struct World {
     /// What the cluster shall be.
     pub registry: Registry,
-    /// The groups, as their leaders tell; those without a leader are missing.
+    /// The groups, as their leaders tell, in the order of their numbers; those without a leader are missing.
     pub groups: Vec<GroupView>,
     /// How many groups there are, those of keyspaces included.
     pub hosted: usize,
-    /// The keyspaces' groups, and the nodes that shall hold them. Every node holds the others.
+    /// The placed groups, and the nodes that shall hold them. Every node holds the others.
     pub placed: BTreeMap<GroupId, BTreeSet<NodeId>>,
     /// How many voters each of them shall have where there are as many nodes.
     pub replicas: BTreeMap<GroupId, usize>,
@@ -37,6 +40,11 @@ pub struct World {
     /// Chunks of nodes that go of which not enough replicas are elsewhere yet. A node that is
     /// missing here is not known to be free of them.
     pub chunks_left: BTreeMap<NodeId, u64>,
+    /// Whether every node can give a replica up and stay in the cluster. Without that, only nodes that
+    /// are removed lose their seats.
+    pub may_move: bool,
+    /// Nodes that have been silent for so long that others get their seats.
+    pub dead: BTreeSet<NodeId>,
 }
 
 /// A group as its leader tells it.
@@ -50,7 +58,9 @@ pub struct GroupView {
     pub term: Term,
     /// Its members.
     pub members: GroupMembers,
-    /// Committed entries that each node that answers has not applied.
+    /// The last entry that is committed.
+    pub commit: LogIndex,
+    /// Committed entries that each node has not applied that answers and has the group's state.
     pub lag: BTreeMap<NodeId, u64>,
 }
 
@@ -59,20 +69,28 @@ impl World {
     pub fn new(
         registry: Registry,
         catalog: &Catalog,
+        assignments: &Assignments,
         statuses: &BTreeMap<NodeId, NodeStatus>,
         chunks_left: BTreeMap<NodeId, u64>,
     ) -> Self {
-        let placed = placed(catalog);
+        let mut placed = placed(catalog);
+        let hosted = COMMON_GROUPS.len() + placed.len();
+        let mut wanted: BTreeMap<_, _> =
+            catalog.all.values().map(|it| (it.group, replicas(&it.name))).collect();
+        for record in assignments.all.values() {
+            placed.insert(GroupId(record.group), record.members.clone());
+            wanted.insert(GroupId(record.group), VOTERS_MAX);
+        }
         let mut groups = views(statuses);
         // A keyspace that goes is led by nobody for long.
         groups.retain(|view| !view.group.is_keyspace() || placed.contains_key(&view.group));
-        let hosted = |status: &NodeStatus| status.groups.iter().map(|it| it.group).collect();
+        let groups_of = |status: &NodeStatus| status.groups.iter().map(|it| it.group).collect();
         Self {
             groups,
-            hosted: COMMON_GROUPS.len() + placed.len(),
+            hosted,
             placed,
-            replicas: catalog.all.values().map(|it| (it.group, replicas(&it.name))).collect(),
-            hosting: statuses.iter().map(|(node, status)| (*node, hosted(status))).collect(),
+            replicas: wanted,
+            hosting: statuses.iter().map(|(node, status)| (*node, groups_of(status))).collect(),
             up: statuses.keys().copied().collect(),
             stalled: statuses
                 .iter()
@@ -82,12 +100,39 @@ impl World {
             held: statuses.values().flat_map(|status| status.held.iter().copied()).collect(),
             chunks_left,
             registry,
+            may_move: false,
+            dead: BTreeSet::new(),
         }
     }
 
     /// A group, if it has a leader.
     pub fn group(&self, group: GroupId) -> Option<&GroupView> {
-        self.groups.iter().find(|view| view.group == group)
+        let place = self.groups.binary_search_by_key(&group, |view| view.group).ok()?;
+        self.groups.get(place)
+    }
+
+    /// Whether a node shall hold a replica of a group.
+    pub(super) fn is_wanted(&self, group: GroupId, node: NodeId) -> bool {
+        self.placed.get(&group).map_or(!group.is_keyspace(), |nodes| nodes.contains(&node))
+    }
+
+    /// Whether a node stays in the cluster, and yet its seats are to go to others.
+    pub(super) fn yields_seats(&self, node: NodeId) -> bool {
+        self.may_move
+            && (self.dead.contains(&node) || self.registry.state(node) == Some(NodeState::Draining))
+    }
+
+    /// Whether a node votes in a group, answers, and has its data.
+    pub(super) fn is_ready(&self, view: &GroupView, node: NodeId) -> bool {
+        view.members.voters.contains(&node)
+            && self.up.contains(&node)
+            && view.lag.get(&node).is_some_and(|lag| *lag <= CAUGHT_UP_ENTRIES)
+    }
+
+    /// How many voters of a group are ready, beside this node.
+    pub(super) fn ready_beside(&self, view: &GroupView, node: NodeId) -> usize {
+        let others = view.members.voters.iter().filter(|voter| **voter != node);
+        others.filter(|voter| self.is_ready(view, **voter)).count()
     }
 }
 
@@ -109,17 +154,22 @@ pub fn views(statuses: &BTreeMap<NodeId, NodeStatus>) -> Vec<GroupView> {
             }
         }
     }
-    let lag_of = |group: GroupId, commit: u64, status: &NodeStatus| {
-        let report = status.groups.iter().find(|report| report.group == group)?;
-        Some(commit.saturating_sub(report.applied.get()))
-    };
-    let view = |(group, (leader, report)): (GroupId, (NodeId, &GroupReport))| {
-        let commit = report.commit.get();
-        let lag = statuses
-            .iter()
-            .filter_map(|(node, status)| Some((*node, lag_of(group, commit, status)?)));
-        let members = report.members.clone();
-        GroupView { group, leader, term: report.term, members, lag: lag.collect() }
-    };
-    leaders.into_iter().map(view).collect()
+    let mut views = BTreeMap::new();
+    for (group, (leader, report)) in leaders {
+        let (term, commit, members) = (report.term, report.commit, report.members.clone());
+        views.insert(
+            group,
+            GroupView { group, leader, term, members, commit, lag: BTreeMap::new() },
+        );
+    }
+    for (node, status) in statuses {
+        let whole =
+            status.groups.iter().filter(|it| !it.is_state_lost && it.applied > LogIndex::ZERO);
+        for report in whole {
+            if let Some(view) = views.get_mut(&report.group) {
+                view.lag.insert(*node, view.commit.get().saturating_sub(report.applied.get()));
+            }
+        }
+    }
+    views.into_values().collect()
 }

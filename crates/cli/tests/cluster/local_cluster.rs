@@ -39,8 +39,19 @@ impl LocalCluster {
 
     /// The same with further flags of `dev`.
     pub fn start_with(folder: &Path, nodes: usize, base_port: u16, flags: &[&str]) -> Self {
+        Self::start_from(onefold(), folder, nodes, base_port, flags)
+    }
+
+    /// The same with a command whose variables the nodes inherit.
+    pub fn start_from(
+        mut program: Command,
+        folder: &Path,
+        nodes: usize,
+        base_port: u16,
+        flags: &[&str],
+    ) -> Self {
         let log = std::fs::File::create(folder.join("dev.out")).expect("the folder is writable");
-        let dev = onefold()
+        let dev = program
             .args(["dev", "--nodes", &nodes.to_string(), "--base-port", &base_port.to_string()])
             .args(flags)
             .arg("--data-dir")
@@ -219,7 +230,7 @@ pub fn free_base_port() -> u16 {
         // port of a node that is down.
         let base = 10_000 + (start * 7 + step) % 227 * 100;
         let is_free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
-        if (0..5).all(|node| (0..4).all(|port| is_free(base + 10 * node + port))) {
+        if (0..9).all(|node| (0..4).all(|port| is_free(base + 10 * node + port))) {
             return base;
         }
     }

@@ -35,6 +35,7 @@ mod membership;
 mod metrics;
 mod moving;
 mod packaging;
+mod placement;
 mod planned;
 mod readme;
 mod recovery;

@@ -59,7 +59,7 @@ impl Putter {
 }
 
 /// Does something while every node is asked by several clients.
-fn under_load(cluster: &mut LocalCluster, what: &str, act: impl FnOnce(&mut LocalCluster)) {
+pub fn under_load(cluster: &mut LocalCluster, what: &str, act: impl FnOnce(&mut LocalCluster)) {
     let addresses = cluster.nodes.iter().flat_map(|node| [&node.etcd; 4]);
     let putters: Vec<_> = addresses.map(|address| Putter::start(address)).collect();
     act(cluster);

@@ -99,6 +99,37 @@ export function repairs(files, ...offered) {
   return card("Repair", content, offered);
 }
 
+/** The latest events that the page shows. */
+const EVENTS_SHOWN = 20;
+
+/** @param {Placement} placement */
+function moves(placement) {
+  const all = table(
+    [
+      ["Group", (it) => it.name],
+      ["To", (it) => nodeLink(it.to)],
+      ["Why", (it) => it.reason],
+      ["Waits for", (it) => it.waits_for],
+      ["Since", (it) => duration(it.elapsed_s), "number wide"],
+    ],
+    placement.moves,
+  );
+  return placement.moves.length > 0 && card("Replicas that move", all);
+}
+
+/** @param {ClusterEvent[]} all */
+function events(all) {
+  const latest = table(
+    [
+      ["When", (it) => moment(it.time)],
+      ["Event", (it) => badge(it.kind === "died" ? "bad" : it.kind === "silent" ? "warn" : "plain", it.kind)],
+      ["What", (it) => it.text],
+    ],
+    all.slice(-EVENTS_SHOWN).reverse(),
+  );
+  return all.length > 0 && card("Events", latest);
+}
+
 async function invite() {
   const token = await call("call/node.invite", { secs: 3600, nanos: 0 });
   const how = h(
@@ -116,7 +147,12 @@ async function invite() {
 /** @param {Place} place */
 export function showNodes({ root, signal, me }) {
   const content = live(signal, 3, async () => {
-    const health = await call("call/health", null, signal);
+    // A cluster without a controller still has nodes to show.
+    const [health, placement, happened] = await Promise.all([
+      call("call/health", null, signal),
+      call("call/cluster.placement", null, signal).catch(() => null),
+      call("call/cluster.events", null, signal).catch(() => []),
+    ]);
     const nodes = joined(health);
     const placeOf = (/** @type {Known} */ it) =>
       [it.member?.location.zone, it.member?.location.rack].filter(Boolean).join(" / ");
@@ -144,6 +180,8 @@ export function showNodes({ root, signal, me }) {
       card(null, all),
       health.status.files &&
         repairs(health.status.files, operates(me) && button("Verify all replicas", verify, "small")),
+      placement && moves(placement),
+      events(happened),
     ];
   });
   fill(root, heading("Nodes", [], isAdmin(me) && button("Add a node", invite)), content.element);

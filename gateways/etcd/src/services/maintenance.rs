@@ -58,8 +58,16 @@ impl Maintenance for Gateway {
             .await
             .map_err(errors::status)?;
         require(&*kv, AuthQuery::IsUser).await?;
-        let replica = self.cluster.status();
+        let mut replica = self.cluster.status();
         let leader = self.cluster.leader();
+        // A node without a replica tells the size of the one that it asks.
+        if replica.db_size == 0
+            && leader.is_some()
+            && let Ok(store) = kv.status().await
+        {
+            (replica.db_size, replica.db_size_in_use) = (store.bytes(), store.bytes());
+            replica.db_size_quota = store.quota_bytes;
+        }
         let (header, mut errors) = self.status_header(&*kv).await;
         if leader.is_none() {
             errors.push(errors::no_leader().message().to_owned());

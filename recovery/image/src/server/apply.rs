@@ -29,8 +29,10 @@ pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
         apply(&server, epoch, tag, step).await
     });
     router.answer_node(LoadHere, server, async |server, _, (group, load, tag)| {
-        let here = server.stores.all_local().into_iter().find(|kv| kv.group() == group);
-        here.ok_or_else(|| unavailable("the keyspace is not here yet"))?
+        server
+            .stores
+            .local(group)
+            .ok_or_else(|| unavailable("the keyspace is not here yet"))?
             .load(load, tag)
             .await
             .map_err(from_kv)
@@ -80,21 +82,24 @@ async fn keys(
         // It may be a new one that this loader has not closed yet.
         check_epoch(server, load.epoch).await?;
     }
-    if name == DEFAULT_KEYSPACE {
-        return server.kv.load(load, tag).await.map_err(from_kv);
-    }
-    let catalog = server.member.catalog.read().await?;
     let gone = || {
         RemoteError::new(
             RemoteCode::NotFound,
             format!("the keyspace {name:?} was deleted meanwhile"),
         )
     };
-    let record = catalog.all.get(name).ok_or_else(gone)?;
-    let mut holders = Vec::from_iter(record.members.iter().copied());
-    holders.sort_by_key(|holder| *holder != server.member.id);
-    let (request, mut last) =
-        ((record.group, load, tag), unavailable("no node holds the keyspace"));
+    let (group, mut holders) = if name == DEFAULT_KEYSPACE {
+        (GroupId::KV, server.stores.holders(GroupId::KV))
+    } else {
+        let catalog = server.member.catalog.read().await?;
+        let record = catalog.all.get(name).ok_or_else(gone)?;
+        (record.group, Vec::from_iter(record.members.iter().copied()))
+    };
+    if let Some(kv) = server.stores.local(group) {
+        return kv.load(load, tag).await.map_err(from_kv);
+    }
+    holders.retain(|holder| *holder != server.member.id);
+    let (request, mut last) = ((group, load, tag), unavailable("no node holds the keyspace"));
     for holder in holders {
         let call = server.member.peers.call::<LoadHere>(
             holder,

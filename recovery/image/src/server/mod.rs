@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use onefold_files::limits::PIECE_BYTES_MAX;
 use onefold_files::{FilesError, LocalFiles, Query};
-use onefold_kv::{Keyspaces, Kv, KvError, LocalKv, PutRequest};
+use onefold_kv::{Keyspaces, Kv, KvError, PutRequest};
 use onefold_membership::Membership;
 use onefold_membership::placement::Placement;
 use onefold_transport::{AnyNode, CallError, RemoteCode, RemoteError, Router};
@@ -34,29 +34,15 @@ pub struct ImageServer {
     member: Arc<Membership>,
     /// Creates the keyspaces that a load brings.
     placement: Arc<Placement>,
-    /// The default keyspace.
-    kv: LocalKv,
     stores: Keyspaces,
     files: LocalFiles,
     pins: Pins,
 }
 
 impl ImageServer {
-    /// The server of a node with this default keyspace, these keyspaces in all, and these files.
-    pub fn new(
-        placement: Arc<Placement>,
-        kv: LocalKv,
-        stores: Keyspaces,
-        files: LocalFiles,
-    ) -> Self {
-        Self {
-            member: placement.member.clone(),
-            placement,
-            kv,
-            stores,
-            files,
-            pins: Pins::default(),
-        }
+    /// The server of a node with these keyspaces and these files.
+    pub fn new(placement: Arc<Placement>, stores: Keyspaces, files: LocalFiles) -> Self {
+        Self { member: placement.member.clone(), placement, stores, files, pins: Pins::default() }
     }
 
     /// Enters the methods into the node's router.

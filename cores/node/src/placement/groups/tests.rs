@@ -1,6 +1,8 @@
 #![allow(clippy::unwrap_used)]
 
 use super::*;
+use crate::api::GroupMembers;
+use crate::placement::may_remove;
 use crate::placement::testing::{set, take, view, voters, world};
 
 fn with_groups(mut world: World, groups: Vec<GroupView>) -> World {
@@ -338,7 +340,7 @@ fn a_drained_node_hands_its_keyspaces_to_all_others_some_at_a_time() {
         world = placing(world, group, &[1, 2, 3]);
     }
     let first = Planner::default().plan(&world);
-    assert_eq!(first.len(), GROUP_STEPS_MAX);
+    assert_eq!(first.len(), GROUP_STEPS_MIN);
     for step in &first {
         take(&mut world, step);
     }

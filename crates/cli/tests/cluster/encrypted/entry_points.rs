@@ -52,6 +52,8 @@ const TABLE: &[(&str, &str)] = &[
     ("peer console", "AORCMG---"),
     ("peer node list", "AOR------"),
     ("peer fs scrub", "AO-------"),
+    ("peer status --events", "AOR------"),
+    ("peer node maintenance 1 --end", "AO-------"),
     ("peer node invite", "A--------"),
     ("peer user set-role member member", "A--------"),
     ("peer user can $who discover cluster", "AORCMG---"),

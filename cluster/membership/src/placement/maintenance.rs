@@ -1,0 +1,54 @@
+//! Announced maintenance: a node keeps its seats until it ends, however long it is silent.
+//!
+//! ```text
+//! maintenance/<node>   when it ends, in milliseconds since 1970
+//! ```
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use onefold_admin::{Maintenance, NodeState, SetMaintenance};
+use onefold_kv::{KeyValue, Kv, KvError, PutRequest, RangeRequest};
+use onefold_node_core::registry::ChangeRefused;
+use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_types::{NodeId, Timestamp};
+
+use super::wall_time;
+use crate::error::MembershipError;
+use crate::member::Membership;
+
+const PREFIX: &str = "maintenance/";
+
+/// When the last maintenance of each node ends or has ended, by this node's replica.
+pub(super) async fn read(member: &Membership) -> Result<BTreeMap<NodeId, Timestamp>, KvError> {
+    let found = member
+        .system
+        .range(RangeRequest { serializable: true, ..RangeRequest::prefix(PREFIX) })
+        .await?;
+    let number = |bytes: &[u8]| str::from_utf8(bytes).ok()?.parse().ok();
+    let decode = |it: &KeyValue| {
+        Some((NodeId(number(&it.key[PREFIX.len()..])?), Timestamp(number(&it.value)?)))
+    };
+    Ok(found.kvs.iter().filter_map(decode).collect())
+}
+
+pub(super) fn register(member: &Arc<Membership>, router: &mut Router) {
+    router.answer(SetMaintenance, member, async |member, Maintenance { node, seconds, .. }| {
+        if seconds > Maintenance::SECONDS_MAX {
+            let reason = "a maintenance lasts at most a week; drain a node that is away for longer";
+            return Err(RemoteError::new(RemoteCode::Invalid, reason));
+        }
+        let registry = member.registry.read().await.map_err(MembershipError::from)?;
+        if !registry.state(node).is_some_and(NodeState::is_member) {
+            return Err(MembershipError::from(ChangeRefused::Unknown(node)).into());
+        }
+        let until = Timestamp(wall_time().get() + 1000 * seconds);
+        // An end is stored as long past, since the controller's clock may be behind this one.
+        let stored = if seconds == 0 { 0 } else { until.get() };
+        let written =
+            member.system.put(PutRequest::new(format!("{PREFIX}{node}"), stored.to_string())).await;
+        written
+            .map(|_| until)
+            .map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
+    });
+}

@@ -1,0 +1,117 @@
+//! What `onefold status` shows of the controller: moves, silent nodes, loads and events.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use anyhow::ensure;
+use onefold_admin::words::duration;
+use onefold_admin::{AbsentNode, ClusterEvent, PlacementStatus};
+
+use crate::output::{Format, bytes, plain, print_rows, time};
+
+/// Moves that `onefold status` names; further ones are only counted.
+const MOVES_SHOWN_MAX: usize = 5;
+
+/// The bounds of `--replace-dead-after`. A restart or an election takes nearly the first.
+const REPLACE_DEAD_AFTER_MIN: Duration = Duration::from_secs(5);
+const REPLACE_DEAD_AFTER_MAX: Duration = Duration::from_hours(365 * 24);
+
+/// Reads `--replace-dead-after`.
+pub fn replace_dead_after(text: &str) -> anyhow::Result<Duration> {
+    let time = crate::store_options::time(text)?;
+    let is_within = (REPLACE_DEAD_AFTER_MIN..=REPLACE_DEAD_AFTER_MAX).contains(&time);
+    ensure!(time.is_zero() || is_within, "give 5s to 8760h, or 0 for never");
+    Ok(time)
+}
+
+/// What moves and what is waited for, a line for each.
+pub fn notices(status: &PlacementStatus, shows_all: bool) -> Vec<String> {
+    let mut lines: Vec<String> =
+        status.absent.iter().map(|it| absence(it, status.is_automatic)).collect();
+    let shown = if shows_all { usize::MAX } else { MOVES_SHOWN_MAX };
+    lines.extend(status.moves.iter().take(shown).map(|it| {
+        let (name, elapsed) = (&it.name, duration(it.elapsed_s));
+        plain(format!(
+            "{name} gets a replica on node {} because {}; after {elapsed} it waits for {}",
+            it.to, it.reason, it.waits_for
+        ))
+    }));
+    if let more @ 1.. = status.moves.len().saturating_sub(shown) {
+        lines.push(format!("{more} more replicas move; see `onefold status --placement`"));
+    }
+    lines
+}
+
+fn absence(absent: &AbsentNode, is_automatic: bool) -> String {
+    let (node, silent) = (absent.node, duration(absent.silent_s.unwrap_or_default()));
+    if let Some(until) = absent.maintenance_until {
+        return format!(
+            "node {node} is under maintenance until {} UTC, and keeps its seats",
+            time(until.get())
+        );
+    }
+    let outlook =
+        match absent.replaced_in_s {
+            Some(0) => "it counts as dead, and other nodes get its seats as far as there are any"
+                .to_owned(),
+            Some(left) if absent.is_in_outage => {
+                format!(
+                    "many nodes fell silent with it, so it keeps its seats for another {}",
+                    duration(left)
+                )
+            }
+            Some(left) => format!("other nodes get its seats in {}", duration(left)),
+            None if is_automatic => "it keeps its seats, as --replace-dead-after is 0".to_owned(),
+            None => "it keeps its seats until `onefold upgrade finish` or `onefold node remove`"
+                .to_owned(),
+        };
+    format!("node {node} has been silent for {silent}; {outlook}")
+}
+
+/// The nodes and the groups, the busiest first.
+pub fn print_loads(status: &PlacementStatus) -> anyhow::Result<()> {
+    let (mut nodes, mut groups) = (status.nodes.clone(), status.groups.clone());
+    nodes.sort_by_key(|it| Reverse(it.writes_per_second));
+    groups.sort_by_key(|it| Reverse(it.writes_per_second));
+    println!();
+    print_rows(
+        Format::Table,
+        &["node", "replicas", "leads", "keys and history", "writes/s"],
+        &nodes,
+        |it| {
+            let (replicas, leads) = (it.replicas.to_string(), it.leads.to_string());
+            vec![
+                it.node.to_string(),
+                replicas,
+                leads,
+                bytes(it.bytes),
+                it.writes_per_second.to_string(),
+            ]
+        },
+    )?;
+    println!();
+    print_rows(
+        Format::Table,
+        &["group", "leader", "voters", "learners", "keys and history", "writes/s"],
+        &groups,
+        |it| {
+            let voters: Vec<_> = it.voters.iter().map(ToString::to_string).collect();
+            vec![
+                plain(it.name.clone()),
+                it.leader.to_string(),
+                voters.join(" "),
+                it.learners.to_string(),
+                bytes(it.bytes),
+                it.writes_per_second.to_string(),
+            ]
+        },
+    )
+}
+
+/// The events, the latest last.
+pub fn print_events(events: &[ClusterEvent]) -> anyhow::Result<()> {
+    println!();
+    print_rows(Format::Table, &["time (UTC)", "event", "what"], events, |it| {
+        vec![time(it.time.get()), plain(it.kind.clone()), plain(it.text.clone())]
+    })
+}
