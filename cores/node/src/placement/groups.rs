@@ -281,7 +281,11 @@ fn has_left(world: &World, record: &NodeRecord) -> bool {
     let is_out = |view: &GroupView| !view.members.contains(record.id);
     // A placed group without a leader holds up only the nodes that have a replica of it.
     let common = world.groups.iter().filter(|view| !world.placed.contains_key(&view.group)).count();
-    let mut held = world.placed.iter().filter(|(_, nodes)| nodes.contains(&record.id));
+    let has_replica = |group| world.hosting.get(&record.id).is_some_and(|it| it.contains(group));
+    let mut held = world
+        .placed
+        .iter()
+        .filter(|(group, nodes)| nodes.contains(&record.id) || has_replica(*group));
     common + world.placed.len() == world.hosted
         && held.all(|(group, _)| world.group(*group).is_some())
         && is_released(world, record)

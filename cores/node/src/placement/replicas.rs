@@ -259,8 +259,10 @@ impl<'a> Round<'a> {
         // Without a leader a group takes no member, and each node that is tried would keep an empty replica.
         if missing > 0 && (view.is_some() || !world.may_move) {
             let mut candidates = self.by_load(group, before);
-            // One that was to leave and has not yet costs no copy.
-            candidates.sort_by_key(|node| view.is_none_or(|view| !view.members.contains(*node)));
+            // One that was to leave and has not yet costs no copy; one that has only just answered may flap.
+            let is_stranger = |node: &NodeId| view.is_none_or(|view| !view.members.contains(*node));
+            candidates
+                .sort_by_key(|node| (is_stranger(node), !self.conditions.steady.contains(node)));
             for node in self.locations.choose(&counted, &candidates, missing) {
                 if self.receive(group, node, RESTORING_WEIGHT_MAX) {
                     members.insert(node);

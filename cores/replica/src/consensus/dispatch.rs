@@ -112,7 +112,8 @@ impl<O: Outputs> Consensus<O> {
     /// Whether the group needs ticks may have changed.
     fn note_activity(&mut self, out: &mut O, group: GroupId) -> Result<(), ReplicaError> {
         let driven = self.groups.get_mut(&group).expect("it was stepped");
-        if driven.published.is_retired() {
+        // While it has a leader it needs ticks, or it would never miss that one, and ignore every candidate.
+        if driven.published.is_retired() && driven.raft.leader().is_none() {
             self.active.remove(&group);
         } else if driven.raft.is_quiet() {
             if self.active.remove(&group) {

@@ -71,7 +71,7 @@ impl<O: Outputs> Consensus<O> {
     ///
     /// Term, vote and the end of the log stay, and requests for votes are still answered by them. So the node may
     /// join again under the same number, as a member that has lost its state: a snapshot ends the retirement.
-    /// Until then the replica gets no ticks, and beats with nobody.
+    /// Until then the replica beats with nobody, and gets ticks only while it has a leader.
     ///
     /// # Errors
     /// What stops the host.

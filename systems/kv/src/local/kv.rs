@@ -31,7 +31,7 @@ const STREAM_BATCH_BYTES: usize = 64 << 10;
 const SMALL_ANSWER_BYTES_MAX: usize = 16 << 20;
 
 /// Most bytes of keys and values in an answer.
-const LARGE_ANSWER_BYTES_MAX: usize = 512 << 20;
+pub(crate) const LARGE_ANSWER_BYTES_MAX: usize = 512 << 20;
 
 #[async_trait]
 impl Kv for LocalKv {

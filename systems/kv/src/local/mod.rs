@@ -32,7 +32,7 @@ use onefold_kv_core::store::question::Status;
 use onefold_kv_core::store::{Answer, Question};
 use onefold_replica::{Group, Leadership};
 use onefold_transport::Peers;
-use onefold_types::{GroupId, SessionTag};
+use onefold_types::{GroupId, Revision, SessionTag};
 use onefold_worker::Worker;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{AbortHandle, JoinHandle, spawn_blocking};
@@ -45,6 +45,7 @@ use feed::Shared;
 use renewals::Renewals;
 
 pub use feed::Feed;
+pub(crate) use kv::LARGE_ANSWER_BYTES_MAX;
 pub use scratch::{LoggedChange, ScratchStore};
 
 /// Ranges over more than one key that a node reads at once for one keyspace. Further ones wait.
@@ -189,6 +190,11 @@ impl LocalKv {
     /// The same keyspace for this caller; with a session, for one request only.
     pub(crate) fn for_caller(&self, caller: Caller, session: Option<SessionTag>) -> Self {
         Self { inner: self.inner.clone(), caller, session }
+    }
+
+    /// Notes that a client of this node knows of a revision.
+    pub(crate) fn note_seen(&self, revision: Revision) {
+        self.inner.shared.note_seen(revision);
     }
 
     /// Wakes the watchers, so that they find that the keyspace is served from elsewhere.

@@ -20,7 +20,7 @@ use crate::limits::{REQUEST_TIMEOUT, WATCH_WAIT_MAX};
 use crate::{
     Auth, AuthAnswer, AuthChange, AuthQuery, AuthToken, Caller, CompactRequest, CompactResponse,
     DeleteRangeRequest, DeleteRangeResponse, HashResponse, HashScope, Header, ImportResponse,
-    ImportStep, Kv, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
+    ImportStep, KeyValue, Kv, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
     LeaseKeepAliveResponse, LeaseRevokeResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     LeasesResponse, PutRequest, PutResponse, RangePage, RangePart, RangePartRequest, RangeRequest,
     RangeResponse, SortOrder, SortTarget, StatusResponse, TxnRequest, TxnResponse, WatchBatch,
@@ -49,14 +49,26 @@ struct Inner {
     group: GroupId,
     sessions: Sessions,
     commands: Semaphore,
+    /// Most bytes of keys and values that are gathered for one range.
+    answer_bytes_max: usize,
 }
 
 impl RemoteKv {
     /// Reaches the keyspace of `group` through the nodes at these peer addresses, `host:port`.
     pub fn new(peers: Peers, group: GroupId, addresses: Vec<String>) -> Self {
+        Self::bounded(peers, group, addresses, usize::MAX)
+    }
+
+    /// As [`new`](Self::new), for a node, which refuses a range of more than so many bytes.
+    pub(crate) fn bounded(
+        peers: Peers,
+        group: GroupId,
+        addresses: Vec<String>,
+        answer_bytes_max: usize,
+    ) -> Self {
         let nodes = AnyNode::new(peers, addresses);
         let (sessions, commands) = (Sessions::new(COMMANDS_MAX), Semaphore::new(COMMANDS_MAX));
-        let inner = Arc::new(Inner { nodes, group, sessions, commands });
+        let inner = Arc::new(Inner { nodes, group, sessions, commands, answer_bytes_max });
         Self { inner, caller: Caller::Trusted }
     }
 
@@ -128,6 +140,9 @@ impl RemoteKv {
         let is_present = request.revision == Revision::ZERO;
         let revision = if is_present { response.header.revision } else { request.revision };
         let mut request = RangeRequest { revision, serializable: false, ..request };
+        let size =
+            |kvs: &[KeyValue]| kvs.iter().map(|it| it.key.len() + it.value.len()).sum::<usize>();
+        let mut bytes = size(&response.kvs);
         while is_cut {
             let Some(last) = response.kvs.last() else { break };
             request.key = after(&last.key);
@@ -135,6 +150,10 @@ impl RemoteKv {
                 request.limit = limit - response.kvs.len() as u64;
             }
             let page = self.read::<Range>(&self.at(request.clone())).await?;
+            bytes += size(&page.response.kvs);
+            if bytes > self.inner.answer_bytes_max {
+                return Err(KvError::AnswerTooLarge);
+            }
             is_cut = page.cut;
             response.kvs.extend(page.response.kvs);
         }

@@ -129,6 +129,7 @@ pub(super) async fn from_holder(
     let mut last = KvError::Unavailable { reason: "no node holds the keyspace".to_owned() };
     for node in holders.in_turn() {
         match peers.ask::<OpenView>(node, &(group, caller.clone()), REQUEST_TIMEOUT).await {
+            Ok(Err(error)) if error.is_worth_another_try() => last = error,
             Ok(opened) => {
                 let (number, term) = opened?;
                 let view =

@@ -11,10 +11,11 @@ mod keyspaces;
 mod watcher;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use onefold_transport::Peers;
-use onefold_types::GroupId;
+use onefold_types::{GroupId, Revision};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -22,6 +23,7 @@ pub(crate) use self::export::register_exports;
 pub use self::keyspaces::Keyspaces;
 pub(crate) use self::keyspaces::{Holders, Route};
 use self::watcher::RoutedWatcher;
+use crate::local::LARGE_ANSWER_BYTES_MAX;
 use crate::{
     Auth, AuthAnswer, AuthChange, AuthQuery, AuthToken, Caller, CompactRequest, CompactResponse,
     DeleteRangeRequest, DeleteRangeResponse, Export, HashResponse, HashScope, Header,
@@ -43,6 +45,8 @@ struct Inner {
     group: GroupId,
     peers: Peers,
     target: Mutex<Target>,
+    /// The newest revision that a write through this node was answered with.
+    written: AtomicU64,
 }
 
 /// The store for a route, made anew when that has changed.
@@ -57,22 +61,33 @@ impl RoutedKv {
         let mut route = keyspaces.sender(group).subscribe();
         let kv = store(&route.borrow_and_update(), group, &peers);
         let target = Mutex::new(Target { route, kv });
-        Self { inner: Arc::new(Inner { group, peers, target }), caller: Caller::Trusted }
+        Self {
+            inner: Arc::new(Inner { group, peers, target, written: 0.into() }),
+            caller: Caller::Trusted,
+        }
     }
 
     /// The store that serves now.
     fn target(&self) -> Arc<dyn Kv> {
-        let Inner { group, peers, target } = &*self.inner;
+        let Inner { group, peers, target, written } = &*self.inner;
         let kv = {
             let mut target = target.lock();
             // Without its sender the keyspace is gone, and the last store says so.
             if target.route.has_changed().unwrap_or(false) {
-                let kv = store(&target.route.borrow_and_update(), *group, peers);
-                target.kv = kv;
+                let route = target.route.borrow_and_update().clone();
+                // Local reads and new watches wait for what clients wrote through other nodes.
+                if let Some(local) = route.local() {
+                    local.note_seen(Revision(written.load(Ordering::Relaxed)));
+                }
+                target.kv = store(&route, *group, peers);
             }
             target.kv.clone()
         };
         if self.caller == Caller::Trusted { kv } else { kv.on_behalf_of(self.caller.clone()) }
+    }
+
+    fn note_written(&self, header: Header) {
+        self.inner.written.fetch_max(header.revision.get(), Ordering::Relaxed);
     }
 
     /// The route, and its changes from now on.
@@ -93,7 +108,7 @@ fn store(route: &Route, group: GroupId, peers: &Peers) -> Arc<dyn Kv> {
     }
     let nodes = route.holders.iter().flat_map(|holders| holders.in_turn());
     let addresses = nodes.filter_map(|node| peers.address(node)).collect();
-    Arc::new(RemoteKv::new(peers.clone(), group, addresses))
+    Arc::new(RemoteKv::bounded(peers.clone(), group, addresses, LARGE_ANSWER_BYTES_MAX))
 }
 
 #[async_trait]
@@ -107,18 +122,18 @@ impl Kv for RoutedKv {
     }
 
     async fn put(&self, request: PutRequest) -> Result<PutResponse, KvError> {
-        self.target().put(request).await
+        self.target().put(request).await.inspect(|done| self.note_written(done.header))
     }
 
     async fn delete_range(
         &self,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, KvError> {
-        self.target().delete_range(request).await
+        self.target().delete_range(request).await.inspect(|done| self.note_written(done.header))
     }
 
     async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, KvError> {
-        self.target().txn(request).await
+        self.target().txn(request).await.inspect(|done| self.note_written(done.header))
     }
 
     async fn compact(&self, request: CompactRequest) -> Result<CompactResponse, KvError> {

@@ -60,11 +60,12 @@ impl Watcher for RoutedWatcher {
     async fn next(&mut self) -> Result<WatchBatch, KvError> {
         loop {
             self.follow_route().await?;
-            let mut route = self.route.clone();
+            // The route of a keyspace that is gone changes no more.
+            let (mut route, is_routed) = (self.route.clone(), self.route.has_changed().is_ok());
             tokio::select! {
                 biased;
                 batch = self.current.next() => if batch.is_ok() || !self.is_stale() { return batch },
-                Ok(()) = route.changed() => {}
+                Ok(()) = route.changed(), if is_routed => {}
             }
         }
     }

@@ -320,11 +320,15 @@ async fn a_replica_that_retires_keeps_its_term_and_its_place_in_the_log_and_can_
     propose(&group, "put meanwhile 2").await.expect("a majority");
 
     cluster.stop(leaver).await;
+    let logged = cluster.log_of(leaver).into_values().next().and_then(|it| it.hard_state);
+    assert!(logged.is_some_and(|it| it.term >= before.term));
     cluster.restart(leaver).await;
     let retired = cluster.group(leaver);
-    let after = retired.status();
     assert!(retired.is_retired() && crate::cluster::pairs(&retired.view()).is_empty());
-    assert!(after.term >= before.term && after.last >= before.last, "{before:?} {after:?}");
+    eventually("its log ends where it did", || async {
+        (retired.status().last >= before.last).then_some(())
+    })
+    .await;
 
     group.change_membership(join([leaver.get()]), LONG).await.expect("a majority");
     voters(&retired, 1..=3).await;

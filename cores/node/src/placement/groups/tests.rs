@@ -40,6 +40,9 @@ fn settle(world: &mut World, rounds: usize) -> Vec<Step> {
 fn a_leadership_that_a_person_moved_is_left_and_others_make_up_for_it() {
     let groups = |leader| (16..22).map(move |group| view(group, leader, voters(&[1, 2, 3])));
     let mut world = with_groups(world(&[A, A, A]), groups(1).collect());
+    for group in 16..22 {
+        world = placing(world, group, &[1, 2, 3]);
+    }
     world.held = (16..19).map(GroupId).collect();
     settle(&mut world, 60);
     let led_by_1 = world.groups.iter().filter(|view| view.leader == NodeId(1));
