@@ -73,7 +73,7 @@ fn the_readme_runs_as_it_stands() {
     assert_eq!(said.matches("blue").count(), 2, "{said}");
     let others = ["/usr/bin/etcdctl", "/usr/bin/aws"].map(onefold_untested::program);
     if others.iter().all(Option::is_some) {
-        let said = run(block(&readme, "etcdctl"));
+        let said = run(&format!("PATH=$PATH:/usr/bin\n{}", block(&readme, "etcdctl")));
         assert!(said.contains("blue") && said.contains("operating.md"), "{said}");
     }
     cluster.stop();
