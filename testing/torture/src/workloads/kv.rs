@@ -130,14 +130,17 @@ impl Workload for Store {
     }
 }
 
-/// Writes until the log of every member has begun a new segment, with transactions that change nothing.
+/// Writes until the log of every holder of the default keyspace has begun a new segment, with transactions that change nothing.
 pub async fn begin_segments(cluster: &Cluster) -> anyhow::Result<()> {
     const WRITE_BYTES: usize = 1 << 20;
+    /// The other members only pass the writes on.
+    const HOLDERS_MAX: usize = 5;
     let members = cluster.members();
     let newest = |node: &Node| cluster.machines.log_segment(node.id);
     let before: Vec<u64> = members.iter().map(newest).collect();
+    let begun = || members.iter().zip(&before).filter(|(node, it)| newest(node) != **it).count();
     let writing = async {
-        while members.iter().zip(&before).any(|(node, before)| newest(node) == *before) {
+        while begun() < members.len().min(HOLDERS_MAX) {
             if write_nothing(&members[0].etcd, WRITE_BYTES).await.is_err() {
                 sleep(POLL_INTERVAL).await;
             }
