@@ -16,12 +16,11 @@ use onefold_types::NodeId;
 use onefold_worker::Worker;
 use tokio::sync::watch;
 
-use crate::records::WatchedRecords;
+use crate::records::{LEVEL_KEY, WatchedRecords};
 
 /// How long another node may take to report its status or its level.
 pub const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-const KEY: &str = "cluster/level";
 /// Of clusters and builds that do not know of levels.
 const FIRST_LEVEL: u32 = 1;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -79,7 +78,7 @@ impl Level {
     /// When the system keyspace does not answer.
     pub async fn current(&self, serializable: bool) -> Result<u32, RemoteError> {
         if self.seen.load(Ordering::Relaxed) < LEVEL {
-            let request = RangeRequest { serializable, ..RangeRequest::key(KEY) };
+            let request = RangeRequest { serializable, ..RangeRequest::key(LEVEL_KEY) };
             let found = self.system.range(request).await.map_err(unavailable)?;
             let stored =
                 found.kvs.first().and_then(|it| str::from_utf8(&it.value).ok()?.parse().ok());
@@ -172,7 +171,10 @@ impl Level {
                 format!("node {id} {reason} first"),
             ));
         }
-        self.system.put(PutRequest::new(KEY, LEVEL.to_string())).await.map_err(unavailable)?;
+        self.system
+            .put(PutRequest::new(LEVEL_KEY, LEVEL.to_string()))
+            .await
+            .map_err(unavailable)?;
         Ok(Upgrade { level: LEVEL, ..status })
     }
 }

@@ -103,7 +103,7 @@ mod tests {
     fn only_the_survivor_stays_and_no_number_that_it_heard_of_is_given_again() {
         let record = |id, state| (NodeId(id), NodeRecord::new(NodeId(id), "h:1", Some(id), state));
         let states = [(1, NodeState::Active), (2, NodeState::Removing), (3, NodeState::Invited)];
-        let all = states.map(|(id, state)| record(id, state)).into();
+        let all = states.map(|(id, state)| record(id, state)).into_iter().collect();
         let mut registry = Registry { next: 4, all, ..Registry::default() };
         registry.all.get_mut(&NodeId(2)).unwrap().is_learner = true;
         let survivor = Member { id: NodeId(2), address: "moved:1".to_owned(), incarnation: 2 };

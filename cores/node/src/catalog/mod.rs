@@ -82,6 +82,10 @@ impl records::Record for KeyspaceRecord {
         self.name.clone()
     }
 
+    fn parse_key(text: &str) -> Option<String> {
+        Some(text.into())
+    }
+
     fn number(&self) -> Option<u64> {
         Some(self.group.get())
     }
@@ -90,7 +94,7 @@ impl records::Record for KeyspaceRecord {
 impl Catalog {
     /// The keyspace that a group holds.
     pub fn of_group(&self, group: GroupId) -> Option<&KeyspaceRecord> {
-        self.all.values().find(|record| record.group == group)
+        self.all.numbered(group.get())
     }
 
     /// The number of the next keyspace's group.

@@ -40,6 +40,10 @@ impl Record for Assignment {
     fn key(&self) -> u64 {
         self.group
     }
+
+    fn parse_key(text: &str) -> Option<u64> {
+        text.parse().ok()
+    }
 }
 
 impl Assignments {

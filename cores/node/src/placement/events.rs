@@ -37,7 +37,7 @@ impl History {
             events.push(ClusterEvent { time, kind: kind.to_owned(), node, group, text });
         };
         let is_first = self.states.is_empty();
-        for (&node, record) in &world.registry.all {
+        for (&node, record) in world.registry.all.iter() {
             let before = self.states.insert(node, record.state);
             let was_member =
                 before.is_some_and(|it| !matches!(it, NodeState::Invited | NodeState::Joining));

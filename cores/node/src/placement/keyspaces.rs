@@ -168,8 +168,8 @@ mod tests {
     #[test]
     fn the_loss_of_a_zone_costs_one_replica() {
         let mut world = world(6);
-        for (record, zone) in world.registry.all.values_mut().zip(["a", "a", "a", "a", "b", "c"]) {
-            record.location.zone = zone.to_owned();
+        for (node, zone) in (1..).map(NodeId).zip(["a", "a", "a", "a", "b", "c"]) {
+            world.registry.all.get_mut(&node).unwrap().location.zone = zone.to_owned();
         }
         let mut catalog = Catalog::default();
         create(&mut catalog, &world, "k");

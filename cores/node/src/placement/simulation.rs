@@ -77,7 +77,8 @@ impl Cluster {
     }
 
     fn in_zones(mut self, zones: u64) -> Self {
-        for record in self.world.registry.all.values_mut() {
+        for node in self.world.registry.all.clone().keys() {
+            let record = self.world.registry.all.get_mut(node).unwrap();
             // The founders share one.
             record.location.zone = format!("z{}", record.id.get().saturating_sub(3) % zones);
         }

@@ -87,7 +87,7 @@ pub fn bootstrap(formed: &Formed) -> Change<()> {
     let known = Registry::of_folder(formed);
     let founders = formed.founders();
     let next = founders.last().copied().unwrap_or_default().next();
-    let put = known.all.into_values().filter(|record| founders.contains(&record.id)).collect();
+    let put = known.all.values().filter(|record| founders.contains(&record.id)).cloned().collect();
     Change { next: Some(next.get()), ..Change::put((), put) }
 }
 

@@ -90,6 +90,10 @@ impl records::Record for NodeRecord {
         self.id
     }
 
+    fn parse_key(text: &str) -> Option<NodeId> {
+        text.parse().ok().map(NodeId)
+    }
+
     fn number(&self) -> Option<u64> {
         Some(self.id.get())
     }
@@ -190,9 +194,11 @@ mod tests {
         };
         let text = serde_json::to_vec(&record).unwrap();
         assert_eq!(serde_json::from_slice::<NodeRecord>(&text).unwrap(), record);
-        let registry =
-            Registry { revision: Revision(9), next: 5, all: BTreeMap::from([(record.id, record)]) };
-        let bytes = postcard::to_stdvec(&registry).unwrap();
+        let all = BTreeMap::from([(record.id, record)]);
+        // As a node of 0.2.0 sends it.
+        let bytes = postcard::to_stdvec(&(Revision(9), 5_u64, &all)).unwrap();
+        let registry = Registry { revision: Revision(9), next: 5, all: all.into_iter().collect() };
+        assert_eq!(postcard::to_stdvec(&registry).unwrap(), bytes);
         assert_eq!(postcard::from_bytes::<Registry>(&bytes).unwrap(), registry);
     }
 }

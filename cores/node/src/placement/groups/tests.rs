@@ -114,8 +114,8 @@ fn a_node_beyond_the_voters_learns_and_takes_a_seat_when_one_is_free() {
 #[test]
 fn seats_go_to_zones_that_have_none() {
     let mut world = with_groups(world(&[A, A, A, J, J, J]), vec![view(1, 1, voters(&[1, 2, 3]))]);
-    for (record, zone) in world.registry.all.values_mut().zip(["a", "a", "a", "a", "b", "c"]) {
-        record.location.zone = zone.to_owned();
+    for (node, zone) in (1..).map(NodeId).zip(["a", "a", "a", "a", "b", "c"]) {
+        world.registry.all.get_mut(&node).unwrap().location.zone = zone.to_owned();
     }
     let joined = change(&world, &world.groups[0]).unwrap().join;
     assert_eq!(joined, set(&[5, 6]));

@@ -1,22 +1,24 @@
-//! Sets of records in the system keyspace, each read, followed and changed as a whole.
+//! Sets of records in the system keyspace: the registry, the catalog and the assignments.
 //!
 //! ```text
 //! <prefix><key>   one record, as JSON
-//! <next>          the number that is given next; numbers are never given twice
+//! <next>          the number that is given next; numbers are never given twice. Every change writes it
 //! ```
 //!
 //! Every change is one transaction that fails if anything of the set has changed since it was read,
 //! so what is decided is decided on a state that still holds. The decisions themselves are pure
 //! functions from a [`Records`] to a [`Change`]; they belong to whoever knows what the records mean.
 
-use alloc::vec::Vec;
+mod map;
 
-use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::fmt;
 
 use onefold_types::Revision;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+pub use map::RecordMap;
 
 /// One record of a set.
 pub trait Record:
@@ -39,6 +41,9 @@ pub trait Record:
     /// The record's place in the set.
     fn key(&self) -> Self::Key;
 
+    /// The key that is displayed as `text`.
+    fn parse_key(text: &str) -> Option<Self::Key>;
+
     /// The number that the set gave to the record, in a set that numbers its records.
     fn number(&self) -> Option<u64> {
         None
@@ -53,7 +58,7 @@ pub trait Record:
     }
 }
 
-/// A set of records at one revision.
+/// A set of records at one revision. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct Records<R: Record> {
@@ -63,12 +68,12 @@ pub struct Records<R: Record> {
     /// The number that is given next; zero while nobody has written to the set.
     pub next: u64,
     /// The records.
-    pub all: BTreeMap<R::Key, R>,
+    pub all: RecordMap<R>,
 }
 
 impl<R: Record> Default for Records<R> {
     fn default() -> Self {
-        Self { revision: Revision::ZERO, next: 0, all: BTreeMap::new() }
+        Self { revision: Revision::ZERO, next: 0, all: RecordMap::default() }
     }
 }
 
@@ -79,11 +84,10 @@ impl<R: Record> Records<R> {
     /// # Panics
     /// When an invariant does not hold.
     pub fn check_invariants(&self) {
-        let mut numbers = alloc::collections::BTreeSet::new();
-        for (key, record) in &self.all {
+        for (key, record) in self.all.iter() {
             assert_eq!(*key, record.key(), "a record lies under its own key");
             let Some(number) = record.number() else { continue };
-            assert!(numbers.insert(number), "{key} shares its number");
+            assert_eq!(self.all.numbered(number), Some(record), "{key} shares its number");
             assert!(self.next == 0 || number < self.next, "{key} has a future number");
         }
     }
