@@ -8,6 +8,7 @@
 
 mod access;
 mod backups;
+mod buckets;
 mod cluster;
 mod console;
 mod details;
@@ -30,6 +31,7 @@ pub use backups::{
     BackupFailure, BackupPlan, BackupSchedule, BackupSuccess, BackupTarget, GetBackupSchedule,
     RemoveBackupSchedule, Retention, S3Target, Secret, SetBackupSchedule,
 };
+pub use buckets::{BucketLoad, GetBusiestBuckets};
 pub use cluster::{
     AddNode, CreateKeyspace, DeleteKeyspace, DrainNode, FindKeyspace, GetClusterStatus,
     GetKeyspaceUsage, GetMembers, GetNodeStatus, ListKeyspaces, ListNodes, RemoveNode, ScrubFiles,
@@ -54,5 +56,5 @@ pub use services::{
     NewService, Protocol, RemoveService, ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport,
     ServiceState, UpgradeService,
 };
-pub use status::{ClusterStatus, NodeReport};
+pub use status::{ClusterStatus, GetBriefStatus, GetScopedStatus, NodeReport, StatusScope};
 pub use upgrade::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, LEVEL_2, Upgrade};

@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::served::ServedKeyspaces;
 
 /// A port that shall be open, and the keyspace that is served there.
+#[derive(Clone)]
 pub(crate) struct Wanted {
     pub(crate) address: String,
     pub(crate) keyspace: Arc<Keyspace>,
@@ -48,9 +49,9 @@ impl Ports {
     }
 
     /// Opens and closes ports, until they are those that are wanted.
-    pub(crate) async fn set(&mut self, wanted: BTreeMap<GroupId, Wanted>) {
-        self.close_unless(&wanted);
-        for (group, wanted) in wanted {
+    pub(crate) async fn set(&mut self, wanted: &BTreeMap<GroupId, Wanted>) {
+        self.close_unless(wanted);
+        for (&group, wanted) in wanted {
             if matches!(self.ports.get(&group), Some(Port::Open { .. } | Port::Closing { .. })) {
                 continue;
             }
@@ -58,7 +59,7 @@ impl Ports {
                 Ok(listener) => {
                     let listener = Listener::new(listener, self.acceptor.clone());
                     let keyspace = Arc::clone(&wanted.keyspace);
-                    open(group, wanted, |stop| {
+                    open(group, wanted.clone(), |stop| {
                         onefold_etcd::serve_keyspace(
                             listener,
                             keyspace,
@@ -71,7 +72,7 @@ impl Ports {
                     if !self.ports.contains_key(&group) {
                         tracing::warn!(%group, address = wanted.address, "cannot listen: {error}");
                     }
-                    Port::Failed { address: wanted.address, problem: error.to_string() }
+                    Port::Failed { address: wanted.address.clone(), problem: error.to_string() }
                 }
             };
             self.ports.insert(group, port);

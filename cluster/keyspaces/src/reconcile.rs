@@ -1,5 +1,8 @@
 //! Applies the catalog to this node: it creates and destroys its replicas of keyspaces, and serves their
 //! clients.
+//!
+//! A change of the catalog has it look at the keyspaces that changed. Once a second it looks at those that this
+//! node holds, since a new replica is served from only when it has caught up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +16,7 @@ use onefold_membership::groups::group_spec;
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_replica::GroupError;
 use onefold_tls::Acceptor;
-use onefold_types::GroupId;
+use onefold_types::{GroupId, NodeId, Revision};
 use onefold_worker::Worker;
 use tokio_util::sync::CancellationToken;
 
@@ -46,8 +49,18 @@ struct Reconciler {
     replicas: BTreeMap<GroupId, LocalKv>,
     routes: Routes,
     /// The keyspaces that etcd clients are served here.
-    served: BTreeMap<GroupId, Arc<Keyspace>>,
+    served: BTreeMap<GroupId, (String, Arc<Keyspace>)>,
+    /// The ports of those that have one.
+    wanted_ports: BTreeMap<GroupId, Wanted>,
+    /// Whether `ports` has yet to hear of a change of them.
+    are_ports_stale: bool,
     ports: Ports,
+    /// The revision of the catalog that was applied last.
+    applied: Option<Revision>,
+    /// The other nodes' addresses, as the routes have them.
+    addresses: BTreeMap<NodeId, String>,
+    /// Why replicas could not be created.
+    failures: BTreeMap<GroupId, String>,
 }
 
 /// Keeps the node in line with the catalog until `stop`, and then lets open requests end.
@@ -62,6 +75,11 @@ pub async fn reconcile(
         replicas: frontend.stores.replicas().into_iter().map(|kv| (kv.group(), kv)).collect(),
         routes: Routes::default(),
         served: BTreeMap::new(),
+        wanted_ports: BTreeMap::new(),
+        are_ports_stale: false,
+        applied: None,
+        addresses: BTreeMap::new(),
+        failures: BTreeMap::new(),
         ports: Ports::new(frontend.served.clone(), config.acceptor.clone()),
         frontend,
         config,
@@ -85,11 +103,14 @@ impl Reconciler {
             };
             let is_read = self.member.catalog.is_read() && self.member.assignments.is_read();
             let catalog = self.member.catalog.get();
-            self.sync_replicas(&catalog).await;
-            self.configure(&catalog);
-            self.route(&catalog);
-            self.serve(&catalog);
-            self.open_ports(&catalog).await;
+            for group in self.groups_to_apply(&catalog, is_due) {
+                self.apply(&catalog, group).await;
+            }
+            self.worker.record(&self.failures.values().next().map_or(Ok(()), Err));
+            self.route_own_groups();
+            if std::mem::take(&mut self.are_ports_stale) || is_due {
+                self.ports.set(&self.wanted_ports).await;
+            }
             if is_read && !self.routes.lacks_report(&self.frontend, GroupId::KV) {
                 self.frontend.served.complete();
             }
@@ -97,31 +118,69 @@ impl Reconciler {
                 self.routes.ask_holders(&self.frontend).await;
             }
         }
-        self.served.values().for_each(|keyspace| keyspace.close());
+        self.served.values().for_each(|(_, keyspace)| keyspace.close());
         self.ports.close().await;
     }
 
-    /// Forms the replicas that shall be here, and destroys those that shall be nowhere.
-    async fn sync_replicas(&mut self, catalog: &Catalog) {
-        let mut failure = None;
-        for record in catalog.all.values() {
-            let is_wanted = record.members.contains(&self.member.id);
-            match record.state {
-                KeyspaceState::Creating | KeyspaceState::Active if is_wanted => {
-                    failure = self.create_replica(record).await.err().or(failure);
-                }
-                KeyspaceState::Deleting => self.destroy(record.group).await,
-                // The controller has a replica retire once it has left its group.
-                KeyspaceState::Creating | KeyspaceState::Active => {}
+    /// The keyspaces that may need something done. They are in ascending order, so a deleted one gives up its
+    /// name before a new one takes it.
+    fn groups_to_apply(&mut self, catalog: &Catalog, is_due: bool) -> BTreeSet<GroupId> {
+        let applied = self.applied.replace(catalog.revision);
+        let changed = applied.and_then(|revision| self.member.catalog.changed_since(revision));
+        let mut groups: BTreeSet<_> = match &changed {
+            Some(numbers) => numbers.iter().copied().map(GroupId).collect(),
+            None => {
+                catalog.all.values().map(|it| it.group).chain(self.served.keys().copied()).collect()
             }
+        };
+        if is_due || changed.is_none() {
+            groups.extend(
+                self.replicas.keys().chain(self.failures.keys()).filter(|it| it.is_keyspace()),
+            );
+            groups.extend(self.groups_of_moved_nodes(catalog));
         }
-        // This node was away while they were deleted.
-        let gone: Vec<_> =
-            self.replicas.keys().copied().filter(|group| catalog.is_gone(*group)).collect();
-        for group in gone {
-            self.destroy(group).await;
+        groups
+    }
+
+    /// The keyspaces on the nodes whose addresses have changed since the last call.
+    fn groups_of_moved_nodes(&mut self, catalog: &Catalog) -> Vec<GroupId> {
+        let before = std::mem::replace(&mut self.addresses, self.member.peers.addresses());
+        if before == self.addresses {
+            return Vec::new();
         }
-        self.worker.record(&failure.map_or(Ok(()), Err));
+        let has_moved = |node| before.get(node) != self.addresses.get(node);
+        catalog
+            .all
+            .values()
+            .filter(|it| it.members.iter().any(has_moved))
+            .map(|it| it.group)
+            .collect()
+    }
+
+    /// Brings one keyspace's replica, route and clients in line with its record.
+    async fn apply(&mut self, catalog: &Catalog, group: GroupId) {
+        self.failures.remove(&group);
+        let record = catalog.of_group(group);
+        match record {
+            Some(record) if record.state != KeyspaceState::Deleting => {
+                // The controller has a replica retire once it has left its group.
+                if record.members.contains(&self.member.id)
+                    && let Err(failure) = self.create_replica(record).await
+                {
+                    self.failures.insert(group, failure);
+                }
+                if let Some(kv) = self.replicas.get(&group) {
+                    kv.configure(bounded(self.config.kv, &record.limits));
+                }
+            }
+            // Without a record, this node was away while it was deleted.
+            _ if record.is_some() || catalog.is_gone(group) => self.destroy(group).await,
+            _ => {}
+        }
+        match record.filter(|record| record.state == KeyspaceState::Active) {
+            Some(record) => self.serve(record),
+            None => self.stop_serving(group),
+        }
     }
 
     async fn create_replica(&mut self, record: &KeyspaceRecord) -> Result<(), String> {
@@ -169,52 +228,37 @@ impl Reconciler {
         }
     }
 
-    /// Has each replica keep within what was chosen for its keyspace.
-    fn configure(&self, catalog: &Catalog) {
-        for record in catalog.all.values() {
-            if let Some(kv) = self.replicas.get(&record.group) {
-                kv.configure(bounded(self.config.kv, &record.limits));
-            }
-        }
-    }
-
-    /// Has calls find each keyspace where it is now.
-    fn route(&mut self, catalog: &Catalog) {
+    /// Has calls find the cluster's own groups where they are now.
+    fn route_own_groups(&mut self) {
         let (frontend, assignments) = (&*self.frontend, self.member.assignments.get());
         let default = self.replicas.get(&GroupId::KV);
         self.routes.update(frontend, GroupId::KV, assignments.of(GroupId::KV), default);
-        let mut serving = BTreeSet::from([GroupId::KV]);
-        for record in catalog.all.values().filter(|it| it.state == KeyspaceState::Active) {
-            serving.insert(record.group);
-            let replica = self.replicas.get(&record.group);
-            self.routes.update(frontend, record.group, Some(&record.members), replica);
-        }
-        self.routes.retain(frontend, |group| serving.contains(&group));
     }
 
-    /// Serves etcd clients the keyspaces that there are.
-    fn serve(&mut self, catalog: &Catalog) {
-        let (mut before, mut by_name) = (std::mem::take(&mut self.served), BTreeMap::new());
-        for record in catalog.all.values().filter(|it| it.state == KeyspaceState::Active) {
-            let begin =
-                || self.frontend.keyspace(&record.name, record.group, CancellationToken::new());
-            let keyspace = before.remove(&record.group).unwrap_or_else(begin);
-            by_name.insert(record.name.clone(), (record.group, Arc::clone(&keyspace)));
-            self.served.insert(record.group, keyspace);
+    /// Has calls find a keyspace where it is now, and serves it to etcd clients.
+    fn serve(&mut self, record: &KeyspaceRecord) {
+        let KeyspaceRecord { ref name, group, ref members, port, .. } = *record;
+        self.routes.update(&self.frontend, group, Some(members), self.replicas.get(&group));
+        if self.served.contains_key(&group) {
+            return;
         }
-        before.values().for_each(|keyspace| keyspace.close());
-        self.frontend.served.set(by_name);
-    }
-
-    async fn open_ports(&mut self, catalog: &Catalog) {
-        let wanted = catalog.all.values().filter_map(|record| {
-            let keyspace = Arc::clone(self.served.get(&record.group)?);
-            let port = record.port?.checked_add(self.config.port_offset)?;
+        let keyspace = self.frontend.keyspace(name, group, CancellationToken::new());
+        self.frontend.served.insert(name.clone(), group, keyspace.clone());
+        // A keyspace's port never changes.
+        if let Some(port) = port.and_then(|port| port.checked_add(self.config.port_offset)) {
             let address = format!("{}:{port}", self.config.host);
-            Some((record.group, Wanted { address, keyspace }))
-        });
-        let wanted = wanted.collect();
-        self.ports.set(wanted).await;
+            self.wanted_ports.insert(group, Wanted { address, keyspace: keyspace.clone() });
+            self.are_ports_stale = true;
+        }
+        self.served.insert(group, (name.clone(), keyspace));
+    }
+
+    fn stop_serving(&mut self, group: GroupId) {
+        let Some((name, keyspace)) = self.served.remove(&group) else { return };
+        self.routes.forget(&self.frontend, group);
+        keyspace.close();
+        self.frontend.served.remove(&name);
+        self.are_ports_stale |= self.wanted_ports.remove(&group).is_some();
     }
 }
 

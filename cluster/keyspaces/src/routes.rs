@@ -55,9 +55,9 @@ impl Routes {
         }
     }
 
-    /// Forgets the keyspaces that are gone.
-    pub(crate) fn retain(&mut self, frontend: &EtcdFrontend, exists: impl Fn(GroupId) -> bool) {
-        for (group, _) in self.0.extract_if(.., |group, _| !exists(*group)) {
+    /// Forgets a keyspace that is gone.
+    pub(crate) fn forget(&mut self, frontend: &EtcdFrontend, group: GroupId) {
+        if self.0.remove(&group).is_some() {
             frontend.stores.forget(group);
         }
     }

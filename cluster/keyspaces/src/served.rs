@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use onefold_admin::ClientPort;
+use onefold_admin::{ClientPort, StatusScope};
 use onefold_etcd::{Directory, Keyspace};
 use onefold_types::GroupId;
 use parking_lot::RwLock;
@@ -20,23 +20,34 @@ pub struct ServedKeyspaces {
 type ByName = BTreeMap<String, (GroupId, Arc<Keyspace>)>;
 
 impl ServedKeyspaces {
-    /// Replaces what is served.
-    pub(crate) fn set(&self, served: ByName) {
-        *self.by_name.write() = served;
+    pub(crate) fn insert(&self, name: String, group: GroupId, keyspace: Arc<Keyspace>) {
+        self.by_name.write().insert(name, (group, keyspace));
+    }
+
+    pub(crate) fn remove(&self, name: &str) {
+        self.by_name.write().remove(name);
     }
 
     /// Serves nothing any more. Served keyspaces refer to the node's parts, which refer to this.
     pub fn clear(&self) {
-        self.set(ByName::new());
+        self.by_name.write().clear();
     }
 
     pub(crate) fn set_ports(&self, ports: Vec<ClientPort>) {
         *self.ports.write() = ports;
     }
 
-    /// The keyspaces' own ports, open or not.
-    pub fn ports(&self) -> Vec<ClientPort> {
-        self.ports.read().clone()
+    /// The keyspaces' own ports, open or not, as far as they are in the scope.
+    pub fn ports(&self, scope: StatusScope) -> Vec<ClientPort> {
+        let is_meant = |port: &&ClientPort| match scope {
+            StatusScope::Problems => port.problem.is_some(),
+            StatusScope::Keyspace(group) => port.group == group,
+            _ => true,
+        };
+        match scope {
+            StatusScope::Replicas => Vec::new(),
+            _ => self.ports.read().iter().filter(is_meant).cloned().collect(),
+        }
     }
 
     /// Records that what is served comes from a catalog that this process has read.
@@ -44,9 +55,15 @@ impl ServedKeyspaces {
         self.is_complete.store(true, Ordering::Release);
     }
 
-    /// The groups of the keyspaces.
-    pub fn groups(&self) -> BTreeSet<GroupId> {
-        self.by_name.read().values().map(|(group, _)| *group).collect()
+    /// The groups of the keyspaces, as far as they are in the scope.
+    pub fn groups(&self, scope: StatusScope) -> BTreeSet<GroupId> {
+        let by_name = self.by_name.read();
+        let groups = by_name.values().map(|(group, _)| *group);
+        match scope {
+            StatusScope::Replicas | StatusScope::Problems => BTreeSet::new(),
+            StatusScope::Keyspace(meant) => groups.filter(|group| *group == meant).collect(),
+            _ => groups.collect(),
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use onefold_admin::{GroupReport, NodeState};
+use onefold_admin::{GroupReport, NodeState, StatusScope};
 use onefold_etcd::{Alarm, AlarmKind, ClusterView, Member, PeerView, StatusView};
 use onefold_kv::{Keyspaces, LocalKv};
 use onefold_log::Log;
@@ -56,7 +56,12 @@ impl KeyspaceView {
         let report = self.reports.read().get(&self.id).cloned();
         report.or_else(|| {
             self.placement.member.host.group(self.id).filter(|it| !it.is_retired())?;
-            self.placement.local.status().groups.into_iter().find(|it| it.group == self.id)
+            self.placement
+                .local
+                .status(StatusScope::Replicas)
+                .groups
+                .into_iter()
+                .find(|it| it.group == self.id)
         })
     }
 }

@@ -7,6 +7,7 @@
 //! member      `Membership`: this node's handle on its cluster, which most other parts take
 //! level       the cluster's feature level, for rolling upgrades
 //! records     the registry and the catalog, as watched from any node
+//! fan_out     asking many nodes within one deadline
 //! groups      how a replica is started; `addresses`: where each node's etcd clients connect
 //! ```
 //!
@@ -17,6 +18,7 @@
 
 pub mod addresses;
 pub mod error;
+pub mod fan_out;
 pub mod groups;
 pub mod joining;
 pub mod level;

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use onefold_admin::{
     ForcedCluster, GetStatusDetails, GetWorkers, Ownerless, StatusDetails, group_name,
 };
 use onefold_backup::scheduler::Scheduler;
 use onefold_disaster::Fence;
 use onefold_membership::STATUS_TIMEOUT;
+use onefold_membership::fan_out::ask_each;
 use onefold_transport::Router;
 use onefold_worker::{Worker, WorkerStatus};
 use parking_lot::Mutex;
@@ -86,12 +86,13 @@ impl Details {
     /// This node's workers by name. Those that every keyspace has are merged, so that the list stays short.
     fn workers(&self) -> Vec<WorkerStatus> {
         let mut all: Vec<_> = self.workers.lock().iter().map(Worker::status).collect();
-        let names = self.local.keyspace_names();
+        let catalog = self.local.member.catalog.get();
         for kv in self.local.stores.all_local() {
             for mut status in kv.workers().iter().map(Worker::status) {
                 if let Some(error) = &mut status.last_error {
-                    let name =
-                        names.get(&kv.group()).cloned().unwrap_or_else(|| group_name(kv.group()));
+                    let name = catalog
+                        .of_group(kv.group())
+                        .map_or_else(|| group_name(kv.group()), |it| it.name.clone());
                     error.message = format!("{name}: {}", error.message);
                 }
                 all.push(status);
@@ -108,17 +109,15 @@ impl Details {
         by_name.into_values().collect()
     }
 
-    async fn gather(&self) -> StatusDetails {
+    pub(crate) async fn gather(&self) -> StatusDetails {
         let member = &self.local.member;
-        let ask = |id| async move {
-            Some((id, member.peers.ask::<GetWorkers>(id, &(), STATUS_TIMEOUT).await.ok()?))
-        };
+        let ask = |id, left| member.peers.ask::<GetWorkers>(id, &(), left);
         // Without a majority, the owners that were read last are shown.
         let owners = tokio::time::timeout(STATUS_TIMEOUT, self.read_owners());
-        let (others, _) = tokio::join!(join_all(member.others().into_iter().map(ask)), owners);
+        let (others, _) = tokio::join!(ask_each(member.others(), STATUS_TIMEOUT, ask), owners);
+        let others = others.into_iter().filter_map(|(id, workers)| Some((id, workers.ok()?)));
         let mut details = StatusDetails::default();
-        details.workers =
-            others.into_iter().flatten().chain([(member.id, self.workers())]).collect();
+        details.workers = others.chain([(member.id, self.workers())]).collect();
         details.forced = self.forced();
         details.ownerless = self.ownerless();
         details

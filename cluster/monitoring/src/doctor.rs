@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
-use onefold_admin::LEVEL;
-use onefold_admin::doctor::{Certificate, Examined, Facts, GetFacts, GetHealth, Health};
+use onefold_admin::doctor::{
+    Certificate, Examined, Facts, GetBriefFacts, GetFacts, GetHealth, Health,
+};
+use onefold_admin::{LEVEL, StatusScope};
 use onefold_backup::scheduler::Scheduler;
 use onefold_files::Query;
 use onefold_membership::STATUS_TIMEOUT;
+use onefold_membership::fan_out::ask_each;
 use onefold_membership::placement::{LocalNode, Placement, nodes};
 use onefold_node_core::placement::World;
 use onefold_standby::StandbyServer;
@@ -40,7 +42,11 @@ impl Doctor {
     /// Enters the methods into the node's router.
     pub fn register(self: &Arc<Self>, router: &mut Router) {
         router.answer(GetHealth, self, async |doctor, ()| health(&doctor).await);
-        router.answer(GetFacts, self, async |doctor, ()| Ok(facts(&doctor).await));
+        router
+            .answer(GetFacts, self, async |doctor, ()| Ok(facts(&doctor, StatusScope::Full).await));
+        router.answer(GetBriefFacts, self, async |doctor, ()| {
+            Ok(facts(&doctor, StatusScope::Problems).await)
+        });
     }
 
     /// Samples the disk every minute. Never ends.
@@ -50,10 +56,11 @@ impl Doctor {
 }
 
 /// All that the nodes report within a few seconds.
-async fn facts(doctor: &Doctor) -> Facts {
+pub(crate) async fn facts(doctor: &Doctor, scope: StatusScope) -> Facts {
     let (local, member) = (&doctor.local, &doctor.local.member);
     let known = member.registry.get();
-    let examinations = join_all(known.members().map(|record| examine(doctor, record.id)));
+    let members = known.members().map(|record| record.id).collect();
+    let examinations = ask_each(members, STATUS_TIMEOUT, |id, left| examine(doctor, id, left));
     let services = async {
         match &local.services {
             Some(services) => services.list().await,
@@ -61,8 +68,12 @@ async fn facts(doctor: &Doctor) -> Facts {
         }
     };
     let level = tokio::time::timeout(STATUS_TIMEOUT, member.level.current(true));
-    let (status, health, services, level) =
-        tokio::join!(cluster_status(local, &doctor.placement), examinations, services, level);
+    let (status, health, services, level) = tokio::join!(
+        cluster_status(local, &doctor.placement, scope),
+        examinations,
+        services,
+        level
+    );
     let statuses = status.nodes.iter().filter_map(|it| Some((it.node, it.status.clone()?)));
     let world = World::new(
         (*known).clone(),
@@ -74,7 +85,7 @@ async fn facts(doctor: &Doctor) -> Facts {
     let files = member.group(GroupId::NAMESPACE).view();
     Facts {
         members: nodes::infos(&world),
-        health: health.into_iter().flatten().collect(),
+        health: health.into_iter().filter_map(|(id, examined)| Some((id, examined?))).collect(),
         services,
         backups: doctor.backups.schedule(),
         // Restores, standbys and their bounds close keys and files together.
@@ -88,14 +99,14 @@ async fn facts(doctor: &Doctor) -> Facts {
     }
 }
 
-async fn examine(doctor: &Doctor, id: NodeId) -> Option<(NodeId, Examined)> {
+async fn examine(doctor: &Doctor, id: NodeId, timeout: Duration) -> Option<Examined> {
     let member = &doctor.local.member;
     let asked_ms = clock_ms();
     let health = match id == member.id {
         true => health(doctor).await.ok()?,
-        false => member.peers.ask::<GetHealth>(id, &(), STATUS_TIMEOUT).await.ok()?,
+        false => member.peers.ask::<GetHealth>(id, &(), timeout).await.ok()?,
     };
-    Some((id, Examined { health, asked_ms, answered_ms: clock_ms() }))
+    Some(Examined { health, asked_ms, answered_ms: clock_ms() })
 }
 
 async fn health(doctor: &Doctor) -> Result<Health, RemoteError> {

@@ -4,16 +4,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use futures::future::join_all;
 use onefold_console::history::{
     Chart, Counts, GetHistory, GetSamples, History, Question, SAMPLE_SECONDS, Window,
 };
 use onefold_etcd::Capacity;
 use onefold_membership::STATUS_TIMEOUT;
+use onefold_membership::fan_out::ask_each;
 use onefold_s3::Traffic;
 use onefold_transport::{Router, TransportStatus};
 use parking_lot::Mutex;
 
+use crate::recent::{Recent, age_max};
 use crate::status::LocalStatus;
 
 /// Takes a node's samples, and keeps them.
@@ -32,8 +33,15 @@ pub struct Sampler {
 
 /// Enters the methods into the node's router.
 pub fn register(sampler: &Arc<Sampler>, router: &mut Router) {
-    router
-        .answer(GetHistory, sampler, async |sampler, question| Ok(chart(&sampler, question).await));
+    let parts = Arc::new((sampler.clone(), Recent::default()));
+    router.answer(GetHistory, &parts, async |parts, question| {
+        let (sampler, recent) = &*parts;
+        let gather = Box::pin(chart(sampler, question));
+        Ok(match question.node {
+            Some(_) => gather.await,
+            None => recent.get(question.seconds, age_max(&sampler.local.member), gather).await,
+        })
+    });
     router.answer_node(GetSamples, sampler, async |sampler, _, window| {
         Ok(sampler.history.lock().within(window))
     });
@@ -84,13 +92,14 @@ async fn chart(sampler: &Sampler, question: Question) -> Chart {
     let member = &sampler.local.member;
     let (window, registry) =
         (Window::last(question.seconds, now().as_secs()), member.registry.get());
-    let ask = |id| async move {
+    let ask = |id, left| async move {
         if id == member.id {
-            return (id, Some(sampler.history.lock().within(window)));
+            return Some(sampler.history.lock().within(window));
         }
-        (id, member.peers.ask::<GetSamples>(id, &window, STATUS_TIMEOUT).await.ok())
+        member.peers.ask::<GetSamples>(id, &window, left).await.ok()
     };
     let asked =
         registry.members().map(|it| it.id).filter(|id| question.node.is_none_or(|it| it == *id));
-    Chart::new(window, join_all(asked.map(ask).collect::<Vec<_>>()).await)
+    let asked = asked.collect();
+    Chart::new(window, ask_each(asked, STATUS_TIMEOUT, ask).await)
 }

@@ -20,7 +20,7 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use onefold_admin::{GroupReport, NodeStatus, group_name};
+use onefold_admin::{GroupReport, NodeStatus, StatusScope, group_name};
 use onefold_console::Console;
 use onefold_etcd::Directory;
 use onefold_membership::placement::LocalNode;
@@ -214,7 +214,12 @@ async fn ready(State(port): State<Port>) -> Response {
     if let Some(obstacle) = port.lifecycle.phase().obstacle() {
         return unavailable(obstacle);
     }
-    match port.ask(|it| (obstacles(&it.local.status()), it.local.served.is_complete())).await {
+    match port
+        .ask(|it| {
+            (obstacles(&it.local.status(StatusScope::Replicas)), it.local.served.is_complete())
+        })
+        .await
+    {
         Ok((obstacles, _)) if !obstacles.is_empty() => unavailable(obstacles.join("\n")),
         Ok((_, false)) => unavailable("starting: learning which keyspaces there are"),
         Ok((_, true)) => "ok\n".into_response(),
@@ -242,7 +247,7 @@ fn obstacles(status: &NodeStatus) -> Vec<String> {
 }
 
 async fn status(State(port): State<Port>) -> Response {
-    port.ask(|it| it.local.status())
+    port.ask(|it| it.local.status(StatusScope::Full))
         .await
         .map_or_else(|refusal| refusal, |s| Json(s).into_response())
 }

@@ -5,6 +5,7 @@
 //! lifecycle         whether the node starts, joins, serves or stops
 //! bundle            its part of a support bundle
 //! metrics           its Prometheus metrics; `history` keeps the console's charts
+//! overview, buckets the console's health, and the busiest buckets; `recent` shares such answers among callers
 //! doctor, machine   the facts that `onefold doctor` judges
 //! details           background workers, a forced cluster, work without an owner
 //! status            `onefold status`, and what placement learns of this node
@@ -14,6 +15,7 @@
 //!
 //! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
+pub mod buckets;
 pub mod bundle;
 pub mod details;
 pub mod doctor;
@@ -23,4 +25,6 @@ pub mod lifecycle;
 pub mod machine;
 pub mod metrics;
 pub mod not_ready;
+pub mod overview;
+mod recent;
 pub mod status;

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use futures::future::join_all;
 use onefold_admin::{
-    ClusterStatus, GetClusterStatus, GetKeyspaceUsage, GetMembers, GetNodeStatus, GroupMembers,
-    GroupReport, KeyspaceUsage, Members, NodeReport, NodeState, NodeStatus, Role, ScrubFiles,
+    ClusterStatus, GetBriefStatus, GetClusterStatus, GetKeyspaceUsage, GetMembers, GetNodeStatus,
+    GetScopedStatus, GroupMembers, GroupReport, KeyspaceUsage, Members, NodeReport, NodeState,
+    NodeStatus, Role, ScrubFiles, StatusScope,
 };
 use onefold_data_dir::SharedDataDir;
 use onefold_files::{FileSystem, LocalFiles, Usage};
 use onefold_keyspaces::ServedKeyspaces;
 use onefold_kv::{Keyspaces, LocalKv};
 use onefold_log::Log;
+use onefold_membership::fan_out::ask_each;
 use onefold_membership::placement::pinned::PinnedLeaders;
 use onefold_membership::placement::{LocalNode, Placement};
 use onefold_membership::{Membership, STATUS_TIMEOUT};
@@ -69,12 +70,15 @@ pub struct LocalStatus {
 
 /// Enters the methods into the node's router.
 pub fn register(local: &Arc<LocalStatus>, placement: &Arc<Placement>, router: &mut Router) {
-    router.answer(GetNodeStatus, local, async |local, ()| Ok(local.status()));
-    router.answer(
-        GetClusterStatus,
-        &(local.clone(), placement.clone()),
-        async |(local, placement), ()| Ok(cluster_status(&local, &placement).await),
-    );
+    router.answer(GetNodeStatus, local, async |local, ()| Ok(local.status(StatusScope::Full)));
+    router.answer_node(GetScopedStatus, local, async |local, _, scope| Ok(local.status(scope)));
+    let both = (local.clone(), placement.clone());
+    router.answer(GetClusterStatus, &both, async |(local, placement), ()| {
+        Ok(cluster_status(&local, &placement, StatusScope::Full).await)
+    });
+    router.answer(GetBriefStatus, &both, async |(local, placement), ()| {
+        Ok(cluster_status(&local, &placement, StatusScope::Problems).await)
+    });
     router.answer(GetMembers, &local.member, async |member, ()| {
         let addresses = member.registry.get().members().map(|it| it.address.clone()).collect();
         Ok(Members { cluster: member.cluster, addresses })
@@ -88,7 +92,7 @@ pub fn register(local: &Arc<LocalStatus>, placement: &Arc<Placement>, router: &m
 
 #[async_trait]
 impl LocalNode for LocalStatus {
-    fn status(&self) -> NodeStatus {
+    fn status(&self, scope: StatusScope) -> NodeStatus {
         let report = |status: onefold_replica::GroupStatus| GroupReport {
             group: status.group,
             role: match status.role {
@@ -119,8 +123,8 @@ impl LocalNode for LocalStatus {
             s3: self.listens.s3.clone(),
             http: self.listens.http.clone(),
             groups: self.member.host.status().into_iter().map(report).collect(),
-            client_ports: self.served.ports(),
-            serving: self.served.groups(),
+            client_ports: self.served.ports(scope),
+            serving: self.served.groups(scope),
             held: self.pinned.held(),
             log_bytes: log.bytes,
             log_writing_s: log.writing_for.as_secs(),
@@ -184,14 +188,21 @@ impl LocalStatus {
 }
 
 /// The status of every node.
-pub(crate) async fn cluster_status(local: &LocalStatus, placement: &Placement) -> ClusterStatus {
+pub(crate) async fn cluster_status(
+    local: &LocalStatus,
+    placement: &Placement,
+    scope: StatusScope,
+) -> ClusterStatus {
     let registry = local.member.registry.get();
-    let reports = registry.members().map(|record| async move {
-        let status = placement.status_of(record.id, STATUS_TIMEOUT).await;
+    let members = registry.members().map(|record| record.id).collect();
+    let answers =
+        ask_each(members, STATUS_TIMEOUT, |id, left| placement.status_of(id, scope, left));
+    let (answers, files) = tokio::join!(answers, local.files_usage());
+    let reports = registry.members().zip(answers).map(|(record, (node, status))| {
         let error = status.as_ref().err().map(ToString::to_string);
-        NodeReport { node: record.id, address: record.address.clone(), status: status.ok(), error }
+        NodeReport { node, address: record.address.clone(), status: status.ok(), error }
     });
-    let (nodes, files) = tokio::join!(join_all(reports), local.files_usage());
+    let nodes = reports.collect();
     let (cluster, answered_by) = (local.member.cluster, local.member.id);
     ClusterStatus { cluster, answered_by, nodes, files, keyspaces: local.keyspace_names() }
 }

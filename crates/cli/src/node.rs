@@ -1,5 +1,6 @@
 //! `onefold node`: the cluster's nodes.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -19,6 +20,7 @@ use crate::Global;
 use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_rows, time};
 use crate::security::keys::KeyArgs;
 use crate::security::{TokenArgs, login};
+use crate::status::SMALL_CLUSTER_NODES_MAX;
 use crate::{recovery, store_options};
 
 /// How often a node that goes is looked at.
@@ -113,6 +115,12 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
         NodeCommand::List { all } => {
             let mut nodes = global.client().await?.nodes().await?;
             nodes.retain(|node| all || node.state != NodeState::Removed);
+            if format == Format::Table && nodes.len() > SMALL_CLUSTER_NODES_MAX {
+                nodes.sort_by_key(|node| {
+                    (node.state == NodeState::Removed, node.up, node.state == NodeState::Active)
+                });
+                println!("{}\n", count_by_state(&nodes));
+            }
             list(&nodes, format)
         }
         NodeCommand::Invite(token) => {
@@ -258,6 +266,17 @@ async fn add(
             Ok(())
         }
     }
+}
+
+/// As in `100 nodes: 97 active, 1 draining, 2 silent`.
+fn count_by_state(nodes: &[NodeInfo]) -> String {
+    let mut counts = BTreeMap::<_, usize>::new();
+    for node in nodes {
+        let is_silent = node.state.is_member() && !node.up;
+        *counts.entry(if is_silent { "silent" } else { node.state.name() }).or_default() += 1;
+    }
+    let counts: Vec<_> = counts.iter().map(|(state, count)| format!("{count} {state}")).collect();
+    format!("{} nodes: {}", nodes.len(), counts.join(", "))
 }
 
 fn list(nodes: &[NodeInfo], format: Format) -> anyhow::Result<()> {

@@ -5,12 +5,18 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use onefold_admin::words::duration;
-use onefold_admin::{AbsentNode, ClusterEvent, PlacementStatus};
+use onefold_admin::{AbsentNode, BucketLoad, ClusterEvent, PlacementStatus};
 
 use crate::output::{Format, bytes, plain, print_rows, time};
 
 /// Moves that `onefold status` names; further ones are only counted.
 const MOVES_SHOWN_MAX: usize = 5;
+
+/// Silent nodes that it names.
+const ABSENT_SHOWN_MAX: usize = 10;
+
+/// Rows of each table of loads, without `--all`.
+const LOADS_SHOWN_MAX: usize = 30;
 
 /// The bounds of `--replace-dead-after`. A restart or an election takes nearly the first.
 const REPLACE_DEAD_AFTER_MIN: Duration = Duration::from_secs(5);
@@ -26,8 +32,14 @@ pub fn replace_dead_after(text: &str) -> anyhow::Result<Duration> {
 
 /// What moves and what is waited for, a line for each.
 pub fn notices(status: &PlacementStatus, shows_all: bool) -> Vec<String> {
+    let shown = if shows_all { usize::MAX } else { ABSENT_SHOWN_MAX };
     let mut lines: Vec<String> =
-        status.absent.iter().map(|it| absence(it, status.is_automatic)).collect();
+        status.absent.iter().take(shown).map(|it| absence(it, status.is_automatic)).collect();
+    if let more @ 1.. = status.absent.len().saturating_sub(shown) {
+        lines.push(format!(
+            "{more} more nodes are silent or under maintenance; see `onefold status --placement`"
+        ));
+    }
     let shown = if shows_all { usize::MAX } else { MOVES_SHOWN_MAX };
     lines.extend(status.moves.iter().take(shown).map(|it| {
         let (name, elapsed) = (&it.name, duration(it.elapsed_s));
@@ -69,10 +81,19 @@ fn absence(absent: &AbsentNode, is_automatic: bool) -> String {
 }
 
 /// The nodes and the groups, the busiest first.
-pub fn print_loads(status: &PlacementStatus) -> anyhow::Result<()> {
+pub fn print_loads(status: &PlacementStatus, shows_all: bool) -> anyhow::Result<()> {
     let (mut nodes, mut groups) = (status.nodes.clone(), status.groups.clone());
     nodes.sort_by_key(|it| Reverse(it.writes_per_second));
     groups.sort_by_key(|it| Reverse(it.writes_per_second));
+    if !shows_all {
+        nodes.truncate(LOADS_SHOWN_MAX);
+        groups.truncate(LOADS_SHOWN_MAX);
+    }
+    let print_rest = |count: usize, what: &str| {
+        if count > 0 {
+            println!("and {count} more {what}; --all lists them");
+        }
+    };
     println!();
     print_rows(
         Format::Table,
@@ -89,6 +110,7 @@ pub fn print_loads(status: &PlacementStatus) -> anyhow::Result<()> {
             ]
         },
     )?;
+    print_rest(status.nodes.len() - nodes.len(), "nodes");
     println!();
     print_rows(
         Format::Table,
@@ -105,7 +127,25 @@ pub fn print_loads(status: &PlacementStatus) -> anyhow::Result<()> {
                 it.writes_per_second.to_string(),
             ]
         },
-    )
+    )?;
+    print_rest(status.groups.len() - groups.len(), "groups");
+    Ok(())
+}
+
+/// The busiest buckets, if any has traffic.
+pub fn print_buckets(buckets: &[BucketLoad]) -> anyhow::Result<()> {
+    if buckets.is_empty() {
+        return Ok(());
+    }
+    println!();
+    print_rows(Format::Table, &["bucket", "requests/s", "received/s", "sent/s"], buckets, |it| {
+        vec![
+            it.name.clone(),
+            format!("{:.1}", it.requests_per_second),
+            bytes(it.received_bytes_per_second as u64),
+            bytes(it.sent_bytes_per_second as u64),
+        ]
+    })
 }
 
 /// The events, the latest last.

@@ -1,10 +1,10 @@
 //! What `onefold doctor` asks.
 
-use onefold_admin::doctor::{Facts, GetFacts, GetSupportBundle, SupportBundle};
-use onefold_admin::{GetStatusDetails, StatusDetails};
+use onefold_admin::doctor::{Facts, GetBriefFacts, GetFacts, GetSupportBundle, SupportBundle};
+use onefold_admin::{ClusterStatus, GetBriefStatus, GetStatusDetails, StatusDetails};
 use onefold_types::NodeId;
 
-use crate::{Client, ClientError};
+use crate::{Client, ClientError, RemoteCode};
 
 impl Client {
     /// What [`judge`](onefold_admin::doctor::judge) needs, as the first node gathers it that answers.
@@ -13,6 +13,37 @@ impl Client {
     /// When no node answers, or that node is of an older release.
     pub async fn facts(&self) -> Result<Facts, ClientError> {
         self.ask::<GetFacts>(&()).await
+    }
+
+    /// As [`Self::facts`], with the status of [`Self::brief_status`].
+    ///
+    /// # Errors
+    /// As [`Self::facts`].
+    pub async fn brief_facts(&self) -> Result<Facts, ClientError> {
+        match self.ask::<GetBriefFacts>(&()).await {
+            Err(ClientError::Call(error))
+                if error.remote_code() == Some(RemoteCode::Unsupported) =>
+            {
+                self.facts().await
+            }
+            answer => answer,
+        }
+    }
+
+    /// As [`Self::status`], but a node's `serving` may be empty, and its `client_ports` may have only those
+    /// that are not open. With many keyspaces that is much less.
+    ///
+    /// # Errors
+    /// When no node answers.
+    pub async fn brief_status(&self) -> Result<ClusterStatus, ClientError> {
+        match self.ask::<GetBriefStatus>(&()).await {
+            Err(ClientError::Call(error))
+                if error.remote_code() == Some(RemoteCode::Unsupported) =>
+            {
+                self.status().await
+            }
+            answer => answer,
+        }
     }
 
     /// A node's settings, metrics and recent log, without secrets.

@@ -1,7 +1,8 @@
 //! Where replicas are, what moves, and what has happened.
 
 use onefold_admin::{
-    ClusterEvent, GetEvents, GetPlacement, Maintenance, PlacementStatus, SetMaintenance,
+    BucketLoad, ClusterEvent, GetBusiestBuckets, GetEvents, GetPlacement, Maintenance,
+    PlacementStatus, SetMaintenance,
 };
 use onefold_types::Timestamp;
 
@@ -14,6 +15,15 @@ impl Client {
     /// When no node answers, the system group has no leader, or that node runs 0.2.0 or earlier.
     pub async fn placement(&self) -> Result<PlacementStatus, ClientError> {
         self.ask::<GetPlacement>(&()).await
+    }
+
+    /// The buckets with the most S3 traffic in the last minute, the busiest first. None if the user may not
+    /// read all buckets.
+    ///
+    /// # Errors
+    /// When no node answers, or that node runs 0.2.0 or earlier.
+    pub async fn busiest_buckets(&self) -> Result<Option<Vec<BucketLoad>>, ClientError> {
+        self.ask::<GetBusiestBuckets>(&()).await
     }
 
     /// The latest events of nodes and groups, the oldest first.

@@ -144,6 +144,12 @@ impl Parts {
         status::register(&monitoring.local, &self.placement, &mut router);
         monitoring.details.register(&mut router);
         monitoring.doctor.register(&mut router);
+        onefold_monitoring::overview::register(
+            &monitoring.doctor,
+            &monitoring.details,
+            &mut router,
+        );
+        onefold_monitoring::buckets::register(member, &monitoring.sampler.s3, &mut router);
         history::register(&monitoring.sampler, &mut router);
         let settings = settings::for_bundle(config, *open_files, security.ports.peer.is_some());
         onefold_monitoring::bundle::register(&monitoring.metrics, settings, &mut router);

@@ -79,6 +79,7 @@ interface Member {
 interface Health {
   findings: Finding[];
   members: Member[];
+  groups: Record<number, { holds: number; leads: number }>;
   status: {
     nodes: { node: number; address: string; status: NodeStatus | null; error: string | null }[];
     files: Usage | null;
@@ -119,6 +120,7 @@ interface Bucket {
 }
 
 interface Keyspace {
+  endpoints: unknown[];
   name: string;
   state: string;
   leader: number | null;
@@ -236,6 +238,14 @@ interface Duration {
 
 interface Placement {
   moves: { name: string; to: number; reason: string; waits_for: string; elapsed_s: number }[];
+  groups: { name: string; leader: number; voters: number[]; bytes: number; writes_per_second: number }[];
+  nodes: { node: number; writes_per_second: number }[];
+}
+interface BucketLoad {
+  name: string;
+  requests_per_second: number;
+  received_bytes_per_second: number;
+  sent_bytes_per_second: number;
 }
 interface ClusterEvent {
   time: number;
@@ -247,7 +257,8 @@ interface ClusterEvent {
 interface Calls {
   "call/cluster.placement": [null, Placement];
   "call/cluster.events": [null, ClusterEvent[]];
-  "call/health": [null, Health];
+  "call/cluster.busiest_buckets": [null, BucketLoad[] | null];
+  "call/health": [number | null, Health];
   "call/console.history": [{ seconds: number; node: number | null }, Chart];
   "call/node.drain": [{ node: number; undo: boolean }, null];
   "call/node.remove": [{ node: number; force: boolean }, null];

@@ -1,5 +1,6 @@
 //! The cluster's calls in JSON: `POST /api/call/NAME`, by the names that they have in the audit log.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,7 +10,8 @@ use onefold_files::{FilePath, FileSystem, NativeFiles, RemoteFiles};
 use onefold_mapreduce::methods::{
     CancelMethod, ListMethod, LogsMethod, StatusMethod, TimelineMethod,
 };
-use onefold_transport::{Class, Method, Peers, RequestContext};
+use onefold_transport::{Class, Method, Peers, RequestContext, methods};
+use onefold_types::NodeId;
 use serde_json::json;
 
 use crate::front::ApiRequest;
@@ -19,6 +21,11 @@ use crate::session::Session;
 
 /// Moving a service takes longest.
 const CALL_TIMEOUT: Duration = Duration::from_secs(90);
+
+methods! {
+    /// Brief facts and the failing workers. In a large cluster they may be some seconds old.
+    464 pub GetOverview "console.overview" () => (doctor::Facts, StatusDetails), Monitor on Cluster;
+}
 
 /// The node's handlers, as one user reaches them.
 pub(crate) struct Calls(Peers);
@@ -58,7 +65,7 @@ impl Calls {
             };
         }
         pass_on!(GetHistory, DrainNode, RemoveNode, InviteNode, ScrubFiles);
-        pass_on!(GetPlacement, GetEvents);
+        pass_on!(GetPlacement, GetEvents, GetBusiestBuckets);
         pass_on!(ListKeyspaces, CreateKeyspace, DeleteKeyspace);
         pass_on!(ListMethod, StatusMethod, TimelineMethod, LogsMethod, CancelMethod);
         pass_on!(ListServices, GetServiceLog, MoveService, RemoveService);
@@ -67,18 +74,7 @@ impl Calls {
         let (peers, addresses) = self.nodes();
         let files = RemoteFiles::new(peers, addresses);
         match name {
-            "health" => {
-                let (facts, details) = tokio::join!(
-                    self.ask::<doctor::GetFacts>(&()),
-                    self.ask::<onefold_admin::GetStatusDetails>(&())
-                );
-                let facts = facts?;
-                let mut findings = doctor::judge(&facts);
-                findings.extend(details.iter().flat_map(doctor::judge_workers));
-                findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-                let (status, members) = (facts.status, facts.members);
-                json(&json!({ "findings": findings, "status": status, "members": members }))
-            }
+            "health" => json(&health(self.ask::<GetOverview>(&()).await?, parse(body)?)),
             "files.buckets" => json(&files.list_buckets().await.map_err(Refusal::unavailable)?),
             "files.totals" => {
                 let path: FilePath = parse::<String>(body)?.parse().map_err(Refusal::invalid)?;
@@ -87,4 +83,27 @@ impl Calls {
             _ => Err(Refusal::unknown()),
         }
     }
+}
+
+/// The findings and the nodes. Only the node that is `shown` keeps its list of groups; the others' are counted.
+fn health(
+    (facts, details): (doctor::Facts, StatusDetails),
+    shown: Option<NodeId>,
+) -> serde_json::Value {
+    let mut findings = doctor::judge(&facts);
+    findings.extend(doctor::judge_workers(&details));
+    findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+    let (mut status, mut members) = (facts.status, facts.members);
+    members.iter_mut().for_each(|member| member.groups.clear());
+    let mut groups = BTreeMap::new();
+    for node in status.nodes.iter_mut().flat_map(|report| &mut report.status) {
+        let leads = node.groups.iter().filter(|it| it.role == Role::Leader).count();
+        groups.insert(node.node, json!({ "holds": node.groups.len(), "leads": leads }));
+        if shown != Some(node.node) {
+            node.groups.clear();
+        }
+    }
+    let named = status.nodes.iter().flat_map(|report| &report.status).flat_map(|it| &it.groups);
+    status.keyspaces = named.filter_map(|it| status.keyspaces.remove_entry(&it.group)).collect();
+    json!({ "findings": findings, "status": status, "members": members, "groups": groups })
 }

@@ -24,5 +24,6 @@ mod objects;
 mod reply;
 mod session;
 
+pub use calls::GetOverview;
 pub use front::{Backend, Connection, Console};
 pub use session::{AccessKey, Authenticator, Identity};

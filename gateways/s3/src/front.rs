@@ -24,6 +24,7 @@ use crate::access::{check_expiry, names_subresource, query};
 use crate::addressing::Addressing;
 use crate::admission::{Admission, Place, TRANSFER_BYTES};
 use crate::body::{BodyChecks, FaultCell, Framing, RequestBody, SIGNED_CHUNK_BYTES_MAX};
+use crate::busiest::Counts;
 use crate::config::Config;
 use crate::cors::Rules;
 use crate::credentials::ConnectionAuth;
@@ -35,6 +36,9 @@ use crate::{errors, extra_checksums, settings};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
+
+/// A long download is counted for its bucket after each so many bytes, and not only at its end.
+const UNCOUNTED_BYTES_MAX: u64 = 4 << 20;
 
 /// The half of a request's id that requests of one life of a node have in common.
 fn host_id(request_id: &str) -> &str {
@@ -73,9 +77,10 @@ impl Front {
         // may then (as botocore does) take the next answer on the connection for a part of this one.
         let is_last = request.headers().contains_key(EXPECT) && request.body().is_end_stream();
         let page = PageRequest::of(&request, &self.shared.addressing);
+        let received = Arc::new(AtomicU64::new(0));
         let served = match &page {
             Some(page) if method == Method::OPTIONS => self.preflight(page).await,
-            _ => self.serve(request).await,
+            _ => self.serve(request, received.clone()).await,
         };
         let (mut response, place) = match served {
             Ok((response, place)) => (response, Some(place)),
@@ -104,7 +109,14 @@ impl Front {
             }
         }
         traffic.record(&self.auth.operation(), began.elapsed());
-        Ok(response.map(|body| AnswerBody { body, traffic, _place: place }))
+        // After any other error the name may be no bucket's, and strangers could fill the list with names.
+        let exists = status.is_success()
+            || status == StatusCode::NOT_MODIFIED
+            || matches!(error.as_deref(), Some("NoSuchKey" | "PreconditionFailed"));
+        let bucket = Some(resource.bucket).filter(|name| exists && !name.is_empty());
+        let uncounted =
+            Counts { requests: 1, received_bytes: received.load(Ordering::Relaxed), sent_bytes: 0 };
+        Ok(response.map(|body| AnswerBody { body, traffic, bucket, uncounted, _place: place }))
     }
 
     /// [`Self::handle`] for other crates, which would otherwise compile all of it again.
@@ -142,14 +154,18 @@ impl Front {
         rules.ok()??.judge(method, &page.headers)
     }
 
-    async fn serve(&self, mut request: Request<Incoming>) -> S3Result<(Response<Body>, Place)> {
+    async fn serve(
+        &self,
+        mut request: Request<Incoming>,
+        received: Arc<AtomicU64>,
+    ) -> S3Result<(Response<Body>, Place)> {
         let place = self.shared.admission.request().await?;
         join_repeated(request.headers_mut());
         refuse_region(request.headers())?;
         check_expiry(request.uri())?;
         let _memory = self.shared.admission.memory(self.body_memory(&request)).await?;
         let fault = FaultCell::default();
-        let request = self.wrap(request, fault.clone())?;
+        let request = self.wrap(request, fault.clone(), received)?;
         let answer = if is_form(&request) {
             self.forms().call(request, fault.clone()).await?
         } else {
@@ -187,7 +203,12 @@ impl Front {
         length.min(TRANSFER_BYTES + framing)
     }
 
-    fn wrap(&self, request: Request<Incoming>, fault: FaultCell) -> S3Result<Request<Body>> {
+    fn wrap(
+        &self,
+        request: Request<Incoming>,
+        fault: FaultCell,
+        received: Arc<AtomicU64>,
+    ) -> S3Result<Request<Body>> {
         let (head, body) = request.into_parts();
         let framing = streaming(&head.headers).map(|_| Framing::new());
         let (_, key) = self.shared.addressing.split(&head.headers, &head.uri);
@@ -202,7 +223,8 @@ impl Front {
         };
         let expects_continue = head.headers.contains_key(EXPECT);
         let config = &self.shared.config;
-        let body = RequestBody::new(body, config, fault, framing, checks, expects_continue);
+        let body =
+            RequestBody::new(body, config, fault, framing, checks, expects_continue, received);
         Ok(Request::from_parts(head, Body::http_body_unsync(body)))
     }
 }
@@ -322,7 +344,25 @@ fn complete_error(response: &mut Response<Body>, resource: &Resource, id: &str) 
 pub(crate) struct AnswerBody {
     body: Body,
     traffic: Arc<Traffic>,
+    /// The bucket for which the request counts, and what it has yet to be told.
+    bucket: Option<String>,
+    uncounted: Counts,
     _place: Option<Place>,
+}
+
+impl AnswerBody {
+    fn count(&mut self) {
+        let counts = std::mem::take(&mut self.uncounted);
+        if let Some(bucket) = &self.bucket {
+            self.traffic.buckets.add(bucket, counts, Instant::now());
+        }
+    }
+}
+
+impl Drop for AnswerBody {
+    fn drop(&mut self) {
+        self.count();
+    }
 }
 
 impl hyper::body::Body for AnswerBody {
@@ -336,6 +376,10 @@ impl hyper::body::Body for AnswerBody {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
         if let Some(bytes) = frame.iter().flatten().find_map(Frame::data_ref) {
             self.traffic.sent_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+            self.uncounted.sent_bytes += bytes.len() as u64;
+            if self.uncounted.sent_bytes > UNCOUNTED_BYTES_MAX {
+                self.count();
+            }
         }
         Poll::Ready(frame)
     }

@@ -26,6 +26,7 @@ mod addressing;
 mod admission;
 mod attributes;
 mod body;
+mod busiest;
 mod checksums;
 mod conditions;
 mod config;
@@ -52,6 +53,7 @@ mod verified;
 
 pub use access::bucket_rules;
 pub use acl::{Account, InvalidAccount};
+pub use busiest::{BucketRates, BucketTraffic};
 pub use config::Config;
 pub use credentials::{AccessKeys, KeysUnavailable, Secret, UnusableKey};
 pub use lifecycle::sweep::{expire, sweep};

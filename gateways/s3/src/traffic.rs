@@ -1,9 +1,11 @@
-//! What a gateway counts. Recording is a few relaxed additions, without a lock or an allocation.
+//! What a gateway counts. Recording is a few relaxed additions, and one short lock for the bucket.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use onefold_types::{DurationCounts, DurationHistogram};
+
+use crate::busiest::BucketTraffic;
 
 /// The operations that have a histogram of their own, sorted: those on objects' data and names, and
 /// on buckets as a whole. The list is fixed, so that no client can add a time series.
@@ -48,6 +50,8 @@ pub struct Traffic {
     pub received_bytes: AtomicU64,
     /// Bytes of response bodies.
     pub sent_bytes: AtomicU64,
+    /// The busiest buckets.
+    pub buckets: BucketTraffic,
 }
 
 impl Traffic {

@@ -15,6 +15,8 @@ methods! {
     370 pub GetHealth "node.health" () => Health, Monitor on Cluster;
     /// Has a node ask all others. It answers without a majority, too.
     371 pub GetFacts "node.facts" () => Facts, Monitor on Cluster;
+    /// As [`GetFacts`], with a status that leaves out the keyspaces that each node serves without a problem.
+    373 pub GetBriefFacts "node.brief_facts" () => Facts, Monitor on Cluster;
     /// Has any node fetch what this one puts into a support bundle.
     372 pub GetSupportBundle "node.dossier" NodeId => SupportBundle, Administer on Cluster;
 }

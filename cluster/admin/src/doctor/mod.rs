@@ -25,8 +25,8 @@ use onefold_types::NodeId;
 use serde::Serialize;
 
 pub use facts::{
-    Certificate, ClosedPort, Disk, Examined, Facts, GetFacts, GetHealth, GetSupportBundle, Health,
-    Machine, OpenFiles, SupportBundle, Syncs, Visitor,
+    Certificate, ClosedPort, Disk, Examined, Facts, GetBriefFacts, GetFacts, GetHealth,
+    GetSupportBundle, Health, Machine, OpenFiles, SupportBundle, Syncs, Visitor,
 };
 pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, SLOW_SYNC, judge_machine};
 pub use status::judge_status;
@@ -181,8 +181,16 @@ impl fmt::Display for Finding {
     }
 }
 
+/// Nodes that a finding names; further ones are only counted.
+const NODES_NAMED_MAX: usize = 12;
+
 /// `node 1`, or `nodes 1, 2`.
 fn nodes(all: impl IntoIterator<Item = NodeId>) -> String {
     let numbers: Vec<_> = all.into_iter().map(|node| node.to_string()).collect();
-    format!("node{} {}", if numbers.len() == 1 { "" } else { "s" }, numbers.join(", "))
+    match numbers.split_at_checked(NODES_NAMED_MAX) {
+        Some((named, more @ [_, ..])) => {
+            format!("nodes {} and {} more", named.join(", "), more.len())
+        }
+        _ => format!("node{} {}", if numbers.len() == 1 { "" } else { "s" }, numbers.join(", ")),
+    }
 }

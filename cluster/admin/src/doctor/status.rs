@@ -1,7 +1,9 @@
 //! What the status alone shows.
 
+use std::collections::BTreeMap;
+
 use onefold_files::Usage;
-use onefold_types::GroupId;
+use onefold_types::{GroupId, NodeId};
 
 use super::Severity::{Failure, Warning};
 use super::{Check, Finding};
@@ -13,11 +15,11 @@ const WRITING_S_MAX: u64 = 3;
 
 /// What `onefold status` names. Its exit code is 1 for each, so scripts rely on what is not here.
 pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
-    let mut found = Vec::new();
+    let (mut found, leaders) = (Vec::new(), status.leaders());
     for node in status.nodes.iter().filter(|node| node.status.is_none()) {
         let (node, reason) = (node.node, node.error.as_deref().unwrap_or("no reason given"));
         let problem = format!("node {node} does not answer: {reason}");
-        let remedy = match status.leader(GroupId::SYSTEM) {
+        let remedy = match leaders.get(&GroupId::SYSTEM) {
             Some(_) => format!("start it; if it is gone for good, run `onefold node remove {node}`"),
             None => "start it; if a majority is gone for good, promote a standby, or start one survivor with --force-new-cluster (`onefold node inspect` says which), or restore a backup into a new cluster".to_owned(),
         };
@@ -33,14 +35,15 @@ pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
         let remedy = "look for errors of that disk in the kernel's log";
         found.push(Finding::new(Failure, Check::Disk, problem, remedy).at(node.node));
     }
-    for group in status.groups() {
-        if status.leader(group).is_none() {
+    for (group, members) in members(status) {
+        if !leaders.contains_key(&group) {
             let name = status.group_name(group);
-            let problem = format!("{name} has no leader: a majority of the nodes must run");
+            let voters = if status.nodes.len() > 5 { "its nodes" } else { "the nodes" };
+            let problem = format!("{name} has no leader: a majority of {voters} must run");
             let remedy = "start them, and see that they reach each other";
             found.push(Finding::new(Failure, Check::Leaders, problem, remedy));
         }
-        found.extend(lost_state(status, group));
+        found.extend(lost_state(status, group, members));
     }
     found.extend(chunks(status.files.as_ref()));
     let servers = status.files.iter().flat_map(|files| &files.servers);
@@ -76,14 +79,33 @@ fn chunks(files: Option<&Usage>) -> Option<Finding> {
     Some(Finding::new(severity, Check::Replicas, problem, remedy))
 }
 
+/// For each group, its members that answer, and whether each has lost the group's state.
+///
+/// Most nodes lack most groups. One that no node reports is listed while nodes are silent, which may be all
+/// of its holders; otherwise it is a keyspace that comes or goes.
+fn members(status: &ClusterStatus) -> BTreeMap<GroupId, Vec<(NodeId, bool)>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    if status.nodes.iter().any(|node| node.status.is_none()) {
+        let own = [GroupId::SYSTEM, GroupId::KV, GroupId::NAMESPACE];
+        groups.extend(own.iter().chain(status.keyspaces.keys()).map(|group| (*group, Vec::new())));
+    }
+    for node in status.nodes.iter().filter_map(|node| node.status.as_ref()) {
+        for report in &node.groups {
+            let member =
+                report.members.contains(node.node).then_some((node.node, report.is_state_lost));
+            groups.entry(report.group).or_default().extend(member);
+        }
+    }
+    groups
+}
+
 /// Which nodes have lost what a group had stored, and what becomes of it.
-fn lost_state(status: &ClusterStatus, group: GroupId) -> Option<Finding> {
-    let nodes = status.nodes.iter().filter_map(|node| node.status.as_ref());
-    let members = nodes.filter_map(|node| {
-        let report = node.groups.iter().find(|report| report.group == group)?;
-        report.members.contains(node.node).then_some((node.node, report.is_state_lost))
-    });
-    let (lost, whole): (Vec<_>, Vec<_>) = members.partition(|(_, is_lost)| *is_lost);
+fn lost_state(
+    status: &ClusterStatus,
+    group: GroupId,
+    members: Vec<(NodeId, bool)>,
+) -> Option<Finding> {
+    let (lost, whole): (Vec<_>, Vec<_>) = members.into_iter().partition(|(_, is_lost)| *is_lost);
     let (first, _) = lost.first()?;
     let name = status.group_name(group);
     if whole.is_empty() {

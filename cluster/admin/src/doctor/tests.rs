@@ -290,3 +290,23 @@ fn backups_are_named_when_they_fail_or_stay_out() {
     finds(&hourly(Some(180), None), &[(Failure, "no backup has been made for 3 h")]);
     finds(&hourly(None, Some(10)), &[(Failure, "for 10 h, and the last backup failed")]);
 }
+
+#[test]
+fn most_nodes_of_a_large_cluster_lack_its_own_groups_and_are_healthy() {
+    let (mut facts, holders) = (healthy(100), (1..=5).map(NodeId).collect::<BTreeSet<_>>());
+    for report in &mut facts.status.nodes {
+        let mut status = node_status(report.node, &holders);
+        status.groups.retain(|_| holders.contains(&report.node));
+        report.status = Some(status);
+    }
+    assert_eq!(judge(&facts), []);
+
+    facts.status.keyspaces.insert(GroupId(16), "team".to_owned());
+    assert_eq!(judge_status(&facts.status), [], "it is being created");
+    facts.status.nodes[..5].iter_mut().for_each(|report| report.status = None);
+    let mut found = judge_status(&facts.status);
+    found.retain(|finding| finding.check == Check::Leaders);
+    let names: Vec<_> = found.iter().flat_map(|it| it.problem.split(' ').next()).collect();
+    assert_eq!(names, ["system", "kv", "files", "team"]);
+    assert!(nodes((1..=100).map(NodeId)).ends_with("11, 12 and 88 more"));
+}

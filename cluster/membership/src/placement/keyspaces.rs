@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use onefold_admin::{
     CreateKeyspace, DeleteKeyspace, FindKeyspace, KeyspaceEndpoint, KeyspaceInfo, KeyspaceLimits,
-    KeyspaceState, KeyspaceUsage, ListKeyspaces, NewKeyspace, NodeStatus, SetKeyspace,
+    KeyspaceState, KeyspaceUsage, ListKeyspaces, NewKeyspace, NodeStatus, SetKeyspace, StatusScope,
 };
 use onefold_node_core::catalog::{DEFAULT_NAME, KeyspaceRecord, Refused, change};
 use onefold_node_core::placement::{World, founders};
@@ -101,7 +101,7 @@ async fn await_creation(placement: &Placement, name: &str, group: GroupId) {
 
 async fn list(placement: &Placement) -> Result<Vec<KeyspaceInfo>, CatalogError> {
     let catalog = placement.member.catalog.read().await?;
-    let (world, statuses) = placement.observe().await;
+    let (world, statuses) = placement.observe_in(StatusScope::Full).await;
     let mut infos = vec![default_info(placement, &world)];
     let named = catalog.all.values();
     infos.extend(named.map(|record| info_from(placement, record, &world, &statuses)));
@@ -132,7 +132,7 @@ async fn find(placement: &Placement, name: &str) -> Result<GroupId, CatalogError
 }
 
 async fn info(placement: &Placement, record: &KeyspaceRecord) -> KeyspaceInfo {
-    let (world, statuses) = placement.observe().await;
+    let (world, statuses) = placement.observe_in(StatusScope::Keyspace(record.group)).await;
     let mut info = info_from(placement, record, &world, &statuses);
     if let Some(leader) = info.leader {
         let usage = placement.keyspace_usage_of(leader).await;

@@ -14,27 +14,30 @@ mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
-use futures::future::join_all;
-use onefold_admin::{GetKeyspaceUsage, GetNodeStatus, KeyspaceUsage, NodeStatus, PlacementStatus};
+use onefold_admin::{
+    GetKeyspaceUsage, GetNodeStatus, GetScopedStatus, KeyspaceUsage, NodeStatus, PlacementStatus,
+    StatusScope,
+};
 use onefold_node_core::placement::World;
 use onefold_node_core::registry::Registry;
-use onefold_transport::{CallError, RemoteError, Router};
+use onefold_transport::{CallError, RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId, Timestamp};
 use parking_lot::Mutex;
 
 use self::pinned::PinnedLeaders;
 use crate::addresses::ClientAddresses;
+use crate::fan_out::ask_each;
 use crate::level::STATUS_TIMEOUT;
 use crate::member::Membership;
 
 /// What placement has to know of the systems on this node.
 #[async_trait]
 pub trait LocalNode: Send + Sync {
-    /// This node's answer to [`GetNodeStatus`].
-    fn status(&self) -> NodeStatus;
+    /// This node's answer to [`GetScopedStatus`].
+    fn status(&self, scope: StatusScope) -> NodeStatus;
 
     /// This node's answer to [`GetKeyspaceUsage`].
     fn keyspace_usage(&self) -> Vec<KeyspaceUsage>;
@@ -78,32 +81,56 @@ impl Placement {
         maintenance::register(&self.member, router);
     }
 
-    /// The status of one node.
+    /// The status of one node. A node of 0.2.0 gives all of it, whatever the scope.
     ///
     /// # Errors
     /// When it does not answer in time.
-    pub async fn status_of(&self, id: NodeId, timeout: Duration) -> Result<NodeStatus, CallError> {
+    pub async fn status_of(
+        &self,
+        id: NodeId,
+        scope: StatusScope,
+        timeout: Duration,
+    ) -> Result<NodeStatus, CallError> {
         if id == self.member.id {
-            return Ok(self.local.status());
+            return Ok(self.local.status(scope));
         }
-        self.member.peers.ask::<GetNodeStatus>(id, &(), timeout).await
+        let (peers, began) = (&self.member.peers, Instant::now());
+        match peers.ask::<GetScopedStatus>(id, &scope, timeout).await {
+            Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => {
+                peers.ask::<GetNodeStatus>(id, &(), timeout.saturating_sub(began.elapsed())).await
+            }
+            answer => answer,
+        }
     }
 
-    /// The status of each of these nodes that answers in time.
+    /// How the replicas are on each of these nodes that answers in time.
     pub async fn statuses(
         &self,
         of: BTreeSet<NodeId>,
         timeout: Duration,
     ) -> BTreeMap<NodeId, NodeStatus> {
-        let ask = |id| async move { Some((id, self.status_of(id, timeout).await.ok()?)) };
-        join_all(of.into_iter().map(ask)).await.into_iter().flatten().collect()
+        self.statuses_in(StatusScope::Replicas, of.into_iter().collect(), timeout).await
     }
 
-    /// The cluster as its nodes report it now, and each node's report.
+    async fn statuses_in(
+        &self,
+        scope: StatusScope,
+        of: Vec<NodeId>,
+        timeout: Duration,
+    ) -> BTreeMap<NodeId, NodeStatus> {
+        let answers = ask_each(of, timeout, |id, left| self.status_of(id, scope, left)).await;
+        answers.into_iter().filter_map(|(id, status)| Some((id, status.ok()?))).collect()
+    }
+
+    /// The cluster as its nodes report it now, and each node's report of its replicas.
     async fn observe(&self) -> (World, BTreeMap<NodeId, NodeStatus>) {
+        self.observe_in(StatusScope::Replicas).await
+    }
+
+    async fn observe_in(&self, scope: StatusScope) -> (World, BTreeMap<NodeId, NodeStatus>) {
         let registry = (*self.member.registry.get()).clone();
         let members = registry.members().map(|record| record.id).collect();
-        let statuses = self.statuses(members, STATUS_TIMEOUT).await;
+        let statuses = self.statuses_in(scope, members, STATUS_TIMEOUT).await;
         let chunks_left = self.local.chunks_left(&registry).await;
         let (catalog, assignments) = (self.member.catalog.get(), self.member.assignments.get());
         let mut world = World::new(registry, &catalog, &assignments, &statuses, chunks_left);

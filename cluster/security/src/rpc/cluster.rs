@@ -1,7 +1,7 @@
-//! Calls on the cluster as a whole. The declared action alone decides them.
+//! Calls on the cluster as a whole. The declared action decides whether they are made.
 
-use onefold_admin::{OpenConsole, SetBackupSchedule};
-use onefold_authz::Resource;
+use onefold_admin::{GetBusiestBuckets, OpenConsole, SetBackupSchedule};
+use onefold_authz::{Action, Resource};
 use onefold_transport::{EncodedAnswer, Method, PendingCall};
 
 use super::{Answer, UserCall};
@@ -10,6 +10,12 @@ use crate::console;
 impl UserCall<'_> {
     pub(super) async fn on_cluster(&self, call: PendingCall) -> Answer {
         self.require_on(Resource::Cluster)?;
+        // Not a denial, which would be audited: `onefold status` and the console ask this for every operator.
+        if call.method == GetBusiestBuckets::ID
+            && self.require(Action::Read, Resource::AllBuckets).is_err()
+        {
+            return EncodedAnswer::new::<GetBusiestBuckets>(&None);
+        }
         // Their handlers serve a plain cluster, which knows no callers.
         match (call.method, &self.context.subject) {
             (OpenConsole::ID, Some(subject)) => {

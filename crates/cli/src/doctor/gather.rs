@@ -2,16 +2,16 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use futures::future::select_ok;
-use futures::{FutureExt, StreamExt, stream};
+use futures::{StreamExt, stream};
+use onefold_admin::ClusterStatus;
 use onefold_admin::doctor::{ClosedPort, Facts, Visitor};
-use onefold_admin::{ClusterStatus, NodeReport};
 use onefold_client::{Client, ClientError, RemoteCode};
 use onefold_node::client_address;
 use tokio::net::TcpStream;
 
 use crate::Global;
 use crate::reach::is_loopback;
+use crate::status::ask_others;
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 const DIALS_AT_ONCE_MAX: usize = 128;
@@ -19,7 +19,7 @@ const DIALS_AT_ONCE_MAX: usize = 128;
 /// The facts, and a client of the node that gave them.
 pub(super) async fn facts(global: &Global) -> anyhow::Result<(Client, Facts)> {
     let client = global.client().await?;
-    let (client, mut facts) = match client.facts().await {
+    let (client, mut facts) = match client.brief_facts().await {
         Err(ClientError::Call(error)) if error.remote_code() == Some(RemoteCode::Unsupported) => {
             of_older(client).await?
         }
@@ -37,18 +37,8 @@ pub(super) async fn facts(global: &Global) -> anyhow::Result<(Client, Facts)> {
 /// An older build tells only the status, and in it where a newer one may be.
 async fn of_older(client: Client) -> Result<(Client, Facts), ClientError> {
     let status = client.status().await?;
-    let ask = async |node: &NodeReport| {
-        let other = client.at(Some(status.cluster), vec![node.address.clone()])?;
-        other.facts().await.map(|facts| (other, facts))
-    };
-    let answering = status.nodes.iter().filter(|node| node.status.is_some());
-    let asking: Vec<_> = answering.map(|node| ask(node).boxed_local()).collect();
-    if !asking.is_empty()
-        && let Ok((newer, _)) = select_ok(asking).await
-    {
-        return Ok(newer);
-    }
-    Ok((client.clone(), status.clone().into()))
+    let newer = ask_others(&client, &status, async |other| other.brief_facts().await).await;
+    Ok(newer.unwrap_or_else(|| (client, status.into())))
 }
 
 /// Connects to each port that a node says it listens on, and sends nothing.

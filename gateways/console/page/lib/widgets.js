@@ -176,7 +176,7 @@ export function table(columns, rows, none = "None.") {
  * A region that draws itself again and again while it can be seen. When that fails, what it showed stays,
  * dimmed, below the reason.
  * @param {AbortSignal} signal
- * @param {number} seconds Between two times; 0 for only on request.
+ * @param {number | (() => number)} seconds Between two times; 0 for only on request.
  * @param {(refresh: () => Promise<void>) => Promise<Child>} draw
  */
 export function live(signal, seconds, draw) {
@@ -196,7 +196,8 @@ export function live(signal, seconds, draw) {
       content.classList.toggle("stale", !isDrawn);
       hasShown ||= isDrawn;
     }
-    if (seconds > 0) timer = setTimeout(refresh, seconds * 1000);
+    const pause = typeof seconds === "number" ? seconds : seconds();
+    if (pause > 0) timer = setTimeout(refresh, pause * 1000);
   }
   refresh();
   return { element: h("div", { class: "stack" }, trouble, content), refresh };

@@ -28,7 +28,12 @@ const glimpse = (/** @type {KeyRecord} */ it) =>
 
 /** @param {Place} place */
 export function showKeyspaces({ root, signal }) {
-  const content = live(signal, 5, async (refresh) => {
+  // Each listing asks all nodes. The default keyspace has an endpoint on each.
+  let nodes = 0;
+  const pause = () => Math.max(5, nodes / 2);
+  const content = live(signal, pause, async (refresh) => {
+    const all = await call("call/keyspace.list", null, signal);
+    nodes = Math.max(0, ...all.map((it) => it.endpoints.length));
     const remove = (/** @type {string} */ name) =>
       confirm(
         `Delete the keyspace ${name}?`,
@@ -69,7 +74,7 @@ export function showKeyspaces({ root, signal }) {
           ],
           ["", (it) => it.name !== "default" && actions(button("Delete", () => remove(it.name), "small danger"))],
         ],
-        await call("call/keyspace.list", null, signal),
+        all,
         "There is no keyspace that you may see.",
       ),
     );

@@ -1,9 +1,9 @@
-// Nodes by zone, their disks, and what is being repaired.
+// Nodes by zone, their disks, and what is busy, and what moves or is being repaired.
 
 import { call, isAdmin, operates } from "../lib/api.js";
 import { ask, confirm, copyable } from "../lib/dialog.js";
 import { fill, h, href } from "../lib/dom.js";
-import { bytes, count, duration, moment, whole } from "../lib/format.js";
+import { bytes, count, duration, moment, short, whole } from "../lib/format.js";
 import {
   actions,
   badge,
@@ -25,10 +25,11 @@ import { historyCharts } from "./history.js";
 const OWN_GROUPS = { 1: "system", 2: "kv", 3: "files" };
 
 /** All that is known of each node. @param {Health} health */
-function joined({ status, members }) {
+function joined({ status, members, groups }) {
   return status.nodes.map((report) => ({
     ...report,
     member: members.find((it) => it.node === report.node),
+    groups: groups[report.node],
     server: status.files?.servers.find((it) => it.node === report.node),
   }));
 }
@@ -102,6 +103,44 @@ export function repairs(files, ...offered) {
 /** The latest events that the page shows. */
 const EVENTS_SHOWN = 20;
 
+/** The groups and the buckets that it shows. */
+const BUSIEST_SHOWN = 10;
+
+/** With more nodes than this, the table of all comes last, and those that need attention have their own. */
+const SMALL_CLUSTER = 20;
+
+/** @param {Placement} placement */
+function busiestGroups({ groups }) {
+  const busiest = groups
+    .filter((it) => it.writes_per_second > 0)
+    .sort((a, b) => b.writes_per_second - a.writes_per_second)
+    .slice(0, BUSIEST_SHOWN);
+  const all = table(
+    [
+      ["Group", (it) => it.name],
+      ["Leader", (it) => nodeLink(it.leader)],
+      ["Voters", (it) => it.voters.join(", "), "wide"],
+      ["Writes/s", (it) => whole(it.writes_per_second), "number"],
+    ],
+    busiest,
+  );
+  return busiest.length > 0 && card("Busiest groups", all);
+}
+
+/** @param {BucketLoad[]} buckets The busiest first. */
+function busiestBuckets(buckets) {
+  const all = table(
+    [
+      ["Bucket", (it) => link(href("folder", { bucket: it.name }), it.name)],
+      ["Requests/s", (it) => short(it.requests_per_second), "number"],
+      ["Received", (it) => `${bytes(it.received_bytes_per_second)}/s`, "number"],
+      ["Sent", (it) => `${bytes(it.sent_bytes_per_second)}/s`, "number"],
+    ],
+    buckets.slice(0, BUSIEST_SHOWN),
+  );
+  return buckets.length > 0 && card("Busiest buckets", all);
+}
+
 /** @param {Placement} placement */
 function moves(placement) {
   const all = table(
@@ -144,44 +183,61 @@ async function invite() {
   await ask("Add a node", [copyable("Token", token), how], null);
 }
 
+/** @param {Known} node */
+const placeOf = ({ member }) => [member?.location.zone, member?.location.rack].filter(Boolean).join(" / ");
+
+/**
+ * @param {Known[]} nodes
+ * @param {Placement | null} placement
+ */
+function nodeTable(nodes, placement) {
+  const writes = new Map(placement?.nodes.map((it) => [it.node, whole(it.writes_per_second)]));
+  return table(
+    [
+      ["Node", (it) => nodeLink(it.node)],
+      ["State", state],
+      ["Zone / rack", (it) => placeOf(it) || muted("–")],
+      ["Address", (it) => it.address, "wide"],
+      ["Disk", disk],
+      ["Replicas", (it) => (it.server?.alive ? whole(it.server.chunks) : muted("–")), "number wide"],
+      ["Leads", (it) => (it.groups ? `${it.groups.leads} of ${it.groups.holds}` : muted("–")), "number wide"],
+      ["Writes/s", (it) => (it.status && writes.get(it.node)) ?? muted("–"), "number wide"],
+      ["Up for", (it) => (it.status ? duration(it.status.uptime_s) : muted("–")), "number wide"],
+      ["Version", (it) => it.status?.version ?? muted("–"), "wide"],
+    ],
+    nodes,
+  );
+}
+
 /** @param {Place} place */
 export function showNodes({ root, signal, me }) {
   const content = live(signal, 3, async () => {
     // A cluster without a controller still has nodes to show.
-    const [health, placement, happened] = await Promise.all([
+    const [health, placement, happened, buckets] = await Promise.all([
       call("call/health", null, signal),
       call("call/cluster.placement", null, signal).catch(() => null),
       call("call/cluster.events", null, signal).catch(() => []),
+      call("call/cluster.busiest_buckets", null, signal).catch(() => null),
     ]);
-    const nodes = joined(health);
-    const placeOf = (/** @type {Known} */ it) =>
-      [it.member?.location.zone, it.member?.location.rack].filter(Boolean).join(" / ");
-    const all = table(
-      [
-        ["Node", (it) => nodeLink(it.node)],
-        ["State", state],
-        ["Zone / rack", (it) => placeOf(it) || muted("–")],
-        ["Address", (it) => it.address, "wide"],
-        ["Disk", disk],
-        ["Replicas", (it) => (it.server?.alive ? whole(it.server.chunks) : muted("–")), "number wide"],
-        [
-          "Leads",
-          (it) => (it.status ? it.status.groups.filter((group) => group.role === "leader").length : muted("–")),
-          "number wide",
-        ],
-        ["Up for", (it) => (it.status ? duration(it.status.uptime_s) : muted("–")), "number wide"],
-        ["Version", (it) => it.status?.version ?? muted("–"), "wide"],
-      ],
-      nodes.sort((a, b) => placeOf(a).localeCompare(placeOf(b))),
-    );
+    const nodes = joined(health).sort((a, b) => placeOf(a).localeCompare(placeOf(b)));
+    const isLarge = nodes.length > SMALL_CLUSTER;
+    const troubled = nodes.filter((it) => !it.status || it.server?.is_full || it.member?.state !== "active");
     const verify = () =>
       call("call/node.scrub_files", null).then(() => toast("good", "every node reads and verifies its replicas"));
     return [
-      card(null, all),
+      !isLarge && card(null, nodeTable(nodes, placement)),
+      isLarge &&
+        card(
+          `${nodes.filter((it) => it.status).length} of ${nodes.length} nodes answer`,
+          troubled.length > 0 ? nodeTable(troubled, placement) : empty("All are active, and no disk is full."),
+        ),
       health.status.files &&
         repairs(health.status.files, operates(me) && button("Verify all replicas", verify, "small")),
       placement && moves(placement),
+      placement && busiestGroups(placement),
+      buckets && busiestBuckets(buckets),
       events(happened),
+      isLarge && card("All nodes", nodeTable(nodes, placement)),
     ];
   });
   fill(root, heading("Nodes", [], isAdmin(me) && button("Add a node", invite)), content.element);
@@ -216,7 +272,7 @@ function upkeep({ node, member }, refresh) {
 export function showNode({ root, query, signal, me }) {
   const id = Number(query.get("node"));
   const content = live(signal, 3, async (refresh) => {
-    const health = await call("call/health", null, signal);
+    const health = await call("call/health", Number.isSafeInteger(id) && id > 0 ? id : null, signal);
     const node = joined(health).find((it) => it.node === id);
     if (!node) return card(null, empty("The cluster has no such node."));
     const { status, member } = node;
@@ -248,6 +304,7 @@ export function showNode({ root, query, signal, me }) {
         ["To apply", (it) => whole(Math.max(it.commit - it.applied, 0)), "number"],
       ],
       status?.groups ?? [],
+      "It holds none, and passes requests on to the nodes that do.",
     );
     return [card("Machine", about, operates(me) && upkeep(node, refresh)), status && card("Raft groups", groups)];
   });

@@ -9,6 +9,25 @@ import { repairs } from "./nodes.js";
 
 const TONES = /** @type {const} */ ({ note: "info", warning: "warn", failure: "bad" });
 
+/** Findings of one check that are shown; further ones are only counted. */
+const ALIKE_SHOWN = 5;
+
+/** @param {Finding[]} findings The worst first. */
+function shortened(findings) {
+  /** @type {Map<string, Finding[]>} */
+  const alike = new Map();
+  for (const it of findings) {
+    const kind = `${it.severity} ${it.check}`;
+    alike.set(kind, [...(alike.get(kind) ?? []), it]);
+  }
+  return [...alike.values()].flatMap((all) => {
+    const first = all[ALIKE_SHOWN];
+    if (!first || all.length === ALIKE_SHOWN + 1) return all;
+    const problem = `and ${all.length - ALIKE_SHOWN} more about ${first.check.replace("_", " ")}`;
+    return [...all.slice(0, ALIKE_SHOWN), { ...first, problem, remedy: "`onefold doctor --output json` lists all" }];
+  });
+}
+
 /** @param {Finding[]} findings The worst first. */
 const findingList = (findings) =>
   findings.length > 0 &&
@@ -39,7 +58,7 @@ function verdict(findings) {
     "section",
     { class: "card verdict" },
     h("header", { class: tone }, icon(tone), h("h2", { role: "status" }, title)),
-    findingList(findings),
+    findingList(shortened(findings)),
   );
 }
 

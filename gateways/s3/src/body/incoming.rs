@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ pub(crate) struct RequestBody {
     /// Frames made by the framing and not passed on yet.
     ready: VecDeque<Bytes>,
     received: u64,
+    /// Has `received`, for whoever counts the request after this body is gone.
+    reported: Arc<AtomicU64>,
     traffic: Arc<Traffic>,
     idle_timer: IdleTimer,
     /// The client sends nothing before it has seen that we read.
@@ -48,6 +50,7 @@ impl RequestBody {
         framing: Option<Framing>,
         checks: Option<BodyChecks>,
         expects_continue: bool,
+        reported: Arc<AtomicU64>,
     ) -> Self {
         Self {
             inner: Some(inner),
@@ -56,6 +59,7 @@ impl RequestBody {
             checks,
             ready: VecDeque::new(),
             received: 0,
+            reported,
             traffic: Arc::clone(&config.traffic),
             idle_timer: IdleTimer::new(config),
             expects_continue,
@@ -70,6 +74,7 @@ impl RequestBody {
 
     fn accept(&mut self, bytes: Bytes) -> Result<(), Fault> {
         self.received += bytes.len() as u64;
+        self.reported.store(self.received, Ordering::Relaxed);
         self.traffic.received_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         if let Some(checks) = &mut self.checks {
             checks.update(&bytes);

@@ -79,6 +79,8 @@ const TABLE: &[(&str, &str)] = &[
     ("console session", "AORCMGK--"),
     ("console call/keyspace.list -d null", "AORCMG---"),
     ("console call/node.scrub_files -d null", "AO-------"),
+    ("console call/health -d null", "AOR------"),
+    ("console call/cluster.busiest_buckets -d null | grep '^\\['", "A-R------"),
     ("console 's3?bucket=data&key=a'", "A-R--GK--"),
     ("web https://$HTTP1/metrics", "AORCMGKXN"),
     ("onefold user can $who write keyspace/default/a", "A--C-G-X-"),
