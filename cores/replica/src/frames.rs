@@ -9,7 +9,7 @@ use bytes::Bytes;
 use onefold_raft::{Body, Message};
 use onefold_types::{GroupId, serialize_after};
 
-use crate::liveness::Beat;
+use crate::liveness::{Beat, BeatKind};
 
 /// What a frame carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,21 +22,34 @@ pub enum FrameKind {
     Checkpoints,
 }
 
-/// The format of a beat: this byte, then the beat.
+/// The format of a beat: this byte, then the beat, the time, and one of the next two bytes unless it is for a
+/// neighbour.
 const BEAT_FORMAT: u8 = 1;
+const BEAT_REQUEST: u8 = 1;
+const BEAT_REPLY: u8 = 2;
 
 /// The payload of a beat, and of what the sender's clock shows, in microseconds since 1970.
 pub(crate) fn encode_beat(beat: Beat, wall_micros: u64) -> Bytes {
     let encoded = serialize_after(vec![BEAT_FORMAT], &(beat, wall_micros));
-    encoded.expect("a beat serializes into memory").into()
+    let mut encoded = encoded.expect("a beat serializes into memory");
+    match beat.kind {
+        BeatKind::Neighbour => {}
+        BeatKind::Request => encoded.push(BEAT_REQUEST),
+        BeatKind::Reply => encoded.push(BEAT_REPLY),
+    }
+    encoded.into()
 }
 
 /// A beat and the time from their payload, if it is one.
 pub fn beat(payload: &[u8]) -> Option<(Beat, u64)> {
-    match payload.split_first() {
-        Some((&BEAT_FORMAT, beat)) => postcard::from_bytes(beat).ok(),
-        _ => None,
-    }
+    let ((beat, wall_micros), rest): ((Beat, u64), _) =
+        postcard::take_from_bytes(payload.strip_prefix(&[BEAT_FORMAT])?).ok()?;
+    let kind = match rest.first() {
+        Some(&BEAT_REQUEST) => BeatKind::Request,
+        Some(&BEAT_REPLY) => BeatKind::Reply,
+        _ => BeatKind::Neighbour,
+    };
+    Some((Beat { kind, ..beat }, wall_micros))
 }
 
 /// The format of a frame of messages: this byte, then pairs of group and message up to its end.
@@ -134,12 +147,22 @@ mod tests {
 
     #[test]
     fn a_beat_travels_and_anything_else_is_none() {
-        let sent = Beat { process: u64::MAX, count: 1 };
+        let sent = Beat::new(u64::MAX, 1);
         let payload = encode_beat(sent, 1 << 50);
         assert_eq!(beat(&payload), Some((sent, 1 << 50)));
         assert_eq!(beat(&payload[..payload.len() - 1]), None);
         assert_eq!(beat(&[9, 1, 1]), None);
         assert_eq!(beat(&[]), None);
+    }
+
+    #[test]
+    fn the_kind_of_a_beat_travels_behind_all_that_older_nodes_read() {
+        for kind in [BeatKind::Neighbour, BeatKind::Request, BeatKind::Reply] {
+            let sent = Beat { kind, ..Beat::new(7, 3) };
+            let payload = encode_beat(sent, 9);
+            assert_eq!(beat(&payload), Some((sent, 9)));
+            assert_eq!(postcard::from_bytes(&payload), Ok((BEAT_FORMAT, 7_u64, 3_u64, 9_u64)));
+        }
     }
 
     #[test]

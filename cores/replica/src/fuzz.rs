@@ -164,7 +164,7 @@ fn fuzz_frame() {
 
 #[test]
 fn fuzz_beat() {
-    let seed = encode_beat(crate::liveness::Beat { process: 7, count: 300 }, 1 << 50);
+    let seed = encode_beat(crate::liveness::Beat::new(7, 300), 1 << 50);
     Target::new("beat", [seed]).run(|bytes| beat(bytes).ok_or("refused"));
 }
 

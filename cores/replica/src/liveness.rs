@@ -5,6 +5,8 @@
 //! its followers know of it. So a beat says two things: the process is alive, and it is the same
 //! process as before, hence still leads what it led.
 //!
+//! A node can also watch one with which it shares no group. Its beats then [request](BeatKind) beats in return.
+//!
 //! On a machine with too much to do beats come late. A node that was taken for dead and turns out to be
 //! the same process as before is therefore given twice the time, up to a bound, until its beats have been
 //! on time for a while: the groups that it leads must not elect others each time (`onefold_raft`'s
@@ -21,6 +23,22 @@ use serde::{Deserialize, Serialize};
 /// How often the time may be doubled after which a node is down.
 const DOUBLINGS_MAX: u32 = 4;
 
+/// How many times the usual silence a node has for its first reply: the request has to get there first, and
+/// neither node may have a connection yet.
+const FIRST_REPLY_FACTOR: u64 = 3;
+
+/// Why a beat is sent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum BeatKind {
+    /// The sender shares a group with the receiver. Nodes before 0.3.0 take every beat for this kind.
+    #[default]
+    Neighbour,
+    /// The sender watches the receiver, and asks for its beats.
+    Request,
+    /// The sender does not watch the receiver. A reply is never replied to, so an exchange ends with its requests.
+    Reply,
+}
+
 /// The sign of life that a node sends to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Beat {
@@ -28,6 +46,16 @@ pub struct Beat {
     pub process: u64,
     /// Rises with each beat of the process, from 1.
     pub count: u64,
+    /// Why it is sent. It is encoded at the end of the frame, where older nodes ignore it.
+    #[serde(skip)]
+    pub kind: BeatKind,
+}
+
+impl Beat {
+    /// A beat for neighbours.
+    pub const fn new(process: u64, count: u64) -> Self {
+        Self { process, count, kind: BeatKind::Neighbour }
+    }
 }
 
 /// What became of a node.
@@ -35,7 +63,7 @@ pub struct Beat {
 pub enum LivenessChange {
     /// The node fell silent, or the process that it was is gone.
     Down(NodeId),
-    /// The node beats again.
+    /// The node beats again, or is no longer watched and so not known to be down.
     Up(NodeId),
 }
 
@@ -44,11 +72,12 @@ pub enum LivenessChange {
 pub struct PeerLiveness {
     /// How often its process ended, or seemed to.
     pub deaths: u64,
-    /// Whether it is silent now.
+    /// Whether it is watched, and silent now.
     pub is_down: bool,
 }
 
-/// The lives of the nodes of which something changed since this process started.
+/// The lives of the nodes of which something changed since this process started. Of a node that is not watched
+/// it says nothing: that one may be dead without being down here.
 pub type LivenessMap = BTreeMap<NodeId, PeerLiveness>;
 
 /// What one node knows of the life of the others.
@@ -72,6 +101,8 @@ struct Peer {
     /// nothing.
     replaced: Option<Beat>,
     is_down: bool,
+    /// Ticks that it has for its first beat, beyond the timeout.
+    grace_ticks: u64,
     /// After how long a silence it is down.
     timeout: AdaptiveTimeout,
     /// Since when its beats have been on time.
@@ -105,11 +136,21 @@ impl Liveness {
     /// counts as down.
     pub fn watch(&mut self, nodes: &BTreeSet<NodeId>) {
         self.peers.retain(|node, _| nodes.contains(node));
+        self.add(nodes, 0);
+    }
+
+    /// Also watches these nodes, which beat only once they are asked to.
+    pub fn watch_requested(&mut self, nodes: &BTreeSet<NodeId>) {
+        self.add(nodes, (FIRST_REPLY_FACTOR - 1) * u64::from(self.silence_ticks));
+    }
+
+    fn add(&mut self, nodes: &BTreeSet<NodeId>, grace_ticks: u64) {
         let new = Peer {
             heard_at: self.now,
             beat: None,
             replaced: None,
             is_down: false,
+            grace_ticks,
             timeout: AdaptiveTimeout::new(self.silence_ticks, DOUBLINGS_MAX),
             calm_since: self.now,
         };
@@ -126,7 +167,7 @@ impl Liveness {
     /// The next beat of this process, for all that it watches.
     pub fn beat(&mut self) -> Beat {
         self.count += 1;
-        Beat { process: self.process, count: self.count }
+        Beat::new(self.process, self.count)
     }
 
     /// A beat arrived. Beats may be lost, doubled, late and in any order.
@@ -159,6 +200,7 @@ impl Liveness {
         peer.note_silence(self.now);
         peer.beat = Some(beat);
         peer.heard_at = self.now;
+        peer.grace_ticks = 0;
         if core::mem::take(&mut peer.is_down) {
             changes.push(LivenessChange::Up(from));
         }
@@ -171,7 +213,7 @@ impl Liveness {
         let mut changes = Vec::new();
         for (&node, peer) in &mut self.peers {
             let silent = self.now - peer.heard_at;
-            if !peer.is_down && silent >= u64::from(peer.timeout.ticks()) {
+            if !peer.is_down && silent >= u64::from(peer.timeout.ticks()) + peer.grace_ticks {
                 peer.is_down = true;
                 changes.push(LivenessChange::Down(node));
             }
@@ -210,7 +252,7 @@ mod tests {
     }
 
     fn beat(process: u64, count: u64) -> Beat {
-        Beat { process, count }
+        Beat::new(process, count)
     }
 
     #[test]
@@ -310,6 +352,16 @@ mod tests {
         assert_eq!(liveness.down().collect::<Vec<_>>(), [OTHER], "what is known stays known");
         assert_eq!(liveness.tick(SILENCE_TICKS - 1), []);
         assert_eq!(liveness.tick(1), [Down(NodeId(4))]);
+    }
+
+    #[test]
+    fn a_node_that_has_to_be_asked_has_more_time_for_its_first_beat_only() {
+        let mut liveness = Liveness::new(1, SILENCE_TICKS);
+        liveness.watch_requested(&BTreeSet::from([OTHER, NodeId(3)]));
+        assert_eq!(liveness.tick(SILENCE_TICKS), []);
+        liveness.receive(OTHER, beat(7, 1));
+        assert_eq!(liveness.tick(SILENCE_TICKS), [Down(OTHER)]);
+        assert_eq!(liveness.tick(SILENCE_TICKS), [Down(NodeId(3))]);
     }
 
     #[test]

@@ -23,8 +23,9 @@ use crate::wire::{
     BEATS, CHECKPOINTS, ChangeMembership, MESSAGES, ProposeMany, ReadIndex, Refusal,
 };
 use crate::{
-    ChangeError, Group, GroupError, GroupStatus, HostConfig, HostError, HostMetrics, ProposeError,
-    ReadError, Role, SnapshotMetrics, StateMachine, change, driver, lifecycle, read, snapshot,
+    ChangeError, Group, GroupError, GroupStatus, HostConfig, HostError, HostMetrics, LivenessWatch,
+    ProposeError, ReadError, Role, SnapshotMetrics, StateMachine, change, driver, lifecycle, read,
+    snapshot,
 };
 
 /// How often it is looked whether commands still wait for their outcome.
@@ -215,7 +216,12 @@ impl Host {
         self.shared.failure.subscribe()
     }
 
-    /// The lives of the other nodes, as their beats tell.
+    /// A watch of no node yet, by which further nodes get into [`Self::lives`].
+    pub fn liveness_watch(&self) -> LivenessWatch {
+        LivenessWatch::new(self.shared.clone())
+    }
+
+    /// The lives of the nodes that share a group with this one or are in a [`LivenessWatch`], as their beats tell.
     pub fn lives(&self) -> watch::Receiver<LivenessMap> {
         self.shared.lives.subscribe()
     }

@@ -30,6 +30,7 @@ mod group;
 mod host;
 mod leader;
 mod lifecycle;
+mod liveness_watch;
 mod maintenance;
 mod pause;
 mod persist;
@@ -46,6 +47,7 @@ pub use error::{GroupError, HostError};
 pub use group::Group;
 pub use host::{Formation, GroupSpec, Host};
 pub use liveness::{LivenessMap, PeerLiveness};
+pub use liveness_watch::LivenessWatch;
 pub use onefold_raft::{Membership, MembershipChange};
 pub use onefold_replica_core::metrics::{GroupMetrics, HostMetrics, NodeMetrics, SnapshotMetrics};
 pub use onefold_replica_core::{

@@ -97,7 +97,7 @@ impl<O: Outputs> Consensus<O> {
         let driven = self.groups.get_mut(&group).expect("it was stepped");
         let Some(before) = driven.take_new_members() else { return Ok(()) };
         if self.neighbours.replace(own, &before, &driven.members) {
-            self.liveness.watch(&self.neighbours.nodes());
+            self.update_watched(out);
         }
         let new: Vec<_> = self.groups[&group].members.difference(&before).copied().collect();
         for node in new {

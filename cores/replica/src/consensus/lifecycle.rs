@@ -105,7 +105,7 @@ impl<O: Outputs> Consensus<O> {
         }
         driven.end(out);
         if self.neighbours.replace(self.config.node, &driven.members, &BTreeSet::new()) {
-            self.liveness.watch(&self.neighbours.nodes());
+            self.update_watched(out);
         }
     }
 }

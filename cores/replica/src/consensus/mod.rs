@@ -8,6 +8,7 @@
 //! A round costs what the groups cost in which something happens. Quiet ones get no ticks; when all
 //! are quiet, the driver sleeps from beat to beat, see [`crate::liveness`].
 
+mod beats;
 mod compaction;
 mod dispatch;
 mod divergence;
@@ -35,7 +36,7 @@ use self::neighbours::Neighbours;
 pub use self::outputs::{Dropped, GroupChange, Notice, Outputs, Waiter};
 pub use self::requests::ChangeStep;
 use crate::frames::{Frame, messages};
-use crate::liveness::{Beat, Liveness};
+use crate::liveness::Liveness;
 use crate::metrics::NodeCounters;
 use crate::state::Checkpoint;
 use crate::{HostConfig, ReplicaError};
@@ -50,9 +51,11 @@ pub struct Consensus<O: Outputs> {
     /// Groups that were stepped since their output was taken.
     stepped: BTreeSet<GroupId>,
     neighbours: Neighbours,
+    /// The nodes that the host's users want watched, whether they are neighbours or not.
+    requested: Neighbours,
     liveness: Liveness,
-    /// Nodes that are not neighbours, and get the next beat all the same.
-    greeted: BTreeSet<NodeId>,
+    /// Nodes that get beats even if they are not watched, and how many more.
+    replies_due: BTreeMap<NodeId, u32>,
     frames: BTreeMap<NodeId, Frame>,
     /// What other nodes are to be told of this one's states.
     checkpoints: BTreeMap<NodeId, Vec<(GroupId, Checkpoint)>>,
@@ -77,7 +80,8 @@ impl<O: Outputs> Consensus<O> {
             active: BTreeSet::new(),
             stepped: BTreeSet::new(),
             neighbours: Neighbours::default(),
-            greeted: BTreeSet::new(),
+            requested: Neighbours::default(),
+            replies_due: BTreeMap::new(),
             frames: BTreeMap::new(),
             checkpoints: BTreeMap::new(),
             retained_bytes: 0,
@@ -93,7 +97,7 @@ impl<O: Outputs> Consensus<O> {
         self.groups.get(&group).map(|driven| &driven.raft)
     }
 
-    /// What is known of the neighbours' lives.
+    /// What is known of the lives of the nodes that are watched.
     pub fn liveness(&self) -> &Liveness {
         &self.liveness
     }
@@ -155,20 +159,6 @@ impl<O: Outputs> Consensus<O> {
         }
         self.step_proposals(out, arrived.proposals);
         self.step_reads(out, arrived.reads);
-        Ok(())
-    }
-
-    fn step_beat(&mut self, out: &mut O, from: NodeId, beat: Beat) -> Result<(), ReplicaError> {
-        self.counters.beats_received_total.increment();
-        let has_no_members = |driven: &ConsensusGroup<O>| driven.raft.membership().is_empty();
-        if !self.liveness.watches(from) && self.groups.values().any(has_no_members) {
-            // It may count this node among the members of a group that nobody told this one of:
-            // once it knows that this node is up, it will.
-            self.greeted.insert(from);
-        }
-        for change in self.liveness.receive(from, beat) {
-            self.step_liveness(out, change)?;
-        }
         Ok(())
     }
 

@@ -1,10 +1,10 @@
-//! Which nodes share a group with this one.
+//! Which nodes share a group with this one, or are watched on request.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use onefold_types::NodeId;
 
-/// The other members of all groups, and in how many groups each is.
+/// The other nodes of some sets, such as the members of all groups, and in how many sets each is.
 #[derive(Debug, Default)]
 pub(super) struct Neighbours {
     groups: BTreeMap<NodeId, usize>,
@@ -33,6 +33,11 @@ impl Neighbours {
             }
         }
         is_changed
+    }
+
+    /// Whether a node is one of them.
+    pub(super) fn contains(&self, node: NodeId) -> bool {
+        self.groups.contains_key(&node)
     }
 
     /// All of them.

@@ -1,11 +1,7 @@
 //! The passing of time: ticks for the groups that need them, and beats to the neighbours.
 
-use onefold_raft::Input;
-
 use super::{Consensus, Outputs};
 use crate::ReplicaError;
-use crate::frames::{FrameKind, encode_beat};
-use crate::liveness::LivenessChange;
 
 /// Ticks between two looks for proposers that gave up waiting.
 const PRUNE_TICKS: u64 = 64;
@@ -72,41 +68,6 @@ impl<O: Outputs> Consensus<O> {
             }
             self.stepped.insert(*group);
         }
-        Ok(())
-    }
-
-    /// Tells all neighbours that this process is alive.
-    fn beat(&mut self, out: &mut O, wall_micros: u64) {
-        let payload = encode_beat(self.liveness.beat(), wall_micros);
-        let greeted = core::mem::take(&mut self.greeted);
-        for node in self.liveness.watched().chain(greeted) {
-            out.send(node, FrameKind::Beat, payload.clone());
-            self.counters.beats_sent_total.increment();
-        }
-    }
-
-    /// A neighbour fell silent, restarted or came back: its groups must know.
-    ///
-    /// # Errors
-    /// What stops the host.
-    pub fn step_liveness(
-        &mut self,
-        out: &mut O,
-        change: LivenessChange,
-    ) -> Result<(), ReplicaError> {
-        let (node, input) = match change {
-            LivenessChange::Down(node) => (node, Input::NodeDown(node)),
-            LivenessChange::Up(node) => (node, Input::NodeUp(node)),
-        };
-        for (group, driven) in &mut self.groups {
-            if driven.members.contains(&node) {
-                driven.set_clock(out, self.now_micros);
-                driven.step(out, input.clone())?;
-                self.stepped.insert(*group);
-            }
-        }
-        out.neighbour_changed(change);
-        self.counters.nodes_down.set(self.liveness.down().count());
         Ok(())
     }
 }

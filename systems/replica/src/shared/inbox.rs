@@ -5,7 +5,7 @@
 //! waits, since the consensus thread may be waiting for them. Those reports are bounded by the work
 //! that they answer. Groups share the room, see [`share`]: a busy one leaves some for others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
@@ -53,6 +53,8 @@ pub(crate) enum Event {
         change: MembershipChange,
         reply: oneshot::Sender<Result<ChangeStep, ChangeError>>,
     },
+    /// A [`LivenessWatch`](crate::LivenessWatch) names other nodes.
+    Watch { before: BTreeSet<NodeId>, now: BTreeSet<NodeId> },
     /// Somebody asked to hand over leadership.
     Transfer { group: GroupId, to: NodeId, reply: oneshot::Sender<Result<(), TransferError>> },
 }
@@ -441,13 +443,10 @@ mod tests {
     fn the_last_beat_of_each_node_waits_for_the_next_round() {
         let inbox = inbox();
         for count in 1..=3 {
-            inbox.deliver_beat(NodeId(2), Beat { process: 7, count });
+            inbox.deliver_beat(NodeId(2), Beat::new(7, count));
         }
         let round = inbox.take();
-        assert_eq!(
-            round.arrived.beats,
-            BTreeMap::from([(NodeId(2), Beat { process: 7, count: 3 })])
-        );
+        assert_eq!(round.arrived.beats, BTreeMap::from([(NodeId(2), Beat::new(7, 3))]));
         assert!(inbox.take().arrived.beats.is_empty());
     }
 

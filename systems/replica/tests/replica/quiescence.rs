@@ -45,6 +45,37 @@ async fn idle_groups_say_nothing_while_their_nodes_beat() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_common_group_is_watched_for_as_long_as_somebody_asks() {
+    let mut cluster = Cluster::start(Setup { joiners: 2, ..Setup::new(3) }).await;
+    cluster.restart(NodeId(2)).await;
+    let (host, other) = (cluster.node(NodeId(2)).host.clone(), NodeId(3));
+    let (mut first, mut second) = (host.liveness_watch(), host.liveness_watch());
+    let lives = host.lives();
+    let is_down = || lives.borrow().get(&other).is_some_and(|life| life.is_down);
+    first.set([other].into());
+    second.set([other].into());
+    drop(first);
+    eventually("it is down", || async { is_down().then_some(()) }).await;
+    drop(second);
+    eventually("nothing is known of it", || async { (!is_down()).then_some(()) }).await;
+
+    let mut third = host.liveness_watch();
+    third.set([other].into());
+    eventually("it is down again", || async { is_down().then_some(()) }).await;
+    cluster.restart(other).await;
+    eventually("it replies", || async { (!is_down()).then_some(()) }).await;
+
+    // Both wait to be told of a group, and so reply to any beat but a reply.
+    drop(third);
+    eventually("the beats end", || async {
+        let before = sent(&cluster).1;
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        (sent(&cluster).1 == before).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_command_or_a_read_on_any_node_wakes_a_quiet_group() {
     let cluster = Cluster::start(setup(3)).await;
     for node in 1..=3 {
