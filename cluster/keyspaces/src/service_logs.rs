@@ -1,17 +1,14 @@
-//! The keyspace that holds the durable logs of services, reached from any node.
+//! Finds or creates the keyspace that holds the durable logs of services.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onefold_admin::{CreateKeyspace, FindKeyspace, History, KeyspaceLimits, NewKeyspace};
-use onefold_kv::{Kv, RemoteKv};
 use onefold_node_core::catalog::{Catalog, change};
 use onefold_node_core::grants::RESERVED_NAME;
-use onefold_replica::LivenessMap;
-use onefold_services::{Journals, LogKeyspace};
+use onefold_services::Journals;
 use onefold_transport::{CallError, Peers, RemoteCode};
 use onefold_types::{GroupId, NodeId};
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// How long finding or creating the keyspace may take.
@@ -27,32 +24,17 @@ struct Logs {
     node: NodeId,
     peers: Peers,
     catalog: watch::Receiver<Arc<Catalog>>,
-    lives: watch::Receiver<LivenessMap>,
-    client: Mutex<Option<Client>>,
-}
-
-/// A client, and what it was made for.
-struct Client {
-    group: GroupId,
-    addresses: Vec<String>,
-    kv: Arc<dyn Kv>,
 }
 
 /// Finds the keyspace, and creates it when the first service needs it.
-pub fn journals(
-    node: NodeId,
-    peers: Peers,
-    catalog: watch::Receiver<Arc<Catalog>>,
-    lives: watch::Receiver<LivenessMap>,
-) -> Journals {
-    let logs = Arc::new(Logs { node, peers, catalog, lives, client: Mutex::default() });
+pub fn journals(node: NodeId, peers: Peers, catalog: watch::Receiver<Arc<Catalog>>) -> Journals {
+    let logs = Arc::new(Logs { node, peers, catalog });
     Box::new(move || {
         let logs = Arc::clone(&logs);
         Box::pin(async move {
-            let group = logs.open().await.map_err(|error| {
+            logs.open().await.map_err(|error| {
                 format!("the keyspace for the logs of durable services cannot be had: {error}")
-            })?;
-            Ok(Arc::new(move || logs.client(group)) as LogKeyspace)
+            })
         })
     })
 }
@@ -88,30 +70,5 @@ impl Logs {
             }
             _ => Ok(()),
         }
-    }
-
-    /// A client for the nodes that hold the keyspace now: other nodes do not pass a node's calls on.
-    fn client(&self, group: GroupId) -> Arc<dyn Kv> {
-        let addresses: Vec<String> =
-            self.holders(group).into_iter().filter_map(|node| self.peers.address(node)).collect();
-        let mut client = self.client.lock();
-        client.take_if(|client| client.group != group || client.addresses != addresses);
-        let client = client.get_or_insert_with(|| {
-            let kv = Arc::new(RemoteKv::new(self.peers.clone(), group, addresses.clone()));
-            Client { group, addresses, kv }
-        });
-        Arc::clone(&client.kv)
-    }
-
-    /// The nodes to ask: this one first, silent ones last. All of them while the catalog lags here.
-    fn holders(&self, group: GroupId) -> Vec<NodeId> {
-        let mut nodes: Vec<NodeId> = match self.catalog.borrow().of_group(group) {
-            Some(record) => record.members.iter().copied().collect(),
-            None => self.peers.addresses().into_keys().collect(),
-        };
-        let lives = self.lives.borrow();
-        let is_down = |node: &NodeId| lives.get(node).is_some_and(|life| life.is_down);
-        nodes.sort_by_key(|node| (is_down(node), *node != self.node));
-        nodes
     }
 }

@@ -93,7 +93,7 @@ pub(crate) async fn open(
     lifecycle.set(Phase::Opening("looking through the chunks"));
     let files = start_files(config, &data_dir, &member).await?;
     let mapreduce = start_mapreduce(config, &data_dir, &member, security, &kv, &files).await?;
-    let services = start_services(config, &data_dir, &member, security, &kv, &files);
+    let services = start_services(config, &data_dir, &member, security, &stores, &kv, &files);
     data_dir.close_to_others();
 
     Ok(Opened {
@@ -232,6 +232,7 @@ fn start_services(
     data_dir: &DataDir,
     member: &Membership,
     security: &Security,
+    stores: &Keyspaces,
     kv: &RoutedKv,
     files: &FilesNode,
 ) -> Option<ServicesNode> {
@@ -240,18 +241,18 @@ fn start_services(
     Some(ServicesNode::start(onefold_services::Parts {
         node,
         peers: peers.clone(),
-        system: Arc::new(system.clone()),
+        keyspaces: stores.clone(),
         kv: Arc::new(kv.clone()),
         files: Arc::new(files.files()),
         authorizer: security.authorizer(system, kv, files),
         engine: config.engine.clone()?,
-        lives: host.lives(),
+        liveness: host.liveness_watch(),
         leader: Box::new(move || match leadership.borrow().leader {
             Some(leader) if leader == node => SystemLeader::This,
             Some(_) => SystemLeader::Other,
             None => SystemLeader::Unknown,
         }),
-        journals: journals(node, peers.clone(), catalog.subscribe(), host.lives()),
+        journals: journals(node, peers.clone(), catalog.subscribe()),
         folder: data_dir.part("services"),
         vault: data_dir.vault().clone(),
     }))

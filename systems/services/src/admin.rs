@@ -23,7 +23,6 @@ use crate::context::{Context, wall_ms};
 use crate::host::forget_orders;
 use crate::methods::{HandOver, Lines, ModuleFile, NOTHING, REPORT_TIMEOUT, Replace, Report};
 use crate::node::ServicesNode;
-use crate::placement::choose;
 use crate::store::{Deployment, OWNERS, deployer_key, module_key};
 
 /// How long a node may take to learn which services there are.
@@ -154,10 +153,8 @@ impl ServicesNode {
         }
         self.publish_module(&deployment, module).await?;
         let context = &self.supervisor.context;
-        let topology = self.supervisor.topology.lock().clone();
-        let absent = self.supervisor.absent();
-        let primary = choose(&topology, &absent, &self.supervisor.catalog.get(), None)
-            .unwrap_or(context.node);
+        let chosen = self.supervisor.choose(self.supervisor.absent(), None).await;
+        let primary = chosen.unwrap_or(context.node);
         context.modules.prepare(primary, &ModuleFile::of(&deployment, deployment.module)).await;
         let view = View { epoch: Epoch(0), primary, backup: None };
         if !context.store.create(&deployment, view, owner).await.map_err(unanswered)? {
@@ -475,7 +472,7 @@ impl ServicesNode {
         record_owner(&self.supervisor.context, &known.deployment, running, Some(owner)).await
     }
 
-    /// Each service with its owner, as this node's replica has them.
+    /// Each service with its owner, as any replica of the system keyspace has them.
     ///
     /// # Errors
     /// When that cannot be read.

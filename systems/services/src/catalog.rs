@@ -1,4 +1,7 @@
-//! The services as far as this node knows them, followed through its own replica of the system group.
+//! The services as far as this node knows them, followed by a watch of the system keyspace.
+//!
+//! It may lag, and never goes back: each watch begins with a linearizable read. No decision relies on it alone,
+//! since views change by test-and-set.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

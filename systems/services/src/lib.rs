@@ -7,6 +7,7 @@
 //! supervisor   starts and ends this node's replicas as the views say, and gives each primary a backup
 //! state        state outside the replicas: transfers, snapshots, saved states, the durable log
 //! catalog, store   which services exist and who serves them, in the system keyspace
+//! hedged       a keyspace on other nodes, some of which may be silent
 //! owner        whose rights a service has
 //! maintenance  background work: snapshots and garbage collection
 //! ports, admin, status   a node's ports, administrative calls, and the status of services
@@ -24,6 +25,7 @@ mod catalog;
 mod context;
 pub mod front;
 mod halt;
+mod hedged;
 mod host;
 mod maintenance;
 mod methods;
@@ -45,6 +47,6 @@ pub use modules::{Compiled, Engine};
 pub use node::{Parts, ServicesNode};
 pub use placement::Topology;
 pub use ports::Listening;
-pub use state::journal::LogKeyspace;
-pub use supervisor::{Journals, SystemLeader};
+pub use state::journal::Journals;
+pub use supervisor::SystemLeader;
 pub use upstream::{Upstream, UpstreamError};

@@ -70,10 +70,10 @@ struct KnownFront {
 /// Works for as long as the future is polled.
 pub(crate) async fn run(supervisor: Arc<Supervisor>, worker: Worker) {
     let (mut written, mut fronts) = (BTreeMap::<_, Written>::new(), BTreeMap::new());
-    let mut looked_at = Instant::now();
+    let (mut looked_at, mut news) = (Instant::now(), supervisor.catalog.subscribe());
+    news.mark_changed();
     loop {
         tokio::time::sleep(ROUND).await;
-        let services = supervisor.catalog.get();
         let mut before = std::mem::take(&mut written);
         let mut rounds = Vec::new();
         for member in supervisor.all().into_iter().filter(|member| member.leads()) {
@@ -96,7 +96,11 @@ pub(crate) async fn run(supervisor: Arc<Supervisor>, worker: Worker) {
             let running: BTreeSet<_> =
                 supervisor.all().iter().filter_map(|it| it.module()).collect();
             supervisor.context.modules.retain(|module| running.contains(&module));
-            remove_stale_states(&supervisor, &services).await;
+            // A state becomes stale only by a change of the catalog.
+            if news.has_changed().unwrap_or(false) {
+                let services = Arc::clone(&news.borrow_and_update());
+                remove_stale_states(&supervisor, &services).await;
+            }
         }
     }
 }
@@ -104,10 +108,10 @@ pub(crate) async fn run(supervisor: Arc<Supervisor>, worker: Worker) {
 /// Brings the machine code of all services to this node, so that it can take any of them over without
 /// compiling. Works for as long as the future is polled.
 pub(crate) async fn prefetch(supervisor: Arc<Supervisor>) {
-    let mut settled = BTreeSet::new();
+    let (mut settled, mut news) = (BTreeSet::new(), supervisor.catalog.subscribe());
     loop {
         tokio::time::sleep(ROUND).await;
-        let services = supervisor.catalog.get();
+        let services = Arc::clone(&news.borrow_and_update());
         let before = std::mem::take(&mut settled);
         for Known { deployment, .. } in services.values() {
             let id = deployment.module;
@@ -116,6 +120,10 @@ pub(crate) async fn prefetch(supervisor: Arc<Supervisor>) {
             {
                 settled.insert(id);
             }
+        }
+        let is_settled = services.values().all(|it| settled.contains(&it.deployment.module));
+        if is_settled && news.changed().await.is_err() {
+            return;
         }
     }
 }

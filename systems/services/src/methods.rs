@@ -1,4 +1,4 @@
-//! The calls between nodes (401 to 415). Those of clients are `onefold-admin`'s.
+//! The calls between nodes (401 to 416). Those of clients are `onefold-admin`'s.
 
 use std::time::Duration;
 
@@ -41,6 +41,8 @@ methods! {
     414 pub(crate) PrepareModule "service.prepare_module" ModuleFile => (), Peer on Cluster;
     /// What a node is compiling.
     415 pub(crate) ListCompilations "service.compilations" () => Vec<Compilation>, Peer on Cluster;
+    /// Succeeds if the node leads the system group, and the caller answers a call of it.
+    416 pub(crate) CallBack "service.call_back" () => (), Peer on Cluster;
 }
 
 /// A client's message on its way to the primary.

@@ -7,13 +7,13 @@ use std::time::Duration;
 use onefold_authz::Authorizer;
 use onefold_cipher::Vault;
 use onefold_files::FileSystem;
-use onefold_kv::Kv;
+use onefold_kv::{Keyspaces, Kv};
 use onefold_pair::{Inbound, Mode};
-use onefold_replica::LivenessMap;
+use onefold_replica::LivenessWatch;
 use onefold_transport::{Class, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::{DurationCounts, NodeId};
 use onefold_worker::Worker;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -23,17 +23,18 @@ use crate::front::Front;
 use crate::host::{Envelope, MESSAGES};
 use crate::maintenance;
 use crate::methods::{
-    CloseChannel, Exchange, ExchangeRequest, GetFront, HandOver, Holds, Install, Lines, NOTHING,
-    Piece, Replace,
+    CallBack, CloseChannel, Exchange, ExchangeRequest, GetFront, HandOver, Holds, Install, Lines,
+    NOTHING, Piece, Replace,
 };
 use crate::modules::{Cache, Engine, ModuleStore};
 use crate::placement::Topology;
 use crate::ports::{Listening, Ports};
 use crate::router::to_remote;
+use crate::state::journal::{Journals, LogKeyspace};
 use crate::state::saved::SavedStates;
 use crate::state::transfer::IncomingTransfers;
 use crate::store::Store;
-use crate::supervisor::{Journals, Supervisor, SystemLeader};
+use crate::supervisor::{Supervisor, SystemLeader};
 
 /// Requests of replicas that wait for the supervisor: a few of each service that there can be.
 const WISHES_MAX: usize = 4_096;
@@ -44,8 +45,8 @@ pub struct Parts {
     pub node: NodeId,
     /// The way to the others.
     pub peers: Peers,
-    /// The system keyspace.
-    pub system: Arc<dyn Kv>,
+    /// The routes of the system keyspace, and of the one for durable logs.
+    pub keyspaces: Keyspaces,
     /// The users' keyspace.
     pub kv: Arc<dyn Kv>,
     /// The cluster's files.
@@ -54,8 +55,8 @@ pub struct Parts {
     pub authorizer: Option<Arc<dyn Authorizer>>,
     /// What runs modules.
     pub engine: Arc<dyn Engine>,
-    /// The lives of the other nodes.
-    pub lives: watch::Receiver<LivenessMap>,
+    /// Tells which nodes are silent.
+    pub liveness: LivenessWatch,
     /// Who leads the system group at the moment, and so decides for services that nobody runs any more.
     pub leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
     /// Where the durable logs of services are.
@@ -84,12 +85,12 @@ impl ServicesNode {
         let Parts {
             node,
             peers,
-            system,
+            keyspaces,
             kv,
             files,
             authorizer,
             engine,
-            lives,
+            liveness,
             leader,
             journals,
             folder,
@@ -97,15 +98,17 @@ impl ServicesNode {
         } = parts;
         let cache = Cache::new(vault.clone(), folder.join("compiled"));
         let modules = ModuleStore::new(node, peers.clone(), engine, Arc::clone(&files), cache);
-        let store = Store::new(system);
+        let store = Store::new(node, peers.clone(), &keyspaces);
         let context =
             Arc::new(Context::new(node, peers, store.clone(), kv, files, authorizer, modules));
         let (requests, wished) = mpsc::channel(WISHES_MAX);
+        let lives = liveness.lives();
         let supervisor = Supervisor::new(
             context,
             requests,
             leader,
-            journals,
+            liveness,
+            LogKeyspace::new(journals, keyspaces),
             SavedStates::new(vault, folder.join("states")),
         );
         let workers = ["service-snapshots", "service-watch"].map(Worker::new);
@@ -234,6 +237,10 @@ impl ServicesNode {
                 ))
             }
         });
+        router.answer_node(CallBack, &self.supervisor, async |supervisor, asker, ()| {
+            let called = supervisor.call_back(asker).await;
+            called.map_err(|reason| RemoteError::new(RemoteCode::Unavailable, reason))
+        });
         let ports = Arc::clone(&self.ports);
         router.node_call::<GetFront, _, _>(move |_, (), _| {
             let front = ports.get().map(|ports| ports.front());
@@ -259,7 +266,8 @@ impl ServicesNode {
         self.ports.get().map(|ports| ports.request_durations()).unwrap_or_default()
     }
 
-    /// Whether a node runs, and is the primary of a service that has its state in memory only.
+    /// Whether a node runs, and is the primary of a service that has its state in memory only. Only the
+    /// leader of the system group knows of every such node that it is absent.
     pub fn needs(&self, node: NodeId) -> bool {
         let leads =
             |known: &Known| known.deployment.mode == Mode::Pair && known.view.primary == node;

@@ -50,6 +50,7 @@ impl Router {
             let member = self.supervisor.member(&self.service).ok_or(Refusal::NotHere)?;
             return member.ask(inbound.clone(), wait).await;
         }
+        self.supervisor.watched.add(node, wait);
         let request = ExchangeRequest {
             service: self.service.clone(),
             channel: inbound.channel,

@@ -10,15 +10,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use onefold_admin::Protocol;
 use onefold_authz::Principal;
 use onefold_kv::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, KvError, Operation,
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Keyspaces, Kv, KvError, Operation,
     OperationResponse, PutRequest, RangeRequest, TxnRequest, WatchRequest, Watcher,
 };
 use onefold_pair::{Mode, ModuleId, View};
-use onefold_types::{Revision, Timestamp};
+use onefold_transport::{Class, Peers, RemoteCode};
+use onefold_types::{GroupId, NodeId, Revision, Timestamp};
 use serde::{Deserialize, Serialize};
+
+use crate::hedged::HedgedKv;
+use crate::methods::{CallBack, NOTHING};
 
 /// What the keys of services begin with.
 pub(crate) const PREFIX: &str = "services/";
@@ -28,6 +34,9 @@ pub(crate) const FAIL_OVERS: &str = "services/fail-overs/";
 
 /// Pause before a change is tried again whose fate is not known.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// How long the leader of the system group may take to call this node back.
+const CALL_BACK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What was deployed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,17 +57,25 @@ pub(crate) struct Deployment {
 /// The services, read and changed from any node. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Store {
-    kv: Arc<dyn Kv>,
+    node: NodeId,
+    peers: Peers,
+    system: Arc<HedgedKv>,
 }
 
 impl Store {
-    pub(crate) fn new(kv: Arc<dyn Kv>) -> Self {
-        Self { kv }
+    pub(crate) fn new(node: NodeId, peers: Peers, keyspaces: &Keyspaces) -> Self {
+        let system = Arc::new(HedgedKv::new(keyspaces, GroupId::SYSTEM, &peers));
+        Self { node, peers, system }
     }
 
     /// The system keyspace.
     pub(crate) fn kv(&self) -> &dyn Kv {
-        &*self.kv
+        self.system.kv()
+    }
+
+    /// Moves this node's requests and watches away from a holder of the system keyspace that may have died.
+    pub(crate) async fn find_holder(&self) {
+        self.system.find_holder().await;
     }
 
     /// Replaces a view by the next one, if it is still the one. Tries until the fate is known, and says
@@ -74,20 +91,44 @@ impl Store {
     }
 
     /// A node that can call others but cannot be called takes all of them for dead, and must not act on
-    /// that. So the view is first written unchanged and read back: the read waits for this node's own
-    /// replica, which gets the write only if the leader reaches it.
+    /// that. So it first shows that the leader of the system group reaches it. With a replica, it writes the
+    /// view unchanged and reads it back from there. Without one, it has the leader call back.
     async fn try_to_replace(
         &self,
         service: &str,
         from: View,
         to: View,
     ) -> Result<Option<View>, KvError> {
-        let found = self.compare_and_swap(service, from, from).await?;
+        let holders = self.system.holders();
+        let found = match holders.is_empty() {
+            true => self.compare_and_swap(service, from, from).await?,
+            false => self.view(service).await?,
+        };
         if found != Some(from) {
             return Ok(found);
         }
-        self.view(service).await?;
+        match holders.is_empty() {
+            true => drop(self.view(service).await?),
+            false => self.await_call_back(holders).await?,
+        }
         self.compare_and_swap(service, from, to).await
+    }
+
+    /// Has whichever of the holders leads call this node. That may be this node, while its replica moves.
+    async fn await_call_back(&self, holders: Vec<NodeId>) -> Result<(), KvError> {
+        let ask = |node| {
+            self.peers.call::<CallBack>(node, Class::Consensus, &(), NOTHING, CALL_BACK_TIMEOUT)
+        };
+        let mut asked: FuturesUnordered<_> =
+            holders.into_iter().chain([self.node]).map(ask).collect();
+        while let Some(answer) = asked.next().await {
+            // Beside a node before 0.3.0, only a node that is still catching up has no replica.
+            if answer.err().is_none_or(|it| it.remote_code() == Some(RemoteCode::Unsupported)) {
+                return Ok(());
+            }
+        }
+        let reason = "the leader of the system group cannot call this node".to_owned();
+        Err(KvError::Unavailable { reason })
     }
 
     async fn compare_and_swap(
@@ -106,7 +147,7 @@ impl Store {
             success: vec![Operation::Put(PutRequest::new(key.clone(), encode(&to)))],
             failure: vec![Operation::Range(RangeRequest::key(key))],
         };
-        let answer = self.kv.txn(request).await?;
+        let answer = self.kv().txn(request).await?;
         if answer.succeeded {
             return Ok(Some(to));
         }
@@ -121,7 +162,7 @@ impl Store {
     /// # Errors
     /// When the store does not answer.
     pub(crate) async fn view(&self, service: &str) -> Result<Option<View>, KvError> {
-        let found = self.kv.range(RangeRequest::key(view_key(service))).await?;
+        let found = self.system.get(view_key(service)).await?;
         Ok(found.kvs.first().and_then(|found| decode(&found.value)))
     }
 
@@ -142,7 +183,7 @@ impl Store {
             failure: Vec::new(),
         };
         request.success.extend(owner.map(|owner| put_deployer(new, owner)));
-        Ok(self.kv.txn(request).await?.succeeded)
+        Ok(self.kv().txn(request).await?.succeeded)
     }
 
     /// Writes what is deployed of a service that exists.
@@ -154,13 +195,13 @@ impl Store {
             success: vec![Operation::Put(PutRequest::new(key, encode(entry)))],
             failure: Vec::new(),
         };
-        self.kv.txn(request).await.map(drop)
+        self.kv().txn(request).await.map(drop)
     }
 
     /// Writes how often a backup took over.
     pub(crate) async fn count(&self, service: &str, fail_overs: u64) -> Result<(), KvError> {
         let put = PutRequest::new(format!("{FAIL_OVERS}{service}"), encode(&fail_overs));
-        self.kv.put(put).await.map(drop)
+        self.kv().put(put).await.map(drop)
     }
 
     /// Removes a service; false if there is none.
@@ -177,19 +218,19 @@ impl Store {
             ],
             failure: Vec::new(),
         };
-        Ok(self.kv.txn(request).await?.succeeded)
+        Ok(self.kv().txn(request).await?.succeeded)
     }
 
     /// All keys of all services, and the revision that they are from.
     pub(crate) async fn all(&self) -> Result<(Vec<(Bytes, Bytes)>, Revision), KvError> {
-        let found = self.kv.range(RangeRequest::prefix(PREFIX)).await?;
+        let found = self.kv().range(RangeRequest::prefix(PREFIX)).await?;
         let pairs = found.kvs.into_iter().map(|found| (found.key, found.value)).collect();
         Ok((pairs, found.header.revision))
     }
 
     /// Follows them from a revision on.
     pub(crate) async fn watch(&self, from_revision: Revision) -> Result<Box<dyn Watcher>, KvError> {
-        self.kv.watch(WatchRequest { from_revision, ..WatchRequest::prefix(PREFIX) }).await
+        self.kv().watch(WatchRequest { from_revision, ..WatchRequest::prefix(PREFIX) }).await
     }
 }
 

@@ -71,6 +71,15 @@ impl Keyspaces {
         left.iter().for_each(LocalKv::release_watchers);
     }
 
+    /// Has further requests, and the watches that are open, go to this holder first.
+    pub fn prefer(&self, group: GroupId, node: NodeId) {
+        if let Some(sender) = self.routes.read().get(&group) {
+            sender.send_if_modified(|route| {
+                route.holders.as_ref().inspect(|holders| holders.answered(node)).is_some()
+            });
+        }
+    }
+
     /// This node has a replica that is not served from yet. It answers what only a leader can.
     pub fn add_replica(&self, kv: LocalKv) {
         self.sender(kv.group()).send_if_modified(|route| {

@@ -13,11 +13,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use onefold_kv::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, KvError, Operation,
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, Keyspaces, Kv, KvError, Operation,
     OperationResponse, PutRequest, RangeRequest, RangeResponse, TxnRequest,
 };
 use onefold_pair::{Epoch, Position};
+use onefold_transport::Peers;
+use onefold_types::GroupId;
+use parking_lot::Mutex;
+
+use crate::hedged::HedgedKv;
 
 /// Records that are read at once.
 const READ_RECORDS: u64 = 16;
@@ -31,29 +37,47 @@ const PART_BYTES: usize = 1280 << 10;
 /// Pause before the store is asked again that did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// Gives a client for the keyspace of durable logs. It is called for each request, since the keyspace moves
-/// as nodes come and go.
-pub type LogKeyspace = Arc<dyn Fn() -> Arc<dyn Kv> + Send + Sync>;
+/// Finds the keyspace for durable logs, and makes it if there is none.
+pub type Journals = Box<dyn Fn() -> BoxFuture<'static, Result<GroupId, String>> + Send + Sync>;
+
+/// The keyspace for durable logs. All services of a node share one client of it.
+pub(crate) struct LogKeyspace {
+    find: Journals,
+    keyspaces: Keyspaces,
+    client: Mutex<Option<Arc<HedgedKv>>>,
+}
+
+impl LogKeyspace {
+    pub(crate) fn new(find: Journals, keyspaces: Keyspaces) -> Self {
+        Self { find, keyspaces, client: Mutex::default() }
+    }
+
+    /// The log of the service with this token.
+    pub(crate) async fn journal(&self, peers: &Peers, token: u64) -> Result<Journal, String> {
+        let group = (self.find)().await?;
+        let mut client = self.client.lock();
+        // Somebody may have deleted the keyspace since.
+        client.take_if(|client| client.group() != group);
+        let new = || Arc::new(HedgedKv::new(&self.keyspaces, group, peers));
+        Ok(Journal { keyspace: Arc::clone(client.get_or_insert_with(new)), token })
+    }
+}
 
 /// The durable log of one service. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Journal {
-    keyspace: LogKeyspace,
+    keyspace: Arc<HedgedKv>,
     token: u64,
 }
 
 impl Journal {
-    pub(crate) fn new(keyspace: LogKeyspace, token: u64) -> Self {
-        Self { keyspace, token }
-    }
-
-    fn kv(&self) -> Arc<dyn Kv> {
-        (self.keyspace)()
+    fn kv(&self) -> &dyn Kv {
+        self.keyspace.kv()
     }
 
     /// Whether a majority of the keyspace's replicas answers.
     pub(crate) async fn is_available(&self) -> bool {
-        self.kv().range(RangeRequest::key(self.fence_key())).await.is_ok()
+        self.keyspace.get(self.fence_key()).await.is_ok()
     }
 
     fn fence_key(&self) -> String {
@@ -86,7 +110,12 @@ impl Journal {
                     failure: vec![Operation::Range(RangeRequest::key(key.clone()))],
                 })],
             };
-            match self.kv().txn(absent).await {
+            let fencing = async {
+                // The read finds a holder that answers: the former primary may have been one.
+                self.keyspace.get(key.clone()).await?;
+                self.kv().txn(absent).await
+            };
+            match fencing.await {
                 Ok(answer) => {
                     let inner = answer.responses.into_iter().find_map(|response| match response {
                         OperationResponse::Txn(inner) => Some(inner),

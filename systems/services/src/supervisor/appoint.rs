@@ -11,9 +11,9 @@ use onefold_pair::limits::ABANDONED_MS;
 use onefold_pair::{Mode, View};
 use onefold_types::NodeId;
 
-use super::{Supervisor, SystemLeader};
+use super::roster::Roster;
+use super::{Supervisor, SystemLeader, Work};
 use crate::catalog::Known;
-use crate::placement::choose;
 
 /// How long the members of a durable service are waited for: its log has all that they have.
 const DURABLE_ABANDONED: Duration = Duration::from_millis(1_500);
@@ -22,22 +22,28 @@ const DURABLE_ABANDONED: Duration = Duration::from_millis(1_500);
 const APPOINT_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Supervisor {
-    /// Whether a member of a service is absent, and this node is one of those that act on it. Members that
-    /// are present agree among themselves.
-    pub(super) fn may_appoint(&self, known: &Known, absent: &BTreeSet<NodeId>) -> bool {
-        let decides = match (self.leader)() {
-            SystemLeader::This => true,
-            SystemLeader::Other => {
-                known.view.names(self.context.node) && self.member(&known.deployment.name).is_none()
-            }
+    /// Looks after the services that have an absent member, if this node is one of those that act on it. Members
+    /// that are present agree among themselves.
+    pub(super) fn check_abandoned(self: &Arc<Self>, roster: &Roster, absent: &BTreeSet<NodeId>) {
+        let has_no_replica = |known: &&Known| self.member(&known.deployment.name).is_none();
+        let mut services: Vec<&Known> = match (self.leader)() {
+            _ if absent.is_disjoint(&roster.members) => Vec::new(),
+            SystemLeader::This => roster.services.values().collect(),
+            SystemLeader::Other => roster.own.iter().filter(has_no_replica).collect(),
             // Whom a node without a majority misses says nothing.
-            SystemLeader::Unknown => false,
+            SystemLeader::Unknown => Vec::new(),
         };
-        decides && known.view.members().any(|node| absent.contains(&node))
+        services.retain(|known| known.view.members().any(|node| absent.contains(&node)));
+        let names: BTreeSet<_> = services.iter().map(|known| &known.deployment.name).collect();
+        self.abandoned.lock().retain(|name, _| names.contains(name));
+        for known in services {
+            let appointing = Arc::clone(self).appoint(known.clone(), absent.clone());
+            self.begin(&known.deployment.name, Work::Appoint, appointing);
+        }
     }
 
     /// Names a new primary, which begins from a snapshot, once no member has had the state for long enough.
-    pub(super) async fn appoint(self: Arc<Self>, known: Known, absent: BTreeSet<NodeId>) {
+    async fn appoint(self: Arc<Self>, known: Known, absent: BTreeSet<NodeId>) {
         let (service, view) = (&known.deployment.name, known.view);
         for node in view.members().filter(|node| !absent.contains(node)) {
             if self.may_be_held(node, service).await {
@@ -51,7 +57,7 @@ impl Supervisor {
         if self.abandoned_for(service, view) < waiting_time(&known) && may_return {
             return;
         }
-        let Some(node) = choose(&topology, &absent, &self.catalog.get(), None) else { return };
+        let Some(node) = self.choose(absent, None).await else { return };
         tracing::warn!(service, %node, "nobody runs the service any more: this node shall");
         let next = match view.epoch.0 {
             0 => View { primary: node, ..view },

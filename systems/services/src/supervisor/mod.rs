@@ -3,25 +3,29 @@
 mod activate;
 mod appoint;
 mod probes;
+mod roster;
+mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::join_all;
 use onefold_pair::{Base, Installed, Log, Mode, View};
-use onefold_replica::LivenessMap;
+use onefold_replica::{LivenessMap, LivenessWatch};
 use onefold_types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use self::roster::Roster;
+use self::watched::Watched;
 use crate::catalog::{Catalog, Known, Services};
 use crate::context::Context;
 use crate::host::{Member, MemberEnd, Start, StartRole, SupervisorRequest};
 use crate::methods::ModuleFile;
-use crate::placement::{Topology, choose};
+use crate::placement::Topology;
 use crate::state::journal::{Journal, LogKeyspace};
 use crate::state::saved::SavedStates;
 use crate::state::transfer;
@@ -30,7 +34,7 @@ use crate::store::Deployment;
 /// How often replicas are told that time passes.
 const TICK: Duration = Duration::from_millis(50);
 
-/// How often all services are looked at when nothing happens.
+/// How often this node's services are looked at when nothing happens.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a backup may take to lead when this node stops.
@@ -55,6 +59,7 @@ pub enum SystemLeader {
 enum Work {
     TakeUp,
     AddBackup,
+    ReplaceBackup,
     Appoint,
 }
 
@@ -62,6 +67,7 @@ enum Work {
 pub(crate) struct Supervisor {
     pub(crate) context: Arc<Context>,
     pub(crate) catalog: Catalog,
+    roster: Mutex<Arc<Roster>>,
     pub(crate) members: Mutex<BTreeMap<String, Arc<Member>>>,
     pub(crate) topology: Mutex<Topology>,
     pub(crate) requests: mpsc::Sender<(String, SupervisorRequest)>,
@@ -71,42 +77,43 @@ pub(crate) struct Supervisor {
     refused: Mutex<BTreeMap<(String, NodeId), Instant>>,
     /// By service, the view of which no member has the state, and since when.
     abandoned: Mutex<BTreeMap<String, (View, Instant)>>,
-    /// The nodes whose beats do not arrive.
+    pub(crate) watched: Watched,
+    /// The nodes whose beats do not arrive, among those that are watched or share a group with this one.
     silent: Mutex<BTreeSet<NodeId>>,
-    /// The nodes that answer no call.
+    /// The nodes that answer no call, among those that are probed.
     unreachable: Mutex<BTreeSet<NodeId>>,
     leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
     /// Where durable logs are.
-    journals: Journals,
+    logs: LogKeyspace,
     pub(crate) states: SavedStates,
     /// Whether this node stops: then it takes up nothing more.
     leaves: AtomicBool,
 }
-
-/// Finds the keyspace for durable logs, and makes it if there is none.
-pub type Journals = Box<dyn Fn() -> BoxFuture<'static, Result<LogKeyspace, String>> + Send + Sync>;
 
 impl Supervisor {
     pub(crate) fn new(
         context: Arc<Context>,
         requests: mpsc::Sender<(String, SupervisorRequest)>,
         leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
-        journals: Journals,
+        liveness: LivenessWatch,
+        logs: LogKeyspace,
         states: SavedStates,
     ) -> Arc<Self> {
         Arc::new(Self {
             context,
             catalog: Catalog::default(),
+            roster: Mutex::default(),
             members: Mutex::default(),
             topology: Mutex::default(),
             requests,
             busy: Mutex::default(),
             refused: Mutex::default(),
             abandoned: Mutex::default(),
+            watched: Watched::new(liveness),
             silent: Mutex::default(),
             unreachable: Mutex::default(),
             leader,
-            journals,
+            logs,
             states,
             leaves: AtomicBool::new(false),
         })
@@ -117,7 +124,18 @@ impl Supervisor {
         self.members.lock().get(service).filter(|member| member.end().is_none()).cloned()
     }
 
-    /// The nodes that are silent or unreachable.
+    /// The roster of the present catalog.
+    fn roster(&self) -> Arc<Roster> {
+        let mut roster = self.roster.lock();
+        let services = self.catalog.get();
+        if !Arc::ptr_eq(&roster.services, &services) {
+            *roster = Arc::new(Roster::new(self.context.node, services));
+        }
+        Arc::clone(&roster)
+    }
+
+    /// The nodes that are known to be silent or unreachable. That includes the members of this node's services,
+    /// and on the leader of the system group those of all services. Any other node may be dead and not be here.
     pub(crate) fn absent(&self) -> BTreeSet<NodeId> {
         let mut absent = self.silent.lock().clone();
         absent.extend(self.unreachable.lock().iter());
@@ -184,35 +202,39 @@ impl Supervisor {
         let deaths = |lives: &LivenessMap, node| lives.get(node).map_or(0, |life| life.deaths);
         for node in now.keys().filter(|node| deaths(now, node) > deaths(before, node)) {
             self.all().iter().for_each(|member| member.node_down(*node));
+            if self.watched.contains(*node) {
+                // This node's watch of the views may be waiting at that node, or at one that died with it.
+                let store = self.context.store.clone();
+                tokio::spawn(async move { store.find_holder().await });
+            }
         }
     }
 
-    /// Looks at each service, and begins what is to be done.
+    /// Looks at the services that concern this node, and begins what is to be done.
     fn reconcile(self: &Arc<Self>, lives: &LivenessMap) {
         if self.leaves.load(Ordering::Relaxed) {
             return;
         }
-        let services = self.catalog.get();
-        self.remove_ended(&services);
+        let roster = self.roster();
+        self.remove_ended(&roster.services);
         let silent = lives.iter().filter(|(_, life)| life.is_down);
         *self.silent.lock() = silent.map(|(node, _)| *node).collect();
         let absent = self.absent();
-        for (name, known) in services.iter() {
-            match self.member(name) {
-                Some(member) => self.check_member(known, member, &absent),
-                None if known.view.names(self.context.node) => {
-                    let taking_up = Arc::clone(self).activate(known.clone(), absent.clone());
-                    self.begin(name, Work::TakeUp, taking_up);
-                }
-                None => {}
-            }
-            if self.may_appoint(known, &absent) {
-                let appointing = Arc::clone(self).appoint(known.clone(), absent.clone());
-                self.begin(name, Work::Appoint, appointing);
-            } else {
-                self.abandoned.lock().remove(name);
+        for member in self.all() {
+            if let Some(known) = roster.services.get(&member.deployment.name) {
+                self.check_member(known, member, &absent);
             }
         }
+        for known in &roster.own {
+            known.view.members().for_each(|node| self.watched.add(node, Duration::ZERO));
+            let name = &known.deployment.name;
+            if self.member(name).is_none() {
+                let taking_up = Arc::clone(self).activate(known.clone(), absent.clone());
+                self.begin(name, Work::TakeUp, taking_up);
+            }
+        }
+        self.check_abandoned(&roster, &absent);
+        self.watched.expire();
     }
 
     /// Tells a replica what it cannot hear from its partner, and finds a primary its backup.
@@ -225,8 +247,11 @@ impl Supervisor {
         if member.view().is_some_and(|view| view.epoch < known.view.epoch) {
             member.ask_store();
         }
-        if let Some(partner) = member.partner().filter(|node| absent.contains(node)) {
-            member.node_down(partner);
+        if let Some(partner) = member.partner() {
+            self.watched.add(partner, Duration::ZERO);
+            if absent.contains(&partner) {
+                member.node_down(partner);
+            }
         }
         let is_moving = member.leads() && self.leave_if_asked(&member, absent);
         if !is_moving && member.wants_backup() {
@@ -246,21 +271,23 @@ impl Supervisor {
             }
             member.end().is_none()
         });
-        self.abandoned.lock().retain(|name, _| services.contains_key(name));
         self.refused.lock().retain(|_, at| at.elapsed() < REFUSAL_PAUSE);
     }
 
     /// Moves a primary or its backup away from a node that shall hold nothing any more. Says whether
     /// something is under way.
-    fn leave_if_asked(&self, member: &Arc<Member>, absent: &BTreeSet<NodeId>) -> bool {
+    fn leave_if_asked(self: &Arc<Self>, member: &Arc<Member>, absent: &BTreeSet<NodeId>) -> bool {
         let (own, leaving) = (self.context.node, self.topology.lock().leaving.clone());
         let Some(backup) = member.view().and_then(|view| view.backup) else { return false };
         if leaving.contains(&backup) {
             // It is replaced by one that stays, if there is one.
-            let topology = self.topology.lock().clone();
-            if choose(&topology, absent, &self.catalog.get(), Some(own)).is_some() {
-                member.node_down(backup);
-            }
+            let (supervisor, primary, absent) =
+                (Arc::clone(self), Arc::clone(member), absent.clone());
+            self.begin(&member.deployment.name, Work::ReplaceBackup, async move {
+                if supervisor.choose(absent, Some(own)).await.is_some() && primary.leads() {
+                    primary.node_down(backup);
+                }
+            });
             return true;
         }
         let is_leaving = leaving.contains(&own);
@@ -292,8 +319,7 @@ impl Supervisor {
         match deployment.mode {
             Mode::Pair => Ok(None),
             Mode::Durable => {
-                let keyspace = (self.journals)().await?;
-                Ok(Some(Journal::new(keyspace, deployment.token)))
+                self.logs.journal(&self.context.peers, deployment.token).await.map(Some)
             }
         }
     }
@@ -309,10 +335,8 @@ impl Supervisor {
         let refused = self.refused.lock().clone();
         excluded
             .extend(refused.keys().filter(|(service, _)| service == name).map(|(_, node)| *node));
-        let topology = self.topology.lock().clone();
-        let own = self.context.node;
         let (Some(to), Some(view)) =
-            (choose(&topology, &excluded, &self.catalog.get(), Some(own)), member.view())
+            (self.choose(excluded, Some(self.context.node)).await, member.view())
         else {
             return;
         };
@@ -322,6 +346,7 @@ impl Supervisor {
         if member.unless_ended(self.context.modules.prepare(to, &module)).await.is_none() {
             return;
         }
+        self.watched.add(to, Duration::ZERO);
         let Some(base) = member.image().await else { return };
         member.promise(Some(base.state.mark().position));
         match transfer::send(&self.context, to, &known.deployment, view, &base).await {
@@ -340,9 +365,10 @@ impl Supervisor {
     /// Runs a replica on this node, in the place of one that was there and gives way.
     pub(crate) fn host(&self, deployment: Deployment, start: Start) -> Option<Arc<Member>> {
         let name = deployment.name.clone();
+        let (StartRole::Primary { view, .. } | StartRole::Backup { view }) = start.role;
+        self.watched.add(view.primary, Duration::ZERO);
         let mut members = self.members.lock();
         if let Some(former) = members.get(&name) {
-            let (StartRole::Primary { view, .. } | StartRole::Backup { view }) = start.role;
             if former.deployment.token == deployment.token
                 && !former.yield_to(view, start.service.mark())
             {

@@ -1,16 +1,20 @@
-//! Finding nodes that cannot be called although their beats arrive: those behind a firewall that lets
-//! nothing in, for example.
+//! Calls that show whether a node is there.
+//!
+//! They tell of nodes that this one does not exchange beats with, and find those that cannot be called although
+//! their beats arrive: behind a firewall that lets nothing in, for example.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
+use futures::stream::{FuturesOrdered, StreamExt};
 use onefold_transport::{CallError, Class};
 use onefold_types::NodeId;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Supervisor, SystemLeader};
 use crate::methods::{GetFront, NOTHING};
+use crate::placement::choose;
 
 /// How often a node is called, and how long it may take to answer.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -18,13 +22,46 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// Calls in a row without an answer after which a node is unreachable.
 const MISSES_MAX: u32 = 2;
 
+/// Candidates for a replica that are called at once. Dead nodes have no services, and so rank first.
+const CANDIDATES_MAX: usize = 16;
+
 impl Supervisor {
+    /// The best node for a member whose other one is on `other`, among those that answer and are not `excluded`.
+    pub(crate) async fn choose(
+        &self,
+        mut excluded: BTreeSet<NodeId>,
+        other: Option<NodeId>,
+    ) -> Option<NodeId> {
+        let (topology, services) = (self.topology.lock().clone(), self.catalog.get());
+        let mut probes = FuturesOrdered::new();
+        loop {
+            while probes.len() < CANDIDATES_MAX
+                && let Some(node) = choose(&topology, &excluded, &services, other)
+            {
+                excluded.insert(node);
+                probes.push_back(async move { self.answers(node).await.then_some(node) });
+            }
+            if let Some(node) = probes.next().await? {
+                return Some(node);
+            }
+        }
+    }
+
+    /// Calls a node back that wants to know whether the leader of the system group reaches it.
+    pub(crate) async fn call_back(&self, asker: NodeId) -> Result<(), &'static str> {
+        if (self.leader)() != SystemLeader::This {
+            return Err("this node does not lead the system group");
+        }
+        self.answers(asker).await.then_some(()).ok_or("the caller does not answer")
+    }
+
     /// Keeps the set of unreachable nodes up to date for as long as the future is polled.
     pub(crate) async fn probe(&self) {
         let mut misses: BTreeMap<NodeId, u32> = BTreeMap::new();
         loop {
             let next_at = Instant::now() + PROBE_INTERVAL;
-            let probes = self.probed().into_iter().map(|node| self.misses_probe(node));
+            let probe = |node| async move { (!self.answers(node).await).then_some(node) };
+            let probes = self.probed().into_iter().map(probe);
             let missed = join_all(probes).await.into_iter().flatten();
             misses = missed
                 .map(|node| (node, misses.get(&node).map_or(1, |count| count.saturating_add(1))))
@@ -37,28 +74,22 @@ impl Supervisor {
 
     /// The nodes whose absence this one would act on, unless they are known to be silent.
     fn probed(&self) -> BTreeSet<NodeId> {
-        let (own, services) = (self.context.node, self.catalog.get());
-        let leads = (self.leader)() == SystemLeader::This;
-        let views = services.values().map(|known| known.view);
-        let mut nodes: BTreeSet<NodeId> =
-            views.filter(|view| leads || view.names(own)).flat_map(|view| view.members()).collect();
+        let roster = self.roster();
+        let mut nodes = match (self.leader)() {
+            SystemLeader::This => roster.members.clone(),
+            _ => roster.own.iter().flat_map(|known| known.view.members()).collect(),
+        };
         nodes.extend(self.all().iter().filter_map(|member| member.partner()));
-        if leads && !services.is_empty() {
-            // Any of them may be appointed.
-            nodes.extend(&self.topology.lock().nodes);
-        }
         let silent = self.silent.lock();
-        nodes.retain(|node| *node != own && !silent.contains(node));
+        nodes.retain(|node| !silent.contains(node));
         nodes
     }
 
-    /// The node, if it does not answer a call.
-    async fn misses_probe(&self, node: NodeId) -> Option<NodeId> {
+    /// Whether a node answers a call.
+    async fn answers(&self, node: NodeId) -> bool {
         // Any method will do that every release answers. This class does not queue behind a service's log.
         let peers = &self.context.peers;
-        match peers.call::<GetFront>(node, Class::Consensus, &(), NOTHING, PROBE_INTERVAL).await {
-            Ok(_) | Err(CallError::Remote(_)) => None,
-            Err(_) => Some(node),
-        }
+        let call = peers.call::<GetFront>(node, Class::Consensus, &(), NOTHING, PROBE_INTERVAL);
+        node == self.context.node || matches!(call.await, Ok(_) | Err(CallError::Remote(_)))
     }
 }
