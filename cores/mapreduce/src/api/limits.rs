@@ -84,7 +84,7 @@ pub const MERGE_WAYS_MAX: usize = 128;
 /// Bytes of one piece of map output on its way to a reduce task.
 pub const FETCH_PIECE_BYTES_MAX: usize = 1 << 20;
 
-/// Map outputs that a reduce task fetches at once.
+/// Workers from which a reduce task fetches map output at once.
 pub const FETCHES_MAX: usize = 4;
 
 /// Time without progress after which an attempt of user code is given up, unless the job says
@@ -98,7 +98,7 @@ pub const FILES_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 #[deprecated(since = "0.3.0", note = "renamed to `FILES_RETRY_TIMEOUT`")]
 pub const FILES_PATIENCE: Duration = FILES_RETRY_TIMEOUT;
 
-/// Time between two reports of a worker.
+/// Shortest time between two reports of a worker, unless an attempt has ended. Without a job it sends none.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Silence after which a worker counts as dead.

@@ -7,10 +7,11 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::names::{AttemptId, WorkerId};
-use super::schedule::{Action, Assignment, Job, MapSource, Report};
+use super::schedule::{Action, Assignment, Availability, Job, MapSource, Report};
 use super::workers::Workers;
 use crate::api::{JobId, TaskKind, TaskName};
 
@@ -67,6 +68,13 @@ pub struct Instructions {
     pub forget: Vec<AttemptName>,
     /// Jobs that are over; their files are not needed any more.
     pub ended: Vec<JobId>,
+}
+
+impl Instructions {
+    /// Whether the worker should know at once. What it may forget can wait.
+    pub fn is_urgent(&self) -> bool {
+        !(self.start.is_empty() && self.stop.is_empty() && self.ended.is_empty())
+    }
 }
 
 /// The state of a coordinator.
@@ -155,7 +163,7 @@ impl Scheduler {
     /// A worker gives a sign of life.
     pub fn heartbeat(&mut self, heartbeat: &Heartbeat) -> Instructions {
         let worker = heartbeat.worker;
-        let change = self.workers.heard(worker, self.now);
+        let change = self.workers.heard(worker, heartbeat.slots, self.now);
         for job in self.jobs.values_mut() {
             if let Some(before) = change.down {
                 job.worker_down(before);
@@ -164,14 +172,33 @@ impl Scheduler {
                 job.worker_up(worker);
             }
         }
+        for AttemptReport { name, report } in &heartbeat.attempts {
+            if let Some(job) = self.jobs.get_mut(&name.job) {
+                job.report(worker, name.task, name.attempt, report.clone());
+            }
+        }
+        self.instruct(heartbeat)
+    }
+
+    /// The answer as of now to a heartbeat that was [taken](Self::heartbeat) before. Asking again is no
+    /// sign of life.
+    pub fn instruct(&mut self, heartbeat: &Heartbeat) -> Instructions {
+        let worker = heartbeat.worker;
         let mut instructions = Instructions::default();
         for AttemptReport { name, report } in &heartbeat.attempts {
-            self.take_report(worker, *name, report, &mut instructions);
+            let job = self.jobs.get(&name.job);
+            if matches!(report, Report::Running { .. }) {
+                if !job.is_some_and(|job| job.wants(name.task, name.attempt)) {
+                    instructions.stop.push(*name);
+                }
+            } else if job.is_none_or(|job| job.is_settled(name.task, name.attempt)) {
+                instructions.forget.push(*name);
+            }
         }
         let has_ended = |id: &&JobId| self.jobs.get(id).is_none_or(Job::is_ended);
         instructions.ended = heartbeat.jobs.iter().filter(has_ended).copied().collect();
         if self.now >= self.hold_until {
-            self.give_work(worker, heartbeat.slots);
+            self.give_work(worker);
         }
         let mentioned = heartbeat.attempts.iter().map(|attempt| attempt.name).collect();
         instructions.start = self.undelivered(worker, &mentioned);
@@ -185,43 +212,22 @@ impl Scheduler {
             .collect()
     }
 
-    fn take_report(
-        &mut self,
-        worker: WorkerId,
-        name: AttemptName,
-        report: &Report,
-        instructions: &mut Instructions,
-    ) {
-        let is_over = !matches!(report, Report::Running { .. });
-        let Some(job) = self.jobs.get_mut(&name.job) else {
-            let list = if is_over { &mut instructions.forget } else { &mut instructions.stop };
-            list.push(name);
-            return;
-        };
-        job.report(worker, name.task, name.attempt, report.clone());
-        if is_over {
-            if job.is_settled(name.task, name.attempt) {
-                instructions.forget.push(name);
-            }
-        } else if !job.wants(name.task, name.attempt) {
-            instructions.stop.push(name);
-        }
+    fn availability(&self, node: NodeId) -> Availability {
+        let Some((worker, slots)) = self.workers.at(node) else { return Availability::Silent };
+        let used: usize = self.jobs.values().map(|job| job.running_at(worker)).sum();
+        if used < slots as usize { Availability::Free(worker) } else { Availability::Busy }
     }
 
     /// Fills a worker's slots, each with a task of the job that has the fewest under way.
-    fn give_work(&mut self, worker: WorkerId, slots: u32) {
-        let assigned = self.jobs.values().map(|job| job.assigned(worker).count());
-        let mut used = assigned.sum::<usize>();
-        while used < slots as usize {
-            let mut by_share: Vec<(usize, JobId)> =
-                self.jobs.iter().map(|(&id, job)| (job.running(), id)).collect();
-            by_share.sort_unstable();
-            let mut jobs = by_share.into_iter().map(|(_, id)| id);
-            let offered = |id| self.jobs.get_mut(&id).and_then(|job| job.offer(worker));
-            if jobs.find_map(offered).is_none() {
-                return;
-            }
-            used += 1;
+    fn give_work(&mut self, worker: WorkerId) {
+        while self.availability(worker.node) == Availability::Free(worker) {
+            let mut by_share: Vec<(&JobId, &Job)> = self.jobs.iter().collect();
+            by_share.sort_by_key(|(_, job)| job.running());
+            let availability = |node| self.availability(node);
+            let choose =
+                |(&id, job): (&JobId, &Job)| Some((id, job.choose(worker, &availability)?));
+            let Some((id, task)) = by_share.into_iter().find_map(choose) else { return };
+            self.jobs.get_mut(&id).expect("it has chosen the task").assign(task, worker);
         }
     }
 
@@ -237,11 +243,14 @@ impl Scheduler {
             let missing: Vec<AttemptName> =
                 job.assigned(worker).map(name).filter(|name| !mentioned.contains(name)).collect();
             for name in missing {
-                match (name.task.kind, job.map_sources()) {
-                    (TaskKind::Map, _) => work.push(Work { name, sources: Vec::new() }),
-                    (TaskKind::Reduce, Some(sources)) => work.push(Work { name, sources }),
+                let sources = match name.task.kind {
+                    TaskKind::Map => Some(Vec::new()),
+                    TaskKind::Reduce => job.map_sources(),
+                };
+                match sources {
+                    Some(sources) => work.push(Work { name, sources }),
                     // Map output was lost meanwhile; making it again may need the slot.
-                    (TaskKind::Reduce, None) => job.revoke(name.task, name.attempt),
+                    None => job.revoke(name.task, name.attempt),
                 }
             }
         }

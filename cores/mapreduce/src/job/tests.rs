@@ -103,6 +103,43 @@ fn a_job_runs_its_maps_where_the_input_is_and_then_its_reduces() {
 }
 
 #[test]
+fn a_task_waits_for_its_preferred_node_only_while_that_could_take_it() {
+    let mut scheduler = scheduler(vec![(1, job(&[&[1], &[1], &[3]], 1))]);
+    assert_eq!(started(&beat(&mut scheduler, worker(2), 9, &[])), [], "the others may yet report");
+    assert_eq!(started(&beat(&mut scheduler, worker(1), 1, &[])), [TaskName::map(0)]);
+    let name = beat(&mut scheduler, worker(2), 9, &[]).start[0].name;
+    assert_eq!(name.task, TaskName::map(1), "node 1 is busy");
+    scheduler.tick(300);
+    let told = beat(&mut scheduler, worker(2), 9, &[(name, RUNNING)]);
+    assert_eq!(started(&told), [TaskName::map(2)], "node 3 stays silent");
+}
+
+#[test]
+fn few_tasks_are_spread_over_the_workers_that_have_free_slots() {
+    let mut scheduler = scheduler(Vec::new());
+    for (node, slots) in [(1, 16), (2, 16), (3, 1)] {
+        beat(&mut scheduler, worker(node), slots, &[]);
+    }
+    scheduler.add_job(JobId(1), job(&[], 6), []);
+    let mut tasks = |node, slots| beat(&mut scheduler, worker(node), slots, &[]).start.len();
+    assert_eq!([tasks(1, 16), tasks(2, 16), tasks(3, 1)], [2, 2, 1]);
+    assert_eq!(tasks(1, 16), 3, "node 3 has no slot for its second task");
+}
+
+#[test]
+fn a_heartbeat_that_is_answered_later_gets_new_work_and_keeps_nobody_alive() {
+    let mut scheduler = scheduler(Vec::new());
+    let held = Heartbeat { worker: worker(1), slots: 1, attempts: Vec::new(), jobs: Vec::new() };
+    assert!(!scheduler.heartbeat(&held).is_urgent());
+    scheduler.add_job(JobId(1), job(&[&[]], 1), []);
+    scheduler.tick(TIMEOUT_MS - 1);
+    assert_eq!(started(&scheduler.instruct(&held)), [TaskName::map(0)]);
+    scheduler.tick(TIMEOUT_MS);
+    assert_eq!(scheduler.workers_alive(), 0);
+    assert!(!scheduler.instruct(&held).is_urgent());
+}
+
+#[test]
 fn a_lost_answer_is_given_again_and_nothing_is_given_twice() {
     let mut scheduler = scheduler(vec![(1, job(&[&[], &[]], 1))]);
     let lost = beat(&mut scheduler, worker(1), 1, &[]);

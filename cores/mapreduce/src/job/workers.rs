@@ -11,7 +11,14 @@ use super::names::WorkerId;
 #[derive(Debug)]
 pub(crate) struct Workers {
     timeout_ms: u64,
-    alive: BTreeMap<NodeId, (WorkerId, u64)>,
+    alive: BTreeMap<NodeId, Alive>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Alive {
+    worker: WorkerId,
+    heard: u64,
+    slots: u32,
 }
 
 /// What a sign of life changed.
@@ -30,11 +37,11 @@ impl Workers {
     }
 
     /// A worker gave a sign of life.
-    pub(crate) fn heard(&mut self, worker: WorkerId, now: u64) -> Change {
-        let before = self.alive.insert(worker.node, (worker, now));
-        match before {
-            Some((same, _)) if same == worker => Change::default(),
-            Some((other, _)) => Change { down: Some(other), is_new: true },
+    pub(crate) fn heard(&mut self, worker: WorkerId, slots: u32, now: u64) -> Change {
+        let before = self.alive.insert(worker.node, Alive { worker, heard: now, slots });
+        match before.map(|alive| alive.worker) {
+            Some(same) if same == worker => Change::default(),
+            Some(other) => Change { down: Some(other), is_new: true },
             None => Change { down: None, is_new: true },
         }
     }
@@ -42,13 +49,14 @@ impl Workers {
     /// Assumes that a worker is alive, unless another life of its node is known: it has the usual
     /// time to say so itself.
     pub(crate) fn expect(&mut self, worker: WorkerId, now: u64) -> bool {
-        self.alive.entry(worker.node).or_insert((worker, now)).0 == worker
+        self.alive.entry(worker.node).or_insert(Alive { worker, heard: now, slots: 0 }).worker
+            == worker
     }
 
     /// Workers that have been silent for too long; they are forgotten.
     pub(crate) fn tick(&mut self, now: u64) -> Vec<WorkerId> {
         let mut dead = Vec::new();
-        self.alive.retain(|_, &mut (worker, heard)| {
+        self.alive.retain(|_, &mut Alive { worker, heard, .. }| {
             let is_alive = heard + self.timeout_ms > now;
             if !is_alive {
                 dead.push(worker);
@@ -60,7 +68,12 @@ impl Workers {
 
     /// Workers alive.
     pub(crate) fn iter(&self) -> impl Iterator<Item = WorkerId> {
-        self.alive.values().map(|&(worker, _)| worker)
+        self.alive.values().map(|alive| alive.worker)
+    }
+
+    /// The live worker of a node, and its slots.
+    pub(crate) fn at(&self, node: NodeId) -> Option<(WorkerId, u32)> {
+        self.alive.get(&node).map(|alive| (alive.worker, alive.slots))
     }
 
     /// How many are alive.
@@ -80,11 +93,11 @@ mod tests {
     #[test]
     fn silence_and_a_new_life_end_the_old_one() {
         let mut workers = Workers::new(100);
-        assert_eq!(workers.heard(worker(1, 7), 0), Change { down: None, is_new: true });
-        assert_eq!(workers.heard(worker(1, 7), 50), Change::default());
+        assert_eq!(workers.heard(worker(1, 7), 1, 0), Change { down: None, is_new: true });
+        assert_eq!(workers.heard(worker(1, 7), 1, 50), Change::default());
         assert!(workers.expect(worker(2, 9), 50));
         assert!(!workers.expect(worker(1, 6), 50), "an older life is not expected to come back");
-        let change = workers.heard(worker(1, 8), 60);
+        let change = workers.heard(worker(1, 8), 1, 60);
         assert_eq!(change, Change { down: Some(worker(1, 7)), is_new: true });
         assert_eq!(workers.tick(149), []);
         assert_eq!(workers.tick(150), [worker(2, 9)]);

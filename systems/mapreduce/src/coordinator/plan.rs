@@ -7,7 +7,6 @@ use onefold_files::{CopyOptions, FileSystem, FilesError, Split, SplitRequest, ha
 
 use super::output::OutputFolder;
 use super::select::{find_files, notes};
-use crate::api::limits::MAP_TASKS_MAX;
 use crate::api::{Counters, FileRange, JobSpec, MapReduceError};
 use crate::input::{MapInput, SplitPlanner, is_splittable};
 
@@ -90,7 +89,7 @@ impl Input {
     ) -> Result<Vec<MapInput>, MapReduceError> {
         let growing = std::mem::take(&mut self.growing);
         if growing.is_empty() {
-            return Ok(self.planner.finish());
+            return self.planner.finish();
         }
         let copies = output.copies()?;
         let times: BTreeMap<String, usize> =
@@ -128,7 +127,7 @@ impl Input {
             original.and_then(|path| times.get(path)).copied().unwrap_or(0)
         };
         self.add_all(files, request, times_of_copy).await?;
-        Ok(self.planner.finish())
+        self.planner.finish()
     }
 
     fn request(&self) -> SplitRequest {
@@ -150,12 +149,7 @@ impl Input {
                     self.add(file);
                 }
             }
-            if self.planner.len() > MAP_TASKS_MAX {
-                return Err(MapReduceError::invalid(format!(
-                    "its input makes more than {MAP_TASKS_MAX} splits; use larger ones, or less \
-                     input"
-                )));
-            }
+            self.planner.check()?;
             match page.next {
                 Some(next) => request.start_after = Some(next),
                 None => return Ok(()),

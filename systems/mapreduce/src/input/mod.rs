@@ -2,6 +2,8 @@
 //!
 //! What this module must never do: give a line to two splits, or to none.
 
+#[cfg(test)]
+mod balance_tests;
 mod decode;
 mod lines;
 #[cfg(test)]

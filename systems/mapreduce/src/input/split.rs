@@ -1,12 +1,13 @@
 //! Which map task reads what.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::api::FileRange;
-use crate::api::limits::SPLIT_FILES_MAX;
+use crate::api::limits::{MAP_TASKS_MAX, SPLIT_FILES_MAX};
+use crate::api::{FileRange, MapReduceError};
 
 /// Most bytes that the description of one split takes where jobs are stored.
 const INPUT_BYTES_MAX: usize = 256 << 10;
@@ -14,8 +15,14 @@ const INPUT_BYTES_MAX: usize = 256 << 10;
 /// Bytes that a range's description takes besides its strings, at most.
 const RANGE_OVERHEAD_BYTES: usize = 32;
 
-/// Splits that wait to be filled up at once; each is for another set of hosts.
-const OPEN_SPLITS_MAX: usize = 64;
+/// What opening a range is taken to cost, in bytes of input.
+const RANGE_COST_BYTES: u64 = 64 << 10;
+
+/// Hosts of a range that are considered. Those beyond a chunk's replicas hold only parts of it.
+const RANGE_HOSTS_MAX: usize = 3;
+
+/// Times that each range may move to a host with less to read.
+const BALANCE_PASSES_MAX: usize = 8;
 
 /// Hosts of a split that are remembered.
 const HOSTS_MAX: usize = 5;
@@ -25,7 +32,7 @@ const HOSTS_MAX: usize = 5;
 pub(crate) struct MapInput {
     /// Ranges, one after the other.
     pub(crate) ranges: Vec<FileRange>,
-    /// Nodes that hold most of the bytes, best first; empty when any node is as good.
+    /// Nodes that hold most of the bytes, the preferred one first; empty when any node is as good.
     pub(crate) hosts: Vec<NodeId>,
 }
 
@@ -36,103 +43,191 @@ impl MapInput {
     }
 }
 
-/// Puts ranges of files together to splits: large ranges are splits of their own, small ones are
-/// gathered with others that lie on the same nodes.
+/// Puts ranges of files together to splits. Each range is given to one of its hosts, so that all hosts
+/// have about as much to read. Large ranges are splits of their own; the small ones of a host are gathered.
 pub(crate) struct SplitPlanner {
     target_bytes: u64,
     /// Splits that can be worked on at once.
     slots: usize,
-    /// By best host; ranges without hosts under `None`.
-    open: BTreeMap<Option<NodeId>, Open>,
-    full: Vec<MapInput>,
+    ranges: Vec<Placed>,
+    /// Of all ranges; none counts as more than a split.
+    size: Size,
 }
 
-#[derive(Default)]
-struct Open {
-    ranges: Vec<FileRange>,
+/// A range and the nodes that hold it, the preferred one first.
+struct Placed {
+    range: FileRange,
+    hosts: Vec<NodeId>,
+}
+
+impl Placed {
+    fn cost(&self) -> u64 {
+        self.range.length + RANGE_COST_BYTES
+    }
+}
+
+/// All that is bounded in a split.
+#[derive(Clone, Copy, Default)]
+struct Size {
     bytes: u64,
+    ranges: usize,
     described_bytes: usize,
-    /// Bytes that each node holds.
-    hosts: BTreeMap<NodeId, u64>,
+}
+
+impl Size {
+    fn plus(self, range: &FileRange, target_bytes: u64) -> Self {
+        let described_bytes = range.file.len() + range.etag.len() + RANGE_OVERHEAD_BYTES;
+        Self {
+            bytes: self.bytes + range.length.min(target_bytes),
+            ranges: self.ranges + 1,
+            described_bytes: self.described_bytes + described_bytes,
+        }
+    }
+
+    /// The fewest splits that can hold it.
+    fn splits(self, target_bytes: u64) -> usize {
+        let by_bytes = usize::try_from(self.bytes.div_ceil(target_bytes)).unwrap_or(usize::MAX);
+        let by_ranges = self.ranges.div_ceil(SPLIT_FILES_MAX);
+        by_bytes.max(by_ranges).max(self.described_bytes.div_ceil(INPUT_BYTES_MAX))
+    }
 }
 
 impl SplitPlanner {
     /// A planner of splits of about `target_bytes`, and never more unless one range has more; of at
     /// least `slots` splits, if there are as many ranges.
     pub(crate) fn new(target_bytes: u64, slots: usize) -> Self {
-        let (target_bytes, open, full) = (target_bytes.max(1), BTreeMap::new(), Vec::new());
-        Self { target_bytes, slots, open, full }
+        Self { target_bytes: target_bytes.max(1), slots, ranges: Vec::new(), size: Size::default() }
     }
 
     /// Adds a range. `hosts` are the nodes that hold its bytes, best first.
     pub(crate) fn add(&mut self, range: FileRange, hosts: &[NodeId]) {
-        if range.length == 0 {
-            return;
-        }
-        // Any of its hosts will do: join the fullest split that is open there.
-        let open_at =
-            |host: &NodeId| self.open.get(&Some(*host)).map(|open| (open.bytes, Some(*host)));
-        let joined = hosts.iter().filter_map(open_at).max_by_key(|(bytes, _)| *bytes);
-        let slot = joined.map_or_else(|| hosts.first().copied(), |(_, host)| host);
-        let described_bytes = range.file.len() + range.etag.len() + RANGE_OVERHEAD_BYTES;
-        if let Some(open) = self.open.get(&slot) {
-            let fits = open.bytes + range.length <= self.target_bytes
-                && open.ranges.len() < SPLIT_FILES_MAX
-                && open.described_bytes + described_bytes <= INPUT_BYTES_MAX;
-            if !fits {
-                self.close(slot);
-            }
-        }
-        let open = self.open.entry(slot).or_default();
-        for &host in hosts {
-            *open.hosts.entry(host).or_default() += range.length;
-        }
-        open.bytes += range.length;
-        open.described_bytes += described_bytes;
-        open.ranges.push(range);
-        if open.bytes >= self.target_bytes {
-            self.close(slot);
-        } else if self.open.len() > OPEN_SPLITS_MAX {
-            let fullest = self.open.iter().max_by_key(|(_, open)| open.bytes);
-            let fullest = fullest.map(|(&slot, _)| slot).expect("there are open splits");
-            self.close(fullest);
+        if range.length > 0 {
+            self.size = self.size.plus(&range, self.target_bytes);
+            let hosts = hosts.iter().copied().take(RANGE_HOSTS_MAX).collect();
+            self.ranges.push(Placed { range, hosts });
         }
     }
 
-    /// Splits so far, open ones included.
-    pub(crate) fn len(&self) -> usize {
-        self.full.len() + self.open.len()
+    /// Fails if the ranges so far are certain to make too many splits.
+    pub(crate) fn check(&self) -> Result<(), MapReduceError> {
+        check_splits(self.size.splits(self.target_bytes))
     }
 
     /// All the splits; the largest first, so that the last tasks to run are short.
-    pub(crate) fn finish(mut self) -> Vec<MapInput> {
-        while let Some((&slot, _)) = self.open.first_key_value() {
-            self.close(slot);
+    pub(crate) fn finish(mut self) -> Result<Vec<MapInput>, MapReduceError> {
+        self.balance();
+        let mut splits = Vec::new();
+        let mut small: BTreeMap<Option<NodeId>, Vec<Placed>> = BTreeMap::new();
+        for placed in std::mem::take(&mut self.ranges) {
+            if placed.range.length >= self.target_bytes {
+                splits.push(MapInput { ranges: vec![placed.range], hosts: placed.hosts });
+            } else {
+                small.entry(placed.hosts.first().copied()).or_default().push(placed);
+            }
         }
-        self.spread();
-        self.full.sort_by_key(|input| std::cmp::Reverse(input.bytes()));
-        self.full
+        let groups: Vec<Vec<Placed>> = small.into_values().collect();
+        let parts = self.parts(&groups, self.slots.saturating_sub(splits.len()));
+        for (group, parts) in groups.into_iter().zip(parts) {
+            let lengths = self.cut(&group, parts);
+            let mut ranges = group.into_iter();
+            splits.extend(lengths.into_iter().map(|length| gather(ranges.by_ref().take(length))));
+        }
+        check_splits(splits.len())?;
+        splits.sort_by_key(|input| Reverse(input.bytes()));
+        Ok(splits)
     }
 
-    /// Divides gathered ranges until there is work for every slot. How long a file takes is not known
-    /// from its size: a mapper may ask a slow service about each line.
-    fn spread(&mut self) {
-        while self.full.len() < self.slots {
-            let largest = self.full.iter_mut().max_by_key(|input| input.ranges.len());
-            let Some(input) = largest.filter(|input| input.ranges.len() > 1) else { return };
-            let ranges = input.ranges.split_off(input.ranges.len().div_ceil(2));
-            let hosts = input.hosts.clone();
-            self.full.push(MapInput { ranges, hosts });
+    /// Puts that host of each range first which has least to read. The first pass does not know what
+    /// is still to come, so further ones correct it.
+    fn balance(&mut self) {
+        let mut loads: BTreeMap<NodeId, u64> = BTreeMap::new();
+        for pass in 0..BALANCE_PASSES_MAX {
+            let mut has_moved = pass == 0;
+            for placed in self.ranges.iter_mut().filter(|placed| !placed.hosts.is_empty()) {
+                if pass > 0 {
+                    *loads.entry(placed.hosts[0]).or_default() -= placed.cost();
+                }
+                let load = |&place: &usize| loads.get(&placed.hosts[place]).copied().unwrap_or(0);
+                let least = (0..placed.hosts.len()).min_by_key(load).unwrap_or(0);
+                placed.hosts.swap(0, least);
+                has_moved |= least > 0;
+                *loads.entry(placed.hosts[0]).or_default() += placed.cost();
+            }
+            if !has_moved {
+                return;
+            }
         }
     }
 
-    fn close(&mut self, slot: Option<NodeId>) {
-        let Some(open) = self.open.remove(&slot) else { return };
-        let mut hosts: Vec<(NodeId, u64)> = open.hosts.into_iter().collect();
-        hosts.sort_by_key(|&(host, bytes)| (std::cmp::Reverse(bytes), host));
-        let hosts = hosts.into_iter().take(HOSTS_MAX).map(|(host, _)| host).collect();
-        self.full.push(MapInput { ranges: open.ranges, hosts });
+    /// Into how many splits to cut each group: as many as the bounds ask for, and more until there is
+    /// work for `slots`, however small it is. A mapper may ask a slow service about each line.
+    fn parts(&self, groups: &[Vec<Placed>], slots: usize) -> Vec<usize> {
+        let mut parts: Vec<usize> = groups.iter().map(|group| self.cut(group, 1).len()).collect();
+        let costs: Vec<u64> =
+            groups.iter().map(|group| group.iter().map(Placed::cost).sum()).collect();
+        let divisible = |group: usize, parts: usize| {
+            (parts < groups[group].len()).then(|| (costs[group] / parts as u64, group))
+        };
+        let mut largest: BinaryHeap<(u64, usize)> =
+            (0..groups.len()).filter_map(|group| divisible(group, parts[group])).collect();
+        for _ in parts.iter().sum::<usize>()..slots {
+            let Some((_, group)) = largest.pop() else { break };
+            parts[group] += 1;
+            largest.extend(divisible(group, parts[group]));
+        }
+        parts
     }
+
+    /// How many ranges go into each split, to make `parts` of equal cost; more where the bounds of a
+    /// split ask for it.
+    fn cut(&self, mut ranges: &[Placed], parts: usize) -> Vec<usize> {
+        let mut cost_left: u64 = ranges.iter().map(Placed::cost).sum();
+        let mut lengths = Vec::new();
+        while !ranges.is_empty() {
+            let parts_left = parts.saturating_sub(lengths.len()).max(1);
+            let cost_wanted = cost_left / parts_left as u64;
+            let (mut size, mut cost) = (Size::default(), 0);
+            // Each later part needs a range too.
+            for placed in &ranges[..=ranges.len().saturating_sub(parts_left)] {
+                let larger = size.plus(&placed.range, self.target_bytes);
+                let is_full =
+                    larger.splits(self.target_bytes) > 1 || cost + placed.cost() / 2 > cost_wanted;
+                if is_full && size.ranges > 0 {
+                    break;
+                }
+                (size, cost) = (larger, cost + placed.cost());
+            }
+            lengths.push(size.ranges);
+            (ranges, cost_left) = (&ranges[size.ranges..], cost_left - cost);
+        }
+        lengths
+    }
+}
+
+/// One split of ranges that prefer the same node. Its other hosts are those with half of its bytes.
+fn gather(placed: impl Iterator<Item = Placed>) -> MapInput {
+    let (mut input, mut held) = (MapInput::default(), BTreeMap::<NodeId, u64>::new());
+    let mut preferred = None;
+    for Placed { range, hosts } in placed {
+        preferred = hosts.first().copied();
+        for &host in hosts.iter().skip(1) {
+            *held.entry(host).or_default() += range.length;
+        }
+        input.ranges.push(range);
+    }
+    let half = input.bytes().div_ceil(2);
+    let others = held.into_iter().filter(|&(_, bytes)| bytes >= half).map(|(host, _)| host);
+    input.hosts = preferred.into_iter().chain(others).take(HOSTS_MAX).collect();
+    input
+}
+
+fn check_splits(splits: usize) -> Result<(), MapReduceError> {
+    if splits <= MAP_TASKS_MAX {
+        return Ok(());
+    }
+    Err(MapReduceError::invalid(format!(
+        "its input makes more than {MAP_TASKS_MAX} splits; use larger ones, or less input"
+    )))
 }
 
 #[cfg(test)]
@@ -149,7 +244,7 @@ mod tests {
             let hosts: Vec<NodeId> = hosts.iter().map(|&host| NodeId(host)).collect();
             planner.add(range(file, *length), &hosts);
         }
-        let splits = planner.finish().into_iter();
+        let splits = planner.finish().expect("few splits").into_iter();
         splits
             .map(|split| {
                 let files = split.ranges.into_iter().map(|range| range.file).collect();
@@ -167,14 +262,14 @@ mod tests {
         let splits = plan(
             100,
             &[
-                ("a", 100, &[1, 2]),
+                ("a", 100, &[3, 2]),
                 ("b", 30, &[1]),
                 ("c", 40, &[2]),
                 ("d", 20, &[1]),
                 ("e", 50, &[2]),
             ],
         );
-        assert_eq!(splits[0], (files(&["a"]), vec![1, 2]));
+        assert_eq!(splits[0], (files(&["a"]), vec![3, 2]));
         assert!(splits.contains(&(files(&["b", "d"]), vec![1])));
         assert!(splits.contains(&(files(&["c", "e"]), vec![2])));
         assert_eq!(splits.len(), 3);
@@ -195,11 +290,19 @@ mod tests {
             for number in 0..files {
                 planner.add(range(&number.to_string(), 1), &[NodeId(1)]);
             }
-            let splits = planner.finish();
+            let splits = planner.finish().expect("few splits");
             assert_eq!(splits.len(), expected);
             assert_eq!(splits.iter().map(|split| split.ranges.len()).sum::<usize>(), files);
             assert!(splits.iter().all(|split| split.ranges.len() <= files.div_ceil(expected) + 1));
         }
+    }
+
+    #[test]
+    fn too_many_splits_are_refused_also_where_the_bytes_would_fit() {
+        let mut planner = SplitPlanner::new(100, 1);
+        (0..=MAP_TASKS_MAX).for_each(|_| planner.add(range("", 51), &[]));
+        assert_eq!(planner.check(), Ok(()));
+        assert!(planner.finish().is_err_and(|error| error.to_string().contains("larger ones")));
     }
 
     #[test]
@@ -212,7 +315,7 @@ mod tests {
         for number in 0..2500 {
             planner.add(range(&number.to_string(), 1), &[]);
         }
-        let splits = planner.finish();
+        let splits = planner.finish().expect("few splits");
         assert_eq!(splits.iter().map(|split| split.ranges.len()).sum::<usize>(), 3100);
         for split in splits {
             assert!(split.ranges.len() <= SPLIT_FILES_MAX);

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use super::files::size_and_etag;
-use crate::api::limits::MAP_TASKS_MAX;
 use crate::api::{Counters, FileRange, JobSpec, MapReduceError, Note, is_bookkeeping};
 use crate::input::pattern::{Part, Pattern, is_hidden};
 use crate::input::{MapInput, SplitPlanner, is_splittable};
@@ -37,7 +36,7 @@ pub(super) fn splits(
             note.add(&mut notes, &path.to_string_lossy());
         }
     }
-    Ok((planner.finish(), notes))
+    Ok((planner.finish()?, notes))
 }
 
 fn add_file(planner: &mut SplitPlanner, path: &Path, spec: &JobSpec) -> Result<(), MapReduceError> {
@@ -53,11 +52,7 @@ fn add_file(planner: &mut SplitPlanner, path: &Path, spec: &JobSpec) -> Result<(
         let range = FileRange { file: name.to_owned(), etag: etag.clone(), offset, length };
         planner.add(range, &[]);
         offset += length;
-        if planner.len() > MAP_TASKS_MAX {
-            return Err(MapReduceError::invalid(format!(
-                "its input makes more than {MAP_TASKS_MAX} splits; use larger ones"
-            )));
-        }
+        planner.check()?;
     }
     Ok(())
 }

@@ -24,6 +24,9 @@ impl Job {
         }
         let maps_done = self.maps.iter().filter(|task| task.done.is_some()).count();
         assert_eq!(self.maps_done as usize, maps_done, "the count of done maps equals the maps");
+        let reduces_done = self.reduces.iter().filter(|task| task.done.is_some()).count();
+        assert_eq!(self.reduces_done as usize, reduces_done, "so does that of done reduces");
+        assert_eq!(self.by_age.len(), running.len(), "each running attempt has an age");
         assert_eq!(self.outputs_committed, committed, "each output is committed once");
         if !self.ended {
             let assigned = self.workers.iter().flat_map(|(worker, assigned)| {

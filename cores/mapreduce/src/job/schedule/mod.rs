@@ -1,5 +1,6 @@
 //! The job's state and how events change it.
 
+mod choice;
 mod failure;
 mod invariants;
 mod progress;
@@ -16,6 +17,7 @@ use crate::api::{AttemptFailure, Counters, TaskKind, TaskName};
 use crate::job::names::{AttemptId, WorkerId};
 use crate::job::pending::Pending;
 use crate::job::task::{Done, Running, Task, TaskRecord};
+pub(crate) use choice::Availability;
 
 /// Finished tasks whose times make the median.
 const DURATIONS_MAX: usize = 1000;
@@ -106,6 +108,8 @@ pub enum Action {
 pub struct Job {
     epoch: u64,
     now: u64,
+    /// When this coordinator took the job.
+    began: u64,
     /// The nodes that hold each map task's input.
     hosts: Vec<Vec<NodeId>>,
     maps: Vec<Task>,
@@ -113,10 +117,13 @@ pub struct Job {
     pending_maps: Pending,
     pending_reduces: Pending,
     maps_done: u32,
+    reduces_done: u32,
     /// Output files that have their final names.
     outputs_committed: u32,
     /// Live workers, and what they are working on.
     workers: BTreeMap<WorkerId, BTreeSet<(TaskName, AttemptId)>>,
+    /// All attempts under way with the times of their starts, the oldest first.
+    by_age: BTreeSet<(u64, TaskName, AttemptId)>,
     durations: [VecDeque<u64>; 2],
     counters: Counters,
     failed_attempts: u32,
@@ -139,14 +146,17 @@ impl Job {
         let mut job = Self {
             epoch,
             now,
+            began: now,
             maps: tasks(hosts.len()),
             reduces: tasks(reduces as usize),
             hosts,
             pending_maps: Pending::default(),
             pending_reduces: Pending::default(),
             maps_done: 0,
+            reduces_done: 0,
             outputs_committed: 0,
             workers: BTreeMap::new(),
+            by_age: BTreeSet::new(),
             durations: Default::default(),
             counters: Counters::default(),
             failed_attempts: 0,
@@ -175,7 +185,7 @@ impl Job {
     /// A worker is dead: its attempts are lost, and so is its map output while it is needed.
     pub(crate) fn worker_down(&mut self, worker: WorkerId) {
         for (task, attempt) in self.workers.remove(&worker).unwrap_or_default() {
-            self.task_mut(task).running.remove(&attempt);
+            self.stop_running(task, attempt);
             self.make_pending_if_idle(task);
         }
         if !self.needs_map_output() {
@@ -200,36 +210,14 @@ impl Job {
         }
     }
 
-    /// A worker that is alive could do more. Answers what.
-    pub(crate) fn offer(&mut self, worker: WorkerId) -> Option<Assignment> {
-        if self.ended || !self.workers.contains_key(&worker) {
-            return None;
-        }
-        let kind = self.kind_to_run();
-        let (tasks, pending) = match kind {
-            TaskKind::Map => (&self.maps, &self.pending_maps),
-            TaskKind::Reduce => (&self.reduces, &self.pending_reduces),
-        };
-        // A task that failed on a node should be tried on another one, if there is one.
-        let may_run = |index: u32| {
-            let failed_on = &tasks[index as usize].failed_on;
-            !failed_on.contains(&worker.node)
-                || self.workers.keys().all(|other| failed_on.contains(&other.node))
-        };
-        let chosen = pending.choose(worker.node, may_run);
-        let index = match chosen {
-            Some(index) => index,
-            None if pending.is_empty() => self.straggler(kind, worker)?,
-            None => return None,
-        };
-        let task = TaskName { kind, index };
+    /// Starts an attempt at the task that was [chosen](Self::choose) for a worker.
+    pub(crate) fn assign(&mut self, task: TaskName, worker: WorkerId) {
         self.unqueue(task);
         let (epoch, now) = (self.epoch, self.now);
         let state = self.task_mut(task);
         state.last_number += 1;
         let attempt = AttemptId { epoch, number: state.last_number };
         self.start(task, attempt, worker, now);
-        Some(Assignment { task, attempt })
     }
 
     /// A worker that is alive reports on an attempt. The same report may come any number of times.
@@ -306,7 +294,12 @@ impl Job {
 
     /// Attempts under way.
     pub(crate) fn running(&self) -> usize {
-        self.workers.values().map(BTreeSet::len).sum()
+        self.by_age.len()
+    }
+
+    /// Attempts under way at a worker.
+    pub(crate) fn running_at(&self, worker: WorkerId) -> usize {
+        self.workers.get(&worker).map_or(0, BTreeSet::len)
     }
 
     /// Whether nothing more will happen.
@@ -376,7 +369,7 @@ impl Job {
     }
 
     /// Whether a task makes an output file, rather than something for the reducers.
-    fn has_output(&self, task: TaskName) -> bool {
+    pub fn has_output(&self, task: TaskName) -> bool {
         task.kind == TaskKind::Reduce || self.reduces.is_empty()
     }
 
@@ -390,7 +383,7 @@ impl Job {
     }
 
     fn needs_map_output(&self) -> bool {
-        self.reduces.iter().any(|task| task.done.is_none())
+        (self.reduces_done as usize) < self.reduces.len()
     }
 
     fn make_pending(&mut self, task: TaskName) {
@@ -424,13 +417,18 @@ impl Job {
         assert!(before.is_none(), "attempt {attempt} at {task} started twice");
         let assigned = self.workers.get_mut(&worker).expect("only live workers get work");
         assigned.insert((task, attempt));
+        self.by_age.insert((since, task, attempt));
     }
 
     /// An attempt is over.
     fn finish_attempt(&mut self, task: TaskName, attempt: AttemptId) -> Option<Running> {
-        let state = self.task_mut(task);
-        state.ended.insert(attempt);
-        let running = state.running.remove(&attempt)?;
+        self.task_mut(task).ended.insert(attempt);
+        self.stop_running(task, attempt)
+    }
+
+    fn stop_running(&mut self, task: TaskName, attempt: AttemptId) -> Option<Running> {
+        let running = self.task_mut(task).running.remove(&attempt)?;
+        self.by_age.remove(&(running.since, task, attempt));
         if let Some(assigned) = self.workers.get_mut(&running.worker) {
             assigned.remove(&(task, attempt));
         }
@@ -469,6 +467,7 @@ impl Job {
         self.unqueue(task);
         self.counters.merge(&counters);
         self.maps_done += u32::from(task.kind == TaskKind::Map);
+        self.reduces_done += u32::from(task.kind == TaskKind::Reduce);
         let done = Done { attempt, worker, counters, recorded, committed: false };
         let before = self.task_mut(task).done.replace(done);
         assert!(before.is_none(), "{task} was done twice");
@@ -501,6 +500,7 @@ impl Job {
         state.ended.insert(done.attempt);
         self.counters.subtract(&done.counters);
         self.maps_done -= u32::from(task.kind == TaskKind::Map);
+        self.reduces_done -= u32::from(task.kind == TaskKind::Reduce);
         self.make_pending_if_idle(task);
     }
 
