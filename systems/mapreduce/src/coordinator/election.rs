@@ -7,7 +7,7 @@ use onefold_authz::Authorizer;
 use onefold_files::FileSystem;
 use onefold_kv::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, Kv, KvError, LeaseGrantRequest,
-    LeaseId, Operation, PutRequest, RangeRequest, RangeResponse, TxnRequest,
+    LeaseId, Operation, PutRequest, TxnRequest,
 };
 use onefold_transport::Peers;
 use onefold_types::NodeId;
@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::records::{COORDINATOR, CoordinatorRecord, decode, encode};
+use super::observer::{Leadership, Observed, Observer};
+use super::records::{COORDINATOR, CoordinatorRecord, encode};
 use super::store::Store;
 use super::term::{Call, HeartbeatReply, Term};
 use crate::job::Heartbeat;
@@ -26,18 +27,6 @@ use crate::timing::Timing;
 /// Heartbeats that wait for the coordinator.
 const CALLS_MAX: usize = 1024;
 
-/// How long a read may wait for a quorum before this node counts as cut off.
-const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The elected coordinator, as this node knows it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Leadership {
-    /// Where it is.
-    pub(crate) node: NodeId,
-    /// Which one it is: later ones have greater numbers.
-    pub(crate) epoch: u64,
-}
-
 /// What a coordinator works with.
 #[derive(Clone)]
 pub(crate) struct Context {
@@ -45,6 +34,8 @@ pub(crate) struct Context {
     pub(crate) store: Store,
     pub(crate) files: Arc<dyn FileSystem>,
     pub(crate) peers: Peers,
+    /// Attempts that this node's worker can make at once.
+    pub(crate) slots: u32,
     pub(crate) timing: Timing,
     /// None on a plain cluster.
     pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
@@ -53,7 +44,7 @@ pub(crate) struct Context {
 /// This node's candidate, and the way to it while it is the elected one.
 #[derive(Clone)]
 pub(crate) struct Coordinator {
-    leadership: watch::Receiver<Option<Leadership>>,
+    observed: watch::Receiver<Observed>,
     calls: watch::Receiver<Option<mpsc::Sender<Call>>>,
     /// Busy while this node is the coordinator.
     pub(crate) worker: Worker,
@@ -62,54 +53,94 @@ pub(crate) struct Coordinator {
 impl Coordinator {
     /// Starts to observe who is elected, and to stand for election.
     pub(crate) fn start(context: Context, tasks: &TaskTracker, stop: CancellationToken) -> Self {
-        let (leadership_sender, leadership) = watch::channel(None);
+        let (sender, observed) = watch::channel(Observed::Unknown);
+        let (kv, timing) = (context.store.kv().clone(), context.timing);
+        let observer = Observer { kv, timing, observed: sender };
+        tasks.spawn(stop.clone().run_until_cancelled_owned(observer.run()));
         let (calls_sender, calls) = watch::channel(None);
         let worker = Worker::new("job-coordinator");
-        let candidate = Candidate {
-            context,
-            leadership: leadership_sender,
-            calls: calls_sender,
-            worker: worker.clone(),
-            stop,
-        };
-        tasks.spawn(candidate.run());
-        Self { leadership, calls, worker }
+        let candidate = Candidate { context, calls: calls_sender, worker: worker.clone(), stop };
+        tasks.spawn(candidate.run(observed.clone()));
+        Self { observed, calls, worker }
     }
 
-    /// Who is elected, as far as this node knows.
-    pub(crate) fn leadership(&self) -> Option<Leadership> {
-        *self.leadership.borrow()
+    /// Who is elected and whether there are jobs, as far as this node knows.
+    pub(crate) fn observed(&self) -> watch::Receiver<Observed> {
+        self.observed.clone()
     }
 
-    /// Passes a heartbeat to the coordinator. `None` when it is not here.
-    pub(crate) async fn heartbeat(&self, heartbeat: Heartbeat) -> Option<HeartbeatReply> {
+    /// Passes a heartbeat to the coordinator, which `may_wait` with its answer until it has something to
+    /// say. `None` when it is not here.
+    pub(crate) async fn heartbeat(
+        &self,
+        heartbeat: Heartbeat,
+        may_wait: bool,
+    ) -> Option<HeartbeatReply> {
         let calls = self.calls.borrow().clone()?;
         let (reply, answer) = oneshot::channel();
-        calls.send(Call { heartbeat, reply }).await.ok()?;
+        calls.send(Call { heartbeat, may_wait, reply }).await.ok()?;
         answer.await.ok()
     }
 }
 
+/// The turn in which a node stands for election, when `ahead` nodes come before it: the first node alone,
+/// then twice as many in each turn. So few stand at once, and few turns pass however many are dead.
+fn turn(ahead: usize) -> u32 {
+    (ahead + 1).ilog2()
+}
+
 struct Candidate {
     context: Context,
-    leadership: watch::Sender<Option<Leadership>>,
     calls: watch::Sender<Option<mpsc::Sender<Call>>>,
     worker: Worker,
     stop: CancellationToken,
 }
 
 impl Candidate {
-    async fn run(self) {
+    async fn run(self, mut observed: watch::Receiver<Observed>) {
+        let (me, pause) = (self.context.node, self.context.timing.election_pause);
+        let mut last_elected = None;
         while !self.stop.is_cancelled() {
-            let outcome = self.observe_or_lead().await;
+            let now = *observed.borrow_and_update();
+            last_elected = now.leadership().map(|elected| elected.node).or(last_elected);
+            let outcome = match now {
+                // An earlier life of this node, or its last term: nobody else may end it sooner.
+                Observed::Elected { leadership: Leadership { node, epoch }, .. } if node == me => {
+                    self.resign(epoch).await
+                }
+                Observed::Vacant => {
+                    let nodes = self.context.peers.addresses().into_keys();
+                    let ahead = nodes.filter(|&node| node < me && Some(node) != last_elected);
+                    if self.changes_within(&mut observed, pause * turn(ahead.count())).await {
+                        continue;
+                    }
+                    self.campaign().await
+                }
+                Observed::Elected { .. } | Observed::Unknown => {
+                    self.worker.recover();
+                    self.changes_within(&mut observed, Duration::MAX).await;
+                    continue;
+                }
+            };
             self.worker.record(&outcome);
             if let Err(error) = outcome {
                 tracing::debug!(%error, "the election of a coordinator has to wait");
             }
-            tokio::select! {
-                () = self.stop.cancelled() => {}
-                () = sleep(self.context.timing.election_poll) => {}
-            }
+            // Also after news: a term that fails at once must not keep every node busy.
+            self.stop.run_until_cancelled(sleep(2 * pause)).await;
+        }
+    }
+
+    /// Waits for news, at most for `time`. A node that stops has news.
+    async fn changes_within(
+        &self,
+        observed: &mut watch::Receiver<Observed>,
+        time: Duration,
+    ) -> bool {
+        tokio::select! {
+            _ = observed.changed() => true,
+            () = self.stop.cancelled() => true,
+            () = sleep(time) => false,
         }
     }
 
@@ -117,47 +148,7 @@ impl Candidate {
         self.context.store.kv().as_ref()
     }
 
-    async fn observe_or_lead(&self) -> Result<(), KvError> {
-        let Some(response) = self.read_record().await else { return Ok(()) };
-        let Some(found) = response.kvs.first() else { return self.campaign().await };
-        let epoch = found.create_revision.get();
-        match decode::<CoordinatorRecord>(&found.key, &found.value) {
-            Ok(record) if record.node != self.context.node => {
-                self.publish(Some(Leadership { node: record.node, epoch }));
-            }
-            // An earlier life of this node, or its last term: nobody else may end it sooner.
-            Ok(_) => self.resign(epoch).await?,
-            Err(error) => tracing::error!(%error, "the coordinator's record cannot be read"),
-        }
-        Ok(())
-    }
-
-    /// Reads who is elected from a quorum. A node without one forgets the coordinator, so its worker falls
-    /// silent and loses its tasks. It might still reach the coordinator, but it cannot open their files.
-    async fn read_record(&self) -> Option<RangeResponse> {
-        let mut read = self.kv().range(RangeRequest::key(COORDINATOR));
-        let outcome = match timeout(QUORUM_TIMEOUT, &mut read).await {
-            Ok(outcome) => outcome,
-            Err(_) => {
-                self.publish(None);
-                // A late answer counts, or a node on a slow link would never work.
-                let late = timeout(self.context.timing.worker_timeout, read);
-                self.stop.run_until_cancelled(late).await?.ok()?
-            }
-        };
-        outcome.inspect_err(|_| self.publish(None)).ok()
-    }
-
-    fn publish(&self, leadership: Option<Leadership>) {
-        self.leadership.send_if_modified(|current| {
-            let is_news = *current != leadership;
-            *current = leadership;
-            is_news
-        });
-    }
-
     async fn resign(&self, epoch: u64) -> Result<(), KvError> {
-        self.publish(None);
         let mine = CompareTarget::CreateRevision(epoch as i64);
         let request = TxnRequest {
             compare: vec![Compare::new(COORDINATOR, CompareResult::Equal, mine)],
@@ -168,7 +159,6 @@ impl Candidate {
     }
 
     async fn campaign(&self) -> Result<(), KvError> {
-        self.publish(None);
         let ttl_seconds = self.context.timing.lease_seconds;
         let granted = Instant::now();
         let request = LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds };
@@ -203,7 +193,6 @@ impl Candidate {
         self.worker.recover();
         let (calls, inbox) = mpsc::channel(CALLS_MAX);
         self.calls.send_replace(Some(calls));
-        self.publish(Some(Leadership { node, epoch }));
         let term = Term::new(self.context.clone(), epoch);
         let why = tokio::select! {
             () = self.stop.cancelled() => "it is stopping",
@@ -211,7 +200,6 @@ impl Candidate {
             () = term.run(inbox) => "another one was elected",
         };
         self.calls.send_replace(None);
-        self.publish(None);
         tracing::info!(%node, epoch, "this node does not coordinate the jobs any more: {why}");
     }
 
@@ -232,5 +220,16 @@ impl Candidate {
                 return;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_node_stands_first_and_twice_as_many_in_each_further_turn() {
+        let standing = |number| (0..100).filter(|&ahead| turn(ahead) == number).count();
+        assert_eq!([0, 1, 2, 3, 4, 5, 6, 7].map(standing), [1, 2, 4, 8, 16, 32, 37, 0]);
     }
 }

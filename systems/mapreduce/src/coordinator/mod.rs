@@ -12,12 +12,13 @@
 //!
 //! All that a successor needs is in kv, and every write of a coordinator carries the condition that
 //! it is still the elected one. What is only in memory (what runs where) comes back with the
-//! workers' heartbeats.
+//! workers' heartbeats. The other nodes watch only the lease's key and the list of active jobs.
 //!
 //! What this module must never do: tell a worker anything that a deposed coordinator believes. Each
 //! answer carries the coordinator's epoch, and workers follow only the highest that they have seen.
 
 mod election;
+mod observer;
 mod output;
 mod plan;
 mod records;
@@ -26,6 +27,7 @@ mod store;
 mod term;
 
 pub(crate) use election::{Context, Coordinator};
+pub(crate) use observer::{Leadership, Observed};
 pub(crate) use output::OutputFolder;
 pub(crate) use select::find_files;
 pub(crate) use store::Store;

@@ -111,6 +111,10 @@ pub(super) const ACTIVE: &str = "mapreduce/active/";
 pub(super) const STATE: &str = "mapreduce/state/";
 pub(super) const GARBAGE: &str = "mapreduce/garbage/";
 
+/// The first key and the end of the range that every node watches: the active jobs and the coordinator.
+/// No other record may sort into it.
+pub(super) const OBSERVED: (&str, &str) = (ACTIVE, "mapreduce/coordinator\0");
+
 pub(super) fn token_key(token: u64) -> String {
     format!("mapreduce/token/{token:016x}")
 }
@@ -172,6 +176,17 @@ mod tests {
         assert_eq!(job_of(state_key(JobId(77)).as_bytes(), STATE), Some(JobId(77)));
         let tasks = [TaskName::map(9), TaskName::map(10), TaskName::reduce(0)];
         assert!(tasks.map(|task| done_key(JobId(1), task)).is_sorted());
+    }
+
+    #[test]
+    fn nodes_observe_no_record_of_a_task() {
+        let is_observed = |key: &str| (OBSERVED.0..OBSERVED.1).contains(&key);
+        let job = JobId(1);
+        assert!(is_observed(COORDINATOR) && is_observed(&active_key(job)));
+        let of_job = [spec_key, state_key, garbage_key, plan_key, splits_prefix, done_prefix];
+        for key in of_job.map(|key| key(job)).into_iter().chain([token_key(1), NEXT.to_owned()]) {
+            assert!(!is_observed(&key), "{key}");
+        }
     }
 
     #[test]

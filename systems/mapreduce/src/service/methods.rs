@@ -1,4 +1,4 @@
-//! The calls between nodes (258 to 263) and of clients (264 to 319).
+//! The calls between nodes (258 and 259) and of clients (264 to 319).
 
 use onefold_transport::{RemoteCode, RemoteError, methods};
 use serde::{Deserialize, Serialize};

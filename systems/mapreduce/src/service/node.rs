@@ -19,9 +19,12 @@ use super::methods::{
 };
 use crate::api::{JobId, MapReduce, MapReduceError};
 use crate::attempt::TaskLimits;
-use crate::coordinator::{Context, Coordinator, Store};
+use crate::coordinator::{Context, Coordinator, HeartbeatReply, Store};
+use crate::job::Heartbeat;
 use crate::timing::Timing;
-use crate::worker::{FetchMethod, HeartbeatMethod, Protection, Worker, WorkerConfig};
+use crate::worker::{
+    FetchManyMethod, FetchMethod, HeartbeatMethod, PollMethod, Protection, Worker, WorkerConfig,
+};
 
 /// MapReduce's part of a node.
 pub struct MapReduceNode {
@@ -134,6 +137,7 @@ impl MapReduceNode {
             store: store.clone(),
             files: files.clone(),
             peers: peers.clone(),
+            slots,
             timing,
             authorizer,
         };
@@ -172,22 +176,26 @@ impl MapReduceNode {
 
     /// Answers the calls of other nodes and of clients.
     pub fn register(&self, router: &mut Router) {
-        let coordinator = self.coordinator.clone();
-        router.node_call::<HeartbeatMethod, _, _>(move |_, heartbeat, _| {
-            let coordinator = coordinator.clone();
-            async move {
-                let reply = coordinator.heartbeat(heartbeat).await;
-                let nobody = || {
-                    let reason = "the coordinator is not here, or not ready";
-                    RemoteError::new(RemoteCode::Unavailable, reason)
-                };
-                Ok((reply.ok_or_else(nobody)?, Bytes::new()))
-            }
+        self.register_required(router);
+        router.answer_node(PollMethod, &self.coordinator, |coordinator, _, heartbeat| {
+            answer_heartbeat(coordinator, heartbeat, true)
+        });
+        let worker = self.local.worker.clone();
+        router.node_call::<FetchManyMethod, _, _>(move |_, requests, _| {
+            let worker = worker.clone();
+            async move { worker.fetch(requests).await }
+        });
+    }
+
+    /// Answers the calls that 0.2.0 answers too. Callers of the others fall back to these.
+    pub(super) fn register_required(&self, router: &mut Router) {
+        router.answer_node(HeartbeatMethod, &self.coordinator, |coordinator, _, heartbeat| {
+            answer_heartbeat(coordinator, heartbeat, false)
         });
         let worker = self.local.worker.clone();
         router.node_call::<FetchMethod, _, _>(move |_, request, _| {
             let worker = worker.clone();
-            async move { worker.fetch(request).await }
+            async move { worker.fetch(vec![request]).await.map(|(it, bytes)| (it[0], bytes)) }
         });
         let worker = self.local.worker.clone();
         router.node_call::<NodeLogsMethod, _, _>(move |_, request, _| {
@@ -223,4 +231,14 @@ impl MapReduceNode {
         self.tasks.close();
         self.tasks.wait().await;
     }
+}
+
+async fn answer_heartbeat(
+    coordinator: Coordinator,
+    heartbeat: Heartbeat,
+    may_wait: bool,
+) -> Result<HeartbeatReply, RemoteError> {
+    let reason = "the coordinator is not here, or not ready";
+    let reply = coordinator.heartbeat(heartbeat, may_wait).await;
+    reply.ok_or_else(|| RemoteError::new(RemoteCode::Unavailable, reason))
 }

@@ -8,6 +8,7 @@ use tokio::runtime::Handle;
 use super::fetch::{Fetch, blocking};
 use super::files::ClusterFiles;
 use super::folder::{Folder, remove_tree};
+use crate::api::Program;
 use crate::attempt::{Attempt, TaskError};
 use crate::coordinator::{OutputFolder, WorkOrderInput};
 use crate::job::{AttemptName, MapSource, Report, WorkerId};
@@ -59,6 +60,7 @@ impl Executor {
             runtime: Handle::current(),
             bucket: output.bucket().to_owned(),
             temporary: output.temporary(),
+            ahead: Default::default(),
         })
     }
 
@@ -72,6 +74,10 @@ impl Executor {
         let output = self.folder.map_output(attempt.job, index, attempt.attempt);
         let made = match input {
             WorkOrderInput::Map(split) => {
+                // A command may take any time over a file, and the chunks of the next may move meanwhile.
+                if !matches!(attempt.spec.program, Program::Streaming { .. }) {
+                    files.expect(&split.ranges);
+                }
                 tokio::task::spawn_blocking(move || {
                     let input = TaskInput::Map { input: &split, output: &output };
                     execute(&attempt, input, &files, &[])

@@ -1,5 +1,6 @@
 //! Getting the segments of one partition from all map outputs.
 
+use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -11,9 +12,9 @@ use onefold_cipher::{Vault, VaultFile};
 use onefold_transport::{CallError, Class, Peers, RemoteCode};
 use tokio::time::{Instant, sleep};
 
-use super::FetchMethod;
 use super::folder::Folder;
-use super::serve::{FetchRequest, FetchResponse};
+use super::serve::{FetchRequest, FetchResponse, REQUESTS_MAX};
+use super::{FetchManyMethod, FetchMethod};
 use crate::api::limits::FETCHES_MAX;
 use crate::attempt::{Attempt, TaskError};
 use crate::job::{MapSource, WorkerId};
@@ -69,31 +70,69 @@ impl Fetch {
     /// Fetches a segment from each map output; those that are not empty, in the order of the map
     /// tasks, and the number of records in all.
     pub(super) async fn run(self, sources: &[MapSource]) -> Result<(Vec<Source>, u64), TaskError> {
-        let this = &self;
-        let sources = sources.iter().copied();
-        let fetches = (0_u32..).zip(sources).map(|(map, source)| this.segment(map, source));
-        let fetched: Vec<Fetched> =
-            futures::stream::iter(fetches).buffered(FETCHES_MAX).try_collect().await?;
-        let (mut segments, mut records) = (Vec::new(), 0);
-        for (source, records_in) in fetched.into_iter().flatten() {
-            segments.push(source);
-            records += records_in;
+        let mut by_worker: BTreeMap<WorkerId, Vec<(u32, MapSource)>> = BTreeMap::new();
+        for (map, &source) in (0..).zip(sources) {
+            by_worker.entry(source.worker).or_default().push((map, source));
         }
-        Ok((segments, records))
+        // Each reducer begins at another worker, or all would ask the same one at once.
+        let mut groups: Vec<_> = by_worker.into_values().collect();
+        let first = self.attempt.task.index as usize % groups.len().max(1);
+        groups.rotate_left(first);
+        let fetches = futures::stream::iter(groups).map(|maps| self.segments(maps));
+        let mut fetched: Vec<_> = fetches.buffer_unordered(FETCHES_MAX).try_concat().await?;
+        fetched.sort_by_key(|(source, _)| source.origin);
+        let records = fetched.iter().map(|(_, records)| records).sum();
+        Ok((fetched.into_iter().map(|(source, _)| source).collect(), records))
     }
 
-    async fn segment(&self, map: u32, source: MapSource) -> Result<Fetched, TaskError> {
-        self.attempt.stop.check()?;
-        if source.worker == self.me {
-            return self.local_segment(map, source).await;
+    /// The segments that are not empty of one worker's map outputs. Small ones share a call.
+    async fn segments(&self, maps: Vec<(u32, MapSource)>) -> Result<Vec<(Source, u64)>, TaskError> {
+        let (mut fetched, mut left) = (Vec::new(), maps.as_slice());
+        let mut asks_for_many = true;
+        while let Some(&(map, source)) = left.first() {
+            self.attempt.stop.check()?;
+            if source.worker == self.me {
+                fetched.extend(self.local_segment(map, source).await?);
+                left = &left[1..];
+                continue;
+            }
+            let many = if asks_for_many { self.first_pieces(left).await } else { None };
+            asks_for_many = many.is_some();
+            let (responses, mut bytes) = match many {
+                Some(answer) => answer,
+                None => self.piece(map, source, 0).await.map(|(it, bytes)| (vec![it], bytes))?,
+            };
+            for (&(map, source), &response) in left.iter().zip(&responses) {
+                if response.length > 0 {
+                    let length = usize::try_from(response.length).unwrap_or(usize::MAX);
+                    let first = bytes.split_to(length.min(bytes.len()));
+                    let bytes = self.rest(map, source, response, first).await?;
+                    self.attempt.count("shuffled_bytes", response.length);
+                    fetched.push((Source { bytes, origin: Some(map) }, response.records));
+                }
+            }
+            left = &left[responses.len()..];
         }
-        let (response, first) = self.piece(map, source, 0).await?;
-        if response.length == 0 {
-            return Ok(None);
-        }
-        let bytes = self.rest(map, source, response, first).await?;
-        self.attempt.count("shuffled_bytes", response.length);
-        Ok(Some((Source { bytes, origin: Some(map) }, response.records)))
+        Ok(fetched)
+    }
+
+    /// The beginnings of the first few of one worker's segments. `None` after any failure, as with a
+    /// worker of 0.2.0: [`piece`](Self::piece) then tries again and tells which output is lost.
+    async fn first_pieces(&self, maps: &[(u32, MapSource)]) -> Option<(Vec<FetchResponse>, Bytes)> {
+        let node = maps.first()?.1.worker.node;
+        let maps = maps.iter().take(REQUESTS_MAX);
+        let requests: Vec<_> = maps.map(|&(map, source)| self.request(map, source, 0)).collect();
+        let (body, timeout) = (Bytes::new(), self.retry_timeout);
+        let call = self.peers.call::<FetchManyMethod>(node, Class::Bulk, &requests, body, timeout);
+        let (responses, bytes) = call.await.ok()?;
+        self.attempt.stop.note_activity();
+        (1..=requests.len()).contains(&responses.len()).then_some((responses, bytes))
+    }
+
+    fn request(&self, map: u32, source: MapSource, offset: u64) -> FetchRequest {
+        let MapSource { worker, attempt } = source;
+        let (job, partition) = (self.attempt.job, self.attempt.task.index);
+        FetchRequest { worker, job, map, attempt, partition, offset }
     }
 
     /// What this node made itself is read where it lies.
@@ -178,14 +217,7 @@ impl Fetch {
         source: MapSource,
         offset: u64,
     ) -> Result<(FetchResponse, Bytes), TaskError> {
-        let request = FetchRequest {
-            worker: source.worker,
-            job: self.attempt.job,
-            map,
-            attempt: source.attempt,
-            partition: self.attempt.task.index,
-            offset,
-        };
+        let request = self.request(map, source, offset);
         let deadline = Instant::now() + self.retry_timeout;
         loop {
             self.attempt.stop.check()?;

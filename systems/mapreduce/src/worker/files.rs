@@ -1,5 +1,6 @@
 //! The cluster's files as tasks see them: streams read and written from threads that may block.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use futures::StreamExt;
 use onefold_files::{
     CreateOptions, FilePath, FileReader, FileSystem, FileWriter, FilesError, FinishOptions,
 };
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant, sleep};
@@ -18,6 +20,9 @@ use crate::attempt::{InputFile, OutputFile, Pieces, TaskError, TaskFiles};
 
 /// Pieces read ahead of a mapper, besides what the file system reads ahead itself.
 const PIECES_AHEAD: usize = 2;
+
+/// Files of a split that are opened at once.
+const OPENS_MAX: usize = 32;
 
 /// First pause before something is tried again; it doubles up to [`RETRY_PAUSE_MAX`].
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -31,12 +36,48 @@ pub(super) struct ClusterFiles {
     pub(super) bucket: String,
     /// Ends in `/`.
     pub(super) temporary: String,
+    pub(super) ahead: Mutex<Ahead>,
+}
+
+/// Ranges that will be read in this order. Their files are opened in batches, since the leader of the
+/// namespace confirms reads that arrive together in one round.
+#[derive(Default)]
+pub(super) struct Ahead {
+    ranges: VecDeque<FileRange>,
+    /// For the first of the ranges; `None` where opening failed.
+    readers: VecDeque<Option<FileReader>>,
+}
+
+impl ClusterFiles {
+    /// Announces the ranges that will be opened.
+    pub(super) fn expect(&self, ranges: &[FileRange]) {
+        self.ahead.lock().ranges = ranges.iter().cloned().collect();
+    }
+
+    /// A reader for the next range that was announced, unless its file has to be opened with more care.
+    fn open_ahead(&self, range: &FileRange) -> Option<FileReader> {
+        let mut ahead = self.ahead.lock();
+        if ahead.ranges.front() != Some(range) {
+            return None;
+        }
+        if ahead.readers.is_empty() {
+            let opens = ahead.ranges.iter().take(OPENS_MAX).map(|range| async {
+                let path: FilePath = range.file.parse().ok()?;
+                let reader = self.files.open(path.bucket(), path.key()).await.ok()?;
+                (reader.info().etag == range.etag).then_some(reader)
+            });
+            ahead.readers = self.runtime.block_on(futures::future::join_all(opens)).into();
+        }
+        ahead.ranges.pop_front();
+        ahead.readers.pop_front().flatten()
+    }
 }
 
 impl TaskFiles for ClusterFiles {
     fn open(&self, range: &FileRange) -> Result<Box<dyn InputFile + '_>, TaskError> {
         let path: FilePath = range.file.parse()?;
-        let reader = match self.runtime.block_on(open(&self.files, &path, &range.etag)) {
+        let open_now = || self.runtime.block_on(open(&self.files, &path, &range.etag));
+        let reader = match self.open_ahead(range).map_or_else(open_now, Ok) {
             // Unlike other errors, it does not say which file it is about.
             Err(error @ FilesError::Invalid { .. }) => {
                 return Err(TaskError::Input {

@@ -1,4 +1,7 @@
 //! The worker's loop: it reports its attempts to the coordinator and executes the orders in the reply.
+//!
+//! Without a job it sends nothing. The end of an attempt is reported at once. Other heartbeats are long
+//! polls, which the coordinator answers when it has something to say.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -9,25 +12,27 @@ use bytes::Bytes;
 use onefold_cipher::Vault;
 use onefold_files::FileSystem;
 use onefold_sandbox::Sandbox;
-use onefold_transport::{Peers, RemoteError};
+use onefold_transport::{CallError, Peers, RemoteCode, RemoteError};
 use onefold_types::NodeId;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::HeartbeatMethod;
 use super::attempts::Executor;
 use super::folder::Folder;
-use super::serve::{FetchRequest, FetchResponse, read_piece};
+use super::serve::{FetchRequest, FetchResponse, read_pieces};
 use super::timeline::Timeline;
+use super::{HeartbeatMethod, PollMethod};
 use crate::api::limits::LOGS_ANSWER_BYTES_MAX;
 use crate::api::{AttemptLog, AttemptSpan, JobId, JobSpec, LogRequest, MapReduceError};
 use crate::attempt::{Attempt, Running, TaskLimits};
-use crate::coordinator::{Coordinator, HeartbeatReply, WorkOrder};
+use crate::coordinator::{Coordinator, HeartbeatReply, Leadership, Observed, WorkOrder};
 use crate::job::{AttemptName, AttemptReport, Heartbeat, Report, WorkerId};
 use crate::timing::Timing;
 
-/// How long a heartbeat may take.
+/// How long a heartbeat may take, a long poll included.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How a node is kept from its jobs, and their traces from a thief of its disk. By default, not at all.
@@ -75,7 +80,7 @@ impl Worker {
         let folder = Folder::open(&config.folder, config.protection.vault)?;
         let me = WorkerId { node: config.node, incarnation: rand::random() };
         let timing = config.timing;
-        let executor = Executor { me, folder: folder.clone(), files, peers, timing };
+        let executor = Executor { me, folder: folder.clone(), files, peers: peers.clone(), timing };
         let timeline = Timeline::default();
         let lanes = Loop {
             timeline: timeline.clone(),
@@ -83,7 +88,9 @@ impl Worker {
             slots: config.slots,
             limits: config.limits,
             sandbox: config.protection.sandbox,
-            coordinator,
+            observed: coordinator.observed(),
+            link: Link { me: me.node, coordinator, peers, epoch_without_polls: None },
+            has_news: false,
             epoch: 0,
             jobs: BTreeMap::new(),
             running: BTreeMap::new(),
@@ -99,16 +106,14 @@ impl Worker {
         self.timeline.of(job)
     }
 
-    /// Hands a piece of map output to a reducer.
+    /// Hands pieces of map output to a reducer.
     pub(crate) async fn fetch(
         &self,
-        request: FetchRequest,
-    ) -> Result<(FetchResponse, Bytes), RemoteError> {
+        requests: Vec<FetchRequest>,
+    ) -> Result<(Vec<FetchResponse>, Bytes), RemoteError> {
         let (folder, me) = (self.folder.clone(), self.me);
-        let read = tokio::task::spawn_blocking(move || read_piece(&folder, me, &request));
-        read.await.map_err(|error| {
-            RemoteError::new(onefold_transport::RemoteCode::Unavailable, error.to_string())
-        })?
+        let read = tokio::task::spawn_blocking(move || read_pieces(&folder, me, &requests));
+        read.await.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))?
     }
 
     /// What attempts on this node wrote to standard error.
@@ -128,13 +133,51 @@ struct KnownJob {
     started: BTreeSet<AttemptName>,
 }
 
+/// The way to the coordinator.
+struct Link {
+    me: NodeId,
+    coordinator: Coordinator,
+    peers: Peers,
+    /// A coordinator of a release that has no long polls.
+    epoch_without_polls: Option<u64>,
+}
+
+impl Link {
+    /// Sends a heartbeat. `None` when no answer came.
+    async fn send(
+        &mut self,
+        to: Leadership,
+        heartbeat: Heartbeat,
+        may_wait: bool,
+    ) -> Option<HeartbeatReply> {
+        if to.node == self.me {
+            let reply = self.coordinator.heartbeat(heartbeat, may_wait);
+            return tokio::time::timeout(HEARTBEAT_TIMEOUT, reply).await.ok().flatten();
+        }
+        let log = |error: &CallError| tracing::debug!(%error, "the coordinator does not answer");
+        if may_wait && self.epoch_without_polls != Some(to.epoch) {
+            match self.peers.ask::<PollMethod>(to.node, &heartbeat, HEARTBEAT_TIMEOUT).await {
+                Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => {
+                    self.epoch_without_polls = Some(to.epoch);
+                }
+                reply => return reply.inspect_err(log).ok(),
+            }
+        }
+        let reply = self.peers.ask::<HeartbeatMethod>(to.node, &heartbeat, HEARTBEAT_TIMEOUT);
+        reply.await.inspect_err(log).ok()
+    }
+}
+
 struct Loop {
     timeline: Timeline,
     sandbox: Option<Arc<Sandbox>>,
     executor: Executor,
     slots: u32,
     limits: TaskLimits,
-    coordinator: Coordinator,
+    observed: watch::Receiver<Observed>,
+    link: Link,
+    /// Whether an attempt has ended since the last heartbeat.
+    has_news: bool,
     /// The highest epoch that answered.
     epoch: u64,
     jobs: BTreeMap<JobId, KnownJob>,
@@ -146,23 +189,12 @@ struct Loop {
 
 impl Loop {
     async fn run(mut self, stop: CancellationToken) {
-        let mut tick = tokio::time::interval(self.executor.timing.heartbeat);
-        tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                () = stop.cancelled() => break,
-                _ = tick.tick() => {}
-                Some(ended) = self.attempts.join_next() => self.take_ended(ended),
+        stop.run_until_cancelled(async {
+            loop {
+                self.turn().await;
             }
-            while let Some(ended) = self.attempts.try_join_next() {
-                self.take_ended(ended);
-            }
-            self.running.values_mut().for_each(Running::watch);
-            tokio::select! {
-                () = stop.cancelled() => break,
-                () = self.beat() => {}
-            }
-        }
+        })
+        .await;
         for running in self.running.values() {
             running.stop();
         }
@@ -175,27 +207,48 @@ impl Loop {
                 self.running.remove(&name);
                 self.timeline.end(name, &report);
                 self.over.insert(name, report);
+                self.has_news = true;
             }
             Err(error) => tracing::error!(%error, "an attempt was lost"),
         }
     }
 
-    async fn beat(&mut self) {
-        let Some(elected) = self.coordinator.leadership() else { return };
-        let heartbeat = self.heartbeat();
-        let reply = if elected.node == self.executor.me.node {
-            let reply = self.coordinator.heartbeat(heartbeat);
-            tokio::time::timeout(HEARTBEAT_TIMEOUT, reply).await.ok().flatten()
-        } else {
-            let peers = &self.executor.peers;
-            let reply =
-                peers.ask::<HeartbeatMethod>(elected.node, &heartbeat, HEARTBEAT_TIMEOUT).await;
-            reply
-                .inspect_err(|error| tracing::debug!(%error, "the coordinator does not answer"))
-                .ok()
-        };
-        if let Some(reply) = reply {
-            self.follow(reply);
+    /// Sends one heartbeat if there is a reason to, and waits until the next may be due.
+    async fn turn(&mut self) {
+        while let Some(ended) = self.attempts.try_join_next() {
+            self.take_ended(ended);
+        }
+        self.running.values_mut().for_each(Running::watch);
+        let observed = *self.observed.borrow_and_update();
+        let is_idle = !observed.has_jobs()
+            && self.jobs.is_empty()
+            && self.running.is_empty()
+            && self.over.is_empty();
+        let interval = self.executor.timing.heartbeat;
+        let due = Instant::now() + interval;
+        if let Some(elected) = observed.leadership().filter(|_| !is_idle) {
+            let (heartbeat, may_wait) = (self.heartbeat(), !std::mem::take(&mut self.has_news));
+            let observed = &mut self.observed;
+            let replaced =
+                async { observed.wait_for(|now| now.leadership() != Some(elected)).await.is_ok() };
+            // A long poll is given up for news. That does no more harm than a lost answer.
+            tokio::select! {
+                biased;
+                reply = self.link.send(elected, heartbeat, may_wait) => {
+                    if let Some(reply) = reply {
+                        self.follow(reply);
+                    }
+                }
+                Some(ended) = self.attempts.join_next(), if may_wait => return self.take_ended(ended),
+                true = replaced => return,
+            }
+        }
+        tokio::select! {
+            Some(ended) = self.attempts.join_next() => self.take_ended(ended),
+            Ok(()) = self.observed.changed() => {}
+            () = sleep_until(due), if !is_idle => {}
+            // The observer has ended, so the node stops.
+            else => sleep(interval).await,
         }
     }
 

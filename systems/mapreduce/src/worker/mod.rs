@@ -20,4 +20,4 @@ mod timeline;
 
 pub use heartbeat::Protection;
 pub(crate) use heartbeat::{Worker, WorkerConfig};
-pub(crate) use methods::{FetchMethod, HeartbeatMethod};
+pub(crate) use methods::{FetchManyMethod, FetchMethod, HeartbeatMethod, PollMethod};

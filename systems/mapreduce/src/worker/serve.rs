@@ -39,12 +39,40 @@ pub(crate) struct FetchResponse {
     pub(crate) records: u64,
 }
 
-/// Reads a piece; blocks.
-pub(super) fn read_piece(
+/// Requests in one call.
+pub(super) const REQUESTS_MAX: usize = 256;
+
+/// Reads what the first requests ask for, one after the other, until a piece is full; blocks. So only the
+/// last that is answered can be incomplete. An error is always the first request's.
+pub(super) fn read_pieces(
+    folder: &Folder,
+    me: WorkerId,
+    requests: &[FetchRequest],
+) -> Result<(Vec<FetchResponse>, Bytes), RemoteError> {
+    let (mut responses, mut piece) = (Vec::new(), Vec::new());
+    for request in requests.iter().take(REQUESTS_MAX) {
+        let before = piece.len();
+        match read_into(&mut piece, folder, me, request) {
+            Ok(response) => responses.push(response),
+            Err(error) if responses.is_empty() => return Err(error),
+            Err(_) => {
+                piece.truncate(before);
+                break;
+            }
+        }
+        if piece.len() == FETCH_PIECE_BYTES_MAX {
+            break;
+        }
+    }
+    Ok((responses, piece.into()))
+}
+
+fn read_into(
+    piece: &mut Vec<u8>,
     folder: &Folder,
     me: WorkerId,
     request: &FetchRequest,
-) -> Result<(FetchResponse, Bytes), RemoteError> {
+) -> Result<FetchResponse, RemoteError> {
     if request.worker != me {
         return Err(gone("its worker was restarted since"));
     }
@@ -62,13 +90,13 @@ pub(super) fn read_piece(
     let Some(left) = segment.length.checked_sub(request.offset) else {
         return Err(RemoteError::new(RemoteCode::Invalid, "the partition ends before that offset"));
     };
-    let bytes = usize::try_from(left).unwrap_or(usize::MAX).min(FETCH_PIECE_BYTES_MAX);
-    let mut piece = vec![0; bytes];
+    let start = piece.len();
+    let bytes = usize::try_from(left).unwrap_or(usize::MAX).min(FETCH_PIECE_BYTES_MAX - start);
+    piece.resize(start + bytes, 0);
     run.file()
-        .read_exact_at(&mut piece, segment.offset + request.offset)
+        .read_exact_at(&mut piece[start..], segment.offset + request.offset)
         .map_err(|error| corrupt(&TaskError::disk("read", &path, error)))?;
-    let response = FetchResponse { length: segment.length, records: segment.records };
-    Ok((response, piece.into()))
+    Ok(FetchResponse { length: segment.length, records: segment.records })
 }
 
 fn gone(reason: &str) -> RemoteError {

@@ -5,6 +5,7 @@
 
 mod authorize;
 mod finish;
+mod heartbeats;
 mod prepare;
 mod writes;
 
@@ -15,7 +16,7 @@ use std::time::Duration;
 use onefold_kv::{KvError, WatchPoll, WatchRequest};
 use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -24,18 +25,14 @@ use super::output::{Committed, OutputFolder};
 use super::records::{ACTIVE, PlanRecord};
 use crate::api::{JobId, JobSpec, JobStatus, TaskName};
 use crate::input::MapInput;
-use crate::job::{
-    Action, AttemptId, AttemptName, Heartbeat, Instructions, Job, MapSource, Outcome, Scheduler,
-    Work, WorkerId,
-};
+use crate::job::{Action, AttemptId, AttemptName, Job, MapSource, Outcome, Scheduler, WorkerId};
+pub(super) use heartbeats::Call;
+use heartbeats::Held;
 use prepare::{Prepare, Prepared};
 use writes::{Note, Writes};
 
-/// How often the loop turns when nothing happens.
+/// How often held heartbeats are looked at. Without them and without jobs, no timer runs.
 const TICK: Duration = Duration::from_millis(100);
-
-/// Bytes of work in one answer, estimated; the rest comes with the next.
-const START_BYTES_MAX: usize = 4 << 20;
 
 /// Output files that are renamed at once.
 const COMMITS_MAX: usize = 16;
@@ -45,12 +42,6 @@ const WATCH_WAIT: Duration = Duration::from_secs(5);
 
 /// Pause after kv did not answer.
 const RETRY_PAUSE: Duration = Duration::from_millis(300);
-
-/// A heartbeat, and where its answer goes.
-pub(super) struct Call {
-    pub(super) heartbeat: Heartbeat,
-    pub(super) reply: oneshot::Sender<HeartbeatReply>,
-}
 
 /// What a worker is told, and by whom.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,8 +126,10 @@ pub(super) struct Term {
     began: Instant,
     scheduler: Scheduler,
     jobs: BTreeMap<JobId, ActiveJob>,
-    /// How many attempts each worker can make at once.
-    slots: BTreeMap<NodeId, u32>,
+    /// The most attempts that any worker can make at once.
+    slots: u32,
+    /// Heartbeats whose answers wait until there is something to say.
+    held: BTreeMap<NodeId, Held>,
     /// Jobs to prepare, one after the other, so that each sees the outputs of those before.
     waiting: BTreeSet<JobId>,
     preparing: Option<JobId>,
@@ -163,7 +156,8 @@ impl Term {
             began: Instant::now(),
             scheduler: Scheduler::new(0, hold, timeout),
             jobs: BTreeMap::new(),
-            slots: BTreeMap::new(),
+            slots: context.slots,
+            held: BTreeMap::new(),
             waiting: BTreeSet::new(),
             preparing: None,
             cancelled: BTreeSet::new(),
@@ -184,6 +178,8 @@ impl Term {
         self.watch_active(None);
         self.collect_garbage();
         loop {
+            let is_idle = self.jobs.is_empty() && self.waiting.is_empty() && self.held.is_empty();
+            let mut answers_are_due = false;
             tokio::select! {
                 Some(call) = inbox.recv() => self.take_call(call),
                 Some(done) = self.background.join_next() => {
@@ -191,17 +187,21 @@ impl Term {
                         tracing::error!(%error, "a part of the coordinator failed");
                         Done::Deposed
                     });
+                    answers_are_due = matches!(done, Done::Prepared(..));
                     if self.take_done(done).is_break() {
                         return;
                     }
                 }
-                _ = tick.tick() => {}
+                _ = tick.tick(), if !is_idle => answers_are_due = true,
             }
             // Nobody is silent whose heartbeat is here.
             while let Ok(call) = inbox.try_recv() {
                 self.take_call(call);
             }
             self.scheduler.tick(self.now());
+            if answers_are_due {
+                self.answer_held();
+            }
             self.take_actions();
             self.prepare_next();
             self.report_progress();
@@ -220,34 +220,6 @@ impl Term {
 
     fn is_ready(&self) -> bool {
         self.unloaded.as_ref().is_some_and(BTreeSet::is_empty)
-    }
-
-    fn take_call(&mut self, Call { heartbeat, reply }: Call) {
-        if !self.is_ready() {
-            // Dropping the reply tells the worker to try again.
-            return;
-        }
-        self.slots.insert(heartbeat.worker.node, heartbeat.slots);
-        self.scheduler.tick(self.now());
-        let instructions = self.scheduler.heartbeat(&heartbeat);
-        // A worker that does not listen any more asks again.
-        let _ = reply.send(self.reply_to(&heartbeat, instructions));
-    }
-
-    fn reply_to(&self, heartbeat: &Heartbeat, instructions: Instructions) -> HeartbeatReply {
-        let Instructions { start, stop, forget, ended } = instructions;
-        let mut orders = Vec::new();
-        let mut bytes = 0;
-        let mut told: BTreeSet<JobId> = heartbeat.jobs.iter().copied().collect();
-        for work in start {
-            let Some(job) = self.jobs.get(&work.name.job) else { continue };
-            let order = job.order(work, &mut told, &mut bytes);
-            orders.push(order);
-            if bytes > START_BYTES_MAX {
-                break;
-            }
-        }
-        HeartbeatReply { epoch: self.epoch, start: orders, stop, forget, ended }
     }
 
     fn take_done(&mut self, done: Done) -> std::ops::ControlFlow<()> {
@@ -368,7 +340,11 @@ impl Term {
     fn take_actions(&mut self) {
         for (id, action) in self.scheduler.take_actions() {
             match action {
-                Action::Record(record) => self.writes.record(id, record),
+                Action::Record(record) => {
+                    let job = self.scheduler.job(id);
+                    let has_output = job.is_some_and(|job| job.has_output(record.task));
+                    self.writes.record(id, record, has_output);
+                }
                 Action::Commit { task, attempt } => self.commit(id, task, attempt),
                 Action::End(outcome) => {
                     if let Some(job) = self.jobs.get_mut(&id) {
@@ -432,31 +408,9 @@ impl Term {
         let others = self.jobs.values().map(|job| job.output.clone()).collect();
         let nodes = self.context.peers.addresses().len().max(self.scheduler.workers_alive());
         // Not every worker may have reported yet.
-        let slots = nodes * self.slots.values().max().map_or(1, |&slots| slots as usize);
+        let slots = nodes * self.slots as usize;
         let (context, epoch) = (self.context.clone(), self.epoch);
         let prepare = Prepare { context, epoch, job, may_plan: is_ready, others, nodes, slots };
         self.background.spawn(prepare.run());
-    }
-}
-
-impl ActiveJob {
-    fn order(&self, work: Work, told: &mut BTreeSet<JobId>, bytes: &mut usize) -> WorkOrder {
-        let input = match work.name.task.kind {
-            crate::api::TaskKind::Map => {
-                let input = self.inputs[work.name.task.index as usize].clone();
-                *bytes += input.ranges.iter().map(|range| range.file.len() + 64).sum::<usize>();
-                WorkOrderInput::Map(input)
-            }
-            crate::api::TaskKind::Reduce => {
-                *bytes += work.sources.len() * 40;
-                WorkOrderInput::Reduce(work.sources)
-            }
-        };
-        let spec = told.insert(work.name.job).then(|| self.spec.clone());
-        if let Some(spec) = &spec {
-            *bytes += spec.files.iter().map(|file| file.content.len()).sum::<usize>();
-        }
-        let (maps, reduces) = (self.plan.maps, self.plan.reduces);
-        WorkOrder { name: work.name, spec, maps, reduces, input }
     }
 }

@@ -4,6 +4,7 @@
 use onefold_kv::Operation;
 
 use super::{Done, RETRY_PAUSE};
+use crate::api::limits::REDUCE_TASKS_MAX;
 use crate::api::{JobId, JobSpec, JobStatus, MapReduceError};
 use crate::coordinator::election::Context;
 use crate::coordinator::output::OutputFolder;
@@ -19,9 +20,6 @@ const BATCH_BYTES: usize = 512 << 10;
 
 /// Splits in one transaction.
 const BATCH_SPLITS: usize = 100;
-
-/// Most reduce tasks that are chosen when the job does not say.
-const REDUCES_DEFAULT_MAX: usize = 64;
 
 /// A job that can run.
 pub(super) struct Prepared {
@@ -189,11 +187,9 @@ impl Prepare {
             bytes += put.value.len();
             batch.push(operation);
         }
-        let default = (2 * self.nodes).clamp(1, REDUCES_DEFAULT_MAX);
-        let default = u32::try_from(default).expect("it is clamped");
         let plan = PlanRecord {
             maps: u32::try_from(inputs.len()).expect("the number of splits is bounded"),
-            reduces: spec.reducers.unwrap_or(default),
+            reduces: spec.reducers.unwrap_or(default_reduces(self.nodes)),
             input_bytes: inputs.iter().map(MapInput::bytes).sum(),
             started: wall_clock(),
             replaces,
@@ -201,5 +197,20 @@ impl Prepare {
         batch.extend([put_plan(self.job, &plan), put_status(status)]);
         self.context.store.fenced(self.epoch, batch).await?;
         Ok(plan)
+    }
+}
+
+/// Reduce tasks of a job that does not say.
+fn default_reduces(nodes: usize) -> u32 {
+    u32::try_from(2 * nodes).unwrap_or(u32::MAX).clamp(1, REDUCE_TASKS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_gets_two_reducers_for_each_node() {
+        assert_eq!([0, 3, 500, 6000].map(default_reduces), [1, 6, 1000, REDUCE_TASKS_MAX]);
     }
 }

@@ -1,4 +1,7 @@
 //! Writing records: one transaction at a time, each with all that has come together meanwhile.
+//!
+//! Nothing waits for the record of a map task whose output is for reducers: its worker repeats the report
+//! until the record is durable. So these records are written together with the jobs' progress.
 
 use onefold_kv::Operation;
 use tokio::time::Instant;
@@ -29,13 +32,32 @@ pub(super) enum Note {
 #[derive(Default)]
 pub(super) struct Writes {
     waiting: std::collections::VecDeque<(Vec<Operation>, Note)>,
+    /// Records that wait for the next report of progress.
+    deferred: Vec<(JobId, TaskRecord)>,
     is_writing: bool,
 }
 
 impl Writes {
-    pub(super) fn record(&mut self, job: JobId, record: TaskRecord) {
+    /// Takes a task's result. One that `has_output` is committed only when it is on record.
+    pub(super) fn record(&mut self, job: JobId, record: TaskRecord, has_output: bool) {
+        if has_output {
+            // A successor that finds all output on record must find the counters of the maps too.
+            self.queue_deferred();
+            self.queue(job, &record);
+        } else {
+            self.deferred.push((job, record));
+        }
+    }
+
+    fn queue_deferred(&mut self) {
+        for (job, record) in std::mem::take(&mut self.deferred) {
+            self.queue(job, &record);
+        }
+    }
+
+    fn queue(&mut self, job: JobId, record: &TaskRecord) {
         let note = Note::Recorded { job, task: record.task, attempt: record.attempt };
-        self.waiting.push_back((vec![put_done(job, &record)], note));
+        self.waiting.push_back((vec![put_done(job, record)], note));
     }
 
     pub(super) fn status(&mut self, status: &JobStatus) {
@@ -43,6 +65,8 @@ impl Writes {
     }
 
     pub(super) fn end(&mut self, status: &JobStatus) {
+        // Written after the end, they would never be deleted.
+        self.deferred.retain(|(job, _)| *job != status.summary.job);
         let note = Note::Ended(status.summary.job);
         self.waiting.push_back((put_end(status), note));
     }
@@ -132,10 +156,11 @@ impl Term {
 
     /// Writes how the jobs stand, now and then.
     pub(super) fn report_progress(&mut self) {
-        if Instant::now() < self.status_due || !self.writes.is_idle() {
+        if self.jobs.is_empty() || Instant::now() < self.status_due || !self.writes.is_idle() {
             return;
         }
         self.status_due = Instant::now() + self.context.timing.status;
+        self.writes.queue_deferred();
         let jobs: Vec<JobId> = self.jobs.keys().copied().collect();
         for id in jobs {
             if let Some(status) = self.status(id) {
@@ -155,5 +180,42 @@ impl Term {
         }
         let status = self.present_status(id)?;
         (status != active.status).then_some(status)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_types::{NodeId, Timestamp};
+
+    use super::*;
+    use crate::api::{Counters, JobSpec, Program};
+    use crate::job::WorkerId;
+
+    fn record(task: TaskName) -> TaskRecord {
+        let attempt = AttemptId { epoch: 1, number: 1 };
+        let worker = WorkerId { node: NodeId(1), incarnation: 1 };
+        TaskRecord { task, attempt, worker, counters: Counters::default() }
+    }
+
+    /// The operations of each transaction that is due.
+    fn transactions(writes: &mut Writes) -> Vec<usize> {
+        let next = || Some(writes.next_batch().0.len()).filter(|&operations| operations > 0);
+        std::iter::from_fn(next).collect()
+    }
+
+    #[test]
+    fn map_records_are_written_together_and_never_after_the_end() {
+        let (mut writes, job) = (Writes::default(), JobId(1));
+        (0..250).for_each(|index| writes.record(job, record(TaskName::map(index)), false));
+        assert!(writes.is_idle());
+        writes.record(job, record(TaskName::reduce(0)), true);
+        assert_eq!(transactions(&mut writes), [100, 100, 51]);
+
+        writes.record(job, record(TaskName::map(250)), false);
+        let spec = JobSpec::new(Program::WordCount, vec!["/b/in".to_owned()], "/b/out");
+        let status = spec.first_status(job, Timestamp(0));
+        writes.end(&status);
+        writes.queue_deferred();
+        assert_eq!(transactions(&mut writes), [put_end(&status).len()]);
     }
 }

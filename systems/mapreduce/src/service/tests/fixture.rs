@@ -12,7 +12,7 @@ use onefold_files::testing::MemoryFiles;
 use onefold_files::{CreateOptions, FileSystem, FinishOptions, ListRequest};
 use onefold_kv::testing::Replica;
 use onefold_kv::{Kv, LocalKv, RangeRequest};
-use onefold_transport::{Identity, IdentityCell, Limits, Peers, Router, Server};
+use onefold_transport::{Identity, IdentityCell, Limits, Peers, Router, Server, TransportStatus};
 use onefold_types::{ClusterId, NodeId};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -26,13 +26,15 @@ use crate::{JobId, JobSpec, JobStatus, MapReduce, MapReduceNode, Phase, Program,
 const CLUSTER: ClusterId = ClusterId(0xc1);
 
 /// Far more than anything takes; a test that waits so long has failed.
-const LONG: Duration = Duration::from_secs(60);
+pub(super) const LONG: Duration = Duration::from_secs(60);
 
 pub(super) struct Cluster {
     pub(super) folder: TempDir,
     pub(super) files: MemoryFiles,
     pub(super) kv: LocalKv,
     pub(super) worker_timeout: Duration,
+    /// Whether nodes that start from now on answer only the calls of release 0.2.0.
+    pub(super) has_old_methods: bool,
     nodes: BTreeMap<u64, TestNode>,
     addresses: BTreeMap<u64, String>,
     /// Of the system keyspace, which lives on when nodes die.
@@ -41,6 +43,7 @@ pub(super) struct Cluster {
 
 struct TestNode {
     runtime: Option<Runtime>,
+    sent: Arc<TransportStatus>,
 }
 
 impl Drop for TestNode {
@@ -66,6 +69,7 @@ impl Cluster {
             files,
             kv: replica.kv.clone(),
             worker_timeout,
+            has_old_methods: false,
             nodes: BTreeMap::new(),
             addresses: BTreeMap::new(),
             replica,
@@ -91,6 +95,7 @@ impl Cluster {
         let folder = self.folder.path().join(format!("node-{id}"));
         let addresses = self.addresses.clone();
         let settings = settings(self.worker_timeout);
+        let has_old_methods = self.has_old_methods;
         let (ready, is_ready) = tokio::sync::oneshot::channel();
         runtime.spawn(async move {
             let identity = Arc::new(IdentityCell::new(Identity::node(CLUSTER, NodeId(id))));
@@ -105,15 +110,25 @@ impl Cluster {
                     Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
                 }
             };
+            let sent = peers.status();
             let node = MapReduceNode::start_with(NodeId(id), folder, kv, files, peers, settings);
             let node = node.await.expect("a usable folder");
             let mut router = Router::default();
-            node.register(&mut router);
-            let _ = ready.send(());
+            if has_old_methods {
+                node.register_required(&mut router);
+            } else {
+                node.register(&mut router);
+            }
+            let _ = ready.send(sent);
             server.serve(identity, router, CancellationToken::new()).await;
         });
-        is_ready.await.expect("the node starts");
-        self.nodes.insert(id, TestNode { runtime: Some(runtime) });
+        let sent = is_ready.await.expect("the node starts");
+        self.nodes.insert(id, TestNode { runtime: Some(runtime), sent });
+    }
+
+    /// Calls that the running nodes have made to each other.
+    pub(super) fn calls(&self) -> u64 {
+        self.nodes.values().map(|node| node.sent.calls_total.get()).sum()
     }
 
     /// Ends a node in the middle of whatever it does.
@@ -246,7 +261,9 @@ fn settings(worker_timeout: Duration) -> Settings {
         timing: Timing {
             heartbeat: Duration::from_millis(30),
             worker_timeout,
-            election_poll: Duration::from_millis(50),
+            long_poll: Duration::from_millis(100),
+            quorum_check: Duration::from_millis(500),
+            election_pause: Duration::from_millis(50),
             lease_seconds: 2,
             hold: Duration::from_millis(150),
             status: Duration::from_millis(50),

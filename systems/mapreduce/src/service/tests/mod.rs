@@ -5,3 +5,4 @@ mod fixture;
 mod inputs;
 mod jobs;
 mod results;
+mod traffic;
