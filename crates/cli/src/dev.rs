@@ -1,11 +1,13 @@
 //! `onefold dev`: a local cluster that a person can play with.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use onefold_local::StopSignals;
+use futures::FutureExt;
+use futures::future::{BoxFuture, join_all, ready};
 use onefold_local::{Action, ClusterOptions, Control, LocalCluster, S3_ACCESS_KEY, S3_SECRET_KEY};
+use onefold_local::{StopSignals, founders_among};
 
 use crate::etcd_options::EtcdArgs;
 use crate::output::{Format, print_rows};
@@ -20,7 +22,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct DevArgs {
-    /// How many nodes; three survive the loss of one [default: as many as there are in the data
+    /// How many nodes, up to 100; three survive the loss of one [default: as many as there are in the data
     /// folder, or 3].
     #[arg(long, env = "ONEFOLD_NODES")]
     nodes: Option<usize>,
@@ -55,7 +57,7 @@ enum DevCommand {
     Node {
         /// What to do.
         #[command(subcommand)]
-        action: Action,
+        action: NodeCommand,
         /// The data directory of the running `onefold dev`.
         #[arg(
             long,
@@ -68,20 +70,61 @@ enum DevCommand {
     },
 }
 
+#[derive(Subcommand)]
+enum NodeCommand {
+    /// Start a further node, which joins the cluster.
+    Add,
+    /// Remove a node from the cluster for good.
+    Remove {
+        /// The node's number.
+        id: u64,
+    },
+    /// Start nodes that do not run, side by side.
+    Start(Nodes),
+    /// Stop nodes in order.
+    Stop(Nodes),
+    /// Kill nodes with SIGKILL, as a crash would.
+    Kill(Nodes),
+}
+
+#[derive(Args)]
+struct Nodes {
+    /// The nodes' numbers, as in the table that `onefold dev` prints.
+    #[arg(required = true)]
+    id: Vec<u64>,
+}
+
 /// Runs the verb.
 pub async fn run(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
     match arguments.command {
-        Some(DevCommand::Node { action, data_dir }) => {
-            let id = onefold_local::command(&data_dir, action).await?;
-            match action {
-                Action::Add => println!("node {id} has been added"),
-                Action::Remove { .. } => println!("node {id} has been removed"),
-                Action::Start { .. } | Action::Stop { .. } | Action::Kill { .. } => {}
-            }
-            Ok(())
-        }
+        Some(DevCommand::Node { action, data_dir }) => command(&data_dir, action).await,
         None => run_cluster(arguments, format).await,
     }
+}
+
+/// Has the running `onefold dev` act on the nodes. A node that fails does not keep it from the others.
+async fn command(data_dir: &Path, command: NodeCommand) -> anyhow::Result<()> {
+    let each = |nodes: Nodes, action: fn(u64) -> Action| nodes.id.into_iter().map(action).collect();
+    let actions: Vec<Action> = match command {
+        NodeCommand::Add => vec![Action::Add],
+        NodeCommand::Remove { id } => vec![Action::Remove(id)],
+        NodeCommand::Start(nodes) => each(nodes, Action::Start),
+        NodeCommand::Stop(nodes) => each(nodes, Action::Stop),
+        NodeCommand::Kill(nodes) => each(nodes, Action::Kill),
+    };
+    let asking = actions.iter().map(|action| onefold_local::command(data_dir, *action));
+    let mut problems = Vec::new();
+    for (action, outcome) in actions.iter().zip(join_all(asking).await) {
+        match (action, outcome) {
+            (Action::Add, Ok(id)) => println!("node {id} has been added"),
+            (Action::Remove(_), Ok(id)) => println!("node {id} has been removed"),
+            (_, Ok(_)) => {}
+            (_, Err(error)) => problems.push(format!("{error:#}")),
+        }
+    }
+    problems.dedup();
+    anyhow::ensure!(problems.is_empty(), "{}", problems.join("; "));
+    Ok(())
 }
 
 async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
@@ -104,28 +147,23 @@ async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
     // A command that knows one of the nodes finds the others, even if that one is gone by then.
     reach::learn(&cluster.client()?).await;
     cluster.announce()?;
-    print_endpoints(&cluster, format)?;
+    print_endpoints(&cluster, &folder, format)?;
     let mut watch = tokio::time::interval(WATCH_INTERVAL);
     loop {
         tokio::select! {
             () = signals.received() => break,
             Some((action, done)) = actions.recv() => {
-                let acting = async {
-                    match action {
-                        Action::Add => cluster.add_node().await,
-                        Action::Remove { id } => cluster.remove_node(id).await.map(|()| id),
-                        Action::Start { id } => cluster.start_node(id).await.map(|()| id),
-                        Action::Stop { id } => cluster.stop_node(id).await.map(|()| id),
-                        Action::Kill { id } => cluster.kill_node(id).await.map(|()| id),
-                    }
-                };
-                let outcome = tokio::select! {
-                    outcome = acting => outcome.map_err(|error| format!("{error:#}")),
+                let begun = tokio::select! {
+                    begun = begin(&mut cluster, action) => begun,
                     () = signals.received() => break,
                 };
-                if done.send(outcome).is_err() {
-                    tracing::debug!("the caller did not wait for the outcome");
-                }
+                // A node may be ready only once others run, so the next action does not wait for it.
+                tokio::spawn(async move {
+                    let outcome = async { begun?.await }.await;
+                    if done.send(outcome.map_err(|error| format!("{error:#}"))).is_err() {
+                        tracing::debug!("the caller did not wait for the outcome");
+                    }
+                });
             }
             _ = watch.tick() => {
                 if let Err(error) = supervise(&mut cluster, arguments.restart) {
@@ -136,6 +174,21 @@ async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
     }
     eprintln!("stopping");
     cluster.stop().await
+}
+
+/// Does an action. What it returns waits for a node that was started, and gives the node's number.
+async fn begin(
+    cluster: &mut LocalCluster,
+    action: Action,
+) -> anyhow::Result<BoxFuture<'static, anyhow::Result<u64>>> {
+    let done = |id| ready(Ok(id)).boxed();
+    match action {
+        Action::Add => Ok(cluster.add_node().await?.wait().boxed()),
+        Action::Start(id) => Ok(cluster.start_node(id)?.wait().boxed()),
+        Action::Remove(id) => cluster.remove_node(id).await.map(|()| done(id)),
+        Action::Stop(id) => cluster.stop_node(id).await.map(|()| done(id)),
+        Action::Kill(id) => cluster.kill_node(id).await.map(|()| done(id)),
+    }
 }
 
 /// Says which nodes ended by themselves, and starts them again if that is wanted.
@@ -149,9 +202,12 @@ fn supervise(cluster: &mut LocalCluster, restart: bool) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn print_endpoints(cluster: &LocalCluster, format: Format) -> anyhow::Result<()> {
+fn print_endpoints(cluster: &LocalCluster, folder: &Path, format: Format) -> anyhow::Result<()> {
     let head = ["node", "pid", "peer", "etcd", "s3", "http", "data"];
-    print_rows(format, &head, &cluster.entries(), |node| {
+    let nodes = cluster.entries();
+    // The rows of a large cluster would push the lines below them off the screen.
+    let shown = if format == Format::Table { founders_among(nodes.len()) } else { nodes.len() };
+    print_rows(format, &head, &nodes[..shown], |node| {
         vec![
             node.id.to_string(),
             node.pid.to_string(),
@@ -163,7 +219,11 @@ fn print_endpoints(cluster: &LocalCluster, format: Format) -> anyhow::Result<()>
         ]
     })?;
     if format == Format::Table {
-        let peers: Vec<String> = cluster.entries().into_iter().map(|node| node.peer).collect();
+        if let more @ 1.. = nodes.len() - shown {
+            let list = folder.join("dev.json");
+            println!("and {more} more nodes, ten ports apart; {} lists all", list.display());
+        }
+        let peers: Vec<&str> = nodes[..shown].iter().map(|node| node.peer.as_str()).collect();
         println!("\nIn other terminals, `onefold` finds these nodes after this line:");
         println!("export ONEFOLD_ENDPOINT={}", peers.join(","));
         println!("\nThe console is at each http address; sign in with the S3 access key.");

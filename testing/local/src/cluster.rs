@@ -6,34 +6,36 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use futures::future::try_join_all;
-use onefold_admin::{NewNode, NewS3Key, NodeInfo, NodeRemoval};
+use futures::future::{join_all, try_join_all};
+use onefold_admin::{NewNode, NewS3Key, NodeInfo, NodeRemoval, NodeState};
 use onefold_client::Client;
 use onefold_data_dir::DataDir;
-use onefold_kv::RangeRequest;
 use onefold_types::NodeId;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::layout::{
-    NODES_DEFAULT, NODES_MAX, NodeEntry, Ports, S3_ACCESS_KEY, S3_SECRET_KEY, read_state,
-    write_state,
+    NODES_DEFAULT, NODES_MAX, NodeEntry, Ports, S3_ACCESS_KEY, S3_SECRET_KEY, founders_among,
+    read_state, write_state,
 };
-use crate::process::NodeProcess;
+use crate::process::{NodeProcess, raise_open_files_limit};
+use crate::readiness::{POLL_INTERVAL, READY_TIMEOUT, StartingNode, answers, serves};
 use crate::retry::retry_for;
 
-/// How long nodes may take to be ready, recovery of their data included.
-const READY_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a cluster that is just stopping may keep its ports.
 const PORT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a node that was started again may take to be ready before that is left to itself.
-const NODE_READY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a node that was removed may take to end by itself.
 const REMOVED_TIMEOUT: Duration = Duration::from_secs(15);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Pause between two looks at the registry, each of which is a call to every node.
+const REGISTRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Nodes that join, or are checked, side by side. Many more would starve the leaders on a small machine.
+const BATCH_NODES: usize = 10;
+
+/// How tokio is told the number of its threads, which is otherwise that of the processors.
+const THREADS_VARIABLE: &str = "TOKIO_WORKER_THREADS";
 
 /// What a local cluster shall be.
 pub struct ClusterOptions {
@@ -54,6 +56,14 @@ struct Slot {
     process: Option<NodeProcess>,
     /// Whether the node is meant to run: false once somebody stopped or killed it on purpose.
     wanted: bool,
+    /// Who waits for the node to start, and is told if it ends instead.
+    starter: Option<oneshot::Sender<String>>,
+}
+
+impl Slot {
+    fn new(entry: NodeEntry) -> Self {
+        Self { entry, process: None, wanted: true, starter: None }
+    }
 }
 
 /// A cluster of node processes that this process started.
@@ -62,7 +72,7 @@ pub struct LocalCluster {
     base_port: Option<u16>,
     node_flags: Vec<String>,
     zones: u64,
-    /// The peer addresses of the nodes that it was started with.
+    /// The peer addresses of the founders, through which other nodes join.
     join: String,
     slots: Vec<Slot>,
     /// Whether the nodes have served what clients ask since they were started.
@@ -80,6 +90,7 @@ impl LocalCluster {
                 "a local cluster has 1 to {NODES_MAX} nodes, not {nodes}; choose another --nodes"
             );
         }
+        raise_open_files_limit();
         onefold_disk::create_folders(&options.folder)
             .with_context(|| format!("cannot create {}", options.folder.display()))?;
         let folder = std::fs::canonicalize(&options.folder)?;
@@ -97,10 +108,10 @@ impl LocalCluster {
             write_state(&folder, &entries, false)?;
         }
         check_ports(&entries, options.base_port).await?;
-        let join = entries.iter().map(|entry| entry.peer.as_str()).collect::<Vec<_>>().join(",");
-        let slots = entries.into_iter().map(|entry| Slot { entry, process: None, wanted: true });
+        let founders = entries.iter().take(founders_among(entries.len()));
+        let join = founders.map(|entry| entry.peer.as_str()).collect::<Vec<_>>().join(",");
         let ClusterOptions { base_port, node_flags, zones, .. } = options;
-        let slots = slots.collect();
+        let slots = entries.into_iter().map(Slot::new).collect();
         let serves = false;
         let mut cluster =
             Self { folder, base_port, node_flags, zones, join, slots, serves, _lock: lock };
@@ -113,15 +124,59 @@ impl LocalCluster {
         }
     }
 
-    /// Starts every node. A new cluster needs all of them to form; one that existed goes on with a
-    /// majority, and says what is wrong with the others.
+    /// Starts the founders and all nodes that have data at once, then has the others join. A new cluster
+    /// needs all of them; one that existed goes on with a majority, and says what is wrong with the others.
     async fn bring_up(&mut self, existed: bool) -> anyhow::Result<()> {
-        for position in 0..self.slots.len() {
+        let count = self.slots.len();
+        let is_first =
+            |at: &usize| *at < founders_among(count) || self.slots[*at].entry.data_dir.exists();
+        let (first, later): (Vec<usize>, Vec<usize>) = (0..count).partition(is_first);
+        let later: Vec<NodeEntry> = later.iter().map(|at| self.slots[*at].entry.clone()).collect();
+        for position in first {
             self.spawn(position)?;
         }
-        let tolerated = if existed { (self.slots.len() - 1) / 2 } else { 0 };
-        self.wait_until_ready(tolerated).await?;
+        let mut tolerated = if existed { (count - 1) / 2 } else { 0 };
+        self.wait_until_ready(&mut tolerated).await?;
+        for batch in later.chunks(BATCH_NODES) {
+            let running = self.slots.iter().filter(|slot| slot.process.is_some()).count();
+            eprintln!("{running} of {count} nodes are ready");
+            self.start_joining(batch).await?;
+            self.wait_until_ready(&mut tolerated).await?;
+        }
+        if !later.is_empty() {
+            self.wait_until_joined().await?;
+        }
         self.wait_until_serving().await
+    }
+
+    /// Invites nodes in order, so that the cluster gives them the numbers that they have here, and starts them.
+    async fn start_joining(&mut self, batch: &[NodeEntry]) -> anyhow::Result<()> {
+        let client = self.client()?;
+        let known = retry_for(READY_TIMEOUT, || async { Ok(client.nodes().await?) }).await?;
+        for NodeEntry { id, peer, .. } in batch {
+            // A member that has lost its folder needs no invitation.
+            if !known.iter().any(|node| node.address == *peer && node.state.is_member()) {
+                let new = NewNode { address: peer.clone(), replaces: None };
+                let invite = || async { Ok(client.add_node(new.clone()).await?) };
+                let invited = retry_for(READY_TIMEOUT, invite).await;
+                invited.with_context(|| format!("node {id} cannot be added"))?;
+            }
+            self.spawn(self.slot(*id)?)?;
+        }
+        Ok(())
+    }
+
+    /// Waits until no node that runs is still joining.
+    async fn wait_until_joined(&self) -> anyhow::Result<()> {
+        let client = self.client()?;
+        let joined = || async {
+            tokio::time::sleep(REGISTRY_INTERVAL).await;
+            let nodes = client.nodes().await?;
+            let joining = nodes.iter().filter(|it| it.up && it.state == NodeState::Joining).count();
+            ensure!(joining == 0, "{joining} nodes run, but have not joined");
+            Ok(())
+        };
+        retry_for(READY_TIMEOUT, joined).await
     }
 
     /// Creates the access key, and waits until each running node answers what clients ask: on a busy
@@ -135,7 +190,7 @@ impl LocalCluster {
         };
         let running = self.slots.iter().filter(|slot| slot.process.is_some());
         let peers: Vec<&str> = running.map(|slot| slot.entry.peer.as_str()).collect();
-        let serving = || async {
+        let create = || async {
             let client = self.client()?;
             // A standby has the keys of its primary.
             if let Err(error) = client.create_s3_key(key.clone()).await
@@ -143,9 +198,15 @@ impl LocalCluster {
             {
                 return Err(error.into());
             }
-            try_join_all(peers.iter().map(|peer| serves(peer, peers.len()))).await.map(drop)
+            Ok(())
         };
-        retry_for(READY_TIMEOUT, serving).await.context("the nodes run, but do not serve")
+        let complaint = "the nodes run, but do not serve";
+        retry_for(READY_TIMEOUT, create).await.context(complaint)?;
+        for batch in peers.chunks(BATCH_NODES) {
+            let serving = || try_join_all(batch.iter().map(|peer| serves(peer, peers.len())));
+            retry_for(READY_TIMEOUT, serving).await.context(complaint)?;
+        }
+        Ok(())
     }
 
     /// Lists the nodes in `dev.json`, for programs that wait for it.
@@ -173,6 +234,7 @@ impl LocalCluster {
     }
 
     fn spawn(&mut self, position: usize) -> anyhow::Result<()> {
+        let threads = threads_of_each(self.slots.len());
         let slot = &mut self.slots[position];
         let zone = slot
             .entry
@@ -186,7 +248,8 @@ impl LocalCluster {
             .args(["--join", &self.join])
             .args(["--keyspace-port-offset", &slot.entry.keyspace_port_offset().to_string()])
             .args(&self.node_flags)
-            .args(zone.map(|zone| format!("--zone={zone}")));
+            .args(zone.map(|zone| format!("--zone={zone}")))
+            .envs(threads.map(|threads| (THREADS_VARIABLE, threads.to_string())));
         let process = NodeProcess::spawn(command, &slot.entry)?;
         slot.entry.pid = process.pid();
         slot.process = Some(process);
@@ -201,15 +264,15 @@ impl LocalCluster {
     fn take(&mut self, position: usize) -> anyhow::Result<Option<NodeProcess>> {
         let slot = &mut self.slots[position];
         slot.wanted = false;
+        slot.starter = None;
         slot.entry.pid = 0;
         let process = slot.process.take();
         self.save()?;
         Ok(process)
     }
 
-    /// Starts a further node, which joins the cluster, and waits until it is ready. Its number is the
-    /// one that the cluster gives it.
-    pub async fn add_node(&mut self) -> anyhow::Result<u64> {
+    /// Starts a further node, which joins the cluster. Its number is the one that the cluster gives it.
+    pub async fn add_node(&mut self) -> anyhow::Result<StartingNode> {
         let client = self.client()?;
         let id = client.nodes().await?.iter().map(|node| node.node.get()).max().unwrap_or(0) + 1;
         let entry = NodeEntry::new(&self.folder, id, self.base_port)?;
@@ -217,10 +280,9 @@ impl LocalCluster {
         let new = NewNode { address: entry.peer.clone(), replaces: None };
         let invitation = client.add_node(new).await?;
         ensure!(invitation.node.get() == id, "another node was added at the same time; try again");
-        self.slots.push(Slot { entry, process: None, wanted: true });
+        self.slots.push(Slot::new(entry));
         self.save()?;
-        self.start_node(id).await?;
-        Ok(id)
+        self.start_node(id)
     }
 
     /// Removes a node from the cluster and forgets it. Its data directory stays.
@@ -260,26 +322,14 @@ impl LocalCluster {
         self.save()
     }
 
-    /// Starts a node that does not run, and waits until it answers. Whether it is ready depends on
-    /// the others too, so that is only waited for a little.
-    pub async fn start_node(&mut self, id: u64) -> anyhow::Result<()> {
+    /// Starts a node that does not run.
+    pub fn start_node(&mut self, id: u64) -> anyhow::Result<StartingNode> {
         let position = self.slot(id)?;
         ensure!(self.slots[position].process.is_none(), "node {id} is running");
         self.spawn(position)?;
-        let started = Instant::now();
-        loop {
-            if let Some((_, reason)) = self.reap()?.into_iter().find(|(ended, _)| *ended == id) {
-                bail!("node {id} did not start: {reason}");
-            }
-            // Nodes that ended because they were removed are gone from the list.
-            let address = &self.slots[self.slot(id)?].entry.http;
-            let is_late = started.elapsed() > NODE_READY_TIMEOUT;
-            if answers(address, "/readyz").await || (is_late && answers(address, "/livez").await) {
-                return Ok(());
-            }
-            ensure!(started.elapsed() < READY_TIMEOUT, "node {id} does not answer");
-            tokio::time::sleep(POLL_INTERVAL).await;
-        }
+        let (slot, (starter, ended)) = (&mut self.slots[position], oneshot::channel());
+        slot.starter = Some(starter);
+        Ok(StartingNode { id, http: slot.entry.http.clone(), ended })
     }
 
     /// Stops a node gracefully.
@@ -300,9 +350,10 @@ impl LocalCluster {
 
     /// Notices nodes that ended without being asked to, and says which and why.
     pub fn reap(&mut self) -> anyhow::Result<Vec<(u64, String)>> {
-        let mut ended = Vec::new();
+        let (mut ended, mut starters) = (Vec::new(), Vec::new());
         for slot in &mut self.slots {
             let Some(reason) = slot.process.as_mut().and_then(NodeProcess::ended) else { continue };
+            starters.extend(slot.starter.take().map(|starter| (starter, reason.clone())));
             ended.push((slot.entry.id, reason));
             slot.process = None;
             slot.entry.pid = 0;
@@ -312,6 +363,10 @@ impl LocalCluster {
                 slot.process.is_some() || !DataDir::is_removed(&slot.entry.data_dir)
             });
             self.save()?;
+        }
+        for (starter, reason) in starters {
+            // Nobody waits any more for a node that has answered.
+            let _ = starter.send(reason);
         }
         Ok(ended)
     }
@@ -332,39 +387,44 @@ impl LocalCluster {
         for position in 0..self.slots.len() {
             processes.extend(self.take(position)?);
         }
-        processes.iter().for_each(NodeProcess::ask_to_stop);
-        for process in processes {
-            process.stop().await;
-        }
+        join_all(processes.into_iter().map(NodeProcess::stop)).await;
         Ok(())
     }
 
-    async fn wait_until_ready(&mut self, mut tolerated: usize) -> anyhow::Result<()> {
-        let give_up = Instant::now() + READY_TIMEOUT;
+    /// Waits until each running node has been ready. The time counts anew whenever one is.
+    async fn wait_until_ready(&mut self, tolerated: &mut usize) -> anyhow::Result<()> {
+        let (mut ready_up_to, mut give_up) = (0, Instant::now() + READY_TIMEOUT);
         loop {
             for (id, reason) in self.reap()? {
-                ensure!(tolerated > 0, "node {id} did not start: {reason}");
-                tolerated -= 1;
+                ensure!(*tolerated > 0, "node {id} did not start: {reason}");
+                *tolerated -= 1;
                 eprintln!("node {id} did not start, the others go on without it: {reason}");
             }
-            let mut unready = None;
-            for slot in self.slots.iter().filter(|slot| slot.process.is_some()) {
-                if !answers(&slot.entry.http, "/readyz").await {
-                    unready = Some((slot.entry.id, slot.entry.log_path()));
-                    break;
-                }
+            let is_next = |slot: &&Slot| slot.process.is_some() && slot.entry.id > ready_up_to;
+            let next = self.slots.iter().filter(is_next).min_by_key(|slot| slot.entry.id);
+            let Some(Slot { entry, .. }) = next else { return Ok(()) };
+            if answers(&entry.http, "/readyz").await {
+                (ready_up_to, give_up) = (entry.id, Instant::now() + READY_TIMEOUT);
+                continue;
             }
-            let Some((id, log)) = unready else { return Ok(()) };
-            if Instant::now() > give_up {
-                bail!(
-                    "node {id} is not ready after {} s; its messages are in {}",
-                    READY_TIMEOUT.as_secs(),
-                    log.display()
-                );
-            }
+            ensure!(
+                Instant::now() <= give_up,
+                "node {} is not ready after {} s; its messages are in {}",
+                entry.id,
+                READY_TIMEOUT.as_secs(),
+                entry.log_path().display()
+            );
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// The threads of each node's runtime in a large cluster, unless the user has chosen: a hundred nodes with one
+/// for each processor would have thousands.
+fn threads_of_each(nodes: usize) -> Option<usize> {
+    let is_bounded = nodes > founders_among(nodes) && std::env::var_os(THREADS_VARIABLE).is_none();
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    is_bounded.then(|| (processors * BATCH_NODES / nodes).max(2))
 }
 
 /// Keeps a second `onefold dev` off the folder.
@@ -440,30 +500,4 @@ pub async fn check_ports(entries: &[NodeEntry], base: Option<u16>) -> anyhow::Re
         }
     }
     Ok(())
-}
-
-/// Fails unless the node answers for keys, files and access keys, and knows of that many nodes that
-/// take files' data.
-async fn serves(peer: &str, nodes: usize) -> anyhow::Result<()> {
-    let client = Client::new(vec![peer.to_owned()])?;
-    client.s3_keys().await?;
-    client.kv().range(RangeRequest { count_only: true, ..RangeRequest::key("onefold") }).await?;
-    let usage = client.files().usage().await?;
-    let known = usage.servers.iter().filter(|server| server.alive).count();
-    ensure!(known >= nodes, "only {known} of {nodes} nodes take files' data yet");
-    Ok(())
-}
-
-/// Whether a node's page says yes.
-async fn answers(address: &str, page: &str) -> bool {
-    let ask = async {
-        let mut stream = TcpStream::connect(address).await?;
-        let request =
-            format!("GET {page} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await?;
-        let mut answer = [0u8; 12];
-        stream.read_exact(&mut answer).await?;
-        Ok::<_, std::io::Error>(answer.ends_with(b"200"))
-    };
-    matches!(tokio::time::timeout(Duration::from_secs(2), ask).await, Ok(Ok(true)))
 }

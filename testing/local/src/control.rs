@@ -24,31 +24,19 @@ const CONTROL_FILE: &str = "dev.control";
 const ACTION_TIMEOUT: Duration = Duration::from_secs(150);
 const WAITING_ACTIONS_MAX: usize = 16;
 
-/// What can be done to the nodes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::Subcommand)]
+/// What can be done to one node, which is named by its number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
     /// Start a further node, which joins the cluster.
     Add,
     /// Remove a node from the cluster for good.
-    Remove {
-        /// The node's number.
-        id: u64,
-    },
+    Remove(u64),
     /// Start a node that does not run.
-    Start {
-        /// The node's number, as in the table that `onefold dev` prints.
-        id: u64,
-    },
-    /// Stop a node in order.
-    Stop {
-        /// The node's number, as in the table that `onefold dev` prints.
-        id: u64,
-    },
-    /// Kill a node with SIGKILL, as a crash would.
-    Kill {
-        /// The node's number, as in the table that `onefold dev` prints.
-        id: u64,
-    },
+    Start(u64),
+    /// Stop a node gracefully.
+    Stop(u64),
+    /// Kill a node with SIGKILL.
+    Kill(u64),
 }
 
 /// An action with the place where its outcome goes: the number of the node.

@@ -10,8 +10,14 @@ pub const S3_ACCESS_KEY: &str = "onefold";
 /// The secret of [`S3_ACCESS_KEY`].
 pub const S3_SECRET_KEY: &str = "onefold-secret";
 
-/// Most nodes of a local cluster: as many as a cluster can be formed of.
-pub const NODES_MAX: usize = 9;
+/// Most nodes that a local cluster is started with. The customary ports leave room for few more.
+pub const NODES_MAX: usize = 100;
+
+/// Most nodes that can found a cluster together.
+const FOUNDERS_MAX: usize = 9;
+
+/// The founders of a larger cluster: as many as its groups have replicas, so that none has to move.
+const FOUNDERS_OF_LARGE: usize = 5;
 
 /// Nodes of a local cluster unless somebody wishes otherwise.
 pub const NODES_DEFAULT: usize = 3;
@@ -29,6 +35,11 @@ const S3_PORT: u16 = 9000;
 const HTTP_PORT: u16 = 8080;
 /// From the ports of one node to those of the next.
 pub const PORT_STRIDE: u16 = 10;
+
+/// How many of a new cluster's nodes found it. The others join.
+pub fn founders_among(nodes: usize) -> usize {
+    if nodes <= FOUNDERS_MAX { nodes } else { FOUNDERS_OF_LARGE }
+}
 
 /// The four ports of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +80,8 @@ impl Ports {
                 peer: at(PEER_PORT, 0)?,
                 etcd: at(ETCD_PORT, 0)?,
                 s3: at(S3_PORT, 0)?,
-                http: at(HTTP_PORT, 0)?,
+                // Further up, these are the S3 ports of the first nodes.
+                http: at(HTTP_PORT, u16::from(at(HTTP_PORT, 0)? >= S3_PORT))?,
             },
         })
     }
@@ -135,7 +147,8 @@ impl NodeEntry {
 pub fn free_base_port(nodes: usize) -> anyhow::Result<u16> {
     const FIRST: u16 = 20_000;
     const STEP: u16 = 100;
-    const TRIES: u16 = 300;
+    // From 32768 on, an outgoing connection could take the port of a node that is down or comes later.
+    const TRIES: u16 = 120;
     let start: u16 = rand::random_range(0..TRIES);
     for attempt in 0..TRIES {
         let base = FIRST + (start + attempt) % TRIES * STEP;
@@ -148,7 +161,7 @@ pub fn free_base_port(nodes: usize) -> anyhow::Result<u16> {
             return Ok(base);
         }
     }
-    bail!("no free ports for {nodes} nodes were found between 20000 and 50000; stop some program")
+    bail!("no free ports for {nodes} nodes were found between 20000 and 32000; stop some program")
 }
 
 /// Reads which nodes a cluster had when it ran last, or began to start; `None` if it never did.
@@ -213,5 +226,14 @@ mod tests {
         let moved = Ports::of(2, Some(20000)).unwrap();
         assert_eq!(moved, Ports { peer: 20020, etcd: 20021, s3: 20022, http: 20023 });
         assert!(Ports::of(2, Some(65530)).is_err());
+    }
+
+    #[test]
+    fn no_two_nodes_of_the_largest_cluster_share_a_port() {
+        for base in [None, Some(20000)] {
+            let ports = (0..NODES_MAX).flat_map(|at| Ports::of(at, base).unwrap().named());
+            let ports: std::collections::BTreeSet<u16> = ports.map(|(_, port)| port).collect();
+            assert_eq!(ports.len(), 4 * NODES_MAX);
+        }
     }
 }

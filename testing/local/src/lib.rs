@@ -7,6 +7,7 @@ mod cluster;
 mod control;
 mod layout;
 mod process;
+mod readiness;
 mod retry;
 mod signals;
 
@@ -14,8 +15,9 @@ pub use cluster::{ClusterOptions, LocalCluster, check_ports};
 pub use control::{Action, Control, command};
 pub use layout::{
     NODES_DEFAULT, NODES_MAX, NodeEntry, PORT_STRIDE, Ports, S3_ACCESS_KEY, S3_SECRET_KEY,
-    free_base_port,
+    founders_among, free_base_port,
 };
-pub use process::NodeProcess;
+pub use process::{NodeProcess, raise_open_files_limit};
+pub use readiness::StartingNode;
 pub use retry::retry_for;
 pub use signals::{StopSignals, interrupted};

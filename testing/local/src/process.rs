@@ -7,7 +7,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::Context;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 use tokio::process::{Child, ChildStdin, Command};
 
 use crate::layout::NodeEntry;
@@ -113,6 +113,15 @@ impl NodeProcess {
         {
             tracing::debug!("the process had ended by itself: {error}");
         }
+    }
+}
+
+/// Lets this process open as many files as the system allows it. The usual 1,024 are too few for the pipes,
+/// connections and relays of many nodes.
+pub fn raise_open_files_limit() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        tracing::debug!("the limit of open files stays: {error}");
     }
 }
 

@@ -34,6 +34,32 @@ fn a_stopped_cluster_goes_on_with_everything_that_it_held() {
 }
 
 #[test]
+#[ignore = "starts twelve nodes twice"]
+fn a_cluster_of_more_nodes_than_can_found_one_starts_and_goes_on() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let base_port = onefold_local::free_base_port(12).expect("free ports");
+    let mut cluster = LocalCluster::start_at(folder.path(), 12, base_port);
+    assert!(cluster.output().contains("and 7 more nodes"), "{}", cluster.output());
+    let listed = cluster.must(&["node", "list", "--output", "json"]);
+    let listed: serde_json::Value = serde_json::from_str(&listed).expect("JSON");
+    for (position, node) in cluster.nodes.iter().enumerate() {
+        assert_eq!(listed[position]["node"], node.id);
+        assert_eq!(listed[position]["address"], node.peer);
+        assert_eq!(listed[position]["state"], "active");
+    }
+    cluster.must(&["kv", "put", "colour", "blue"]);
+    cluster.act_on_nodes(&["kill", "1", "2", "3", "4", "12"]);
+    assert_eq!(cluster.nodes.iter().filter(|node| node.pid == 0).count(), 5);
+    cluster.act_on_nodes(&["start", "1", "2", "3", "4", "12"]);
+    assert!(cluster.nodes.iter().all(|node| node.pid != 0));
+    cluster.stop();
+
+    let cluster = LocalCluster::start_at(folder.path(), 12, base_port);
+    assert_eq!(cluster.must(&["kv", "get", "colour", "--print-value-only"]), "blue\n");
+    cluster.stop();
+}
+
+#[test]
 fn every_node_answers_files_and_keys_alike() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let cluster = LocalCluster::start(folder.path(), 3);
