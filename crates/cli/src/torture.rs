@@ -23,6 +23,11 @@ pub struct TortureArgs {
     #[arg(long, env = "ONEFOLD_NODES", default_value_t = NODES_DEFAULT)]
     nodes: usize,
 
+    /// Grow or shrink the cluster to these sizes, one after the other, while nodes die for good. The run lasts
+    /// until the last size is reached.
+    #[arg(long, value_delimiter = ',', value_name = "NODES,…")]
+    resize: Vec<usize>,
+
     /// How many seconds under faults. After each minute the cluster is checked.
     #[arg(long, env = "ONEFOLD_SECONDS", default_value_t = 60, value_name = "N",
           value_parser = clap::value_parser!(u64).range(5..))]
@@ -92,6 +97,7 @@ pub async fn run(arguments: TortureArgs, format: Format) -> anyhow::Result<ExitC
     };
     let settings = Settings {
         nodes: arguments.nodes,
+        resize: arguments.resize,
         seconds: arguments.seconds,
         seed: arguments.seed,
         faults: arguments.faults,

@@ -1,6 +1,6 @@
 //! The cluster under torture: how it is formed, grows and shrinks, and how clients reach its nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use onefold_admin::{Claimant, NodeInfo, NodeRemoval, NodeState, User, redeem};
 use onefold_checker::history::Nanos;
 use onefold_client::Client;
 use onefold_local::retry_for;
-use onefold_local::{NodeEntry, check_ports};
+use onefold_local::{NodeEntry, check_ports, founders_among, raise_open_files_limit};
 use onefold_security::SecurityConfig;
 use onefold_tls::{Connector, Keys, Login, NewKey, Protocol, Role, write_secret};
 use onefold_types::NodeId;
@@ -27,7 +27,7 @@ use crate::network::Network;
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How long a change of membership may take: it goes on through the faults of a round.
-const CHANGE_TIMEOUT: Duration = TIMEOUT.saturating_mul(2);
+pub const CHANGE_TIMEOUT: Duration = TIMEOUT.saturating_mul(2);
 /// Pause between two looks at the registry, each of which is a call to every node.
 const REGISTRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a node that was removed is given to end by itself.
@@ -100,6 +100,7 @@ impl Cluster {
         let entry = |id| NodeEntry::new(&folder, id, Some(base_port));
         let entries = (1..=options.machines).map(entry).collect::<anyhow::Result<Vec<_>>>()?;
         check_ports(&entries, Some(base_port)).await?;
+        raise_open_files_limit();
         let peers: Vec<String> = entries.iter().map(|entry| entry.peer.clone()).collect();
         let network = Network::start(&(1..).zip(peers.clone()).collect()).await?;
         // Removed files make room at once, and jobs need no more of the kernel than on a plain node.
@@ -113,7 +114,7 @@ impl Cluster {
         flags.extend(options.node_flags);
         let launch = Launch { program, flags, routes: network.routes(), has_disks };
         let machines = Machines::new(launch, entries);
-        let founders = if is_encrypted { 1 } else { nodes };
+        let founders = if is_encrypted { 1 } else { founders_among(nodes as usize) as u64 };
         let mut client = Client::new(peers.clone())?;
         if is_encrypted {
             machines.install(1, Admission::Found).await?;
@@ -121,7 +122,7 @@ impl Cluster {
             client = client.with_login(&login)?;
         } else {
             for id in 1..=founders {
-                machines.install(id, Admission::Join(peers[..nodes as usize].to_vec())).await?;
+                machines.install(id, Admission::Join(peers[..founders as usize].to_vec())).await?;
             }
         }
         let reach = |id| reach(machines.entry(id), &client);
@@ -145,6 +146,17 @@ impl Cluster {
     pub fn members(&self) -> Vec<Node> {
         let members = self.members.lock();
         self.nodes.iter().filter(|node| members.contains_key(&node.id)).cloned().collect()
+    }
+
+    /// The numbers of the members in the cluster.
+    pub fn living(&self) -> BTreeSet<NodeId> {
+        self.members.lock().values().copied().collect()
+    }
+
+    /// The machines without a node.
+    pub fn empty_machines(&self) -> Vec<u64> {
+        let used = self.machines.in_use();
+        self.nodes.iter().map(|node| node.id).filter(|id| !used.contains(id)).collect()
     }
 
     /// The machine of the member that has this number in the cluster.
@@ -179,7 +191,22 @@ impl Cluster {
 
     /// Removes a member from the cluster, and wipes its machine.
     pub async fn remove(&self, id: u64) -> anyhow::Result<()> {
-        let Some(node) = self.members.lock().remove(&id) else { return Ok(()) };
+        let Some(node) = self.disown(id) else { return Ok(()) };
+        self.decommission(id, node).await?;
+        let give_up = Instant::now() + REMOVED_TIMEOUT;
+        while self.machines.is_running(id) && Instant::now() < give_up {
+            tokio::time::sleep(REGISTRY_INTERVAL).await;
+        }
+        self.machines.wipe(id).await
+    }
+
+    /// Expects nothing more of the member on a machine, and returns its number in the cluster.
+    pub fn disown(&self, id: u64) -> Option<NodeId> {
+        self.members.lock().remove(&id)
+    }
+
+    /// Has the cluster remove the node of a machine, living or dead, without giving up any chunk.
+    pub async fn decommission(&self, id: u64, node: NodeId) -> anyhow::Result<()> {
         let removed = || async {
             let Some(info) = self.look_up(id).await? else { return Ok(()) };
             if info.state != NodeState::Removing {
@@ -189,12 +216,7 @@ impl Cluster {
             let (groups, chunks) = (info.groups.len(), info.chunks_left.unwrap_or(0));
             anyhow::bail!("node {id} still has {groups} groups and {chunks} chunks")
         };
-        retry_for(CHANGE_TIMEOUT, removed).await?;
-        let give_up = Instant::now() + REMOVED_TIMEOUT;
-        while self.machines.is_running(id) && Instant::now() < give_up {
-            tokio::time::sleep(REGISTRY_INTERVAL).await;
-        }
-        self.machines.wipe(id).await
+        retry_for(CHANGE_TIMEOUT, removed).await
     }
 
     /// What the registry says of the member on a machine, after a pause.

@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use anyhow::Context;
 use futures::future::try_join_all;
 use onefold_local::retry_for;
 use onefold_local::{NODES_DEFAULT, NodeProcess};
 use onefold_types::GroupId;
 use tokio::sync::{Mutex, MutexGuard};
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
+use crate::cluster::TIMEOUT;
 use crate::network::Flow;
 use crate::plan::{Fault, Lane, Step, Victim};
 use crate::roles::{self, View};
@@ -46,11 +48,34 @@ pub struct Injector<'a> {
     run: &'a Run,
     /// Held while the network is disturbed, or must not be.
     network: Mutex<()>,
+    /// The same for the processes. It is taken first.
+    processes: Mutex<()>,
+}
+
+/// While it exists, no fault of processes or of the network is in place.
+pub struct Suspension<'a> {
+    _processes: MutexGuard<'a, ()>,
+    _network: MutexGuard<'a, ()>,
 }
 
 impl<'a> Injector<'a> {
     pub fn new(run: &'a Run) -> Self {
-        Self { run, network: Mutex::default() }
+        Self { run, network: Mutex::default(), processes: Mutex::default() }
+    }
+
+    /// Waits until the faults that are in place have been mended, and holds up the next ones.
+    pub async fn suspend(&self) -> Suspension<'_> {
+        let _processes = self.processes.lock().await;
+        Suspension { _processes, _network: self.network.lock().await }
+    }
+
+    /// Waits until both members of the service in mode pair have its state, if there is such a service.
+    pub async fn protected_pair(&self, _: &Suspension<'_>) -> anyhow::Result<Option<View>> {
+        if !self.run.systems.contains(&System::Pair) {
+            return Ok(None);
+        }
+        let view = timeout(TIMEOUT, self.wait_for_pair()).await.ok().map(Some);
+        view.with_context(|| format!("pair has no backup for {} s", TIMEOUT.as_secs()))
     }
 
     /// Does the steps of one lane between `began` and `ends`. Each step mends what it broke.
@@ -106,13 +131,18 @@ impl<'a> Injector<'a> {
             network.heal();
             return Ok(());
         }
+        let _disturbed = self.processes.lock().await;
         let mut protected = None;
         if self.run.systems.contains(&System::Pair)
             && matches!(fault, Fault::Kill | Fault::KillBoth | Fault::PowerCut)
         {
             let spares = self.run.systems == [System::Pair];
             let give_up = if spares { ends } else { Instant::now() + VIEW_TIMEOUT };
-            protected = timeout_at(give_up, self.wait_for_pair()).await.ok();
+            let waiting = async {
+                let quiet = self.network.lock().await;
+                (self.wait_for_pair().await, quiet)
+            };
+            protected = timeout_at(give_up, waiting).await.ok();
             if spares && protected.is_none() {
                 return Ok(());
             }
@@ -139,7 +169,7 @@ impl<'a> Injector<'a> {
     }
 
     /// Ends or pauses processes. `pair` is who certainly has the state of the service in that mode.
-    async fn take_down(
+    pub async fn take_down(
         &self,
         fault: Fault,
         down: &[u64],
@@ -169,17 +199,14 @@ impl<'a> Injector<'a> {
         Ok(())
     }
 
-    /// Waits with the network left alone until both members of the service in mode pair have its state,
-    /// and keeps the network so. What is known of them may be old, so it has to stay the same for a while.
-    async fn wait_for_pair(&self) -> (View, MutexGuard<'_, ()>) {
-        let quiet = self.network.lock().await;
+    /// Waits until both members of the service in mode pair have its state; the caller keeps the network
+    /// undisturbed. What is known of them may be old, so it has to stay the same for a while.
+    async fn wait_for_pair(&self) -> View {
         let (mut before, mut since) = (None, Instant::now());
         loop {
             let now = roles::protected(&self.run.cluster, System::Pair).await;
             match now {
-                Some(view) if now == before && since.elapsed() >= VIEW_SETTLE => {
-                    return (view, quiet);
-                }
+                Some(view) if now == before && since.elapsed() >= VIEW_SETTLE => return view,
                 _ if now == before => {}
                 _ => (before, since) = (now, Instant::now()),
             }
@@ -187,8 +214,22 @@ impl<'a> Injector<'a> {
         }
     }
 
-    /// Finds the machine that has a role, or any if none has; and counts the fault.
+    /// Finds whom a fault hits, and counts it.
     async fn aim(&self, fault: Fault, role: Victim, detail: u64) -> Hit {
+        let hit = self.find(fault, role, detail).await;
+        self.count(fault, role);
+        hit
+    }
+
+    /// Notes in the report that a fault is done.
+    pub fn count(&self, fault: Fault, role: Victim) {
+        let mut report = self.run.report.lock();
+        *report.faults.entry(fault).or_default() += 1;
+        *report.hit.entry(role.to_string()).or_default() += 1;
+    }
+
+    /// Finds the machine that has a role, or any if none has.
+    pub async fn find(&self, fault: Fault, role: Victim, detail: u64) -> Hit {
         let cluster = &self.run.cluster;
         let ids = cluster.machines.in_use();
         let (mut found, mut partner) = (None, None);
@@ -214,9 +255,6 @@ impl<'a> Injector<'a> {
         }
         let victim = found.unwrap_or_else(|| pick(&ids, detail));
         let other = || ids.iter().copied().find(|id| *id != victim);
-        let mut report = self.run.report.lock();
-        *report.faults.entry(fault).or_default() += 1;
-        *report.hit.entry(role.to_string()).or_default() += 1;
         Hit { victim, partner: partner.or_else(other).unwrap_or(victim), detail }
     }
 
@@ -270,13 +308,10 @@ impl<'a> Injector<'a> {
         let first = self.run.report.lock().nodes;
         let fewest = if first > NODES_DEFAULT { first - 1 } else { first };
         let done = if step.fault == Fault::Grow {
-            let Some(free) = cluster.nodes.iter().find(|it| !ids.contains(&it.id)) else { return };
-            *self.run.report.lock().faults.entry(step.fault).or_default() += 1;
-            let added = cluster.add(free.id).await;
-            added.map(|node| eprintln!("node {} has joined, as number {node}", free.id))
+            let Some(&id) = cluster.empty_machines().first() else { return };
+            self.grow(id).await
         } else if ids.len() > fewest {
-            let id = self.aim(step.fault, step.victim, step.detail).await.victim;
-            cluster.remove(id).await.map(|()| eprintln!("node {id} has been removed"))
+            self.shrink(step.victim, step.detail).await
         } else {
             return;
         };
@@ -284,8 +319,21 @@ impl<'a> Injector<'a> {
             self.run.report.lock().add_stall(format!("{} does not end: {error:#}", step.fault));
         }
     }
+
+    /// Has a node join from an empty machine.
+    pub async fn grow(&self, id: u64) -> anyhow::Result<()> {
+        *self.run.report.lock().faults.entry(Fault::Grow).or_default() += 1;
+        let added = self.run.cluster.add(id).await;
+        added.map(|node| eprintln!("node {id} has joined, as number {node}"))
+    }
+
+    /// Removes a node from the cluster.
+    pub async fn shrink(&self, victim: Victim, detail: u64) -> anyhow::Result<()> {
+        let id = self.aim(Fault::Shrink, victim, detail).await.victim;
+        self.run.cluster.remove(id).await.map(|()| eprintln!("node {id} has been removed"))
+    }
 }
 
-fn pick<T: Copy>(among: &[T], detail: u64) -> T {
+pub fn pick<T: Copy>(among: &[T], detail: u64) -> T {
     among[detail as usize % among.len()]
 }

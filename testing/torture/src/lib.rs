@@ -5,6 +5,7 @@
 //! rounds     load and faults, checks of liveness, then the judges
 //! plan       which faults, when, drawn from a seed
 //! faults     does them, aimed at the `roles` of the moment
+//! resize     grows and shrinks the cluster; `replicas` says whether it has healed
 //! liveness   does every system answer in time?
 //! workloads  for each system: its load, its probe and its judge
 //! etcd       the clients of the etcd API
@@ -31,7 +32,9 @@ mod liveness;
 mod machines;
 mod network;
 mod plan;
+mod replicas;
 mod report;
+mod resize;
 mod roles;
 mod rounds;
 mod run;
@@ -46,10 +49,11 @@ use anyhow::{Context, bail, ensure};
 use clap::ValueEnum;
 use futures::future::BoxFuture;
 use onefold_local::StopSignals;
-use onefold_local::{NODES_DEFAULT, NODES_MAX, Ports, free_base_port};
+use onefold_local::{NODES_DEFAULT, Ports, free_base_port};
 use parking_lot::Mutex;
 
 use cluster::{Cluster, Options};
+use plan::Lane;
 use report::Liveness;
 use run::Run;
 
@@ -60,6 +64,9 @@ pub use system::System;
 /// How long the nodes may take to stop after the last round.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// Most nodes at once: each ordered pair of them has a relay.
+const NODES_MAX: usize = 16;
+
 #[derive(Debug, thiserror::Error)]
 #[error("interrupted")]
 struct Interrupted;
@@ -68,6 +75,8 @@ struct Interrupted;
 pub struct Settings {
     /// How many nodes at the beginning.
     pub nodes: usize,
+    /// The sizes that the cluster then grows or shrinks to, one after the other.
+    pub resize: Vec<usize>,
     /// How many seconds under faults.
     pub seconds: u64,
     /// Decides which faults happen when; random if none.
@@ -132,7 +141,13 @@ async fn torture(
 ) -> anyhow::Result<Report> {
     let Settings { nodes, encrypted, liveness_seconds, .. } = settings;
     let seed = settings.seed.unwrap_or_else(rand::random);
-    let machines = nodes + usize::from(faults.contains(&Fault::Grow));
+    let largest = settings.resize.iter().copied().fold(nodes, usize::max);
+    let machines = largest + usize::from(faults.contains(&Fault::Grow));
+    let mut node_flags = settings.node_flags;
+    let sets_patience = node_flags.iter().any(|flag| flag.starts_with("--replace-dead-after"));
+    if !settings.resize.is_empty() && !sets_patience {
+        node_flags.push(format!("--replace-dead-after={}", resize::REPLACE_DEAD_AFTER));
+    }
     let base_port = settings.base_port.map_or_else(|| free_base_port(machines), Ok)?;
     // The ports of the services on the last machine lie below those of a further one.
     Ports::of(machines, Some(base_port))?;
@@ -148,7 +163,7 @@ async fn torture(
         nodes: nodes as u64,
         machines: machines as u64,
         program,
-        node_flags: settings.node_flags,
+        node_flags,
         is_encrypted: encrypted,
         has_disks: Fault::cut_power(&faults),
     };
@@ -163,6 +178,7 @@ async fn torture(
         cluster,
         systems,
         faults,
+        sizes: settings.resize,
         seed,
         total: Duration::from_secs(settings.seconds),
         liveness_bound: Duration::from_secs(liveness_seconds),
@@ -188,7 +204,12 @@ impl Settings {
         let nodes = self.nodes;
         ensure!(
             (1..=NODES_MAX).contains(&nodes),
-            "a local cluster has 1 to {NODES_MAX} nodes, not {nodes}; choose another --nodes"
+            "torture runs 1 to {NODES_MAX} nodes, not {nodes}; choose another --nodes"
+        );
+        let can_heal = |size: &usize| (NODES_DEFAULT..=NODES_MAX).contains(size);
+        ensure!(
+            self.resize.is_empty() || self.resize.iter().chain([&nodes]).all(can_heal),
+            "with --resize the cluster has {NODES_DEFAULT} to {NODES_MAX} nodes; choose other sizes or --nodes"
         );
         let asked = &self.workloads;
         let fits = |system: &System| system.mode().is_none() || nodes >= NODES_DEFAULT;
@@ -210,6 +231,13 @@ impl Settings {
             );
         }
         let mut faults = if self.faults.is_empty() { Fault::usual() } else { self.faults.clone() };
+        if !self.resize.is_empty() {
+            ensure!(
+                self.faults.iter().all(|fault| fault.lane() != Lane::Membership),
+                "--resize decides when nodes come and go; take grow and shrink out of --faults"
+            );
+            faults.retain(|fault| fault.lane() != Lane::Membership);
+        }
         ensure!(
             !faults.contains(&Fault::Shrink)
                 || faults.contains(&Fault::Grow)

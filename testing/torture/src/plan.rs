@@ -47,6 +47,9 @@ pub enum Fault {
     PowerCut,
     /// All nodes lose power at once. Needs root.
     PowerCutAll,
+    /// A node is killed and its data deleted. Only `--resize` does that.
+    #[value(skip)]
+    Die,
 }
 
 /// What a fault is done to. Faults of one lane follow each other; those of different lanes overlap.
@@ -88,7 +91,7 @@ impl Fault {
             | Self::Slow
             | Self::Cut
             | Self::Firewall => Lane::Network,
-            Self::Grow | Self::Shrink => Lane::Membership,
+            Self::Grow | Self::Shrink | Self::Die => Lane::Membership,
         }
     }
 
@@ -117,7 +120,7 @@ impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.to_possible_value() {
             Some(value) => f.write_str(value.get_name()),
-            None => write!(f, "{self:?}"),
+            None => f.write_str(&format!("{self:?}").to_lowercase()),
         }
     }
 }

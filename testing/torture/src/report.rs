@@ -31,6 +31,17 @@ pub struct Liveness {
     pub waited_ms_max: BTreeMap<System, u128>,
 }
 
+/// What `--resize` did.
+#[derive(Default, Serialize)]
+pub struct Resized {
+    /// The living nodes after each change.
+    pub sizes: Vec<usize>,
+    /// For each node that died, the time until groups and chunks had all their replicas again.
+    pub healed_ms: Vec<u128>,
+    /// How many replicas each group has in the end.
+    pub replicas: BTreeMap<String, usize>,
+}
+
 /// A run, as it is printed in the end.
 #[derive(Default, Serialize)]
 pub struct Report {
@@ -57,6 +68,7 @@ pub struct Report {
     /// What was judged of services.
     pub(crate) services: BTreeMap<System, Tally>,
     pub(crate) liveness: Liveness,
+    pub(crate) resize: Option<Resized>,
     /// The highest number of a segment in any node's log.
     pub(crate) log_segments: u64,
     pub(crate) violations: Vec<Violation>,
@@ -100,6 +112,10 @@ impl Report {
         println!("seed {seed}: {nodes} nodes, {seconds} s under faults{encrypted}");
         println!("faults: {}", list(&self.faults));
         println!("hit: {}", list(&self.hit));
+        if let Some(Resized { sizes, healed_ms, replicas }) = &self.resize {
+            println!("sizes: {sizes:?}; healed after each death in {healed_ms:?} ms");
+            println!("replicas in the end: {}", list(replicas));
+        }
         if self.workloads.contains(&System::Kv) {
             self.print_store();
         }

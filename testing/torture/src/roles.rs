@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{join_all, select_ok};
-use onefold_admin::{ServiceInfo, ServiceState};
+use onefold_admin::{GroupReport, ServiceInfo, ServiceState};
 use onefold_types::GroupId;
 use tokio::time::timeout;
 
@@ -26,12 +26,18 @@ pub struct View {
 
 /// The machine that leads a group, if a node knows one.
 pub async fn leader(cluster: &Cluster, group: GroupId) -> Option<u64> {
-    let members = cluster.members();
-    let asking = members.iter().map(|node| timeout(ANSWER_TIMEOUT, node.client.node_status()));
-    let statuses = join_all(asking).await.into_iter().flatten().flatten();
-    let reports = statuses.flat_map(|status| status.groups).filter(|it| it.group == group);
-    let (_, leader) = reports.filter_map(|it| Some((it.term, it.leader?))).max()?;
+    let replicas = replicas(cluster, group).await;
+    let (_, leader) = replicas.iter().filter_map(|(_, it)| Some((it.term, it.leader?))).max()?;
     cluster.machine_of(leader)
+}
+
+/// The members that answer and have a replica of a group, each with what it says of it.
+pub async fn replicas(cluster: &Cluster, group: GroupId) -> Vec<(u64, GroupReport)> {
+    let asking = cluster.members().into_iter().map(|node| async move {
+        let status = timeout(ANSWER_TIMEOUT, node.client.node_status()).await.ok()?.ok()?;
+        Some((node.id, status.groups.into_iter().find(|it| it.group == group)?))
+    });
+    join_all(asking).await.into_iter().flatten().collect()
 }
 
 /// A service, as the first node knows it that answers.

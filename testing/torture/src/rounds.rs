@@ -18,6 +18,7 @@ use crate::cluster::{TIMEOUT, next_ended};
 use crate::faults::{Hit, Injector};
 use crate::plan::{self, Fault, Lane, Outage, Step, Victim};
 use crate::report::PlannedRound;
+use crate::resize::Resizer;
 use crate::run::{Round, Run};
 use crate::system::System;
 use crate::workloads::{self, Workload, begin_segments};
@@ -59,17 +60,21 @@ impl Run {
             workloads.push(prepared.with_context(|| format!("{system} cannot be set up"))?);
         }
         self.wait_until_whole("before any fault").await;
-        let mut left = self.total;
+        let (mut left, mut resizer) = (self.total, Resizer::new(self));
         for number in 0_u64.. {
-            if left.is_zero() || !self.report.lock().is_clean() {
+            if left.is_zero() && resizer.is_done() || !self.report.lock().is_clean() {
                 break;
             }
             let seed = self.seed.wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-            let time = left.min(ROUND_MAX);
-            left -= time;
-            self.round(Round { number, seed }, time, &mut workloads).await?;
+            // Faults and load go on for as long as the cluster has not reached its last size.
+            let time = if left.is_zero() { ROUND_MAX } else { left.min(ROUND_MAX) };
+            left = left.saturating_sub(time);
+            self.round(Round { number, seed }, time, &mut workloads, &mut resizer).await?;
             let report = self.report.lock();
             eprintln!("after {} s: {} violations", report.seconds, report.violations.len());
+        }
+        if !self.sizes.is_empty() && self.report.lock().is_clean() {
+            resizer.judge().await;
         }
         Ok(())
     }
@@ -79,6 +84,7 @@ impl Run {
         round: Round,
         time: Duration,
         workloads: &mut [Box<dyn Workload>],
+        resizer: &mut Resizer<'_>,
     ) -> anyhow::Result<()> {
         let (steps, outages) = self.plan(round, time);
         if Fault::cut_power(&self.faults) {
@@ -90,7 +96,7 @@ impl Run {
         let under_faults = began..began + time.as_nanos() as Nanos;
         let running: Vec<&dyn Workload> = workloads.iter().map(AsRef::as_ref).collect();
         let injector = Injector::new(self);
-        self.endure(&injector, &steps, time, &running).await?;
+        self.endure(&injector, &steps, time, &running, resizer).await?;
         let mut when = "after all faults ended".to_owned();
         for outage in outages {
             if !self.wait_until_whole(&when).await {
@@ -139,6 +145,7 @@ impl Run {
         steps: &[Step],
         time: Duration,
         workloads: &[&dyn Workload],
+        resizer: &mut Resizer<'_>,
     ) -> anyhow::Result<()> {
         let began = Instant::now();
         let lane = |lane| injector.lane(lane, steps, began, began + time);
@@ -149,7 +156,12 @@ impl Run {
                 .await;
             Ok(())
         };
-        tokio::try_join!(faults, lane(Lane::Membership)).map(drop)
+        let resizing = async {
+            let before = Duration::from_secs(self.report.lock().seconds) - time;
+            resizer.round(injector, before, began, began + time).await;
+            Ok(())
+        };
+        tokio::try_join!(faults, lane(Lane::Membership), resizing).map(drop)
     }
 
     /// Keeps one node out until every system answers at the others.

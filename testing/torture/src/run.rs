@@ -18,6 +18,8 @@ pub struct Run {
     pub cluster: Cluster,
     pub systems: Vec<System>,
     pub faults: Vec<Fault>,
+    /// The sizes that the cluster goes through; none if it keeps about the one that it has.
+    pub sizes: Vec<usize>,
     pub seed: u64,
     /// Time under faults.
     pub total: Duration,

@@ -115,6 +115,8 @@ fn what_cannot_be_tortured_is_refused() {
         ("--service pair --faults kill,restart-all", "survive restart-all; give --service durable"),
         ("--workloads kv,durable --nodes 2", "a service needs 3 nodes"),
         ("--faults shrink", "add grow to --faults"),
+        ("--resize 12,2", "with --resize the cluster has 3 to 16 nodes"),
+        ("--resize 5 --faults kill,grow", "take grow and shrink out of --faults"),
         ("--node-program /nowhere/onefold", "--node-program /nowhere/onefold cannot be used"),
     ] {
         let folder = tempfile::tempdir().expect("a temporary folder");

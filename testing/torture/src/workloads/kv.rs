@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use onefold_checker::history::{Action, History, Nanos, Operation, Record};
 use onefold_checker::judge;
 use onefold_local::retry_for;
-use onefold_types::Revision;
+use onefold_types::{GroupId, Revision};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::probe::at_each;
@@ -22,6 +22,7 @@ use crate::etcd::recorder::Recorder;
 use crate::etcd::session::Address;
 use crate::etcd::{Clients, Keys};
 use crate::report::{Report, longest_silence_ms};
+use crate::roles;
 use crate::run::{Round, Run};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -83,7 +84,7 @@ impl Workload for Store {
     fn start(&mut self, run: &Run, round: Round) {
         let keys = Keys::of_round(round.number);
         let recorder = Arc::new(Recorder::new(run.cluster.epoch, self.begin));
-        // Alone the clients keep all processors busy. Each write costs every node something.
+        // Alone the clients keep all processors busy. More nodes leave less of them to each.
         let slowdown = if run.systems.len() == 1 { 1 } else { 2 * run.cluster.nodes.len() as u32 };
         let all = addresses(&run.cluster.nodes).into();
         self.clients = Some(Clients::start(&keys, round.seed, recorder, all, self.begin, slowdown));
@@ -133,14 +134,17 @@ impl Workload for Store {
 /// Writes until the log of every holder of the default keyspace has begun a new segment, with transactions that change nothing.
 pub async fn begin_segments(cluster: &Cluster) -> anyhow::Result<()> {
     const WRITE_BYTES: usize = 1 << 20;
-    /// The other members only pass the writes on.
-    const HOLDERS_MAX: usize = 5;
     let members = cluster.members();
-    let newest = |node: &Node| cluster.machines.log_segment(node.id);
-    let before: Vec<u64> = members.iter().map(newest).collect();
-    let begun = || members.iter().zip(&before).filter(|(node, it)| newest(node) != **it).count();
+    let newest = |id: u64| (id, cluster.machines.log_segment(id));
+    let before: Vec<_> = members.iter().map(|node| newest(node.id)).collect();
+    // The holders are asked for anew each time, since a replica may move meanwhile.
+    let have_begun = || async {
+        let holders = roles::replicas(cluster, GroupId::KV).await;
+        let is_everyone = holders.iter().any(|(_, it)| it.members.voters.len() <= holders.len());
+        is_everyone && holders.iter().all(|(id, _)| !before.contains(&newest(*id)))
+    };
     let writing = async {
-        while begun() < members.len().min(HOLDERS_MAX) {
+        while !have_begun().await {
             if write_nothing(&members[0].etcd, WRITE_BYTES).await.is_err() {
                 sleep(POLL_INTERVAL).await;
             }
