@@ -1,0 +1,199 @@
+"""The loads, and the measurement of one of them on one cluster."""
+
+import itertools
+import os
+import random
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
+from dataclasses import dataclass
+from functools import partial
+from typing import Optional
+
+import quotas
+from clients import Client, ObjectClient, Putter, Tally, closed_after, drive
+from nodes import Cluster, CpuMeter, Node, idle_cores, wait_until
+
+KIB, MIB = 1 << 10, 1 << 20
+LARGE_BYTES = 4 * MIB
+
+# Requests in flight are many, and the same for each Raft group at any size. With few, one would
+# measure how well a busy machine happens to batch them.
+PUTS_IN_FLIGHT = 768
+SMALL_OBJECTS_IN_FLIGHT = {KIB: 384, 64 * KIB: 96}
+LARGE_OBJECTS_IN_FLIGHT_PER_NODE = 2
+# Fewer operations would leave it to chance which node is the busiest.
+OBJECTS_PER_NODE_MIN = 8
+TEXTS_PER_NODE = 4
+# Written side by side, each has a chunk of its own.
+LOST_OBJECTS = 72
+# Stands in for each machine's network and disk.
+COPY_BYTES_PER_SECOND = 4 * MIB
+
+IDLE_SECONDS = 3
+# Followers apply a little later than their leader answers.
+AFTERMATH_SECONDS = 0.2
+
+
+@dataclass(frozen=True)
+class Sample:
+    """One load on one cluster. CPU time is without what the nodes take when idle."""
+
+    nodes: int
+    done: int
+    failed: int
+    seconds: float
+    busiest_cpu_seconds: float
+    all_cpu_seconds: float
+
+
+class Bench:
+    """Runs loads on a cluster, each for at least `seconds`, with `quota` cores for each node."""
+
+    def __init__(self, cluster: Cluster, seconds: float, quota: Optional[float]) -> None:
+        self.cluster, self.seconds, self.quota = cluster, seconds, quota
+        self.buckets = [f"bucket-{node.id}" for node in cluster.nodes]
+        # The paths of the objects that were put, by their size.
+        self.stored: dict[int, list[str]] = {}
+        self.numbers = itertools.count()
+        cluster.run("fs", "mkdir", *(f"/{bucket}" for bucket in self.buckets))
+        cluster.settle()
+        self.idle = idle_cores(cluster.nodes, IDLE_SECONDS)
+
+    def measure(self, work: Callable[[], Tally]) -> Sample:
+        nodes = self.cluster.nodes
+        with quotas.limited([it.pid for it in nodes], self.quota) if self.quota else nullcontext():
+            meter = CpuMeter(nodes)
+            tally = work()
+            seconds = meter.seconds()
+            time.sleep(AFTERMATH_SECONDS)
+            used, elapsed = meter.used(), meter.seconds()
+        net = [max(0.0, used[node] - self.idle[node] * elapsed) for node in nodes]
+        if not tally.done or not max(net):
+            raise SystemExit(f"nothing was measured on {len(nodes)} nodes: {tally}")
+        return Sample(len(nodes), tally.done, tally.failed, seconds, max(net), sum(net))
+
+    def measure_clients(self, clients: Sequence[Client]) -> Sample:
+        with closed_after(clients):
+            # The first requests open connections between nodes, and chunks.
+            drive(clients)
+            count = OBJECTS_PER_NODE_MIN * len(self.cluster.nodes)
+            return self.measure(lambda: drive(clients, self.seconds, count))
+
+    def put_keys(self, holders: dict[str, list[Node]]) -> Sample:
+        return self.measure_clients(
+            [
+                Putter(node.etcd, keyspace, PUTS_IN_FLIGHT // len(nodes))
+                for keyspace, nodes in holders.items()
+                for node in nodes
+            ]
+        )
+
+    def default_keyspace(self) -> Sample:
+        return self.put_keys({"default": self.cluster.nodes})
+
+    def keyspaces(self) -> Sample:
+        cluster = self.cluster
+        names = [f"space-{number}" for number in range(len(cluster.nodes) // 3)]
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(partial(cluster.run, "kv", "keyspace", "create"), names))
+        cluster.settle()
+        listed = {it["name"]: it["members"] for it in cluster.ask("kv", "keyspace", "list")}
+        return self.put_keys(
+            {name: [it for it in cluster.nodes if it.id in listed[name]] for name in names}
+        )
+
+    def object_clients(self, method: str, size: int, path: Callable[[], str]) -> list[ObjectClient]:
+        nodes, content = self.cluster.nodes, os.urandom(size)
+        count = SMALL_OBJECTS_IN_FLIGHT.get(size, LARGE_OBJECTS_IN_FLIGHT_PER_NODE * len(nodes))
+        each = max(1, count // len(nodes))
+        return [ObjectClient(node.s3, method, path, content) for node in nodes * each]
+
+    def new_path(self, size: int) -> str:
+        """Large objects all lie in one bucket."""
+        bucket = self.buckets[0] if size == LARGE_BYTES else random.choice(self.buckets)
+        return f"/{bucket}/{next(self.numbers)}"
+
+    def put_objects(self, size: int) -> Sample:
+        clients = self.object_clients("PUT", size, partial(self.new_path, size))
+        sample = self.measure_clients(clients)
+        self.stored[size] = [path for client in clients for path in client.paths_done]
+        return sample
+
+    def get_objects(self, size: int) -> Sample:
+        if size not in self.stored:
+            self.put_objects(size)
+        any_path = partial(random.choice, self.stored[size])
+        return self.measure_clients(self.object_clients("GET", size, any_path))
+
+    def store(self, nodes: list[Node], folder: str, content: bytes) -> None:
+        """Puts one object through each of these nodes, all at once."""
+
+        def path() -> str:
+            return f"{folder}/{next(self.numbers)}"
+
+        with closed_after([ObjectClient(it.s3, "PUT", path, content) for it in nodes]) as clients:
+            if failed := drive(clients).failed:
+                raise SystemExit(f"{failed} objects could not be put into {folder}")
+
+    def word_count(self) -> Sample:
+        nodes, draw, folder = self.cluster.nodes, random.Random(1), f"/{self.buckets[0]}/words"
+        lines = [" ".join(f"w{draw.randrange(5000):06}" for _ in range(8)) for _ in range(4096)]
+        block = "\n".join([*lines, ""]).encode()
+        for _ in range(TEXTS_PER_NODE):
+            self.store(nodes, f"{folder}/in", block * (LARGE_BYTES // len(block)))
+
+        def count() -> Tally:
+            self.cluster.run("mr", "run", "wordcount", f"{folder}/in/", f"{folder}/out")
+            return Tally(done=len(nodes) * TEXTS_PER_NODE * LARGE_BYTES // MIB)
+
+        return self.measure(count)
+
+    def repair(self) -> Sample:
+        """Kills a node. The time counts from when the master has missed it."""
+        cluster = self.cluster
+        leaders = {group["leader"] for group in cluster.placement()["groups"]}
+        victim = next(node for node in reversed(cluster.nodes) if node.id not in leaders)
+        self.store([victim] * LOST_OBJECTS, f"/{self.buckets[0]}/lost", os.urandom(LARGE_BYTES))
+        lost_bytes = victim.metric("onefold_files_replica_bytes")
+        cluster.kill(victim)
+
+        def is_missed() -> bool:
+            servers = cluster.ask("fs", "df")["servers"]
+            return not any(it["alive"] for it in servers if it["node"] == victim.id)
+
+        def is_repaired() -> bool:
+            usage = cluster.ask("fs", "df")
+            return not any(usage[it] for it in ("chunks_under_replicated", "repairs_running")) and (
+                sum(it["used_bytes"] for it in usage["servers"] if it["alive"])
+                >= 3 * LOST_OBJECTS * LARGE_BYTES
+            )
+
+        def wait() -> Tally:
+            wait_until("all chunks have three replicas", is_repaired)
+            return Tally(done=round(lost_bytes / MIB))
+
+        wait_until("the master misses the node", is_missed, pause_seconds=0.05)
+        return self.measure(wait)
+
+
+@dataclass(frozen=True)
+class Load:
+    title: str
+    run: Callable[[Bench], Sample]
+
+
+# In the order in which they run. Keyspaces come last: they add to what an idle node takes.
+LOADS = {
+    "default-keyspace": Load("puts into the default keyspace", Bench.default_keyspace),
+    "put-1k": Load("S3 puts of 1 KiB, N buckets", lambda it: it.put_objects(KIB)),
+    "get-1k": Load("S3 gets of 1 KiB, N buckets", lambda it: it.get_objects(KIB)),
+    "put-64k": Load("S3 puts of 64 KiB, N buckets", lambda it: it.put_objects(64 * KIB)),
+    "get-64k": Load("S3 gets of 64 KiB, N buckets", lambda it: it.get_objects(64 * KIB)),
+    "put-4m": Load("S3 puts of 4 MiB, one bucket", lambda it: it.put_objects(LARGE_BYTES)),
+    "get-4m": Load("S3 gets of 4 MiB, one bucket", lambda it: it.get_objects(LARGE_BYTES)),
+    "words": Load("word count, MiB", Bench.word_count),
+    "keyspaces": Load("puts over N/3 keyspaces", Bench.keyspaces),
+    "repair": Load("repair, MiB", Bench.repair),
+}
