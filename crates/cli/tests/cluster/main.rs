@@ -29,6 +29,7 @@ mod jobs;
 mod keeping_whole;
 mod keyspace_users;
 mod keyspaces;
+mod kubernetes;
 mod leases;
 mod local_cluster;
 mod membership;
