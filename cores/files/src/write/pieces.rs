@@ -24,6 +24,10 @@ use crate::namespace::{Content, Extent};
 /// Pieces of one file that are on their way to disk at once.
 const PIECES_AHEAD: usize = 4;
 
+/// Pieces of one file that may be overtaken on their way to a primary on another node. Each makes more
+/// extents, which all have to fit into one command, so further pieces go there one at a time.
+pub(super) const OVERTAKEN_MAX: usize = 10_000;
+
 /// An append that began no longer ago than this confirms its chunk: every replica acknowledged it since.
 /// A short write so commits without asking the replicas again.
 const CONFIRMED_FOR: Duration = Duration::from_secs(1);
@@ -41,6 +45,8 @@ pub struct PieceWriter<A: Allocator> {
     holder: Holder<Lock<A>>,
     /// When the last append began, for each chunk in which none failed.
     appended_at: BTreeMap<ChunkId, Duration>,
+    /// Pieces that lie behind a later one in their chunk.
+    overtaken: usize,
 }
 
 impl<A: Allocator> PieceWriter<A> {
@@ -48,7 +54,7 @@ impl<A: Allocator> PieceWriter<A> {
     pub fn new(pool: ChunkPool<A>, held: &HeldChunks<Lock<A>>) -> Self {
         let (chunk, full, appends) = (None, None, FuturesOrdered::new());
         let (content, holder, appended_at) = (Content::default(), held.holder(), BTreeMap::new());
-        Self { pool, chunk, full, appends, content, holder, appended_at }
+        Self { pool, chunk, full, appends, content, holder, appended_at, overtaken: 0 }
     }
 
     /// Takes over what another writer of the same file has stored; pieces go behind it.
@@ -77,7 +83,9 @@ impl<A: Allocator> PieceWriter<A> {
     /// Starts the append of a piece, once there are not too many under way.
     pub async fn submit(&mut self, piece: Bytes) -> Result<(), FilesError> {
         assert!(piece.len() <= PIECE_BYTES_MAX, "a piece is not longer than a read may be");
-        while self.appends.len() >= PIECES_AHEAD {
+        let must_keep_order = self.overtaken >= OVERTAKEN_MAX
+            && self.chunk.as_ref().is_some_and(|chunk| !chunk.is_local());
+        while self.appends.len() >= if must_keep_order { 1 } else { PIECES_AHEAD } {
             self.settle_one().await?;
         }
         let grant = loop {
@@ -139,6 +147,8 @@ impl<A: Allocator> PieceWriter<A> {
 
     fn add(&mut self, extent: Extent) {
         self.holder.hold(extent.chunk);
+        let is_behind = |last: &Extent| last.chunk == extent.chunk && last.offset > extent.offset;
+        self.overtaken += usize::from(self.content.extents.last().is_some_and(is_behind));
         self.content.push(extent);
     }
 

@@ -322,6 +322,11 @@ impl<A: Allocator> OwnedChunk<A> {
         self.chunk.id()
     }
 
+    /// Whether this node is its primary.
+    pub(super) fn is_local(&self) -> bool {
+        self.chunk.grant.primary == self.pool.host().node()
+    }
+
     /// Whether appends to it did not fail so far.
     pub(super) fn is_good(&self) -> bool {
         self.pool.state().owned.contains(&self.id())

@@ -12,7 +12,8 @@ use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, ChunkVersion, Locations, NodeId, Timestamp};
 use parking_lot::Mutex;
 
-use super::{Allocator, ChunkPool};
+use super::pieces::OVERTAKEN_MAX;
+use super::{Allocator, ChunkPool, HeldChunks, PieceWriter};
 use crate::api::FilesError;
 use crate::chunk::{Answer, At, ChunkError, ReadRequest, Request};
 use crate::host::Host;
@@ -28,6 +29,7 @@ struct State {
     /// Chunks up to this one have a replica on a silent node.
     silent_up_to: u64,
     timeouts: usize,
+    appends: u64,
     sealed: BTreeSet<ChunkId>,
 }
 
@@ -59,7 +61,9 @@ impl Host for Cluster {
         let Request::Append(At { chunk, .. }, _) = request else { unreachable!() };
         let mut state = self.0.lock();
         if chunk.0 > state.silent_up_to {
-            return Ok(Answer::Appended(0));
+            state.appends += 1;
+            // Each piece of one byte changes places with its neighbour.
+            return Ok(Answer::Appended((state.appends - 1) ^ 1));
         }
         state.timeouts += 1;
         Err(ChunkError::Unreachable { chunk, node: NodeId(2), reason: "silent".into() })
@@ -71,13 +75,15 @@ impl Host for Cluster {
         done(work);
     }
 
-    // A pool needs nothing of the rest.
     fn node(&self) -> NodeId {
-        unreachable!()
+        NodeId(3)
     }
+
     fn now(&self) -> Duration {
-        unreachable!()
+        Duration::ZERO
     }
+
+    // A pool needs nothing of the rest.
     fn wall_time(&self) -> Timestamp {
         unreachable!()
     }
@@ -138,4 +144,18 @@ fn a_writer_waits_for_a_silent_node_once_and_not_for_each_shared_chunk() {
     let late = Grant { at: At { chunk: ChunkId(2), version: ChunkVersion(1) }, primary: NodeId(1) };
     assert!(done(pool.append_to(late, Bytes::from_static(b"late"))).is_err());
     assert_eq!(pool.writing(), [ChunkId(5)]);
+}
+
+#[test]
+fn pieces_go_one_at_a_time_to_a_remote_primary_once_too_many_were_overtaken() {
+    let pool = ChunkPool::new(Cluster::default());
+    let mut writer = PieceWriter::new(pool, &HeldChunks::default());
+    let mut submitted = 0;
+    let mut under_way_after = |pieces: usize| {
+        (0..pieces).for_each(|_| done(writer.submit(Bytes::from_static(b"x"))).unwrap());
+        submitted += pieces as u64;
+        submitted - done(writer.settle_first(0)).unwrap().size()
+    };
+    assert_eq!(under_way_after(100), 4);
+    assert_eq!(under_way_after(2 * OVERTAKEN_MAX), 1);
 }
