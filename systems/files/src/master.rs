@@ -120,7 +120,9 @@ impl Leader {
                 Ok(()) = leadership.changed() => reporter = Reporter::default(),
             }
             let (free_bytes, writing) = (chunks.free_bytes().await, pool.writing());
-            let mut request = reporter.report(&chunks.store().replicas(), free_bytes, writing);
+            let nodes = self.host.hosts().len();
+            let mut request =
+                reporter.report(&chunks.store().replicas(), nodes, free_bytes, writing);
             (request.served, request.scrub) = (chunks.served(), self.scrubber.progress());
             let sent = Instant::now();
             match self.heartbeat(request).await {

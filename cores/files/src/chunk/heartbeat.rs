@@ -13,7 +13,10 @@ use crate::api::Scrub;
 const REPORT_PAGE: usize = 1000;
 
 /// Heartbeats between two rounds of reports once a leader has heard everything.
-const QUIET_HEARTBEATS: u32 = 10;
+const QUIET_HEARTBEATS: usize = 10;
+
+/// Replicas that all nodes together report in a second. The leader looks up the record of each.
+const REPORTED_PER_SECOND: usize = 10_000;
 
 /// Damaged replicas in one heartbeat.
 const DAMAGED_MAX: usize = 100;
@@ -54,8 +57,8 @@ pub struct ReportPage {
     pub replicas: Vec<ReplicaReport>,
 }
 
-/// Goes through a node's replicas, a page with each heartbeat. A new leader, who knows nothing yet,
-/// needs a new one.
+/// Goes through a node's replicas page by page, at the node's share of what the leader can take. A new
+/// leader, who knows nothing yet, needs a new one.
 #[derive(Debug, Default)]
 pub struct Reporter {
     /// Where the next page starts.
@@ -64,8 +67,10 @@ pub struct Reporter {
     through: Option<ChunkId>,
     /// The term that the node obeyed then.
     obeyed: u64,
-    /// Heartbeats before the next round of pages.
-    quiet: u32,
+    /// Heartbeats before the next page; none until it is known when the first is due.
+    quiet: Option<usize>,
+    /// Heartbeats from the page that was sent last to the next one.
+    period: usize,
 }
 
 impl Reporter {
@@ -75,20 +80,25 @@ impl Reporter {
     /// How long a heartbeat may take.
     pub const TIMEOUT: Duration = Duration::from_secs(3);
 
-    /// The next heartbeat; the driver adds what was served and verified.
+    /// The next heartbeat in a cluster of so many `nodes`; the driver adds what was served and verified.
     pub fn report<W>(
         &mut self,
         replicas: &Replicas<W>,
+        nodes: usize,
         free_bytes: u64,
         writing: Vec<ChunkId>,
     ) -> HeartbeatRequest {
-        let page = (self.quiet == 0).then(|| {
+        let (chunks, used_bytes) = replicas.used();
+        let period = |reported: usize| (reported * nodes).div_ceil(REPORTED_PER_SECOND).max(1);
+        // All nodes greet a new leader at once, but take turns with their first pages.
+        let turn = replicas.node.0 as usize % period(REPORT_PAGE.min(chunks as usize));
+        let page = (*self.quiet.get_or_insert(turn) == 0).then(|| {
             let (replicas, is_last) = replicas.page(self.after, REPORT_PAGE);
             self.through = replicas.last().filter(|_| !is_last).map(|report| report.chunk);
+            self.period = period(replicas.len());
             ReportPage { after: self.after, through: self.through, replicas }
         });
         self.obeyed = replicas.term();
-        let (chunks, used_bytes) = replicas.used();
         HeartbeatRequest {
             node: replicas.node,
             term: self.obeyed,
@@ -107,12 +117,17 @@ impl Reporter {
     /// takes no report before the node obeys it.
     pub fn heard(&mut self, term: u64) -> bool {
         if term != self.obeyed {
-            (self.after, self.quiet) = (None, 0);
+            (self.after, self.quiet) = (None, None);
             return term > self.obeyed;
         }
-        let was_last = self.quiet == 0 && self.through.is_none();
-        self.after = self.through;
-        self.quiet = if was_last { QUIET_HEARTBEATS } else { self.quiet.saturating_sub(1) };
+        self.quiet = self.quiet.map(|quiet| {
+            if quiet > 0 {
+                return quiet - 1;
+            }
+            self.after = self.through;
+            let rest = if self.after.is_none() { QUIET_HEARTBEATS } else { 0 };
+            rest.max(self.period - 1)
+        });
         false
     }
 }
@@ -128,7 +143,7 @@ mod tests {
         let replicas = Replicas::<()>::new(NodeId(1), found);
         let mut reporter = Reporter::default();
         let mut beat = |answer: Option<u64>| {
-            let page = reporter.report(&replicas, 0, Vec::new()).page;
+            let page = reporter.report(&replicas, 3, 0, Vec::new()).page;
             let is_due = answer.is_some_and(|term| reporter.heard(term));
             (page.map(|page| (page.after, page.through)), is_due)
         };
@@ -141,5 +156,25 @@ mod tests {
         assert_eq!(beat(Some(0)), (first, false));
         assert_eq!(beat(Some(1)), (last, true));
         assert_eq!(beat(None), (first, false));
+    }
+
+    #[test]
+    fn a_new_leader_gets_the_reports_of_any_number_of_nodes_at_an_even_rate() {
+        for nodes in [12, 24, 500] {
+            let found = (1..=REPORT_PAGE as u64 + 1).map(|chunk| (ChunkId(chunk), Summary::GONE));
+            let mut replicas = Replicas::<()>::new(NodeId(1), found);
+            let mut pages = vec![0; (nodes * REPORT_PAGE).div_ceil(REPORTED_PER_SECOND)];
+            for node in 1..=nodes {
+                replicas.node = NodeId(node as u64);
+                let mut reporter = Reporter::default();
+                for count in &mut pages {
+                    let page = reporter.report(&replicas, nodes, 0, Vec::new()).page;
+                    *count += usize::from(page.is_some());
+                    reporter.heard(0);
+                }
+            }
+            assert_eq!(pages.iter().sum::<usize>(), nodes, "each has sent one page");
+            assert!(pages.iter().all(|n| n * REPORT_PAGE <= REPORTED_PER_SECOND), "{pages:?}");
+        }
     }
 }

@@ -36,6 +36,23 @@ pub struct Grant {
     pub primary: NodeId,
 }
 
+/// The nodes of a chunk that is being allocated. It counts against them until this is dropped, which
+/// also happens when the writer's call is cancelled.
+struct Reservation<'a, H: Host> {
+    master: &'a Master<H>,
+    term: u64,
+    nodes: Vec<NodeId>,
+}
+
+impl<H: Host> Drop for Reservation<'_, H> {
+    fn drop(&mut self) {
+        let mut state = self.master.state.lock();
+        if state.term == self.term {
+            state.servers.release(&self.nodes);
+        }
+    }
+}
+
 impl<H: Host> Master<H> {
     /// Places a new chunk for a writer and creates its replicas.
     ///
@@ -45,8 +62,8 @@ impl<H: Host> Master<H> {
         let mut problem = None;
         for _ in 0..PLACEMENTS_MAX {
             let term = self.term()?;
-            let replicas = self.place(term, writer).await?;
-            match self.try_allocate(term, writer, replicas).await? {
+            let reservation = self.place(term, writer).await?;
+            match self.try_allocate(term, writer, reservation).await? {
                 Ok(grant) => return Ok(grant),
                 Err(error) => problem = Some(error),
             }
@@ -55,13 +72,13 @@ impl<H: Host> Master<H> {
     }
 
     /// Nodes for a new chunk. A new leader first has to hear of them.
-    async fn place(&self, term: u64, writer: NodeId) -> Result<Vec<NodeId>, FilesError> {
+    async fn place(&self, term: u64, writer: NodeId) -> Result<Reservation<'_, H>, FilesError> {
         let until = self.host.now() + SERVERS_WAIT;
         let hosts = self.host.hosts();
         loop {
             let (leaving, locations) = (self.host.leaving(), self.host.locations());
             let placed = {
-                let state = self.state(term);
+                let mut state = self.state(term);
                 let members = state.servers.members(&hosts).difference(&leaving).count();
                 let needed = if members <= 1 { 1 } else { 2 };
                 let full = members.min(CHUNK_REPLICAS);
@@ -69,10 +86,15 @@ impl<H: Host> Master<H> {
                 let placed = state.servers.place(now, writer, needed, &leaving, &locations);
                 // Just elected: whoever was not heard yet may be alive all the same.
                 let is_new = self.now() - state.since_ms < GREETING_WAIT.as_millis() as u64;
-                placed.map(|nodes| (nodes.len() >= full || !is_new).then_some(nodes))
+                placed.map(|nodes| {
+                    (nodes.len() >= full || !is_new).then(|| {
+                        state.servers.reserve(&nodes);
+                        Reservation { master: self, term: state.term, nodes }
+                    })
+                })
             };
             match placed {
-                Ok(Some(nodes)) => return Ok(nodes),
+                Ok(Some(reservation)) => return Ok(reservation),
                 Ok(None) => {}
                 Err(NoPlace::TooFew { .. }) if self.host.now() < until => {}
                 Err(NoPlace::TooFew { alive, needed }) => {
@@ -94,8 +116,9 @@ impl<H: Host> Master<H> {
         &self,
         term: u64,
         writer: NodeId,
-        replicas: Vec<NodeId>,
+        reservation: Reservation<'_, H>,
     ) -> Result<Result<Grant, ChunkError>, FilesError> {
+        let replicas = reservation.nodes.clone();
         let command = Command::Allocate { replicas: replicas.clone(), writer };
         let Reply::Chunk { chunk, record: Some(record), .. } = self.host.run(&command).await?
         else {
@@ -106,8 +129,9 @@ impl<H: Host> Master<H> {
         {
             let mut state = self.state(term);
             state.leases.insert(chunk, now);
-            state.servers.opened(chunk, &replicas);
+            state.servers.opened(now, chunk, &replicas, 0);
         }
+        drop(reservation);
         let at = At { chunk, version: record.version };
         let creations = replicas.iter().map(|node| {
             let secondaries = replicas[1..].to_vec();

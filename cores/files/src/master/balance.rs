@@ -1,19 +1,28 @@
-//! Evening out the nodes' disks: which are fuller than others, and what may move from one to another.
+//! Evening out the nodes' disks: when chunks move for it, and from which disks to which.
 //!
-//! It begins when the emptiest disk is less than four fifths as full as the fullest, and ends when no
-//! chunk is left that would make any two disks more alike. Since a move never makes the target the
-//! fuller one, none is ever taken back.
+//! It begins when a disk is a tenth fuller or emptier than the mean, and ends when all are within a
+//! twentieth, or no chunk is found that would make two disks more alike. Since a move never makes the
+//! target the fuller one, none is ever taken back.
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, NodeId};
 
-use super::plan::{self, Nodes, Repair};
-use crate::namespace::{ChunkRecord, ChunkState};
+/// By how much of the mean a disk has to be off for rebalancing to begin, and to go on.
+const BEGIN_PERCENT: u64 = 10;
+const END_PERCENT: u64 = 5;
 
-/// How long nothing is moved after all that could be was.
-const REST_MS: u64 = 600_000;
+/// Chunks that cannot move and are looked at in one tick.
+const MISSES_PER_TICK: u64 = 2_000;
+
+/// A node is given up for this pass after so many such chunks in a row. The next goes on behind them.
+const MISSES_OF_NODE_MAX: u64 = 256;
+
+/// How long nothing is looked for after nothing was found: longer the more that search has cost.
+const REST_MS: u64 = 10_000;
+const REST_MS_PER_MISS: u64 = 2;
 
 /// A node's disk, as far as chunks can use it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +32,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    fn all_bytes(self) -> u128 {
+    pub(super) fn all_bytes(self) -> u128 {
         (u128::from(self.used_bytes) + u128::from(self.free_bytes)).max(1)
     }
 
@@ -39,9 +48,37 @@ impl Disk {
         self.free_bytes = self.free_bytes.saturating_add(bytes);
     }
 
-    /// Parts of a million that are used.
-    fn fullness(self) -> u128 {
-        u128::from(self.used_bytes) * 1_000_000 / self.all_bytes()
+    /// Parts of a billion that are used.
+    pub(super) fn fullness(self) -> u64 {
+        (u128::from(self.used_bytes) * 1_000_000_000 / self.all_bytes()) as u64
+    }
+
+    /// Whole chunks that another disk would hold if it were as full as this one.
+    pub(super) fn chunks_if_as_large_as(self, other: Self) -> u128 {
+        u128::from(self.used_bytes) * other.all_bytes()
+            / self.all_bytes()
+            / u128::from(CHUNK_BYTES_MAX)
+    }
+
+    /// All of the disks as one, which has their mean fullness.
+    pub(super) fn sum(disks: impl Iterator<Item = Self>) -> Self {
+        disks.fold(Self { used_bytes: 0, free_bytes: 0 }, |sum, disk| Self {
+            used_bytes: sum.used_bytes.saturating_add(disk.used_bytes),
+            free_bytes: sum.free_bytes.saturating_add(disk.free_bytes),
+        })
+    }
+
+    fn is_above(self, other: Self, percent: u64) -> bool {
+        self.fullness() * 100 > other.fullness() * (100 + percent)
+    }
+
+    fn is_below(self, other: Self, percent: u64) -> bool {
+        self.fullness() * 100 < other.fullness() * (100 - percent)
+    }
+
+    /// Whether further chunks would likely have to be moved away again; `all` is the sum of all disks.
+    pub(super) fn is_overfull(self, all: Self) -> bool {
+        self.is_above(all, END_PERCENT) && self.excess_over(all) >= 2 * CHUNK_BYTES_MAX
     }
 
     /// The bytes that would make the two equally full if they went from here to there.
@@ -54,19 +91,25 @@ impl Disk {
 
     /// Whether it is so much fuller than another one that it is worth while to move chunks there.
     pub(super) fn is_much_fuller_than(self, other: Self) -> bool {
-        other.fullness() * 5 < self.fullness() * 4 && self.excess_over(other) >= CHUNK_BYTES_MAX
+        other.is_below(self, BEGIN_PERCENT) && self.excess_over(other) >= CHUNK_BYTES_MAX
     }
 }
 
 /// The disks of the nodes that stay.
 pub(super) type Disks = BTreeMap<NodeId, Disk>;
 
+/// Whether a disk is off the mean by more than so much of it.
+fn are_off(disks: &Disks, percent: u64) -> bool {
+    let all = Disk::sum(disks.values().copied());
+    disks.values().any(|disk| disk.is_above(all, percent) || disk.is_below(all, percent))
+}
+
 /// Whether the disks are so unequal that it is worth while to begin.
 fn are_uneven(disks: &Disks) -> bool {
     let fullest = disks.values().max_by_key(|disk| disk.fullness());
     let emptiest = disks.values().min_by_key(|disk| disk.fullness());
     let (Some(fullest), Some(emptiest)) = (fullest, emptiest) else { return false };
-    fullest.is_much_fuller_than(*emptiest)
+    are_off(disks, BEGIN_PERCENT) && fullest.excess_over(*emptiest) >= CHUNK_BYTES_MAX
 }
 
 /// Bytes that would have to move to make all disks equally full.
@@ -77,95 +120,139 @@ pub(super) fn bytes_to_move(disks: &Disks) -> u64 {
     disks.values().map(|disk| disk.used_bytes.saturating_sub(share(disk))).sum()
 }
 
-/// The move of one replica of a whole chunk that makes two disks most alike, if there is one that
-/// does not bring the replicas nearer to each other.
-pub(super) fn rebalance(
-    chunk: ChunkId,
-    record: &ChunkRecord,
-    nodes: &Nodes,
-    disks: &Disks,
-    candidates: &[NodeId],
-) -> Option<Repair> {
-    let replicas = || record.replicas.iter().copied();
-    let is_whole =
-        record.state == ChunkState::Sealed && replicas().all(|node| nodes.is_good(chunk, node));
-    if !is_whole || record.length == 0 {
-        return None;
+/// Between which disks a round looks for moves.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Search {
+    all: Disk,
+    /// No move from above the mean to below it is left, which are those that never have to be made up
+    /// for. Zones of unequal size have all their nodes on one side of the mean.
+    pub(super) is_last_resort: bool,
+}
+
+impl Search {
+    /// The candidates to which a node may give chunks, each with the most bytes that one may have.
+    pub(super) fn targets(
+        self,
+        from: NodeId,
+        disks: &Disks,
+        candidates: &[NodeId],
+    ) -> Vec<(NodeId, u64)> {
+        let (source, all) = (disks[&from], self.all);
+        let room = |node: &NodeId| {
+            let target = disks[node];
+            let is_needed = source.is_above(all, END_PERCENT) || target.is_below(all, END_PERCENT);
+            let is_across = source.is_above(all, 0) && target.is_below(all, 0);
+            let bytes = source.excess_over(target);
+            (is_needed && (is_across || self.is_last_resort) && bytes > 0).then_some((*node, bytes))
+        };
+        candidates.iter().filter_map(room).collect()
     }
-    let spread = nodes.locations.spread(replicas());
-    let others = candidates.iter().copied().filter(|node| !record.replicas.contains(node));
-    let moves = others.flat_map(|to| replicas().map(move |from| (from, to)));
-    let excess = |from: NodeId, to: NodeId| Some(disks.get(&from)?.excess_over(*disks.get(&to)?));
-    let moves = moves.filter_map(|(from, to)| Some((excess(from, to)?, from, to)));
-    let is_apart = |from: NodeId, to: NodeId| {
-        nodes.locations.spread(replicas().filter(|node| *node != from).chain([to])) >= spread
-    };
-    let moves = moves.filter(|(excess, from, to)| *excess >= record.length && is_apart(*from, *to));
-    let (_, from, target) = moves.max_by_key(|(excess, ..)| *excess)?;
-    Some(plan::copy(chunk, record, nodes, target, Some(from)))
 }
 
 /// Where the search for chunks to move is.
 #[derive(Debug, Default)]
 pub(super) struct Balance {
-    is_on: bool,
-    /// Nodes whose chunks were looked at since it began.
-    passes: BTreeMap<NodeId, Pass>,
+    run: Option<Run>,
+    /// The chunk that was looked at last on each node.
+    cursors: BTreeMap<NodeId, Option<ChunkId>>,
+    /// Chunks that cannot move and may still be looked at before the next tick.
+    misses_left: u64,
     rest_until_ms: u64,
+    /// How many disks there were in the last round: one more or less ends the rest.
+    disks: usize,
 }
 
-/// A look through the chunks of one node.
-#[derive(Clone, Copy, Debug, Default)]
+/// Rebalancing, from when it begins until it ends.
+#[derive(Debug, Default)]
+struct Run {
+    has_moved: bool,
+    pass: Pass,
+}
+
+/// A look at the chunks of all nodes.
+#[derive(Debug, Default)]
 struct Pass {
-    after: Option<ChunkId>,
-    found: usize,
-    /// None of its chunks can move.
-    is_over: bool,
+    is_last_resort: bool,
+    has_moved: bool,
+    misses: u64,
+    /// For each node since its last move: misses, and how often the end of its chunks was reached.
+    in_vain: BTreeMap<NodeId, (u64, u32)>,
 }
 
 impl Balance {
     /// Whether data is being moved.
     pub(super) fn is_on(&self) -> bool {
-        self.is_on
+        self.run.as_ref().is_some_and(|run| run.has_moved)
     }
 
-    /// The node whose chunks are to be looked at now, and after which chunk: the fullest of which
-    /// something may still move.
-    pub(super) fn next(&mut self, now: u64, disks: &Disks) -> Option<(NodeId, Option<ChunkId>)> {
-        if !self.is_on {
-            if now < self.rest_until_ms || !are_uneven(disks) {
-                return None;
-            }
-            *self = Self { is_on: true, ..Self::default() };
+    /// Lets the search go on until the next tick, or holds it.
+    pub(super) fn tick(&mut self, may_search: bool) {
+        self.misses_left = if may_search { MISSES_PER_TICK } else { 0 };
+    }
+
+    /// What to look for now, if anything.
+    pub(super) fn search(&mut self, now: u64, disks: &Disks) -> Option<Search> {
+        if core::mem::replace(&mut self.disks, disks.len()) != disks.len() {
+            self.rest_until_ms = 0;
         }
-        let emptiest = *disks.values().min_by_key(|disk| disk.fullness())?;
-        let is_over = |node: &NodeId| self.passes.get(node).is_some_and(|pass| pass.is_over);
-        let open =
-            disks.iter().filter(|(node, disk)| disk.excess_over(emptiest) > 0 && !is_over(node));
-        let Some((node, _)) = open.max_by_key(|(_, disk)| disk.fullness()) else {
-            (self.is_on, self.rest_until_ms) = (false, now + REST_MS);
-            return None;
-        };
-        Some((*node, self.passes.get(node).and_then(|pass| pass.after)))
+        if !are_off(disks, END_PERCENT) {
+            self.run = None;
+        } else if self.run.is_none() && now >= self.rest_until_ms && are_uneven(disks) {
+            self.run = Some(Run::default());
+        }
+        let run = self.run.as_ref().filter(|_| self.misses_left > 0)?;
+        let all = Disk::sum(disks.values().copied());
+        Some(Search { all, is_last_resort: run.pass.is_last_resort })
     }
 
-    /// The node's chunks up to this one were looked at (all, without one), and so many can move.
-    pub(super) fn looked(&mut self, node: NodeId, through: Option<ChunkId>, found: usize) {
-        let pass = self.passes.entry(node).or_default();
-        pass.found += found;
-        pass.after = through;
-        if through.is_none() {
-            *pass = Pass { is_over: pass.found == 0, ..Pass::default() };
+    /// After which of the node's chunks to look next, unless that is not worth while now.
+    pub(super) fn cursor(&self, node: NodeId) -> Option<Option<ChunkId>> {
+        let in_vain = self.run.as_ref()?.pass.in_vain.get(&node);
+        let (misses, ends) = in_vain.copied().unwrap_or_default();
+        // The first end may come after only a part of its chunks.
+        let may_look = self.misses_left > 0 && misses < MISSES_OF_NODE_MAX && ends < 2;
+        may_look.then(|| self.cursors.get(&node).copied().flatten())
+    }
+
+    /// The node's next chunk cannot move; without one, there is no next.
+    pub(super) fn missed(&mut self, node: NodeId, chunk: Option<ChunkId>) {
+        let Some(Run { pass, .. }) = &mut self.run else { return };
+        self.cursors.insert(node, chunk);
+        self.misses_left -= 1;
+        pass.misses += 1;
+        let (misses, ends) = pass.in_vain.entry(node).or_default();
+        *misses += 1;
+        *ends += u32::from(chunk.is_none());
+    }
+
+    /// The node's next chunk moves.
+    pub(super) fn moved(&mut self, node: NodeId, chunk: ChunkId) {
+        let Some(run) = &mut self.run else { return };
+        self.cursors.insert(node, Some(chunk));
+        (run.has_moved, run.pass.has_moved) = (true, true);
+        run.pass.in_vain.remove(&node);
+    }
+
+    /// A round has left no move waiting. `is_busy` says that chunks are being copied or sealed, which
+    /// may move afterwards.
+    pub(super) fn searched(&mut self, now: u64, is_busy: bool) {
+        let Some(Run { pass, .. }) = self.run.as_mut().filter(|_| self.misses_left > 0) else {
+            return;
+        };
+        if !pass.is_last_resort {
+            pass.is_last_resort = true;
+            pass.in_vain.clear();
+        } else if pass.has_moved || is_busy {
+            *pass = Pass::default();
+        } else {
+            self.rest_until_ms = now + REST_MS + REST_MS_PER_MISS * pass.misses;
+            self.run = None;
         }
     }
 }
 
 #[cfg(test)]
-pub(super) mod tests {
-    use alloc::sync::Arc;
-
-    use onefold_types::{ChunkVersion, Locations, Timestamp};
-
+mod tests {
     use super::*;
 
     const MIB: u64 = 1 << 20;
@@ -176,96 +263,36 @@ pub(super) mod tests {
         (1..).map(NodeId).zip(used.iter().map(disk)).collect()
     }
 
-    fn nodes(disks: &Disks) -> Nodes {
-        Nodes { alive: disks.keys().copied().collect(), ..Nodes::default() }
-    }
-
-    /// A whole chunk of 64 MiB.
-    pub(in super::super) fn sealed(replicas: &[NodeId]) -> ChunkRecord {
-        ChunkRecord {
-            version: ChunkVersion(2),
-            state: ChunkState::Sealed,
-            replicas: replicas.to_vec(),
-            primary: NodeId(1),
-            writer: NodeId(1),
-            length: 64 * MIB,
-            committed_end: 0,
-            references: 1,
-            referenced_bytes: 90,
-            unreferenced_since: Timestamp::ZERO,
-        }
-    }
-
-    fn find(record: &ChunkRecord, disks: &Disks, nodes: &Nodes) -> Option<(NodeId, NodeId)> {
-        let candidates: Vec<_> = disks.keys().copied().collect();
-        let found = rebalance(ChunkId(1), record, nodes, disks, &candidates)?;
-        Some((found.instead_of.unwrap(), found.target))
-    }
-
-    #[test]
-    fn a_replica_goes_from_the_fullest_disk_to_the_emptiest_if_that_stays_emptier() {
-        let record = sealed(&[NodeId(1), NodeId(2), NodeId(3)]);
-        let uneven = disks(&[500, 900, 700, 600, 100]);
-        assert_eq!(find(&record, &uneven, &nodes(&uneven)), Some((NodeId(2), NodeId(5))));
-        let nearly = disks(&[500, 500, 500, 373]);
-        assert_eq!(find(&record, &nearly, &nodes(&nearly)), None, "it would become the fuller one");
-        let same_zone = Nodes {
-            locations: Arc::new(Locations::of(&["a", "b", "c", "a", "a"])),
-            ..nodes(&uneven)
-        };
-        assert_eq!(find(&record, &uneven, &same_zone), Some((NodeId(1), NodeId(5))));
-    }
-
     #[test]
     fn disks_of_different_sizes_become_equally_full() {
         let small = Disk { used_bytes: 50, free_bytes: 50 };
         let large = Disk { used_bytes: 50, free_bytes: 850 };
         assert_eq!(small.excess_over(large), 40);
         assert_eq!(large.excess_over(small), 0);
-    }
-
-    /// Moves chunks until nothing moves any more, as the leader does.
-    fn settle(disks: &mut Disks, chunks: &mut [ChunkRecord]) -> usize {
-        let (mut balance, mut moves) = (Balance::default(), 0);
-        while let Some((node, _)) = balance.next(0, disks) {
-            let mut found = 0;
-            for record in chunks.iter_mut().filter(|record| record.replicas.contains(&node)) {
-                let Some((from, to)) = find(record, disks, &nodes(disks)) else { continue };
-                record.replicas.retain(|replica| *replica != from);
-                record.replicas.push(to);
-                disks.get_mut(&from).unwrap().free(record.length);
-                disks.get_mut(&to).unwrap().fill(record.length);
-                found += 1;
-            }
-            moves += found;
-            balance.looked(node, None, found);
-        }
-        moves
+        assert_eq!(bytes_to_move(&[(NodeId(1), small), (NodeId(2), large)].into()), 40);
     }
 
     #[test]
-    fn a_new_node_fills_up_and_then_nothing_moves() {
-        let mut disks = disks(&[64 * 40, 64 * 40, 64 * 40, 0]);
-        let mut chunks = vec![sealed(&[NodeId(1), NodeId(2), NodeId(3)]); 40];
-        assert_eq!(bytes_to_move(&disks), 30 * 64 * MIB);
-        assert_eq!(settle(&mut disks, &mut chunks), 30, "no byte is moved in vain");
-        assert!(disks.values().all(|disk| disk.used_bytes == 30 * 64 * MIB), "{disks:?}");
-        assert_eq!(settle(&mut disks, &mut chunks), 0);
-        assert!(chunks.iter().all(|record| record.replicas.len() == 3));
-    }
-
-    #[test]
-    fn small_differences_are_left_alone_and_so_is_what_cannot_move() {
-        assert!(!are_uneven(&disks(&[1_000, 900, 800])));
+    fn small_differences_are_left_alone() {
+        assert!(!are_uneven(&disks(&[1_090, 1_000, 910])));
+        assert!(are_uneven(&disks(&[1_040, 1_040, 1_040, 880])));
         assert!(!are_uneven(&disks(&[100, 100, 0])), "it is not worth while");
-        let stuck = disks(&[5_000, 5_000, 100]);
-        let mut balance = Balance::default();
-        for _ in 0..2 {
-            let (node, _) = balance.next(7, &stuck).unwrap();
-            balance.looked(node, None, 0);
-        }
-        assert_eq!(balance.next(7, &stuck), None);
-        assert_eq!(balance.next(7 + REST_MS - 1, &stuck), None, "it rests");
-        assert!(balance.next(7 + REST_MS, &stuck).is_some());
+    }
+
+    #[test]
+    fn the_search_rests_when_nothing_can_move_until_a_node_comes() {
+        let (mut balance, stuck) = (Balance::default(), disks(&[5_000, 5_000, 100]));
+        assert!(balance.search(7, &stuck).is_none(), "no tick has allowed it");
+        let mut search_in_vain = |now, disks: &Disks| {
+            balance.tick(true);
+            let search = balance.search(now, disks)?;
+            balance.searched(now, false);
+            assert!(!balance.is_on());
+            Some(search.is_last_resort)
+        };
+        let passes = [7, 7, 6 + REST_MS, 7 + REST_MS, 7 + REST_MS, 8 + REST_MS];
+        let passes = passes.map(|now| search_in_vain(now, &stuck));
+        assert_eq!(passes, [Some(false), Some(true), None, Some(false), Some(true), None]);
+        assert_eq!(search_in_vain(8 + REST_MS, &disks(&[5_000, 5_000, 100, 0])), Some(false));
     }
 }

@@ -1,11 +1,15 @@
 //! Giving space back: what was removed long ago, rows that nobody owns, chunks without references.
 
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::time::Duration;
 
-use onefold_types::Timestamp;
+use futures_util::future::join_all;
+use onefold_types::{ChunkId, NodeId, Timestamp};
 
 use super::Master;
 use crate::api::FilesError;
+use crate::chunk::ChunkError;
 use crate::host::Host;
 use crate::namespace::{COMMAND_CHUNKS_MAX, Command, Query, Reply};
 
@@ -74,20 +78,35 @@ impl<H: Host> Master<H> {
     /// replicas. What is not removed now is found by the reports.
     async fn collect_chunks(&self, term: u64) -> Result<(), FilesError> {
         let grace = self.config.garbage_grace;
-        if !Query(&self.host.view()).has_garbage(self.before(grace))? {
-            return Ok(());
-        }
-        let collect = Command::Collect { grace_ms: milliseconds(grace), limit: STEP };
-        let Reply::Collected(chunks) = self.host.run(&collect).await? else { return Ok(()) };
-        for (chunk, nodes) in chunks {
-            for node in nodes {
-                if let Err(error) = self.delete_replica(term, node, chunk).await {
-                    self.host.debug(format_args!(
-                        "a dead replica stays for now chunk={chunk} node={node} error={error}"
-                    ));
-                }
+        let until = self.host.now() + WORK;
+        while self.host.now() < until && Query(&self.host.view()).has_garbage(self.before(grace))? {
+            let collect = Command::Collect { grace_ms: milliseconds(grace), limit: STEP };
+            let Reply::Collected(chunks) = self.host.run(&collect).await? else { break };
+            let mut replicas: BTreeMap<NodeId, Vec<ChunkId>> = BTreeMap::new();
+            for (chunk, nodes) in &chunks {
+                nodes.iter().for_each(|node| replicas.entry(*node).or_default().push(*chunk));
+            }
+            // Repair waits for this, so it does not wait for silent nodes.
+            let nodes = self.nodes(term);
+            replicas.retain(|node, _| nodes.alive.contains(node));
+            join_all(replicas.into_iter().map(|(node, all)| self.delete_all(term, node, all)))
+                .await;
+            if chunks.len() < COMMAND_CHUNKS_MAX {
+                break;
             }
         }
         Ok(())
+    }
+
+    async fn delete_all(&self, term: u64, node: NodeId, chunks: Vec<ChunkId>) {
+        for chunk in chunks {
+            let Err(error) = self.delete_replica(term, node, chunk).await else { continue };
+            self.host.debug(format_args!(
+                "a dead replica stays for now chunk={chunk} node={node} error={error}"
+            ));
+            if matches!(error, ChunkError::Unreachable { .. }) {
+                return;
+            }
+        }
     }
 }

@@ -181,7 +181,7 @@ impl Servers {
 
     /// An open chunk was placed on the nodes.
     pub fn opened(&mut self, chunk: ChunkId, nodes: &[NodeId]) {
-        self.0.opened(chunk, nodes);
+        self.0.opened(0, chunk, nodes, 0);
     }
 
     /// The chunk is not open any more.

@@ -120,7 +120,7 @@ pub(super) fn offload(
 #[cfg(test)]
 mod tests {
     use super::super::balance::Disk;
-    use super::super::balance::tests::sealed;
+    use super::super::tests::sealed;
     use super::*;
 
     const MIB: u64 = 1 << 20;

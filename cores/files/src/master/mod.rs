@@ -6,6 +6,7 @@
 //! versions decide which replicas count, and neither chunkservers nor the namespace obey a deposed
 //! leader.
 
+mod absence;
 mod allocate;
 mod balance;
 mod collect;
@@ -15,11 +16,15 @@ mod load;
 mod meter;
 mod plan;
 mod queue;
+mod ranking;
 mod repair;
 mod retries;
+mod schedule;
 mod seal;
 mod servers;
 mod survey;
+#[cfg(test)]
+mod tests;
 mod usage;
 
 use alloc::borrow::ToOwned;
@@ -30,7 +35,7 @@ use core::time::Duration;
 
 use lock_api::MutexGuard;
 use onefold_table_core::SpaceView;
-use onefold_types::{ChunkId, NodeId, Term};
+use onefold_types::{ChunkId, NodeId, Term, Timestamp};
 
 pub use self::allocate::Grant;
 use self::servers::Servers;
@@ -48,6 +53,10 @@ const DAMAGED_MAX: usize = 4_096;
 /// The pause before a decision whose fate is unknown is sent again.
 const DECISION_PAUSE: Duration = Duration::from_millis(200);
 
+/// How long a picture of the nodes is used. Drawing one takes time for each node, and one is needed
+/// for each replica of each report.
+const NODES_FRESH_MS: u64 = 100;
+
 /// Settings of the leader's work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MasterConfig {
@@ -64,6 +73,8 @@ pub struct Master<H: Host> {
     host: H,
     config: MasterConfig,
     state: Shared<H, State>,
+    /// When the maintenance of nodes ends.
+    maintenance: Shared<H, BTreeMap<NodeId, Timestamp>>,
 }
 
 /// Soft state; forgotten when another term begins.
@@ -75,6 +86,10 @@ struct State {
     /// Whether this node has applied all that earlier leaders committed.
     has_caught_up: bool,
     servers: Servers,
+    /// The last picture of the nodes, and its time. Dropped when a node returns, or `damaged` or
+    /// `outages` change.
+    nodes: Option<(u64, Arc<plan::Nodes>)>,
+    outages: absence::Outages,
     /// When the writers of open chunks were last heard of.
     leases: BTreeMap<ChunkId, u64>,
     seals: seal::State,
@@ -85,6 +100,7 @@ struct State {
     orders: u64,
     ticks: u64,
     copies: copies::State,
+    scheduler: schedule::Scheduler,
     survey: survey::State,
     /// What there was when stock was taken last.
     cached_usage: Option<Usage>,
@@ -94,13 +110,18 @@ struct State {
 impl State {
     /// Notes that a replica does not hold all that it should; whether that is news.
     fn damaged(&mut self, chunk: ChunkId, node: NodeId) -> bool {
-        let has_room = self.damaged.len() < DAMAGED_MAX;
-        has_room && Arc::make_mut(&mut self.damaged).insert((chunk, node))
+        let is_news = self.damaged.len() < DAMAGED_MAX && !self.damaged.contains(&(chunk, node));
+        if is_news {
+            self.nodes = None;
+            Arc::make_mut(&mut self.damaged).insert((chunk, node));
+        }
+        is_news
     }
 
     /// Notes that a replica is whole.
     fn repaired(&mut self, chunk: ChunkId, node: NodeId) {
         if self.damaged.contains(&(chunk, node)) {
+            self.nodes = None;
             Arc::make_mut(&mut self.damaged).remove(&(chunk, node));
         }
     }
@@ -109,7 +130,7 @@ impl State {
 impl<H: Host> Master<H> {
     /// A master that does nothing by itself before it is [`run`](Self::run).
     pub fn new(host: H, config: MasterConfig) -> Self {
-        Self { host, config, state: Arc::default() }
+        Self { host, config, state: Arc::default(), maintenance: Arc::default() }
     }
 
     fn now(&self) -> u64 {
@@ -123,18 +144,21 @@ impl<H: Host> Master<H> {
     }
 
     /// Where replicas can be.
-    fn nodes(&self, term: u64) -> plan::Nodes {
-        let (alive, damaged) = {
-            let state = self.state(term);
-            (state.servers.alive(self.now()), state.damaged.clone())
-        };
-        plan::Nodes {
-            alive,
-            members: self.host.hosts(),
-            leaving: self.host.leaving(),
-            locations: self.host.locations(),
-            damaged,
+    fn nodes(&self, term: u64) -> Arc<plan::Nodes> {
+        let now = self.now();
+        if let Some((drawn_ms, nodes)) = &self.state(term).nodes
+            && now < drawn_ms + NODES_FRESH_MS
+        {
+            return nodes.clone();
         }
+        let (members, leaving) = (self.host.hosts(), self.host.leaving());
+        let (locations, mut awaited) = (self.host.locations(), self.in_maintenance());
+        let mut state = self.state(term);
+        awaited.extend(state.outages.nodes());
+        let (alive, damaged) = (state.servers.alive(now), state.damaged.clone());
+        let nodes = Arc::new(plan::Nodes { alive, members, leaving, awaited, locations, damaged });
+        state.nodes = Some((now, nodes.clone()));
+        nodes
     }
 
     /// The soft state of the present leadership.
@@ -218,8 +242,7 @@ impl<H: Host> Master<H> {
                 self.seal_abandoned(term).await,
                 self.find_repairs(term).await,
                 self.survey(term).await,
-                self.find_moves(term).await,
-                self.find_load_moves(term),
+                self.start_moves(term),
                 self.collect(term).await,
                 self.refresh_usage(term).await,
             ] {
@@ -230,7 +253,7 @@ impl<H: Host> Master<H> {
                     failure = Some(error);
                 }
             }
-            let is_copying = self.state(term).copies.has_running();
+            let is_copying = self.state(term).scheduler.has_running();
             observer(is_copying, failure);
         }
     }
@@ -245,7 +268,8 @@ impl<H: Host> Master<H> {
         let HeartbeatRequest { node, free_bytes, used_bytes, chunks, scrub, .. } = request;
         let HeartbeatRequest { served, writing, damaged, page, .. } = request;
         if !state.servers.is_alive(node, now) {
-            state.copies.reset_backoff();
+            state.nodes = None;
+            state.scheduler.retries.reset_backoff();
             state.seals.reset_backoff();
         }
         state.servers.served(node, now, served);

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use onefold_types::limits::CHUNK_REPLICAS;
 use onefold_types::{ChunkId, ChunkVersion, Locations, NodeId};
 
+use super::queue::Need;
 use crate::chunk::ReplicaReport;
 use crate::namespace::{ChunkRecord, ChunkState};
 
@@ -42,6 +43,8 @@ pub(super) struct Nodes {
     /// Those that leave the cluster, or have left it: what they hold counts for nothing and is made
     /// anew elsewhere, from them as long as they are alive.
     pub(super) leaving: BTreeSet<NodeId>,
+    /// Those that are expected back if they are silent: see [`absence`](super::absence).
+    pub(super) awaited: BTreeSet<NodeId>,
     /// Where they stand.
     pub(super) locations: Arc<Locations>,
     /// Replicas that do not hold all that they should. They stay in their chunks' records until a
@@ -53,14 +56,19 @@ pub(super) struct Nodes {
 impl Nodes {
     /// Those that replicas can count on.
     fn staying(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.alive.difference(&self.leaving).copied()
+        self.alive.iter().copied().filter(|node| !self.leaving.contains(node))
     }
 
     fn stays(&self, node: NodeId) -> bool {
         self.alive.contains(&node) && !self.leaving.contains(&node)
     }
 
-    fn is_damaged(&self, chunk: ChunkId, node: NodeId) -> bool {
+    /// Whether the node is silent and expected back.
+    pub(super) fn is_awaited(&self, node: NodeId) -> bool {
+        self.awaited.contains(&node) && !self.alive.contains(&node) && !self.leaving.contains(&node)
+    }
+
+    pub(super) fn is_damaged(&self, chunk: ChunkId, node: NodeId) -> bool {
         self.damaged.contains(&(chunk, node))
     }
 
@@ -71,7 +79,7 @@ impl Nodes {
 
     /// The replicas of a chunk that should be on nodes that stay, as far as there are nodes.
     pub(super) fn wanted(&self) -> usize {
-        CHUNK_REPLICAS.min(self.staying().count())
+        self.staying().take(CHUNK_REPLICAS).count()
     }
 }
 
@@ -127,6 +135,16 @@ pub(super) fn is_under_replicated(chunk: ChunkId, record: &ChunkRecord, nodes: &
     good(chunk, record, nodes) < nodes.wanted()
 }
 
+/// How urgently a chunk needs another replica, if it does. With two good ones it waits for those on
+/// awaited nodes.
+pub(super) fn need(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> Option<Need> {
+    let good = good(chunk, record, nodes);
+    let need = Need::Repair(good);
+    let awaited = record.replicas.iter().filter(|node| nodes.is_awaited(**node)).count();
+    let counted = if need.is_urgent() { good } else { good + awaited };
+    (counted < nodes.wanted()).then_some(need)
+}
+
 /// One copy to be made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Repair {
@@ -151,7 +169,7 @@ pub(super) fn surplus(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> Op
     let replicas = || record.replicas.iter().copied();
     if let Some(node) = replicas().find(|node| nodes.leaving.contains(node)) {
         // A replica that can be read is not given up while the node that would make up for it is down.
-        let possible = CHUNK_REPLICAS.min(nodes.members.difference(&nodes.leaving).count());
+        let possible = nodes.members.difference(&nodes.leaving).take(CHUNK_REPLICAS).count();
         let is_needed = nodes.alive.contains(&node) && good(chunk, record, nodes) < possible;
         return (!is_needed).then_some(node);
     }
@@ -172,7 +190,7 @@ pub(super) fn repair(
     candidates: &[NodeId],
     elsewhere: bool,
 ) -> Option<Repair> {
-    if record.state != ChunkState::Sealed || !is_under_replicated(chunk, record, nodes) {
+    if record.state != ChunkState::Sealed || need(chunk, record, nodes).is_none() {
         return None;
     }
     let replicas = || record.replicas.iter().copied();
@@ -183,9 +201,9 @@ pub(super) fn repair(
     if let Some(target) = damaged.filter(|_| !elsewhere) {
         return Some(copy(chunk, record, nodes, target, None));
     }
-    let dead = replicas().find(|node| !nodes.alive.contains(node));
+    let dead = replicas().find(|node| !nodes.alive.contains(node) && !nodes.is_awaited(*node));
     let replaced = dead.or_else(|| replicas().find(|node| nodes.leaving.contains(node)));
-    let replaced = replaced.or(damaged);
+    let replaced = replaced.or(damaged).or_else(|| replicas().find(|node| nodes.is_awaited(*node)));
     let instead_of = replaced.filter(|_| record.replicas.len() >= CHUNK_REPLICAS);
     let good: Vec<_> = replicas().filter(|node| nodes.is_good(chunk, *node)).collect();
     let target = nodes.locations.farthest(&good, &without(candidates, record))?;
@@ -254,6 +272,30 @@ pub(super) fn spread(
     is_better.then(|| copy(chunk, record, nodes, target, Some(from)))
 }
 
+/// The first of the targets that can take the replica on `from` without bringing those of a whole chunk
+/// nearer to each other. Each target comes with the most bytes that it may take. An open chunk has to be
+/// sealed first.
+pub(super) fn balance(
+    chunk: ChunkId,
+    record: &ChunkRecord,
+    nodes: &Nodes,
+    from: NodeId,
+    targets: &[(NodeId, u64)],
+) -> Option<NodeId> {
+    let replicas = || record.replicas.iter().copied();
+    let length = record.length.max(record.committed_end);
+    let is_whole = replicas().all(|node| nodes.is_good(chunk, node));
+    if record.state == ChunkState::Sealing || !is_whole || length == 0 {
+        return None;
+    }
+    let spread = nodes.locations.spread(replicas());
+    let is_apart = |to: NodeId| {
+        nodes.locations.spread(replicas().filter(|node| *node != from).chain([to])) >= spread
+    };
+    let fits = |(to, room): &&(NodeId, u64)| length <= *room && !record.replicas.contains(to);
+    targets.iter().filter(fits).map(|(to, _)| *to).find(|to| is_apart(*to))
+}
+
 /// How a chunk can be sealed: the length, and the replicas that have it.
 ///
 /// Whatever was acknowledged is on every replica of the record, so the shortest of those that are
@@ -294,289 +336,4 @@ pub(super) fn may_finish(
 }
 
 #[cfg(test)]
-mod tests {
-    use onefold_types::Timestamp;
-
-    use super::*;
-
-    const CHUNK: ChunkId = ChunkId(6);
-
-    fn nodes(numbers: &[u64]) -> Vec<NodeId> {
-        numbers.iter().copied().map(NodeId).collect()
-    }
-
-    fn set(numbers: &[u64]) -> BTreeSet<NodeId> {
-        nodes(numbers).into_iter().collect()
-    }
-
-    /// These nodes live, and none leaves.
-    fn live(numbers: &[u64]) -> Nodes {
-        Nodes { alive: set(numbers), ..Nodes::default() }
-    }
-
-    fn leaving(alive: &[u64], leaving: &[u64]) -> Nodes {
-        Nodes { leaving: set(leaving), members: set(alive), ..live(alive) }
-    }
-
-    fn sealed(replicas: &[u64]) -> ChunkRecord {
-        ChunkRecord {
-            version: ChunkVersion(2),
-            state: ChunkState::Sealed,
-            replicas: nodes(replicas),
-            primary: NodeId(1),
-            writer: NodeId(1),
-            length: 100,
-            committed_end: 90,
-            references: 1,
-            referenced_bytes: 90,
-            unreferenced_since: Timestamp::ZERO,
-        }
-    }
-
-    fn report(length: u64, sealed: bool, damaged: bool) -> ReplicaReport {
-        ReplicaReport { chunk: CHUNK, version: ChunkVersion(2), length, sealed, damaged }
-    }
-
-    #[test]
-    fn members_that_lost_something_are_made_anew() {
-        let record = sealed(&[1, 2, 3]);
-        let alive = live(&[1, 2, 3]);
-        let examine = |report| examine(NodeId(1), &report, Some(&record), &alive);
-        assert_eq!(examine(report(100, true, false)), Action::None);
-        assert_eq!(examine(report(100, true, true)), Action::Restore);
-        assert_eq!(examine(report(99, false, false)), Action::Restore);
-        assert_eq!(examine(report(120, false, false)), Action::Seal { length: 100 });
-    }
-
-    #[test]
-    fn a_returning_replica_is_taken_up_again_when_it_is_needed() {
-        let record = sealed(&[1, 2]);
-        let whole = report(100, true, false);
-        let examine = |report, alive| examine(NodeId(3), &report, Some(&record), &alive);
-        assert_eq!(examine(whole, live(&[1, 2, 3])), Action::Adopt { length: 100 });
-        assert_eq!(examine(whole, live(&[1, 3])), Action::Adopt { length: 100 });
-        assert_eq!(examine(report(100, true, true), live(&[1, 2, 3])), Action::None);
-        let full = sealed(&[1, 2, 4]);
-        let alive = live(&[1, 2, 3, 4]);
-        assert_eq!(super::examine(NodeId(3), &whole, Some(&full), &alive), Action::Delete);
-        assert_eq!(super::examine(NodeId(3), &whole, None, &alive), Action::Delete);
-    }
-
-    #[test]
-    fn a_complete_replica_that_the_seal_left_out_is_adopted_while_it_is_needed() {
-        let record = sealed(&[1]);
-        let examine =
-            |report, alive: &[u64]| examine(NodeId(3), &report, Some(&record), &live(alive));
-        for length in [100, 120] {
-            let complete = report(length, false, false);
-            assert_eq!(examine(complete, &[1, 3]), Action::Adopt { length: 100 });
-            assert_eq!(examine(complete, &[3]), Action::Adopt { length: 100 });
-        }
-        for unfit in [report(99, false, false), report(100, false, true)] {
-            assert!(!matches!(examine(unfit, &[3]), Action::Adopt { .. }));
-        }
-        let full = sealed(&[1, 2, 4]);
-        let alive = live(&[1, 2, 3, 4]);
-        let spare = report(100, false, false);
-        assert_eq!(super::examine(NodeId(3), &spare, Some(&full), &alive), Action::Delete);
-    }
-
-    #[test]
-    fn a_chunk_ends_on_one_replica_only_after_the_others_had_their_time() {
-        let three = sealed(&[1, 2, 3]);
-        let may_finish = |survivors, silent, ms| may_finish(&three, survivors, silent, ms);
-        assert!(!may_finish(1, 2, 0) && !may_finish(1, 1, SEAL_WAIT_MS - 1));
-        assert!(may_finish(1, 2, SEAL_WAIT_MS));
-        assert!(may_finish(2, 1, 0), "two are enough");
-        assert!(may_finish(1, 0, 0), "all have answered");
-        assert!(super::may_finish(&sealed(&[1]), 1, 0, 0));
-    }
-
-    #[test]
-    fn a_damaged_replica_is_kept_while_no_other_answers() {
-        let record = sealed(&[1, 2]);
-        let damaged = report(100, true, true);
-        let examine =
-            |node, alive: &[u64]| examine(NodeId(node), &damaged, Some(&record), &live(alive));
-        assert_eq!(examine(1, &[1, 3]), Action::None);
-        assert_eq!(examine(3, &[3]), Action::None);
-        assert_eq!(examine(1, &[1, 2]), Action::Restore);
-    }
-
-    #[test]
-    fn open_chunks_are_left_to_the_seal() {
-        let record = ChunkRecord { state: ChunkState::Open, ..sealed(&[1, 2]) };
-        let short = report(1, false, false);
-        let alive = live(&[1, 2, 3]);
-        assert_eq!(examine(NodeId(1), &short, Some(&record), &alive), Action::None);
-        assert_eq!(examine(NodeId(3), &short, Some(&record), &alive), Action::Delete);
-        let damaged = report(1, false, true);
-        assert_eq!(examine(NodeId(1), &damaged, Some(&record), &alive), Action::Close);
-    }
-
-    #[test]
-    fn a_copy_replaces_a_dead_replica_when_there_is_somewhere_to_go() {
-        let record = sealed(&[1, 2, 3]);
-        let find = |alive: &[u64], candidates: &[u64]| {
-            repair(CHUNK, &record, &live(alive), &nodes(candidates), false)
-        };
-        assert_eq!(find(&[1, 2, 3, 4], &[4]), None, "it has enough");
-        assert_eq!(find(&[1, 2], &[1, 2]), None, "no node is without a replica");
-        assert_eq!(find(&[4, 5], &[4, 5]), None, "no replica is left to copy");
-        let found = find(&[1, 2, 4], &[1, 4]).unwrap();
-        assert_eq!((found.target, found.instead_of), (NodeId(4), Some(NodeId(3))));
-        assert_eq!(found.sources, nodes(&[1, 2]));
-    }
-
-    #[test]
-    fn a_chunk_with_two_replicas_gets_a_third() {
-        let found =
-            repair(CHUNK, &sealed(&[1, 2]), &live(&[1, 2, 3]), &nodes(&[3]), false).unwrap();
-        assert_eq!((found.target, found.instead_of), (NodeId(3), None));
-    }
-
-    #[test]
-    fn replicas_on_leaving_nodes_are_made_anew_from_them_and_then_let_go() {
-        let record = sealed(&[1, 4, 5]);
-        let all = [1, 2, 3, 4, 5];
-        let found =
-            repair(CHUNK, &record, &leaving(&all, &[4, 5]), &nodes(&[2, 3]), false).unwrap();
-        assert_eq!((found.target, found.instead_of), (NodeId(2), Some(NodeId(4))));
-        assert_eq!(found.sources, nodes(&[1, 4, 5]), "they can still be read");
-        let found =
-            repair(CHUNK, &record, &leaving(&[1, 2, 3, 4], &[4, 5]), &nodes(&[2]), false).unwrap();
-        assert_eq!(found.instead_of, Some(NodeId(5)), "a dead one goes first");
-        assert_eq!(
-            surplus(CHUNK, &record, &leaving(&all, &[4, 5])),
-            None,
-            "there is one copy without"
-        );
-        let moved = sealed(&[1, 2, 3]);
-        assert_eq!(repair(CHUNK, &moved, &leaving(&all, &[4, 5]), &nodes(&[]), false), None);
-        let left = report(100, true, false);
-        let action = examine(NodeId(4), &left, Some(&moved), &leaving(&all, &[4, 5]));
-        assert_eq!(action, Action::Delete);
-    }
-
-    #[test]
-    fn a_leaving_replica_is_let_go_when_as_many_stay_as_there_are_nodes() {
-        let record = sealed(&[1, 2, 3]);
-        assert_eq!(surplus(CHUNK, &record, &leaving(&[1, 2, 3], &[3])), Some(NodeId(3)));
-        assert_eq!(surplus(CHUNK, &record, &leaving(&[1, 3], &[3])), Some(NodeId(3)));
-        let with = |alive| Nodes { members: set(&[1, 2, 3, 4]), ..leaving(alive, &[3]) };
-        assert_eq!(surplus(CHUNK, &record, &with(&[1, 2, 3])), None, "node 4 may come back");
-        assert_eq!(surplus(CHUNK, &record, &with(&[1, 2])), Some(NodeId(3)), "it is lost anyway");
-        assert_eq!(surplus(CHUNK, &record, &leaving(&[1, 2, 3], &[1, 2, 3])), None, "nobody stays");
-        assert_eq!(surplus(CHUNK, &record, &live(&[1, 2, 3])), None);
-    }
-
-    /// The nodes 1 and so on, all alive, at these places.
-    fn at(places: &[&str]) -> Nodes {
-        let alive: Vec<u64> = (1..=places.len() as u64).collect();
-        Nodes { locations: Arc::new(Locations::of(places)), ..live(&alive) }
-    }
-
-    #[test]
-    fn a_copy_goes_where_the_chunk_has_none_yet() {
-        let all = at(&["a", "b", "b", "c"]);
-        let found = repair(CHUNK, &sealed(&[1, 2]), &all, &nodes(&[3, 4]), false).unwrap();
-        assert_eq!(found.target, NodeId(4));
-        let dead = Nodes { alive: set(&[1, 2, 4, 5]), ..at(&["a", "b", "c", "b", "c"]) };
-        let found = repair(CHUNK, &sealed(&[1, 2, 3]), &dead, &nodes(&[4, 5]), false).unwrap();
-        assert_eq!((found.target, found.instead_of), (NodeId(5), Some(NodeId(3))));
-    }
-
-    #[test]
-    fn replicas_that_stand_too_near_are_moved_apart() {
-        let record = sealed(&[1, 2, 3]);
-        let find = |places: &[&str], candidates: &[u64]| {
-            let found = spread(CHUNK, &record, &at(places), &nodes(candidates))?;
-            Some((found.instead_of.unwrap().0, found.target.0))
-        };
-        assert_eq!(find(&["a", "a", "b", "c"], &[4]), Some((2, 4)), "the writer's own stays");
-        assert_eq!(find(&["a", "b", "b", "b", "c"], &[4, 5]), Some((3, 5)));
-        assert_eq!(find(&["a/1", "a/1", "b", "a/2"], &[4]), Some((2, 4)), "another rack at least");
-        assert_eq!(find(&["a", "b", "c", "d"], &[4]), None, "they are apart");
-        assert_eq!(find(&["a", "a", "b", "b"], &[4]), None, "no better place exists");
-        assert_eq!(find(&["a", "a", "b", "c"], &[]), None, "node 4 has no room");
-        let dead = Nodes { alive: set(&[1, 2, 4]), ..at(&["a", "a", "b", "c"]) };
-        assert_eq!(spread(CHUNK, &record, &dead, &nodes(&[4])), None, "repair comes first");
-    }
-
-    #[test]
-    fn one_replica_too_many_is_let_go() {
-        let four = sealed(&[1, 2, 3, 4]);
-        assert_eq!(surplus(CHUNK, &four, &at(&["a", "b", "c", "b"])), Some(NodeId(4)));
-        assert_eq!(surplus(CHUNK, &four, &at(&["a", "a", "b", "c"])), Some(NodeId(2)));
-        assert_eq!(
-            surplus(CHUNK, &four, &live(&[1, 2, 4])),
-            Some(NodeId(3)),
-            "a dead one goes first"
-        );
-        assert_eq!(surplus(CHUNK, &four, &live(&[1, 2])), None, "it may be needed");
-    }
-
-    /// All of these nodes live, and the replicas on some of them are damaged.
-    fn with_damage(alive: &[u64], damaged: &[u64]) -> Nodes {
-        let damaged = nodes(damaged).into_iter().map(|node| (CHUNK, node)).collect();
-        Nodes { damaged: Arc::new(damaged), ..live(alive) }
-    }
-
-    #[test]
-    fn a_damaged_replica_is_made_anew_where_it_is_and_read_last() {
-        let record = sealed(&[1, 2, 3]);
-        let damaged = with_damage(&[1, 2, 3, 4], &[1]);
-        let found = repair(CHUNK, &record, &damaged, &nodes(&[4]), false).unwrap();
-        assert_eq!((found.target, found.instead_of), (NodeId(1), None));
-        assert_eq!(found.sources, nodes(&[2, 3, 1]), "what nobody else has it may have");
-        let found = repair(CHUNK, &record, &damaged, &nodes(&[4]), true).unwrap();
-        assert_eq!((found.target, found.instead_of), (NodeId(4), Some(NodeId(1))));
-        assert_eq!(repair(CHUNK, &record, &damaged, &[], true), None, "there it stays");
-        assert_eq!(surplus(CHUNK, &record, &damaged), None);
-        let four = sealed(&[1, 2, 3, 4]);
-        assert_eq!(surplus(CHUNK, &four, &damaged), Some(NodeId(1)), "three good ones are left");
-    }
-
-    #[test]
-    fn what_a_copy_was_to_replace_stays_when_others_were_lost_meanwhile() {
-        let record = sealed(&[1, 2, 3]);
-        let may = |nodes: &Nodes| may_replace(CHUNK, &record, nodes, (NodeId(1), NodeId(4)));
-        assert!(may(&live(&[1, 2, 3, 4])));
-        assert!(!may(&live(&[1, 2, 4])), "node 3 has died");
-        assert!(!may(&with_damage(&[1, 2, 3, 4], &[2])));
-        assert!(may(&live(&[2, 4])), "it is itself dead");
-    }
-
-    #[test]
-    fn a_damaged_replica_does_not_shorten_a_chunk_and_is_kept_if_it_is_long_enough() {
-        let record = sealed(&[1, 2, 3]);
-        let fenced = |lengths: [(u64, bool); 3]| -> Vec<_> {
-            let reports = lengths.map(|(length, damaged)| report(length, false, damaged));
-            (1..).map(NodeId).zip(reports).collect()
-        };
-        let found = seal(&record, &fenced([(95, true), (100, false), (110, false)]), 0);
-        assert_eq!(found, Some((100, nodes(&[2, 3]))));
-        let found = seal(&record, &fenced([(120, true), (100, false), (110, false)]), 0);
-        assert_eq!(found, Some((100, nodes(&[1, 2, 3]))));
-        let found = seal(&record, &fenced([(95, true), (100, true), (89, false)]), 0);
-        assert_eq!(found, Some((95, nodes(&[1, 2]))));
-    }
-
-    #[test]
-    fn a_seal_takes_the_shortest_replica_that_has_what_was_committed() {
-        let record = sealed(&[1, 2, 3]);
-        let fenced = |lengths: &[u64]| -> Vec<_> {
-            let report = |(place, length): (usize, &u64)| {
-                (NodeId(place as u64 + 1), report(*length, false, false))
-            };
-            lengths.iter().enumerate().map(report).collect()
-        };
-        assert_eq!(seal(&record, &fenced(&[95, 90, 120]), 0), Some((90, nodes(&[1, 2, 3]))));
-        assert_eq!(seal(&record, &fenced(&[95, 89]), 0), Some((95, nodes(&[1]))));
-        assert_eq!(seal(&record, &fenced(&[89]), 0), None);
-        assert_eq!(seal(&record, &[], 0), None);
-        let unused = ChunkRecord { committed_end: 0, ..record };
-        assert_eq!(seal(&unused, &[], 1), None, "one may have something");
-        assert_eq!(seal(&unused, &[], 0), Some((0, nodes(&[1, 2, 3]))), "none was ever made");
-    }
-}
+mod tests;

@@ -1,6 +1,7 @@
-//! The chunks that need a copy, the most urgent first.
+//! The chunks that need a copy, the most urgent first, and equally urgent ones in the order in which
+//! they came. So those that wait for a busy node, and are entered again, hold up no others.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 
 use onefold_types::ChunkId;
 
@@ -35,28 +36,31 @@ impl Need {
 /// The chunks that wait for a copy.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    order: BTreeSet<(Need, ChunkId)>,
-    needs: BTreeMap<ChunkId, Need>,
+    order: BTreeMap<(Need, u64), ChunkId>,
+    places: BTreeMap<ChunkId, (Need, u64)>,
+    /// Calls of `put` so far.
+    arrivals: u64,
 }
 
 impl Queue {
     /// Enters a chunk, or what it needs by now.
     pub(super) fn put(&mut self, chunk: ChunkId, need: Need) {
-        if let Some(before) = self.needs.insert(chunk, need) {
-            self.order.remove(&(before, chunk));
-        }
-        self.order.insert((need, chunk));
+        self.arrivals += 1;
+        let place = self.places.entry(chunk).or_insert((need, self.arrivals));
+        self.order.remove(place);
+        place.0 = need;
+        self.order.insert(*place, chunk);
         if self.order.len() > CHUNKS_MAX
             && let Some((_, last)) = self.order.pop_last()
         {
-            self.needs.remove(&last);
+            self.places.remove(&last);
         }
     }
 
     /// Takes out the most urgent chunk.
     pub(super) fn take(&mut self) -> Option<(ChunkId, Need)> {
-        let (need, chunk) = self.order.pop_first()?;
-        self.needs.remove(&chunk);
+        let ((need, _), chunk) = self.order.pop_first()?;
+        self.places.remove(&chunk);
         Some((chunk, need))
     }
 
@@ -82,9 +86,11 @@ mod tests {
             queue.put(chunk, need);
         }
         queue.put(ChunkId(5), Need::Repair(1));
+        let (blocked, need) = queue.take().unwrap();
+        queue.put(blocked, need);
         let order: Vec<_> =
             core::iter::from_fn(|| queue.take()).map(|(chunk, _)| chunk.0).collect();
-        assert_eq!(order, [4, 5, 2, 3, 1]);
+        assert_eq!(order, [5, 4, 2, 3, 1]);
     }
 
     #[test]

@@ -28,8 +28,8 @@ const UNNEEDED_MAX: usize = 10_000;
 pub(super) struct State {
     /// Nodes whose reports are being worked through.
     examining: BTreeSet<NodeId>,
-    /// Chunks of which a replica is being removed.
-    removing: BTreeSet<ChunkId>,
+    /// Chunks of which a replica is being removed: none is made meanwhile.
+    pub(super) removing: BTreeSet<ChunkId>,
     /// Replicas that nothing needs, since when.
     unneeded: BTreeMap<(NodeId, ChunkId), u64>,
 }
@@ -42,11 +42,6 @@ impl State {
 
     pub(super) fn end_examination(&mut self, node: NodeId) {
         self.examining.remove(&node);
-    }
-
-    /// Whether a replica of the chunk is being removed: none is made meanwhile.
-    pub(super) fn is_removing(&self, chunk: ChunkId) -> bool {
-        self.removing.contains(&chunk)
     }
 
     /// Whether a replica was not needed for long enough to be removed.
@@ -69,13 +64,20 @@ impl<H: Host> Master<H> {
         damaged: Vec<ReplicaReport>,
         page: Option<ReportPage>,
     ) -> Result<(), FilesError> {
-        if damaged.is_empty() && page.is_none() {
+        let left_out = self.state(term).scheduler.left_out.of(node);
+        if damaged.is_empty() && page.is_none() && left_out.is_empty() {
             return Ok(());
         }
         let view = self.leader_view(term).await?;
+        for chunk in left_out {
+            if !self.examine_unreported(term, &view, node, chunk).await? {
+                break;
+            }
+        }
+        self.state(term).scheduler.left_out.forget(node);
         if let Some(page) = &page {
             for chunk in missing(&view, node, page)? {
-                self.confirm_missing(term, &view, node, chunk).await?;
+                self.examine_unreported(term, &view, node, chunk).await?;
             }
         }
         let reported = page.map_or_else(Vec::new, |page| page.replicas);
@@ -109,7 +111,7 @@ impl<H: Host> Master<H> {
         }
         let is_busy = {
             let state = self.state(term);
-            state.copies.is_copying(chunk) || state.repair.is_removing(chunk)
+            state.scheduler.is_copying(chunk) || state.repair.removing.contains(&chunk)
         };
         match action {
             Action::None => {}
@@ -118,7 +120,7 @@ impl<H: Host> Master<H> {
                 let record = Query(&self.host.view()).chunk(chunk)?;
                 let nodes = self.nodes(term);
                 let left = record.map_or(0, |record| plan::good(chunk, &record, &nodes));
-                self.state(term).copies.need(self.now(), chunk, Need::Repair(left));
+                self.state(term).scheduler.need(self.now(), chunk, Need::Repair(left));
             }
             // A copy enters itself, and knows which dead replica it replaces; and what is being
             // removed is gone soon.
@@ -164,7 +166,7 @@ impl<H: Host> Master<H> {
             let now = self.now();
             let mut state = self.state(term);
             let is_due = damaged || state.repair.is_unneeded(node, chunk, now);
-            let is_copying = state.copies.is_copying(chunk);
+            let is_copying = state.scheduler.is_copying(chunk);
             if !is_due || is_copying || !state.repair.removing.insert(chunk) {
                 return;
             }
@@ -181,17 +183,17 @@ impl<H: Host> Master<H> {
         state.repair.unneeded.remove(&(node, chunk));
     }
 
-    /// The namespace counts on a replica that the node did not report: asks the node itself, since
-    /// the replica may be younger than the report.
-    async fn confirm_missing(
+    /// Asks the node about a replica that it should have and did not report, which may be younger than
+    /// the report or on another page. Says whether to go on, which is in vain if it does not answer.
+    async fn examine_unreported(
         &self,
         term: u64,
         view: &SpaceView,
         node: NodeId,
         chunk: ChunkId,
-    ) -> Result<(), FilesError> {
-        let Some(record) = Query(view).chunk(chunk)? else { return Ok(()) };
-        let Ok(answer) = self.host.ask(node, Request::Stat(chunk)).await else { return Ok(()) };
+    ) -> Result<bool, FilesError> {
+        let Some(record) = Query(view).chunk(chunk)? else { return Ok(true) };
+        let Ok(answer) = self.host.ask(node, Request::Stat(chunk)).await else { return Ok(false) };
         let nothing = ReplicaReport {
             chunk,
             version: record.version,
@@ -200,7 +202,8 @@ impl<H: Host> Master<H> {
             damaged: true,
         };
         let report = answer.found().unwrap_or(nothing);
-        self.examine(term, node, &report, Some(&record)).await
+        self.examine(term, node, &report, Some(&record)).await?;
+        Ok(true)
     }
 
     /// Forgets the damage of replicas that no record lists any more. No report does that for those

@@ -19,11 +19,10 @@ use crate::host::Host;
 use crate::namespace::{ChunkRecord, ChunkState, Command, Query, Reply};
 use crate::read;
 
-/// Most chunks that are sealed at once.
+/// Most chunks that are sealed at once: so many, or so many for each node if that is more. At most half
+/// of them were tried in vain before, so that those of dead nodes do not hold up the others.
 const SEALING_MAX: usize = 64;
-
-/// Most of them that were tried in vain before: those of dead nodes do not hold up the others.
-const AGAIN_MAX: usize = 32;
+const SEALING_PER_NODE: usize = 4;
 
 /// An open chunk is sealed when its writer has not been heard of for this long: its primary has
 /// stopped by itself before.
@@ -37,6 +36,8 @@ const OPEN_PAGE: usize = 500;
 pub(super) struct State {
     /// Chunks that are being sealed now, and whether that has failed before.
     running: BTreeMap<ChunkId, bool>,
+    /// Of how many it has.
+    again: usize,
     retries: Retries,
     /// Chunks that could be sealed on what answers, since when that is tried.
     answered: BTreeMap<ChunkId, u64>,
@@ -44,21 +45,22 @@ pub(super) struct State {
 
 impl State {
     /// Whether the chunk may be sealed now: not just after a failure, and not too many at once.
-    fn begin(&mut self, chunk: ChunkId, now: u64) -> bool {
+    fn begin(&mut self, chunk: ChunkId, now: u64, nodes: usize) -> bool {
         let is_again = self.retries.failures(chunk) > 0;
-        let again = self.running.values().filter(|is_again| **is_again).count();
+        let most = SEALING_MAX.max(SEALING_PER_NODE * nodes);
         let may = !self.running.contains_key(&chunk)
             && self.retries.next_ms(chunk) <= now
-            && self.running.len() < SEALING_MAX
-            && (!is_again || again < AGAIN_MAX);
+            && self.running.len() < most
+            && (!is_again || self.again < most / 2);
         if may {
             self.running.insert(chunk, is_again);
+            self.again += usize::from(is_again);
         }
         may
     }
 
     fn end(&mut self, chunk: ChunkId, now: u64, is_sealed: bool) {
-        self.running.remove(&chunk);
+        self.again -= usize::from(self.running.remove(&chunk) == Some(true));
         if is_sealed {
             self.answered.remove(&chunk);
             self.retries.succeeded(chunk);
@@ -91,7 +93,7 @@ impl<H: Host> Master<H> {
                 let Some(record) = query.chunk(chunk)? else { continue };
                 let now = self.now();
                 let mut state = self.state(term);
-                state.servers.opened(chunk, &record.replicas);
+                state.servers.opened(now, chunk, &record.replicas, record.committed_end);
                 let heard = *state.leases.entry(chunk).or_insert(now);
                 let is_abandoned = now.saturating_sub(heard) > ABANDONED_AFTER_MS;
                 // Only sealed chunks are replicated again.
@@ -132,7 +134,8 @@ impl<H: Host> Master<H> {
     /// Seals a chunk in the background, if this node leads. The tick does again what fails.
     pub fn seal_soon(&self, chunk: ChunkId) {
         let Ok(term) = self.term() else { return };
-        if !self.state(term).seals.begin(chunk, self.now()) {
+        let nodes = self.nodes(term).members.len();
+        if !self.state(term).seals.begin(chunk, self.now(), nodes) {
             // Of all that waits, the lease ends, and then it comes here again.
             return;
         }
@@ -187,6 +190,10 @@ impl<H: Host> Master<H> {
         if !may_finish {
             let reason = format!("only one replica of chunk {chunk} answers; waiting for others");
             return Err(FilesError::Unavailable { reason });
+        }
+        // Before the record shows that a replica is missing, or it would be made anew at once.
+        if let [node] = silent[..] {
+            self.state(term).scheduler.left_out.insert(chunk, node);
         }
         let version = record.version;
         let finish = Command::FinishSeal { chunk, version, length, survivors };
@@ -267,15 +274,17 @@ mod tests {
         let mut state = State::default();
         let chunks = |range: core::ops::Range<u64>| range.map(ChunkId);
         for chunk in chunks(0..200) {
-            assert!(state.begin(chunk, 1));
+            assert!(state.begin(chunk, 1, 3));
             state.end(chunk, 2, false);
         }
-        assert!(!state.begin(ChunkId(0), 3), "it has just failed");
-        let again = chunks(0..200).filter(|chunk| state.begin(*chunk, 100_000)).count();
-        assert_eq!(again, AGAIN_MAX);
-        let fresh = chunks(200..400).filter(|chunk| state.begin(*chunk, 100_000)).count();
-        assert_eq!(fresh, SEALING_MAX - AGAIN_MAX);
+        assert!(!state.begin(ChunkId(0), 3, 3), "it has just failed");
+        let again = chunks(0..200).filter(|chunk| state.begin(*chunk, 100_000, 3)).count();
+        assert_eq!(again, SEALING_MAX / 2);
+        let fresh = chunks(200..400).filter(|chunk| state.begin(*chunk, 100_000, 3)).count();
+        assert_eq!(fresh, SEALING_MAX / 2);
         state.end(ChunkId(200), 100_001, true);
-        assert!(state.begin(ChunkId(500), 100_002));
+        assert!(state.begin(ChunkId(500), 100_002, 3));
+        let more = chunks(600..900).filter(|chunk| state.begin(*chunk, 100_002, 50)).count();
+        assert_eq!(more, 50 * SEALING_PER_NODE - SEALING_MAX);
     }
 }

@@ -21,6 +21,9 @@ const RESERVED_BYTES: u64 = 512 << 20;
 /// Thousandths of a disk up to which nothing is given up early to save space.
 const FULLNESS_EASY: u64 = 900;
 
+/// An open chunk is idle when no file has got bytes of it for this long.
+const IDLE_AFTER_MS: u64 = 10_000;
+
 /// One chunkserver.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Server {
@@ -32,13 +35,30 @@ pub(super) struct Server {
     chunks: u64,
     scrub: Scrub,
     load: Load,
-    /// Open chunks that this leader placed there.
-    open: BTreeSet<ChunkId>,
+    /// Chunks there that are open or being allocated.
+    open: u64,
+    /// Those of them that are idle: they may need space, but make no work.
+    idle: u64,
+}
+
+/// A chunk that counts against its nodes.
+#[derive(Debug)]
+struct OpenChunk {
+    nodes: Vec<NodeId>,
+    committed_end: u64,
+    /// When that changed last.
+    changed_ms: u64,
+    is_idle: bool,
 }
 
 /// All chunkservers that were heard of.
 #[derive(Debug, Default)]
-pub(super) struct Servers(BTreeMap<NodeId, Server>);
+pub(super) struct Servers {
+    nodes: BTreeMap<NodeId, Server>,
+    open: BTreeMap<ChunkId, OpenChunk>,
+    /// Chunks that were placed; it seeds the order of equally good nodes.
+    placed: u64,
+}
 
 /// Why no chunk can be placed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +72,7 @@ pub(super) enum NoPlace {
 impl Servers {
     /// Takes up a heartbeat.
     pub(super) fn heard(&mut self, node: NodeId, now: u64, (free, used, chunks): (u64, u64, u64)) {
-        let server = self.0.entry(node).or_default();
+        let server = self.nodes.entry(node).or_default();
         server.heard_ms = now;
         server.suspect = false;
         (server.free_bytes, server.used_bytes, server.chunks) = (free, used, chunks);
@@ -61,7 +81,7 @@ impl Servers {
     /// Takes up what the node served to others since it was heard last. Comes before
     /// [`heard`](Self::heard).
     pub(super) fn served(&mut self, node: NodeId, now: u64, served: Served) {
-        let server = self.0.entry(node).or_default();
+        let server = self.nodes.entry(node).or_default();
         server.load.heard(served, now.saturating_sub(server.heard_ms));
     }
 
@@ -72,15 +92,15 @@ impl Servers {
 
     /// A replica moves: what is read of it will be read there.
     pub(super) fn load_moves(&mut self, chunk: ChunkId, from: NodeId, to: NodeId) {
-        let rate = self.0.get_mut(&from).map(|server| server.load.replica_removed(chunk));
-        if let (Some(rate), Some(server)) = (rate, self.0.get_mut(&to)) {
+        let rate = self.nodes.get_mut(&from).map(|server| server.load.replica_removed(chunk));
+        if let (Some(rate), Some(server)) = (rate, self.nodes.get_mut(&to)) {
             server.load.replica_added(chunk, rate);
         }
     }
 
     /// Takes up how far the node's replicas are verified.
     pub(super) fn verified(&mut self, node: NodeId, scrub: Scrub) {
-        self.0.entry(node).or_default().scrub = scrub;
+        self.nodes.entry(node).or_default().scrub = scrub;
     }
 
     /// The node has taken a copy of so many bytes. Its next heartbeat tells so itself.
@@ -94,7 +114,7 @@ impl Servers {
     }
 
     fn change_disk(&mut self, node: NodeId, change: impl FnOnce(&mut Disk)) {
-        if let Some(server) = self.0.get_mut(&node) {
+        if let Some(server) = self.nodes.get_mut(&node) {
             let mut disk = server.disk();
             change(&mut disk);
             (server.used_bytes, server.free_bytes) = (disk.used_bytes, disk.free_bytes);
@@ -111,34 +131,45 @@ impl Servers {
         now: u64,
         without: &'a BTreeSet<NodeId>,
     ) -> impl Iterator<Item = (&'a NodeId, &'a Server)> {
-        self.0.iter().filter(move |(node, server)| server.is_alive(now) && !without.contains(node))
+        self.nodes
+            .iter()
+            .filter(move |(node, server)| server.is_alive(now) && !without.contains(node))
     }
 
     /// A call to the node failed: nothing is placed there before its next heartbeat.
     pub(super) fn suspect(&mut self, node: NodeId) {
-        if let Some(server) = self.0.get_mut(&node) {
+        if let Some(server) = self.nodes.get_mut(&node) {
             server.suspect = true;
         }
     }
 
     /// Whether the node answered lately.
     pub(super) fn is_alive(&self, node: NodeId, now: u64) -> bool {
-        self.0.get(&node).is_some_and(|server| server.is_alive(now))
+        self.nodes.get(&node).is_some_and(|server| server.is_alive(now))
+    }
+
+    /// When the node was heard of last; zero if never.
+    pub(super) fn heard_ms(&self, node: NodeId) -> u64 {
+        self.nodes.get(&node).map_or(0, |server| server.heard_ms)
     }
 
     /// Nodes that answered lately.
     pub(super) fn alive(&self, now: u64) -> BTreeSet<NodeId> {
-        self.0.iter().filter(|(_, server)| server.is_alive(now)).map(|(node, _)| *node).collect()
+        self.nodes
+            .iter()
+            .filter(|(_, server)| server.is_alive(now))
+            .map(|(node, _)| *node)
+            .collect()
     }
 
     /// These nodes and all that were heard of.
     pub(super) fn members(&self, expected: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
-        self.0.keys().chain(expected).copied().collect()
+        self.nodes.keys().chain(expected).copied().collect()
     }
 
-    /// The nodes for a new chunk, at least `needed`, the primary first: the writer's own node if
-    /// possible, because its bytes then need not travel to reach the primary; then those that are
-    /// kept apart best, and of these the ones with the fewest open chunks and the most free space.
+    /// The nodes for a new chunk, at least `needed`, the primary first: the writer's own node unless it
+    /// is overfull, because its bytes then need not travel to reach the primary; then the first
+    /// [`candidates`](Self::candidates) of those that are kept apart best.
     pub(super) fn place(
         &self,
         now: u64,
@@ -148,15 +179,20 @@ impl Servers {
         locations: &Locations,
     ) -> Result<Vec<NodeId>, NoPlace> {
         let candidates = self.candidates(now, without);
+        let all = Disk::sum(self.usable(now, without).map(|(_, server)| server.disk()));
         let own = candidates.iter().find(|node| **node == writer);
+        let own = own.filter(|node| !self.nodes[*node].disk().is_overfull(all));
         let mut chosen: Vec<_> = own.or(candidates.first()).copied().into_iter().collect();
         chosen.extend(locations.choose(&chosen, &candidates, CHUNK_REPLICAS - 1));
+        // Overfull or not, it may be needed for want of other nodes, or for its zone.
+        chosen.sort_by_key(|node| *node != writer);
         if chosen.len() >= needed {
             return Ok(chosen);
         }
         let usable =
             |node: &NodeId, server: &Server| server.is_usable(now) && !without.contains(node);
-        let alive: Vec<_> = self.0.iter().filter(|(node, server)| usable(node, server)).collect();
+        let alive: Vec<_> =
+            self.nodes.iter().filter(|(node, server)| usable(node, server)).collect();
         if alive.len() < needed {
             return Err(NoPlace::TooFew { alive: alive.len(), needed });
         }
@@ -164,42 +200,86 @@ impl Servers {
         Err(NoPlace::NoSpace { full: full.map(|(node, _)| **node).collect() })
     }
 
-    /// Nodes where a chunk could go, best first.
+    /// Nodes where a chunk could go, best first: those with the fewest chunks being written, and of these
+    /// the emptiest. Nodes within a chunk of each other come in another order each time, so that no nodes
+    /// keep getting chunks together: then those of a dead one are repaired from all over the cluster.
     pub(super) fn candidates(&self, now: u64, without: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let usable = |node: &NodeId, server: &Server| {
             server.is_usable(now) && server.has_space() && !without.contains(node)
         };
         let mut usable: Vec<_> =
-            self.0.iter().filter(|(node, server)| usable(node, server)).collect();
-        usable.sort_by_key(|(_, server)| (server.open.len(), server.fullness()));
+            self.nodes.iter().filter(|(node, server)| usable(node, server)).collect();
+        let disks = usable.iter().map(|(_, server)| server.disk());
+        let Some(largest) = disks.max_by_key(|disk| disk.all_bytes()) else { return Vec::new() };
+        let seed = scramble(self.placed);
+        usable.sort_by_cached_key(|(node, server)| {
+            let chunks = server.disk().chunks_if_as_large_as(largest);
+            (server.open - server.idle, chunks, scramble(seed ^ node.0))
+        });
         usable.into_iter().map(|(node, _)| *node).collect()
     }
 
     /// Whether the disk of a node that answers is nearly full.
     pub(super) fn are_short_of_space(&self, now: u64) -> bool {
-        let mut alive = self.0.values().filter(|server| server.is_alive(now));
+        let mut alive = self.nodes.values().filter(|server| server.is_alive(now));
         alive.any(|server| server.fullness() > FULLNESS_EASY || !server.has_space())
     }
 
-    /// An open chunk was placed on the nodes.
-    pub(super) fn opened(&mut self, chunk: ChunkId, nodes: &[NodeId]) {
-        for node in nodes {
-            self.0.entry(*node).or_default().open.insert(chunk);
+    /// Counts a chunk against its nodes from the moment they are chosen: writers that begin together
+    /// would else all get the same ones.
+    pub(super) fn reserve(&mut self, nodes: &[NodeId]) {
+        self.placed += 1;
+        self.change_each(nodes, |server| server.open += 1);
+    }
+
+    /// Takes back what was [reserved](Self::reserve).
+    pub(super) fn release(&mut self, nodes: &[NodeId]) {
+        self.change_each(nodes, |server| server.open -= 1);
+    }
+
+    fn change_each(&mut self, nodes: &[NodeId], change: fn(&mut Server)) {
+        nodes.iter().for_each(|node| change(self.nodes.entry(*node).or_default()));
+    }
+
+    /// A chunk is open on the nodes, and files refer to so many of its bytes.
+    pub(super) fn opened(
+        &mut self,
+        now: u64,
+        chunk: ChunkId,
+        nodes: &[NodeId],
+        committed_end: u64,
+    ) {
+        let unchanged = self.open.get(&chunk).filter(|open| open.committed_end == committed_end);
+        let changed_ms = unchanged.map_or(now, |open| open.changed_ms);
+        let is_idle = now.saturating_sub(changed_ms) >= IDLE_AFTER_MS;
+        self.closed(chunk);
+        self.change_each(nodes, |server| server.open += 1);
+        if is_idle {
+            self.change_each(nodes, |server| server.idle += 1);
         }
+        let open = OpenChunk { nodes: nodes.to_vec(), committed_end, changed_ms, is_idle };
+        self.open.insert(chunk, open);
     }
 
     /// The chunk is not open any more.
     pub(super) fn closed(&mut self, chunk: ChunkId) {
-        for server in self.0.values_mut() {
-            server.open.remove(&chunk);
+        let Some(open) = self.open.remove(&chunk) else { return };
+        self.release(&open.nodes);
+        if open.is_idle {
+            self.change_each(&open.nodes, |server| server.idle -= 1);
         }
+    }
+
+    /// Whether the chunk is open, and no file has got bytes of it lately.
+    pub(super) fn is_idle(&self, chunk: ChunkId) -> bool {
+        self.open.get(&chunk).is_some_and(|open| open.is_idle)
     }
 
     /// For status: these nodes and all that were heard of.
     pub(super) fn usage(&self, expected: &BTreeSet<NodeId>, now: u64) -> Vec<ServerUsage> {
         let unheard = Server::default();
         let usage = |node: NodeId| {
-            let server = self.0.get(&node).unwrap_or(&unheard);
+            let server = self.nodes.get(&node).unwrap_or(&unheard);
             ServerUsage {
                 node,
                 alive: server.is_alive(now),
@@ -229,7 +309,7 @@ impl Server {
 
     /// Room for its open chunks and one more.
     fn has_space(&self) -> bool {
-        let spoken_for = (self.open.len() as u64 + 1) * CHUNK_BYTES_MAX;
+        let spoken_for = (self.open + 1) * CHUNK_BYTES_MAX;
         // An open chunk may have most of its bytes on disk already: asking for a quarter of what is
         // spoken for keeps small disks usable; a disk that fills up nonetheless fails the append,
         // and the writer goes elsewhere.
@@ -241,6 +321,13 @@ impl Server {
         let all = self.free_bytes.saturating_add(self.used_bytes).max(1);
         self.used_bytes.saturating_mul(1000) / all
     }
+}
+
+/// The finalizer of SplitMix64: numbers that lie close together give unrelated ones.
+pub(super) fn scramble(number: u64) -> u64 {
+    let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    number ^ (number >> 31)
 }
 
 #[cfg(test)]
@@ -261,6 +348,11 @@ mod tests {
         numbers.iter().copied().map(NodeId).collect()
     }
 
+    fn sorted(mut nodes: Vec<NodeId>) -> Vec<NodeId> {
+        nodes.sort_unstable();
+        nodes
+    }
+
     /// Where a chunk of the writer goes in a cluster of one place.
     fn place(
         servers: &Servers,
@@ -274,8 +366,10 @@ mod tests {
 
     #[test]
     fn the_writer_comes_first_and_then_the_emptiest() {
-        let servers = servers(&[2 * GIB, 4 * GIB, 8 * GIB, 16 * GIB]);
-        assert_eq!(place(&servers, 2, 1, &[]), Ok(nodes(&[1, 4, 3])));
+        let servers = servers(&[2 * GIB, 8 * GIB, 12 * GIB, 16 * GIB]);
+        assert_eq!(place(&servers, 2, 2, &[]), Ok(nodes(&[2, 4, 3])));
+        assert_eq!(place(&servers, 2, 1, &[]), Ok(nodes(&[4, 3, 2])), "its own disk is overfull");
+        assert_eq!(place(&servers, 2, 1, &[2]), Ok(nodes(&[1, 4, 3])), "and needed");
         assert_eq!(place(&servers, 2, 9, &[]), Ok(nodes(&[4, 3, 2])));
     }
 
@@ -293,7 +387,7 @@ mod tests {
     #[test]
     fn dead_suspect_and_full_servers_get_no_chunks() {
         let mut servers = servers(&[GIB, GIB, 100 << 20]);
-        assert_eq!(place(&servers, 2, 3, &[]), Ok(nodes(&[1, 2])));
+        assert_eq!(place(&servers, 2, 3, &[]).map(sorted), Ok(nodes(&[1, 2])));
         servers.suspect(NodeId(2));
         let too_few = NoPlace::TooFew { alive: 1, needed: 2 };
         servers.heard(NodeId(3), 1 + DEAD_AFTER_MS, (8 * GIB, 0, 0));
@@ -307,7 +401,7 @@ mod tests {
     #[test]
     fn leaving_servers_get_no_chunks() {
         let servers = servers(&[GIB, GIB, GIB]);
-        assert_eq!(place(&servers, 2, 1, &[1]), Ok(nodes(&[2, 3])));
+        assert_eq!(place(&servers, 2, 1, &[1]).map(sorted), Ok(nodes(&[2, 3])));
         let too_few = NoPlace::TooFew { alive: 1, needed: 2 };
         assert_eq!(place(&servers, 2, 1, &[1, 2]), Err(too_few));
     }
@@ -321,11 +415,19 @@ mod tests {
     }
 
     #[test]
-    fn open_chunks_are_spread() {
-        let mut servers = servers(&[8 * GIB, 8 * GIB, 8 * GIB, 8 * GIB, 8 * GIB]);
-        servers.opened(ChunkId(1), &nodes(&[1, 2]));
-        assert_eq!(place(&servers, 2, 9, &[]), Ok(nodes(&[3, 4, 5])));
+    fn chunks_count_against_their_nodes_while_they_are_allocated_or_written() {
+        let mut servers = servers(&[12 * GIB, 11 * GIB, 10 * GIB, 9 * GIB, 8 * GIB]);
+        let (first, others) = (Ok(nodes(&[1, 2, 3])), Ok(nodes(&[3, 4, 5])));
+        servers.reserve(&nodes(&[1, 2]));
+        assert_eq!(place(&servers, 2, 9, &[]), others);
+        servers.release(&nodes(&[1, 2]));
+        assert_eq!(place(&servers, 2, 9, &[]), first);
+        let idle = IDLE_AFTER_MS;
+        for (now, end, expected) in [(0, 7, &others), (idle, 7, &first), (idle, 8, &others)] {
+            servers.opened(now, ChunkId(1), &nodes(&[1, 2]), end);
+            assert_eq!(place(&servers, 2, 9, &[]), *expected);
+        }
         servers.closed(ChunkId(1));
-        assert_eq!(place(&servers, 2, 9, &[]), Ok(nodes(&[1, 2, 3])));
+        assert_eq!(place(&servers, 2, 9, &[]), first);
     }
 }

@@ -59,14 +59,18 @@ impl<H: Host> Master<H> {
             let now = self.now();
             let mut state = self.state(term);
             let is_new = now.saturating_sub(state.since_ms) < DEAD_AFTER_MS;
-            if is_new || !state.copies.has_room() || !state.survey.is_due(&nodes) {
+            if is_new || !state.scheduler.has_room() || !state.survey.is_due(&nodes) {
                 return Ok(());
             }
             (now, state.survey.after)
         };
         let view = self.leader_view(term).await?;
         let page = Query(&view).chunks(after, PAGE)?;
-        let candidates = self.state(term).servers.candidates(now, &nodes.leaving);
+        let targets = {
+            let state = &mut *self.state(term);
+            let candidates = state.servers.candidates(now, &nodes.leaving);
+            state.scheduler.targets(&nodes, &candidates)
+        };
         for &chunk in &page {
             let Some(record) = Query(&view).chunk(chunk)? else { continue };
             if let Some(node) = plan::surplus(chunk, &record, &nodes) {
@@ -74,9 +78,9 @@ impl<H: Host> Master<H> {
                 self.decide(term, Command::DropReplica { chunk, version, node }).await?;
                 continue;
             }
-            let is_near = plan::spread(chunk, &record, &nodes, &candidates).is_some();
+            let is_near = plan::spread(chunk, &record, &nodes, targets.shortlist()).is_some();
             if is_near && record.state == ChunkState::Sealed {
-                self.state(term).copies.need(now, chunk, Need::Spread);
+                self.state(term).scheduler.need(now, chunk, Need::Spread);
             } else if is_near {
                 // Only then can it be moved; its writer goes on in a chunk that is placed well.
                 self.seal_soon(chunk);
@@ -84,7 +88,7 @@ impl<H: Host> Master<H> {
             }
         }
         self.state(term).survey.advance(next_cursor(&page));
-        self.start_copies(term)
+        Ok(())
     }
 }
 

@@ -5,8 +5,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use onefold_table_core::SpaceView;
 use onefold_types::limits::CHUNK_REPLICAS;
 
-use super::Master;
 use super::balance::bytes_to_move;
+use super::{Master, State, plan};
 use crate::api::{FilesError, Usage};
 use crate::host::Host;
 use crate::namespace::{ChunkState, Query};
@@ -30,10 +30,13 @@ impl<H: Host> Master<H> {
     fn usage_in(&self, term: u64, view: &SpaceView) -> Result<Usage, FilesError> {
         let (query, time) = (Query(view), self.host.wall_time());
         let counters = query.counters()?;
-        let (nodes, disks, now) = (self.nodes(term), self.disks(term), self.now());
-        let (servers, progress) = {
-            let mut state = self.state(term);
-            (state.servers.usage(&self.host.hosts(), now), state.copies.progress(now))
+        let (nodes, now) = (self.nodes(term), self.now());
+        let (servers, (repairs_running, moves_running), uneven_bytes, copied_bytes_per_second) = {
+            let State { servers, scheduler, copies, .. } = &mut *self.state(term);
+            let disks = scheduler.balance.is_on().then(|| scheduler.disks(now, servers, &nodes));
+            let uneven = disks.as_ref().map_or(0, bytes_to_move);
+            let rate = copies.meter.per_second(now);
+            (servers.usage(&nodes.members, now), scheduler.repairs_and_moves(), uneven, rate)
         };
         let wanted = servers.iter().filter(|server| !nodes.leaving.contains(&server.node)).count();
         let wanted = wanted.min(CHUNK_REPLICAS);
@@ -43,11 +46,14 @@ impl<H: Host> Master<H> {
         }
         let dead = servers.iter().filter(|server| !server.alive).map(|server| server.node);
         let mut leaving = BTreeMap::new();
-        for node in dead.chain(nodes.leaving.iter().copied()) {
+        // One bound for all dead nodes, or a large outage would have every record read each time.
+        let counted_max = weak.len() + COUNTED_MAX;
+        for node in dead.filter(|node| !nodes.leaving.contains(node)) {
+            weak.extend(query.chunks_on(node, None, counted_max - weak.len())?);
+        }
+        for &node in &nodes.leaving {
             let chunks = query.chunks_on(node, None, COUNTED_MAX)?;
-            if nodes.leaving.contains(&node) {
-                leaving.insert(node, chunks.len() as u64);
-            }
+            leaving.insert(node, chunks.len() as u64);
             weak.extend(chunks);
         }
         let (mut under, mut unavailable, mut missing_bytes) = (0, 0, 0);
@@ -61,9 +67,11 @@ impl<H: Host> Master<H> {
             under += u64::from(good < wanted);
             let is_empty = record.state == ChunkState::Sealed && record.length == 0;
             unavailable += u64::from(good == 0 && !is_empty);
-            // Only what there is a node for can be copied.
-            let missing = nodes.wanted().saturating_sub(good) as u64;
-            missing_bytes += missing * record.length;
+            // Only what there is a node for can be copied, and what waits for its node is not.
+            let need = plan::need(chunk, &record, &nodes);
+            if need.is_some_and(|need| !self.state(term).scheduler.may_wait(chunk, need)) {
+                missing_bytes += nodes.wanted().saturating_sub(good) as u64 * record.length;
+            }
         }
         Ok(Usage {
             buckets: counters.buckets,
@@ -75,11 +83,11 @@ impl<H: Host> Master<H> {
             garbage_bytes: counters.garbage_bytes,
             chunks_under_replicated: under,
             chunks_unavailable: unavailable,
-            repairs_running: progress.repairs,
-            moves_running: progress.moves,
+            repairs_running,
+            moves_running,
             missing_bytes,
-            uneven_bytes: if progress.is_balancing { bytes_to_move(&disks) } else { 0 },
-            copied_bytes_per_second: progress.bytes_per_second,
+            uneven_bytes,
+            copied_bytes_per_second,
             leaving,
             servers,
         })

@@ -368,11 +368,12 @@ pub(super) async fn heartbeats(process: Process) {
     loop {
         let free_bytes = process.world().node(process.id).disk.free_bytes();
         process.step(Input::Free { bytes: free_bytes });
+        let nodes = process.world().nodes.len();
         let mut beat = process.with(|running| {
             if greeted.replace(running.leader) != Some(running.leader) {
                 reporter = Reporter::default();
             }
-            reporter.report(&running.replicas, free_bytes, running.pool.writing())
+            reporter.report(&running.replicas, nodes, free_bytes, running.pool.writing())
         });
         process.world().spoil_report(&mut beat);
         let (sent, obeyed) = (process.world().now, beat.term);

@@ -1,0 +1,326 @@
+//! Which copies begin now: decisions without I/O.
+//!
+//! Copies are bounded for each source and each target and not for the cluster, so that every node adds
+//! to the speed of repair. The work of a round grows with the nodes, and not with the chunks.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use onefold_types::{ChunkId, NodeId, Timestamp};
+
+use super::absence::LeftOut;
+use super::balance::{Balance, Disks, Search};
+use super::load;
+use super::plan::{self, Nodes, Repair};
+use super::queue::{Need, Queue};
+use super::ranking::{Domains, Ranking};
+use super::retries::Retries;
+use super::servers::Servers;
+use crate::api::FilesError;
+use crate::namespace::{ChunkRecord, ChunkState, Query};
+
+/// Copies to one node at once. A chunk with a single good replica may take one more.
+pub(super) const COPIES_TO_ONE_MAX: u64 = 3;
+
+/// Copies from one node at once, and one more likewise. More than it may take, since a chunk has a choice
+/// of only two sources: with equal bounds, targets would stand idle.
+pub(super) const COPIES_FROM_ONE_MAX: u64 = 4;
+
+/// Chunks that may be found waiting for a busy node in one round, and so many more for each node.
+const BLOCKED_MAX: usize = 32;
+const BLOCKED_PER_NODE: usize = 2;
+
+/// After so many failures a damaged replica is made anew on another node.
+const TRIES_IN_PLACE: u32 = 3;
+
+/// The namespace's records of chunks.
+pub(super) trait Chunks {
+    fn record(&self, chunk: ChunkId) -> Result<Option<ChunkRecord>, FilesError>;
+
+    /// Chunks with a replica on the node, after a chunk.
+    fn on(
+        &self,
+        node: NodeId,
+        after: Option<ChunkId>,
+        limit: usize,
+    ) -> Result<Vec<ChunkId>, FilesError>;
+}
+
+impl Chunks for Query<'_> {
+    fn record(&self, chunk: ChunkId) -> Result<Option<ChunkRecord>, FilesError> {
+        self.chunk(chunk)
+    }
+
+    fn on(
+        &self,
+        node: NodeId,
+        after: Option<ChunkId>,
+        limit: usize,
+    ) -> Result<Vec<ChunkId>, FilesError> {
+        self.chunks_on(node, after, limit)
+    }
+}
+
+/// What a round is decided from, and what it has decided.
+pub(super) struct Round<'a> {
+    pub(super) now: u64,
+    pub(super) time: Timestamp,
+    pub(super) chunks: &'a dyn Chunks,
+    pub(super) nodes: &'a Nodes,
+    pub(super) servers: &'a mut Servers,
+    /// Chunks of which a replica is being removed: none is made meanwhile.
+    pub(super) removing: &'a BTreeSet<ChunkId>,
+    /// Copies that count as under way until the scheduler is told that they have ended.
+    pub(super) copies: Vec<(Need, Repair)>,
+    /// Open chunks that are to be sealed, so that they can move.
+    pub(super) seals: Vec<ChunkId>,
+}
+
+/// The copies that wait, and those under way.
+#[derive(Default)]
+pub(super) struct Scheduler {
+    queue: Queue,
+    running: BTreeMap<ChunkId, Running>,
+    slots: BTreeMap<NodeId, Slots>,
+    domains: Domains,
+    pub(super) retries: Retries,
+    pub(super) balance: Balance,
+    pub(super) left_out: LeftOut,
+}
+
+/// A copy under way.
+struct Running {
+    need: Need,
+    /// The node that is read, unless it fails.
+    source: NodeId,
+    target: NodeId,
+    /// The replica that goes.
+    from: Option<NodeId>,
+    length: u64,
+}
+
+impl Running {
+    fn count_in(&self, disks: &mut Disks) {
+        if let Some(disk) = disks.get_mut(&self.target) {
+            disk.fill(self.length);
+        }
+        if let Some(disk) = self.from.and_then(|from| disks.get_mut(&from)) {
+            disk.free(self.length);
+        }
+    }
+}
+
+/// The copies that a node takes part in.
+#[derive(Clone, Copy, Default)]
+struct Slots {
+    incoming: u64,
+    outgoing: u64,
+}
+
+impl Scheduler {
+    /// Notes that a chunk needs a copy. After a failure it has to come here again.
+    pub(super) fn need(&mut self, now: u64, chunk: ChunkId, need: Need) {
+        if self.may_begin(now, chunk) && !self.may_wait(chunk, need) {
+            self.queue.put(chunk, need);
+        }
+    }
+
+    /// Whether the chunk waits for a replica that its seal has left out.
+    pub(super) fn may_wait(&self, chunk: ChunkId, need: Need) -> bool {
+        !need.is_urgent() && self.left_out.contains(chunk)
+    }
+
+    fn may_begin(&self, now: u64, chunk: ChunkId) -> bool {
+        !self.is_copying(chunk) && self.retries.next_ms(chunk) <= now
+    }
+
+    pub(super) fn is_copying(&self, chunk: ChunkId) -> bool {
+        self.running.contains_key(&chunk)
+    }
+
+    /// Whether chunks that are only in the wrong place may be entered.
+    pub(super) fn has_room(&self) -> bool {
+        !self.queue.is_full()
+    }
+
+    /// Whether any chunk is being copied.
+    pub(super) fn has_running(&self) -> bool {
+        !self.running.is_empty()
+    }
+
+    /// Whether no chunk is being copied or waits for it.
+    pub(super) fn is_idle(&self) -> bool {
+        self.queue.is_empty() && !self.has_running()
+    }
+
+    /// Copies under way: of missing replicas, and of those in the wrong place.
+    pub(super) fn repairs_and_moves(&self) -> (u64, u64) {
+        let repairs = self.running.values().filter(|copy| copy.need.is_repair()).count();
+        (repairs as u64, (self.running.len() - repairs) as u64)
+    }
+
+    /// The disks of the nodes that stay, as they will be when the copies under way are made.
+    pub(super) fn disks(&self, now: u64, servers: &Servers, nodes: &Nodes) -> Disks {
+        let mut disks = servers.disks(now, &nodes.leaving);
+        self.running.values().for_each(|copy| copy.count_in(&mut disks));
+        disks
+    }
+
+    /// Begins the most urgent copies for which there is room; moves for balance if no other waits.
+    ///
+    /// # Errors
+    /// When a record cannot be read. The copies that were begun until then stand.
+    pub(super) fn plan(&mut self, round: &mut Round<'_>) -> Result<(), FilesError> {
+        if !self.queue.is_empty() {
+            self.plan_queued(round)?;
+        }
+        if self.queue.is_empty() {
+            self.plan_balance(round)?;
+        }
+        Ok(())
+    }
+
+    /// A copy has ended, whether it was made or not.
+    pub(super) fn end(&mut self, chunk: ChunkId) {
+        let copy = self.running.remove(&chunk).expect("a copy ends once");
+        self.slots.entry(copy.source).or_default().outgoing -= 1;
+        self.slots.entry(copy.target).or_default().incoming -= 1;
+    }
+
+    fn slots(&self, node: NodeId) -> Slots {
+        self.slots.get(&node).copied().unwrap_or_default()
+    }
+
+    /// The candidates, first those that take the fewest copies.
+    pub(super) fn targets(&mut self, nodes: &Nodes, candidates: &[NodeId]) -> Ranking {
+        let incoming = |node| self.slots.get(&node).map_or(0, |slots| slots.incoming);
+        self.domains.rank(&nodes.locations, candidates, incoming)
+    }
+
+    fn plan_queued(&mut self, round: &mut Round<'_>) -> Result<(), FilesError> {
+        let nodes = round.nodes;
+        let candidates = round.servers.candidates(round.now, &nodes.leaving);
+        let mut targets = self.targets(nodes, &candidates);
+        let mut blocked = Vec::new();
+        while blocked.len() < BLOCKED_MAX + BLOCKED_PER_NODE * candidates.len() {
+            let Some((chunk, need)) = self.queue.take() else { break };
+            let Some(record) = round.chunks.record(chunk)? else { continue };
+            let found = match need {
+                Need::Repair(_) => {
+                    let elsewhere = self.retries.failures(chunk) >= TRIES_IN_PLACE;
+                    plan::repair(chunk, &record, nodes, targets.shortlist(), elsewhere)
+                }
+                Need::Spread => plan::spread(chunk, &record, nodes, targets.shortlist()),
+                Need::Relief => {
+                    let loads = round.servers.loads(round.now, &nodes.leaving);
+                    let disks = self.disks(round.now, round.servers, nodes);
+                    load::offload(chunk, &record, nodes, (&loads, &disks), &candidates)
+                }
+                Need::Balance => unreachable!("moves for balance do not wait in the queue"),
+            };
+            let Some(repair) = found else { continue };
+            let target = repair.target;
+            match self.begin(round, need, repair) {
+                true => targets.set_cost(target, self.slots(target).incoming),
+                false => blocked.push((chunk, need)),
+            }
+        }
+        blocked.into_iter().for_each(|(chunk, need)| self.queue.put(chunk, need));
+        Ok(())
+    }
+
+    /// Begins a copy if its target and one of its best sources have room; says whether they have.
+    fn begin(&mut self, round: &mut Round<'_>, need: Need, mut repair: Repair) -> bool {
+        let Repair { chunk, target, instead_of: from, length, .. } = repair;
+        let extra = u64::from(need.is_urgent());
+        let is_busy = |node| self.slots(node).outgoing >= COPIES_FROM_ONE_MAX + extra;
+        repair.sources.sort_by_key(|&node| {
+            let distance = round.nodes.locations.distance(target, node);
+            (
+                round.nodes.is_damaged(chunk, node),
+                is_busy(node),
+                distance,
+                self.slots(node).outgoing,
+            )
+        });
+        let source = *repair.sources.first().expect("a copy is planned from a live replica");
+        let has_room = !is_busy(source) && self.slots(target).incoming < COPIES_TO_ONE_MAX + extra;
+        if !has_room || round.removing.contains(&chunk) {
+            return false;
+        }
+        self.slots.entry(source).or_default().outgoing += 1;
+        self.slots.entry(target).or_default().incoming += 1;
+        let before = self.running.insert(chunk, Running { need, source, target, from, length });
+        assert!(before.is_none(), "a chunk has one copy under way at a time");
+        if let Some(from) = from {
+            round.servers.load_moves(chunk, from, target);
+        }
+        round.copies.push((need, repair));
+        true
+    }
+
+    /// Moves one replica after the other from the disk that is then the fullest to the emptiest.
+    fn plan_balance(&mut self, round: &mut Round<'_>) -> Result<(), FilesError> {
+        let nodes = round.nodes;
+        let mut disks = self.disks(round.now, round.servers, nodes);
+        let Some(search) = self.balance.search(round.now, &disks) else { return Ok(()) };
+        let candidates = round.servers.candidates(round.now, &nodes.leaving);
+        let fullness = |node| disks[&node].fullness();
+        let mut targets = self.domains.rank(&nodes.locations, &candidates, fullness);
+        let mut sources: BTreeSet<_> = disks.keys().map(|node| (fullness(*node), *node)).collect();
+        let mut is_blocked = false;
+        while let Some((_, from)) = sources.pop_last() {
+            let Some(repair) = self.find_move(round, search, from, &disks, &targets)? else {
+                continue;
+            };
+            let (chunk, target) = (repair.chunk, repair.target);
+            if !self.begin(round, Need::Balance, repair) {
+                is_blocked = true;
+                continue;
+            }
+            self.balance.moved(from, chunk);
+            self.running[&chunk].count_in(&mut disks);
+            for node in [from, target] {
+                targets.set_cost(node, disks[&node].fullness());
+            }
+            sources.insert((disks[&from].fullness(), from));
+        }
+        if !is_blocked {
+            self.balance.searched(round.now, self.has_running() || !round.seals.is_empty());
+        }
+        Ok(())
+    }
+
+    /// The move of the node's next chunk that can move.
+    fn find_move(
+        &mut self,
+        round: &mut Round<'_>,
+        search: Search,
+        from: NodeId,
+        disks: &Disks,
+        targets: &Ranking,
+    ) -> Result<Option<Repair>, FilesError> {
+        let targets = search.targets(from, disks, targets.shortlist());
+        if targets.is_empty() {
+            return Ok(None);
+        }
+        while let Some(after) = self.balance.cursor(from) {
+            let next = round.chunks.on(from, after, 1)?.pop();
+            if let Some(chunk) = next.filter(|chunk| self.may_begin(round.now, *chunk))
+                && let Some(record) = round.chunks.record(chunk)?
+                && !record.is_gone(round.time)
+                && let Some(target) = plan::balance(chunk, &record, round.nodes, from, &targets)
+            {
+                if record.state == ChunkState::Sealed {
+                    return Ok(Some(plan::copy(chunk, &record, round.nodes, target, Some(from))));
+                }
+                // A node's writers keep a few chunks open for as long as it runs.
+                if search.is_last_resort && round.servers.is_idle(chunk) {
+                    round.seals.push(chunk);
+                }
+            }
+            self.balance.missed(from, next);
+        }
+        Ok(None)
+    }
+}
