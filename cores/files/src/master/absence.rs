@@ -77,18 +77,21 @@ impl Outages {
 pub(super) struct LeftOut {
     by_chunk: BTreeMap<ChunkId, NodeId>,
     by_node: BTreeMap<NodeId, Vec<ChunkId>>,
+    /// Dead nodes that are not awaited. Should one return, its chunks wait again until it has been asked.
+    lost: BTreeSet<NodeId>,
 }
 
 impl LeftOut {
     pub(super) fn insert(&mut self, chunk: ChunkId, node: NodeId) {
-        if self.by_chunk.len() < LEFT_OUT_MAX && !self.contains(chunk) {
+        if self.by_chunk.len() < LEFT_OUT_MAX && !self.by_chunk.contains_key(&chunk) {
             self.by_chunk.insert(chunk, node);
             self.by_node.entry(node).or_default().push(chunk);
         }
     }
 
-    pub(super) fn contains(&self, chunk: ChunkId) -> bool {
-        self.by_chunk.contains_key(&chunk)
+    /// Whether the chunk waits for such a replica.
+    pub(super) fn is_awaited(&self, chunk: ChunkId) -> bool {
+        self.by_chunk.get(&chunk).is_some_and(|node| !self.lost.contains(node))
     }
 
     /// The chunks that wait for the node.
@@ -147,7 +150,9 @@ impl<H: Host> Master<H> {
         let nodes = self.nodes(term);
         let mut state = self.state(term);
         let lost = known.difference(&nodes.alive).filter(|node| !nodes.is_awaited(**node));
-        lost.for_each(|node| state.scheduler.left_out.forget(*node));
+        state.scheduler.left_out.lost = lost.copied().collect();
+        let gone = nodes.leaving.difference(&nodes.alive);
+        gone.for_each(|node| state.scheduler.left_out.forget(*node));
         Ok(())
     }
 }

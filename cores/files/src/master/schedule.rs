@@ -127,7 +127,7 @@ impl Scheduler {
 
     /// Whether the chunk waits for a replica that its seal has left out.
     pub(super) fn may_wait(&self, chunk: ChunkId, need: Need) -> bool {
-        !need.is_urgent() && self.left_out.contains(chunk)
+        !need.is_urgent() && self.left_out.is_awaited(chunk)
     }
 
     fn may_begin(&self, now: u64, chunk: ChunkId) -> bool {
