@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use onefold_raft::Input;
 use onefold_types::NodeId;
 
-use super::group::ConsensusGroup;
 use super::{Consensus, Outputs};
 use crate::ReplicaError;
 use crate::frames::{FrameKind, encode_beat};
@@ -63,14 +62,11 @@ impl<O: Outputs> Consensus<O> {
         beat: Beat,
     ) -> Result<(), ReplicaError> {
         self.counters.beats_received_total.increment();
-        let has_no_members = |driven: &ConsensusGroup<O>| driven.raft.membership().is_empty();
         match beat.kind {
             BeatKind::Request => drop(self.replies_due.insert(from, REPLIES_PER_REQUEST)),
-            // The sender may count this node among the members of a group that nobody told this one of:
-            // once it knows that this node is up, it will.
-            BeatKind::Neighbour
-                if !self.liveness.watches(from) && self.groups.values().any(has_no_members) =>
-            {
+            // The sender may lead a quiet group that has added this node, whose replica is new, retired or out
+            // of date. That group wakes only when the sender knows that this node is up.
+            BeatKind::Neighbour if !self.liveness.watches(from) => {
                 self.replies_due.entry(from).or_insert(1);
             }
             BeatKind::Neighbour | BeatKind::Reply => {}

@@ -147,7 +147,14 @@ impl<O: Outputs> ConsensusGroup<O> {
         if is_append && self.unapplied.bytes() > backlog_bytes_max {
             return Ok(None);
         }
+        let must_stand = matches!(message.body, Body::RequestPreVote { last_index, last_term }
+            if self.published.is_retired() && self.log_end() > (last_term, last_index));
         match self.try_step(out, Input::Message { from, message }) {
+            // A retired replica without a leader gets no ticks. It refuses this candidate, and may be the only
+            // one that can be elected; then it hands over.
+            Ok(_) if must_stand && self.raft.leader().is_none() => {
+                self.step(out, Input::Campaign).map(|()| None)
+            }
             Ok(_) => Ok(None),
             Err(
                 error @ (StepError::AcknowledgedEntriesLost { .. }
@@ -155,6 +162,12 @@ impl<O: Outputs> ConsensusGroup<O> {
             ) => Err(broken(self.id, &error)),
             Err(error) => Ok(Some(Dropped::Malformed(error))),
         }
+    }
+
+    /// Term and index of the last entry. Of two logs, the greater is more up to date (Raft paper, section 5.4.1).
+    pub(super) fn log_end(&self) -> (Term, LogIndex) {
+        let last = self.raft.last_index();
+        (self.raft.term_at(last).unwrap_or_default(), last)
     }
 
     /// Bytes of entries in the log that are not applied yet.

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use onefold_raft::{Input, Raft, Role};
-use onefold_types::{GroupId, LogIndex};
+use onefold_types::{GroupId, LogIndex, Term};
 
 use super::group::ConsensusGroup;
 use super::{Consensus, Outputs};
@@ -67,20 +67,30 @@ impl<O: Outputs> Consensus<O> {
     }
 
     /// Gives up the state and the applied entries of a replica that has left its group. False if it is not here,
-    /// leads, or installs a snapshot.
+    /// leads, installs a snapshot, or was added again.
+    ///
+    /// `left_by` is the term and the commit index of a leader that did not list this node. A member whose log goes
+    /// beyond that has got the order late: it may hold entries that were committed by its acknowledgement.
     ///
     /// Term, vote and the end of the log stay, and requests for votes are still answered by them. So the node may
     /// join again under the same number, as a member that has lost its state: a snapshot ends the retirement.
-    /// Until then the replica beats with nobody, and gets ticks only while it has a leader.
+    /// Until then the replica watches no other node, and gets ticks only while it has a leader. It stands for
+    /// election when a candidate with a shorter log asks it.
     ///
     /// # Errors
     /// What stops the host.
-    pub fn retire(&mut self, out: &mut O, group: GroupId) -> Result<bool, ReplicaError> {
+    pub fn retire(
+        &mut self,
+        out: &mut O,
+        group: GroupId,
+        left_by: (Term, LogIndex),
+    ) -> Result<bool, ReplicaError> {
         let Some(driven) = self.groups.get(&group) else { return Ok(false) };
         if driven.published.is_retired() {
             return Ok(true);
         }
-        if driven.raft.role() == Role::Leader || driven.is_installing {
+        let is_back = driven.raft.membership().contains(driven.node) && driven.log_end() > left_by;
+        if is_back || driven.raft.role() == Role::Leader || driven.is_installing {
             return Ok(false);
         }
         let applied = driven.raft.applied_index();

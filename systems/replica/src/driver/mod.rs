@@ -133,7 +133,9 @@ fn step(
             let _ = gone.send(());
         }
         Event::Retire { group, reply } => {
-            let _ = reply.send(consensus.retire(out, group)?);
+            // The order does not say how old it is, so a late one is obeyed.
+            let left_by = (onefold_types::Term(u64::MAX), onefold_types::LogIndex::ZERO);
+            let _ = reply.send(consensus.retire(out, group, left_by)?);
         }
         Event::ChangeMembership { group, change, reply } => {
             let _ = reply.send(consensus.change_membership(out, group, change));
