@@ -30,7 +30,7 @@ struct Cli {
 enum World {
     /// One Raft group of one to five nodes.
     ///
-    /// The ordinary tests run 1,000 seeds. Before a release, run the longer target:
+    /// The ordinary tests run some seeds. Before a release, run the longer target:
     ///
     ///     cargo run --release --bin onefold-sim -- raft --seeds 100000
     #[command(verbatim_doc_comment)]
@@ -46,13 +46,20 @@ enum World {
     Check(CheckArgs),
     /// A whole cluster: nodes with many groups, logs, tables, stores, clients and their histories.
     ///
-    /// The ordinary tests run some hundred seeds. Before a release, run the long target:
+    /// The ordinary tests run some seeds. Before a release, run the long target:
     ///
     ///     cargo run --release --bin onefold-sim -- cluster --simulated-seconds 10000000
     #[command(verbatim_doc_comment)]
     Cluster(SeedArgs),
     /// A cluster under scripted faults that chance hardly brings about; the seed picks the script.
     Scenarios(SeedArgs),
+    /// A cluster whose replicas move between its nodes, retire, and come back.
+    ///
+    /// The ordinary tests run some seeds. Before a release, run the long target:
+    ///
+    ///     cargo run --release --bin onefold-sim -- moves --seeds 10000
+    #[command(verbatim_doc_comment)]
+    Moves(SeedArgs),
     /// The write path of files: chunkservers, writers, the namespace and its leader's work.
     ///
     /// The ordinary tests run some seeds. Before a release, run the long target:
@@ -67,8 +74,7 @@ enum World {
     ///     cargo run --release --bin onefold-sim -- services --simulated-seconds 5000000
     #[command(verbatim_doc_comment)]
     Services(SeedArgs),
-    /// Puts each known bug into clusters, files and services and prints how many seeds it took to
-    /// find it.
+    /// Puts each known bug into its world and prints how many seeds it took to find it.
     Bugs {
         /// How many seeds to try for each
         #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
@@ -85,6 +91,7 @@ fn main() -> ExitCode {
         World::Check(args) => commands::check::run(&args),
         World::Cluster(args) => seeds::run(&cluster::SIMULATION, &args, 1_000_000),
         World::Scenarios(args) => seeds::run(&cluster::SCENARIOS, &args, u64::MAX),
+        World::Moves(args) => seeds::run(&cluster::moves::SIMULATION, &args, u64::MAX),
         World::Files(args) => seeds::run(&files::SIMULATION, &args, 200_000),
         World::Services(args) => seeds::run(&services::SIMULATION, &args, 200_000),
         World::Bugs { seeds, only } => commands::find_bugs(seeds, only.as_deref()),

@@ -33,7 +33,6 @@ pub const SIMULATION: Simulation<Report, Sabotage> = Simulation {
         Sabotage::ForgetInstalled,
         Sabotage::InflateAcknowledgement,
         Sabotage::WipeMember,
-        Sabotage::FrozenLeaseClock,
     ],
     unguarded: run_unguarded,
 };

@@ -51,8 +51,12 @@ impl World {
         let hosted = &mut self.process(id).groups[group];
         hosted.applying.clear();
         let waiting = take(&mut hosted.answers);
-        let replaced = hosted.state.discard().map_err(host_failed)?;
-        wipe_generation(hosted.state.generations(), replaced)?;
+        let is_retired = hosted.published.is_retired();
+        let replaced = if is_retired { hosted.state.retire() } else { hosted.state.discard() };
+        wipe_generation(hosted.state.generations(), replaced.map_err(host_failed)?)?;
+        if is_retired {
+            self.close_streams(id, group);
+        }
         for waiter in waiting {
             self.reply(id, waiter.reply, Outcome::Unknown);
         }

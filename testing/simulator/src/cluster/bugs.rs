@@ -1,9 +1,9 @@
 //! How bugs that are put in on purpose change what goes into the cores and comes out of them.
 
-use onefold_raft::{Body, Entry, Input, Output, Payload, Raft, Restored, Role};
+use onefold_raft::{Body, Entry, Input, Output, Payload, Raft, Restored, Role, SnapshotMark};
 use onefold_types::{LogIndex, NodeId};
 
-use super::{sabotage::Sabotage, world::World};
+use super::{event::Freshness, sabotage::Sabotage, world::World};
 
 impl World {
     /// Whether a core is not told this.
@@ -11,8 +11,25 @@ impl World {
         match (self.sabotage, input) {
             (Some(Sabotage::FrozenLeaseClock), Input::Now(_)) => core.role() == Role::Leader,
             (Some(Sabotage::QuietIgnoresDown), Input::NodeDown(_) | Input::NodeUp(_)) => true,
+            (Some(Sabotage::RetiredNeverStands), Input::Campaign) => core.is_state_lost(),
             _ => false,
         }
+    }
+
+    /// Whether a node answers a read from its own state, although it has left the group.
+    pub(super) fn accepts_stale_route(&self, id: NodeId, group: usize, asked: Freshness) -> bool {
+        asked == Freshness::Linearizable
+            && match self.sabotage {
+                Some(Sabotage::RemovedServesReads) => self.is_removed(id, group),
+                Some(Sabotage::RetiredServesReads) => self.node(id).is_retired(group),
+                _ => false,
+            }
+    }
+
+    /// Whether a node does not hear a beat.
+    pub(super) fn ignores_beat(&self, id: NodeId) -> bool {
+        self.sabotage == Some(Sabotage::RetiredIgnoresBeats)
+            && (0..self.plan.groups).all(|group| self.node(id).is_retired(group))
     }
 
     /// What a core asks for.
@@ -68,8 +85,14 @@ impl World {
     }
 
     /// What a core starts from.
-    pub(super) fn sabotage_restored(&self, restored: &mut Restored) {
+    pub(super) fn sabotage_restored(&self, restored: &mut Restored, is_retired: bool) {
         match self.sabotage {
+            Some(Sabotage::RetiredForgetsVote) if is_retired => restored.hard_state.vote = None,
+            Some(Sabotage::RetiredForgetsLog) if is_retired => {
+                restored.entries.clear();
+                restored.snapshot = SnapshotMark::default();
+                restored.hard_state.commit = LogIndex::ZERO;
+            }
             Some(Sabotage::CutDurableTail) => {
                 restored.entries.pop();
             }

@@ -106,6 +106,11 @@ impl Checker {
         LogIndex(self.committed.len() as u64)
     }
 
+    /// The latest members that any node was told to apply.
+    pub(super) fn members(&self) -> &Membership {
+        self.membership_at(self.committed_index())
+    }
+
     fn committed_at(&self, index: LogIndex) -> Option<&Committed> {
         self.committed.get(index.0.checked_sub(1)? as usize)
     }

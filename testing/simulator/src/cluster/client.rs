@@ -295,11 +295,15 @@ impl World {
     /// An answer reaches a client.
     pub(super) fn answered(&mut self, op: OpId, node: NodeId, outcome: Outcome) -> Checked {
         let client = op.client as usize;
-        let Some(current) = self.clients[client].current.as_mut() else { return Ok(()) };
+        let Some(current) = &self.clients[client].current else { return Ok(()) };
         if current.op != op {
             return Ok(());
         }
         let (group, freshness) = (current.request.group, current.freshness);
+        let retried_since = (current.sent > 1).then_some(current.began);
+        if let (Outcome::Written(_), Some(began)) = (&outcome, retried_since) {
+            self.count_retried_write(group, began);
+        }
         match outcome {
             outcome @ (Outcome::Written(_) | Outcome::Answered(_)) if self.plan.is_store(group) => {
                 self.store_answered(group, op, node, outcome)?;
@@ -324,7 +328,7 @@ impl World {
                 self.clients[client].learn(group, key, value);
             }
             Outcome::Refused => {
-                current.refused += 1;
+                self.clients[client].current.as_mut().expect("it waits").refused += 1;
                 let pause = self.random.within(20..=400) * MILLISECOND;
                 self.plan_turn(client, pause);
                 return Ok(());

@@ -68,6 +68,10 @@ pub(super) enum Event {
     Reconnect,
     /// The operator looks after the members.
     Operator,
+    /// The controller moves replicas.
+    Controller,
+    /// An order to retire arrives at a node.
+    Retire { node: NodeId, group: usize, left_by: (Term, LogIndex) },
     /// Somebody asks something of a bare Raft group.
     RaftClient,
     /// A slow process has to wait for the processor.
@@ -181,6 +185,8 @@ impl Event {
             Self::Flap { from, to, left } => [13, from.0 << 8 | to.0, u64::from(*left)],
             Self::Reconnect => [14, 0, 0],
             Self::Operator => [15, 0, 0],
+            Self::Controller => [26, 0, 0],
+            Self::Retire { node, group, .. } => [27, node.0, number(*group)],
             Self::RaftClient => [24, 0, 0],
             Self::Wait { node } => [25, node.0, 0],
             Self::Fault => [16, 0, 0],
@@ -244,6 +250,8 @@ impl fmt::Display for Event {
             Self::Flap { from, to, .. } => write!(f, "the link n{from} -> n{to} flaps"),
             Self::Reconnect => f.write_str("all links are reconnected"),
             Self::Operator => f.write_str("operator"),
+            Self::Controller => f.write_str("controller"),
+            Self::Retire { node, group, .. } => write!(f, "n{node} g{group} is ordered to retire"),
             Self::RaftClient => f.write_str("client"),
             Self::Wait { node } => write!(f, "n{node} may wait for the processor"),
             Self::Fault => f.write_str("fault"),

@@ -281,7 +281,7 @@ impl World {
     }
 
     /// A node's log loses a bit, or its disk all of it; it is found when the node starts.
-    fn damage(&mut self, id: NodeId) -> Checked {
+    pub(super) fn damage(&mut self, id: NodeId) -> Checked {
         if !self.may_lose(id) {
             return Ok(());
         }
@@ -327,7 +327,7 @@ impl World {
         }
     }
 
-    fn crash_all(&mut self, ids: &[NodeId]) -> Checked {
+    pub(super) fn crash_all(&mut self, ids: &[NodeId]) -> Checked {
         for &id in ids {
             self.crash(id)?;
         }

@@ -87,9 +87,12 @@ impl World {
         let log_mark = logged.as_ref().and_then(|logged| logged.snapshot.clone());
         let mut restored = state.restored(logged).map_err(|error| failed(error.to_string()))?;
         table.sync().map_err(|error| failed(error.to_string()))?;
-        let hard_state = node.disk.groups[group].hard_state;
+        let stored = node.disk.groups[group].hard_state;
         self.count_entries_applied_again(&restored, log_mark.map(|mark| mark.index));
-        self.sabotage_restored(&mut restored);
+        let is_retired = generations.is_retired().map_err(|error| failed(error.to_string()))?;
+        self.sabotage_restored(&mut restored, is_retired);
+        // What a bug has a retired replica forget is found by what follows from that.
+        let hard_state = if is_retired { restored.hard_state } else { stored };
         let logged = restored.entries.iter().map(|entry| (entry.index, entry.bytes())).collect();
         let config = self.plan.config(id, group_id(group), seed);
         let raft = Raft::new(config, restored).map_err(|error| failed(error.to_string()))?;
@@ -100,9 +103,12 @@ impl World {
         let last_checkpoint = Checkpoint { index: state.applied(), hash: state.hash() };
         let hosted = Hosted::new(state, time, driver, staging);
         let published = hosted.published.clone();
-        let was_discarded =
-            replace(&mut self.node_mut(id).is_discarded[group], raft.is_state_lost());
-        if raft.is_state_lost() {
+        self.count_start(id, group, &raft, is_retired);
+        let is_lost = is_retired || raft.is_state_lost();
+        let was_discarded = replace(&mut self.node_mut(id).is_discarded[group], is_lost);
+        if is_retired {
+            published.set_retired();
+        } else if is_lost {
             ensure(was_discarded, "the log goes on where the state ends", || {
                 format!("g{group} n{id}: {:?}", raft.status())
             })?;
@@ -168,6 +174,7 @@ impl World {
     fn receive_frame(&mut self, id: NodeId, from: NodeId, kind: FrameKind, frame: Bytes) {
         match kind {
             FrameKind::Messages => self.process(id).arrived.frames.push((from, frame)),
+            FrameKind::Beat if self.ignores_beat(id) => {}
             FrameKind::Beat => {
                 let (beat, wall) = frames::beat(&frame).expect("frames arrive whole");
                 if self.now >= self.plan.clocks_heard_after {

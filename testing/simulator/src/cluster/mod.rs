@@ -7,7 +7,7 @@
 //! ```
 //!
 //! `Consensus` is the one that serves. [`host`] brings it its inputs, and [`wiring`] takes its outputs to
-//! the parts below. [`crate::raft`] is the same world with another [`plan`].
+//! the parts below. [`crate::raft`] and [`moves`] are the same world with other [`plan`]s.
 //!
 //! | part | what it may do |
 //! | --- | --- |
@@ -38,6 +38,7 @@ mod event;
 mod faults;
 mod history;
 mod host;
+pub mod moves;
 mod node;
 mod observer;
 mod operator;
@@ -61,7 +62,7 @@ use crate::{clock, counted, network, queue};
 
 pub use coverage::{Branch, Coverage, FaultKind, Faults};
 pub(crate) use run::run_raft;
-pub use run::{SCENARIOS, SIMULATION, Totals, run, run_twice};
+pub use run::{SCENARIOS, SIMULATION, Totals, is_short, run, run_twice};
 pub use sabotage::Sabotage;
 pub use settling::{Election, Settled, Settling};
 pub use slowness::Slow;

@@ -34,7 +34,7 @@ pub(super) enum Standing {
     /// Its operator wants it to run.
     Serving,
     /// It was removed, and does not run any more.
-    Retired,
+    Removed,
     /// Its disk is lost. It never comes back under this identity.
     Lost,
 }
@@ -59,6 +59,8 @@ pub(super) struct Node {
     pub(super) is_changed: Vec<bool>,
     /// For each group, whether its state was given up and is not rebuilt.
     pub(super) is_discarded: Vec<bool>,
+    /// For each group, whether its replica has retired and had no snapshot since; a crash may have undone that.
+    pub(super) has_retired: Vec<bool>,
     /// Nodes of which its groups were told wrongly, until a time.
     pub(super) misled: Vec<(NodeId, Micros)>,
     /// It does nothing before this time.
@@ -212,6 +214,7 @@ impl Node {
             is_changed: vec![false; groups],
             tick: TICK,
             is_discarded: vec![false; groups],
+            has_retired: vec![false; groups],
             misled: Vec::new(),
             paused_until: 0,
             proposals_stalled_until: 0,
@@ -259,6 +262,11 @@ impl Node {
 
     pub(super) fn raft(&self, group: usize) -> Option<&Raft> {
         self.process.as_ref()?.consensus.as_ref()?.raft(group_id(group))
+    }
+
+    /// Whether it runs, and its replica of a group is retired.
+    pub(super) fn is_retired(&self, group: usize) -> bool {
+        self.process.as_ref().is_some_and(|process| process.groups[group].published.is_retired())
     }
 
     /// What is durable here of a group.

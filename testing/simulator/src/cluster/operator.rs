@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use onefold_raft::{Membership, MembershipChange, Role};
+use onefold_raft::{Membership, MembershipChange};
 use onefold_replica_core::consensus::ChangeStep;
 use onefold_types::NodeId;
 
@@ -25,7 +25,7 @@ pub(super) struct Operator {
     /// The change that is being made, and the groups in which it is done.
     goal: Option<(MembershipChange, BTreeSet<usize>)>,
     /// Nodes whose disks are lost, and that are still members.
-    lost: Vec<NodeId>,
+    pub(super) lost: Vec<NodeId>,
 }
 
 impl Operator {
@@ -100,7 +100,7 @@ impl World {
     }
 
     /// A machine that will join.
-    fn new_node(&mut self) -> Result<NodeId, Violation> {
+    pub(super) fn new_node(&mut self) -> Result<NodeId, Violation> {
         let id = self.add_node(Membership::default());
         self.explain(|| format!("n{id} is put up"));
         self.start(id)?;
@@ -173,7 +173,7 @@ impl World {
         }
         for id in change.remove {
             self.coverage.hit(Branch::MemberRemoved);
-            self.retire(id);
+            self.take_down(id);
         }
         Ok(())
     }
@@ -181,13 +181,7 @@ impl World {
     /// Whether a group is as wanted; asks for it if not.
     fn pursue_in(&mut self, group: usize, change: &MembershipChange) -> Result<bool, Violation> {
         // Of several nodes that believe to lead, the operator may meet any.
-        let leading = |world: &Self| -> Vec<NodeId> {
-            let leads = |node: &&super::node::Node| {
-                node.raft(group).is_some_and(|core| core.role() == Role::Leader)
-            };
-            world.nodes.iter().filter(leads).map(|node| node.id).collect()
-        };
-        let leaders = leading(self);
+        let leaders = self.leaders(group);
         if leaders.is_empty() {
             return Ok(false);
         }
@@ -233,13 +227,13 @@ impl World {
     }
 
     /// A node that belongs to no group any more ends.
-    fn retire(&mut self, id: NodeId) {
+    fn take_down(&mut self, id: NodeId) {
         self.explain(|| format!("n{id} is taken down"));
         let node = self.node_mut(id);
         node.process = None;
         node.life += 1;
         if node.standing == Standing::Serving {
-            node.standing = Standing::Retired;
+            node.standing = Standing::Removed;
         }
     }
 
@@ -249,6 +243,7 @@ impl World {
         if !self.operator.is_idle()
             || self.plan.raft_workload.is_some()
             || self.is_damage_pending()
+            || !self.are_groups_placed()
             || self.node(id).standing != Standing::Serving
         {
             return false;
@@ -265,7 +260,7 @@ impl World {
     }
 
     /// A disk is damaged, and nobody has noticed yet.
-    fn is_damage_pending(&self) -> bool {
+    pub(super) fn is_damage_pending(&self) -> bool {
         let is_pending =
             |node: &super::node::Node| node.disk.is_damaged && node.standing == Standing::Serving;
         self.nodes.iter().any(is_pending)

@@ -26,6 +26,9 @@ pub(super) const ELECTION: Micros = TICK * ELECTION_TICKS as Micros;
 /// Bare groups in which something is slow for good, per mille.
 const SLOW_WORLDS: u64 = 200;
 
+/// How long the shortest kind of run lasts at most.
+pub(super) const STORM_SECONDS_MAX: u64 = 240;
+
 /// Most nodes that run at once.
 pub(super) const NODES_MAX: usize = 7;
 
@@ -101,6 +104,8 @@ pub(super) struct Plan {
     pub(super) is_minority_lost: bool,
     /// Takes the place of clients and operator, where the world is one bare Raft group.
     pub(super) raft_workload: Option<RaftWorkload>,
+    /// Where replicas [move](super::moves): the nodes beside the founders.
+    pub(super) spares_for_moves: Option<u64>,
     /// What stays slow when everything else is healed.
     pub(super) slowness: Slowness,
     unsynced_bytes_max: usize,
@@ -130,7 +135,7 @@ impl Plan {
         let (piece_damage, transfer_cut) = (calm_or(200), calm_or(200));
         let (duration, fault_interval, lull, change_interval) = match profile {
             FaultProfile::Storm => (
-                random.within(60..=240) * SECOND,
+                random.within(60..=STORM_SECONDS_MAX) * SECOND,
                 random.within(1_000..=8_000) * MILLISECOND,
                 0,
                 random.within(3..=25) * SECOND,
@@ -193,6 +198,7 @@ impl Plan {
             divergence: random.chance(250),
             is_minority_lost: random.chance(500),
             raft_workload: None,
+            spares_for_moves: None,
             slowness: Slowness::none(),
             install_delay_max: 0,
             timeout_doublings_max: random.pick(&[0, 1, 4]),
@@ -290,6 +296,29 @@ impl Plan {
         }
     }
 
+    /// Draws groups of three or five replicas that move every few seconds, among so few nodes that they soon
+    /// come back to one.
+    pub(super) fn draw_moves(random: &mut Random) -> Self {
+        let plan = Self::draw(random);
+        let groups = plan.groups.min(2);
+        Self {
+            founders: random.pick(&[3, 3, 3, 5]),
+            spares_for_moves: Some(random.pick(&[1, 1, 2])),
+            groups,
+            workloads: plan.workloads[..groups].to_vec(),
+            duration: random.within(100..=STORM_SECONDS_MAX) * SECOND,
+            change_interval: random.within(1..=8) * SECOND,
+            fault_interval: random.within(2..=20) * SECOND,
+            down_max: random.within(1..=10) * SECOND,
+            think_time: random.within(100..=1_000) * MILLISECOND,
+            lull: random.pick(&[0, 0, 60 * SECOND]),
+            // Each move has several steps that may be ambushed.
+            ambush: plan.ambush / 2,
+            install_delay_max: MILLISECOND * random.pick(&[0, 50, 2_000]),
+            ..plan
+        }
+    }
+
     /// Draws three nodes with one store, to which nothing happens but what a scenario does.
     pub(super) fn draw_scenario(random: &mut Random) -> Self {
         const NEVER: Micros = 1_000_000_000 * SECOND;
@@ -332,6 +361,11 @@ impl Plan {
     pub(super) fn draw_scenario_with_lease(random: &mut Random) -> Self {
         let lease = Lease { micros: 500 * MILLISECOND, drift_ppm: LEASE_DRIFT_PPM };
         Self { lease: Some(lease), ..Self::draw_scenario(random) }
+    }
+
+    /// Like [`draw_scenario`](Self::draw_scenario), with a group that falls quiet.
+    pub(super) fn draw_quiet_scenario(random: &mut Random) -> Self {
+        Self { quiesce_after_ticks: Some(20), ..Self::draw_scenario(random) }
     }
 
     /// Whether the clients of a group use a whole store.

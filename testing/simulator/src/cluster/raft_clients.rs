@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use onefold_raft::{Membership, MembershipChange, Role};
+use onefold_raft::{Membership, MembershipChange};
 use onefold_replica_core::{Apply, StateMachine, consensus::Proposal, state::seal_command};
 use onefold_table_core::{SpaceView, TableError};
 use onefold_types::{NodeId, Timestamp};
@@ -110,9 +110,8 @@ impl World {
 
     /// A node that believes to lead while another leads a later term: clients may believe it too.
     fn deposed_leader(&self) -> Option<NodeId> {
-        let leads = |node: &&Node| node.raft(GROUP).is_some_and(|core| core.role() == Role::Leader);
         let leader = self.leader(GROUP);
-        self.nodes.iter().filter(leads).map(|node| node.id).find(|&id| Some(id) != leader)
+        self.leaders(GROUP).into_iter().find(|&id| Some(id) != leader)
     }
 
     /// Proposes commands that were never proposed before.

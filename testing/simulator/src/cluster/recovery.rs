@@ -159,6 +159,8 @@ impl World {
 
     fn is_whole(&self) -> bool {
         self.operator.is_idle()
+            && self.are_groups_placed()
+            && self.are_leavers_retired()
             && self.clients.iter().all(|client| !client.is_busy())
             && (0..self.plan.groups).all(|group| self.is_group_whole(group))
     }
@@ -281,6 +283,7 @@ impl World {
         }
         let busy = self.clients.iter().filter(|client| client.is_busy());
         lines.push(format!("operator {:?}", self.operator));
+        lines.push(format!("controller {:?}", self.controller));
         busy.for_each(|client| lines.push(format!("{client:?}")));
         lines.join("\n")
     }

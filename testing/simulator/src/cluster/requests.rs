@@ -15,7 +15,7 @@ use super::{
     store::convert,
     world::{World, group_id},
 };
-use crate::violation::{Checked, Violation};
+use crate::violation::{Checked, Violation, ensure};
 
 /// The client by whose name nodes send commands of their own to others.
 const OWN_CLIENT: u32 = u32::MAX;
@@ -29,7 +29,11 @@ impl World {
             self.answer_client(op, Outcome::Refused);
             return Ok(());
         }
+        self.count_stale_route(id, group);
         match ask {
+            Ask::Read { query, freshness } if self.accepts_stale_route(id, group, freshness) => {
+                self.read_state(id, group, Reading { op, query, freshness })
+            }
             Ask::Write { tag, command } => {
                 self.propose(id, group, tag, &command, Reply::Client(op))
             }
@@ -212,7 +216,7 @@ impl World {
         Ok(())
     }
 
-    /// Reads from the replica's state.
+    /// Reads from the replica's state, unless that is lost.
     pub(super) fn answer_read(
         &mut self,
         id: NodeId,
@@ -232,7 +236,13 @@ impl World {
             self.answer_client(reading.op, Outcome::Refused);
             return Ok(());
         }
-        let view = hosted.state.view();
+        let is_retired = hosted.state.generations().is_retired().expect("memory does not fail");
+        ensure(!is_retired, "a retired replica serves nothing", || format!("g{group} n{id}"))?;
+        self.read_state(id, group, reading)
+    }
+
+    fn read_state(&mut self, id: NodeId, group: usize, reading: Reading) -> Checked {
+        let view = self.process(id).groups[group].state.view();
         let outcome = match reading.query {
             Query::Key(key) => {
                 let read = RangeRequest::key(key).ask(&view);

@@ -7,12 +7,13 @@ use onefold_checker::Examined;
 use super::{
     clock::SECOND,
     coverage::{Coverage, Faults},
-    plan::Plan,
+    plan::{Plan, STORM_SECONDS_MAX},
     raft_clients::GROUP,
     sabotage::Sabotage,
     world::World,
 };
 use crate::{
+    random::Random,
     seeded::{Failure, Report, Simulation},
     totals::{Figure, totals},
     trace::Trace,
@@ -21,11 +22,11 @@ use crate::{
 
 /// This world.
 pub const SIMULATION: Simulation<Report<Totals>, Sabotage> =
-    Simulation { name: "cluster", bugs: Sabotage::BY_WORLD.0, unguarded: run_unguarded };
+    Simulation { name: "cluster", bugs: Sabotage::OF_CLUSTERS, unguarded: run_unguarded };
 
 /// This world under scripted faults; the seed chooses the script and all timings.
 pub const SCENARIOS: Simulation<Report<Totals>, Sabotage> =
-    Simulation { name: "scenarios", bugs: Sabotage::BY_WORLD.1, unguarded: run_scenario };
+    Simulation { name: "scenarios", bugs: Sabotage::OF_SCENARIOS, unguarded: run_scenario };
 
 totals! {
     seeds: u64 = "seeds",
@@ -51,6 +52,11 @@ impl Figure for Examined {
         writeln!(f, "{:>12}  streams of watchers", self.watch_streams)?;
         writeln!(f, "{:>12}  leases that ended with keys", self.lease_ends)
     }
+}
+
+/// Whether a seed of this world is a storm. Those have as many faults as others, in a fraction of the time.
+pub fn is_short(seed: u64) -> bool {
+    Plan::draw(&mut Random::new(seed)).duration <= STORM_SECONDS_MAX * SECOND
 }
 
 /// [`Simulation::run`] of this world.

@@ -55,8 +55,6 @@ crate::counted::listed! {
         TxnHalfDone,
         /// A compaction takes one revision more than was asked for.
         CompactionTakesMore,
-        /// The time of a stall counts against leases.
-        StallEndsLeases,
         /// A new leader does not know the leases of before.
         OldLeasesForgotten,
         /// What was committed just before a change of leaders is not told.
@@ -83,14 +81,39 @@ crate::counted::listed! {
         IgnoreTruncation,
         /// A snapshot is reported as installed, but a crash brings the old state back.
         ForgetInstalled,
+        /// A retired replica starts without its vote, as if its number had never been used.
+        RetiredForgetsVote,
+        /// A retired replica starts without the end of its log, as if its number had never been used.
+        RetiredForgetsLog,
+        /// A retired replica without a leader never stands for election.
+        RetiredNeverStands,
+        /// A node with a retired replica answers no beats of nodes that it does not watch.
+        RetiredIgnoresBeats,
+        /// A replica obeys an order to retire although it has been added again since.
+        LateOrderObeyed,
+        /// The time of a stall counts against leases.
+        StallEndsLeases,
+        /// A replica that was removed accepts a stale route: it answers reads from the data that it still has.
+        RemovedServesReads,
+        /// A retired replica accepts a stale route: it answers reads from its empty state.
+        RetiredServesReads,
     }
 }
 
 impl Sabotage {
-    /// All bugs in two parts: those that random faults find, and those from `RenewedUnasked` on, which
-    /// need an order of events that a [scenario](super::scenarios) brings about.
-    pub(super) const BY_WORLD: (&[Self], &[Self]) = {
+    /// The bugs that random faults find.
+    pub(super) const OF_CLUSTERS: &[Self] = Self::between(0, Self::RenewedUnasked as usize);
+
+    /// Those that need an order of events which a [scenario](super::scenarios) brings about.
+    pub(super) const OF_SCENARIOS: &[Self] =
+        Self::between(Self::RenewedUnasked as usize, Self::RemovedServesReads as usize);
+
+    /// Those that random faults find while replicas [move](super::moves).
+    pub(super) const OF_MOVES: &[Self] =
+        Self::between(Self::RemovedServesReads as usize, Self::ALL.len());
+
+    const fn between(first: usize, end: usize) -> &'static [Self] {
         let all: &[Self] = &Self::ALL;
-        all.split_at(Self::RenewedUnasked as usize)
-    };
+        all.split_at(end).0.split_at(first).1
+    }
 }

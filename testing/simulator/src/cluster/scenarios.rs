@@ -1,7 +1,7 @@
 //! Orders of events that random faults hardly ever bring about.
 //!
 //! A scenario scripts the faults and the one client of a healthy cluster of three nodes. It asserts
-//! nothing itself: the checkers and the recovery are those of any other seed.
+//! only that what it waits for happens: the checkers and the recovery are those of any other seed.
 
 use std::time::Duration;
 
@@ -21,9 +21,9 @@ use crate::{
     violation::{Checked, Violation},
 };
 
-const GROUP: usize = 0;
+pub(super) const GROUP: usize = 0;
 const CLIENT: usize = 0;
-const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+pub(super) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// How often a script looks whether what it waits for has happened.
 const POLL: Micros = 10 * MILLISECOND;
@@ -31,7 +31,7 @@ const POLL: Micros = 10 * MILLISECOND;
 type Scenario = (fn(&mut Random) -> Plan, fn(&mut World) -> Checked);
 
 /// Seed `n` plays the scenario at `n` modulo their number.
-const ALL: [Scenario; 7] = [
+const ALL: [Scenario; 13] = [
     (Plan::draw_scenario, World::renew_at_deposed_leader),
     (Plan::draw_scenario_with_lease, World::read_at_deposed_leader),
     (Plan::draw_scenario, World::expire_after_losing_leadership),
@@ -39,6 +39,12 @@ const ALL: [Scenario; 7] = [
     (Plan::draw_scenario, World::expire_leases_with_several_keys),
     (Plan::draw_scenario, World::crash_after_truncation),
     (Plan::draw_scenario, World::crash_after_snapshot),
+    (Plan::draw_scenario, World::ask_retired_for_second_vote),
+    (Plan::draw_scenario, World::ask_retired_with_old_log),
+    (Plan::draw_scenario, World::lose_leader_beside_retired_voter),
+    (Plan::draw_quiet_scenario, World::add_retired_to_quiet_group),
+    (Plan::draw_scenario, World::order_voter_to_retire),
+    (Plan::draw_scenario, World::stall_beyond_lease),
 ];
 
 /// The world at the end of a seed's scenario, ready to recover.
@@ -106,6 +112,16 @@ impl World {
         Ok(())
     }
 
+    /// All nodes stand still for longer than a lease has left.
+    fn stall_beyond_lease(&mut self) -> Checked {
+        let leader = self.await_leader()?;
+        self.grant_with_keys(leader, 10, 1)?;
+        self.run_for(SECOND)?;
+        let (now, wakes) = (self.now, self.now + 15 * SECOND);
+        self.nodes.iter_mut().for_each(|node| node.pause(now, wakes));
+        self.run_until(wakes + SECOND)
+    }
+
     /// A long uncommitted tail is replaced by a shorter one, and its node crashes before more comes.
     fn crash_after_truncation(&mut self) -> Checked {
         let leader = self.await_leader()?;
@@ -155,7 +171,7 @@ impl World {
     }
 
     /// The leader, once it has had time to announce itself.
-    fn await_leader(&mut self) -> Result<NodeId, Violation> {
+    pub(super) fn await_leader(&mut self) -> Result<NodeId, Violation> {
         let has_leader = |world: &Self| world.leader(GROUP).is_some();
         self.run_until_holds("a healthy cluster elects a leader", has_leader)?;
         self.run_for(2 * SECOND)?;
@@ -192,12 +208,12 @@ impl World {
     }
 
     /// The checker tells writers apart by their values, so the value is the time.
-    fn put_action(&self, key: u64, lease: u64) -> Action {
+    pub(super) fn put_action(&self, key: u64, lease: u64) -> Action {
         Action::Put { key: format!("k{key}"), value: self.now.to_string(), lease, previous: false }
     }
 
     /// Sends an action to a node, and waits until the client has an answer or has given up.
-    fn call(&mut self, node: NodeId, action: Action) -> Checked {
+    pub(super) fn call(&mut self, node: NodeId, action: Action) -> Checked {
         self.begin_at(CLIENT, node, GROUP, action);
         self.await_answer()
     }
@@ -208,7 +224,7 @@ impl World {
         self.abandon(CLIENT)
     }
 
-    fn run_for(&mut self, time: Micros) -> Checked {
+    pub(super) fn run_for(&mut self, time: Micros) -> Checked {
         self.run_until(self.now + time)
     }
 
@@ -221,7 +237,7 @@ impl World {
     }
 }
 
-fn other_than(id: NodeId) -> NodeId {
+pub(super) fn other_than(id: NodeId) -> NodeId {
     NodeId(id.0 % NODES.len() as u64 + 1)
 }
 

@@ -16,6 +16,7 @@ use super::{
     clock::{MILLISECOND, Micros, SECOND},
     coverage::{Branch, FaultKind},
     event::{Event, Packet},
+    moves,
     node::Sending,
     sabotage::Sabotage,
     world::{World, group_id},
@@ -337,7 +338,11 @@ impl World {
         let hash = hosted.state.hash();
         self.explain(|| format!("n{id} g{group} installed a snapshot of {index}"));
         self.coverage.hit(Branch::SnapshotInstalled);
-        if std::mem::take(&mut self.node_mut(id).is_discarded[group]) {
+        let was_discarded = std::mem::take(&mut self.node_mut(id).is_discarded[group]);
+        if std::mem::take(&mut self.node_mut(id).has_retired[group]) {
+            self.controller.coverage.hit(moves::Branch::CameBack);
+            self.plan_ambush(id);
+        } else if was_discarded {
             self.coverage.hit(Branch::DivergenceRebuilt);
         }
         let is_changed = self.changed_transfers.contains(&transfer);

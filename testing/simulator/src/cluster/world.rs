@@ -14,6 +14,7 @@ use super::{
     divergence::Hashes,
     event::{Event, Packet},
     history::History,
+    moves::Controller,
     network::Network,
     node::{Hosted, Node, Process, Reply, Standing},
     operator::Operator,
@@ -48,6 +49,7 @@ pub(super) struct World {
     /// What the checkers of whole stores looked at.
     pub(super) looked: Examined,
     pub(super) operator: Operator,
+    pub(super) controller: Controller,
     pub(super) checkers: Vec<Checker>,
     pub(super) history: History,
     pub(super) hashes: Vec<Hashes>,
@@ -97,6 +99,7 @@ impl World {
             accounts: (0..plan.groups).map(|_| Account::default()).collect(),
             looked: Examined::default(),
             operator: Operator::default(),
+            controller: Controller::default(),
             plan,
             sabotage,
             random,
@@ -121,9 +124,10 @@ impl World {
         }
         world.wake_clients();
         world.wake_watchers();
-        match world.plan.raft_workload {
-            Some(raft_workload) => world.begin_raft_workload(raft_workload)?,
-            None => world.schedule(world.plan.change_interval, Event::Operator),
+        match (world.plan.raft_workload, world.plan.spares_for_moves) {
+            (Some(raft_workload), _) => world.begin_raft_workload(raft_workload)?,
+            (None, Some(spares)) => world.begin_moves(spares)?,
+            (None, None) => world.schedule(world.plan.change_interval, Event::Operator),
         }
         world.schedule(world.plan.fault_interval, Event::Fault);
         Ok(world)
@@ -220,6 +224,7 @@ impl World {
             | Event::Transfer { node, .. }
             | Event::LeaderTick { node, .. }
             | Event::Own { node, .. }
+            | Event::Retire { node, .. }
             | Event::WatchAsked { node, .. }
             | Event::AskedForProgress { node, .. }
             | Event::SendUpdate { node, .. }
@@ -309,7 +314,9 @@ impl World {
                 self.wait_for_processor(node);
                 Ok(())
             }
-            Event::Operator => self.operate(),
+            Event::Operator if self.plan.spares_for_moves.is_none() => self.operate(),
+            Event::Controller => self.control(),
+            Event::Retire { node, group, left_by } => self.retire_replica(node, group, left_by),
             Event::Fault if !self.is_healed => {
                 self.fault()?;
                 let delay = self.random.within(1..=2 * self.plan.fault_interval);
@@ -355,6 +362,12 @@ impl World {
             let packet = Box::new(packet.expect("the last copy takes it"));
             self.schedule_at(arrival, Event::Deliver { from, to, packet });
         }
+    }
+
+    /// The nodes that believe to lead a group.
+    pub(super) fn leaders(&self, group: usize) -> Vec<NodeId> {
+        let leads = |node: &&Node| node.raft(group).is_some_and(|core| core.role() == Role::Leader);
+        self.nodes.iter().filter(leads).map(|node| node.id).collect()
     }
 
     /// The node that leads the latest term of a group, if one does.

@@ -21,6 +21,7 @@ pub(crate) fn find_bugs(seeds: u64, only: Option<&str>) -> ExitCode {
     let found = [
         seeds::find_bugs(&cluster::SIMULATION, seeds, only),
         seeds::find_bugs(&cluster::SCENARIOS, seeds, only),
+        seeds::find_bugs(&cluster::moves::SIMULATION, seeds, only),
         seeds::find_bugs(&files::SIMULATION, seeds, only),
         seeds::find_bugs(&services::SIMULATION, seeds, only),
     ];
@@ -28,6 +29,7 @@ pub(crate) fn find_bugs(seeds: u64, only: Option<&str>) -> ExitCode {
         let known = [
             seeds::names(&cluster::SIMULATION),
             seeds::names(&cluster::SCENARIOS),
+            seeds::names(&cluster::moves::SIMULATION),
             seeds::names(&files::SIMULATION),
             seeds::names(&services::SIMULATION),
         ];

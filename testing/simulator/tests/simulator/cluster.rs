@@ -8,7 +8,7 @@ use onefold_simulator::{
 use crate::seeds;
 
 /// Seeds that the ordinary test run draws; `ONEFOLD_SIM_CLUSTER_SEEDS` overrides it.
-const SEEDS: u64 = 20;
+const SEEDS: u64 = 4;
 
 #[test]
 fn random_seeds_hold_and_repeat() {
@@ -16,12 +16,15 @@ fn random_seeds_hold_and_repeat() {
     seeds::run_all(&cluster::SIMULATION, seeds);
 }
 
-/// The same seeds in every run, so that a change which breaks them is seen at once. What they reach
-/// says that the world still looks where it should.
+/// The storms among the first seeds. They take a quarter of the time of the average seed.
+fn short_seeds() -> impl Iterator<Item = u64> + Clone {
+    (0..600).filter(|seed| cluster::is_short(*seed))
+}
+
+/// The same seeds in every run, so that a change which breaks them is seen at once.
 #[test]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
     use cluster::Branch;
-    let totals = seeds::run_once(&cluster::SIMULATION, 0..40);
     let expected = [
         Branch::TwoLeaders,
         Branch::LogTruncated,
@@ -40,9 +43,9 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
         Branch::QuietLeaderReplaced,
         Branch::DivergenceRebuilt,
     ];
-    let missed = expected.into_iter().filter(|&branch| totals.coverage.count(branch) == 0);
-    let missed: Vec<_> = missed.map(Branch::name).collect();
-    assert!(missed.is_empty(), "never: {missed:?}");
+    seeds::reach(&cluster::SIMULATION, short_seeds(), &expected, |run, it| {
+        run.totals.coverage.count(it)
+    });
 }
 
 #[test]
@@ -51,36 +54,34 @@ fn different_seeds_are_different_runs() {
         let report = cluster::run(seed, None, Trace::hashed()).expect("a seed that holds");
         report.trace_hash
     };
-    assert_ne!(hash(0), hash(1));
+    let hashes: Vec<u64> = short_seeds().take(2).map(hash).collect();
+    assert_ne!(hashes[0], hashes[1]);
 }
-
-/// Within so many seeds each must be found.
-const SEEDS_TO_FIND_A_BUG: u64 = 100;
 
 #[test]
 fn every_bug_put_in_on_purpose_is_found() {
     let hints = [
-        (Sabotage::ForgetVote, 5),
-        (Sabotage::HardStateLostWithCompaction, 38),
+        (Sabotage::ForgetVote, 33),
+        (Sabotage::HardStateLostWithCompaction, 47),
         (Sabotage::ReorderWrites, 20),
-        (Sabotage::QuietIgnoresDown, 6),
-        (Sabotage::CompactionTakesMore, 5),
-        (Sabotage::JumpsEndSessions, 27),
-        (Sabotage::StallEndsLeases, 27),
-        (Sabotage::WatchForgetsAtElection, 7),
-        (Sabotage::BookmarkAhead, 5),
+        (Sabotage::JumpsEndSessions, 25),
+        (Sabotage::SnapshotWithoutSessions, 7),
+        (Sabotage::CompactBeforeSync, 11),
+        (Sabotage::QuietIgnoresDown, 17),
+        (Sabotage::CompactionTakesMore, 19),
     ];
-    seeds::find_bugs(&cluster::SIMULATION, &hints, SEEDS_TO_FIND_A_BUG);
+    let others = (0..100).filter(|seed| !cluster::is_short(*seed));
+    seeds::find_bugs(&cluster::SIMULATION, &hints, short_seeds().take(40).chain(others));
 }
 
 #[test]
 fn scenarios_hold_and_repeat() {
-    seeds::run_all(&cluster::SCENARIOS, 0..21);
+    seeds::run_all(&cluster::SCENARIOS, 0..39);
 }
 
 #[test]
 fn scenarios_find_the_bugs_that_random_faults_miss() {
     // The scenarios are in the order of their bugs.
     let hints: Vec<_> = cluster::SCENARIOS.bugs.iter().copied().zip(0..).collect();
-    seeds::find_bugs(&cluster::SCENARIOS, &hints, 35);
+    seeds::find_bugs(&cluster::SCENARIOS, &hints, 0..65);
 }

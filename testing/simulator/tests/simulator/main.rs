@@ -4,6 +4,7 @@
 mod check;
 mod cluster;
 mod files;
+mod moves;
 mod raft;
 mod seeds;
 mod services;

@@ -1,10 +1,6 @@
 //! Seeds for the tests of all worlds.
 
-use std::{
-    fmt::{Debug, Display},
-    ops::Range,
-    time::SystemTime,
-};
+use std::{fmt::Debug, ops::Range, time::SystemTime};
 
 use onefold_simulator::{Report, Simulation, Summary, Trace};
 
@@ -23,41 +19,53 @@ pub(crate) fn random(world: &str, variable: &str, count: u64) -> Range<u64> {
 /// Runs each seed twice. All must hold, and give the same trace again.
 pub(crate) fn run_all<T: Summary, Bug: Copy>(
     world: &Simulation<Report<T>, Bug>,
-    seeds: Range<u64>,
+    seeds: impl Iterator<Item = u64>,
 ) {
-    sum(seeds.map(|seed| world.run_twice(seed)));
-}
-
-/// Runs each seed once, for what it reaches. All must hold.
-pub(crate) fn run_once<T: Summary, Bug: Copy>(
-    world: &Simulation<Report<T>, Bug>,
-    seeds: Range<u64>,
-) -> T {
-    sum(seeds.map(|seed| world.run(seed, None, Trace::hashed())))
-}
-
-fn sum<T: Summary>(runs: impl Iterator<Item = Result<Report<T>, impl Display>>) -> T {
     let mut totals = T::default();
-    for run in runs {
-        totals.add(&run.unwrap_or_else(|failure| panic!("{failure}")).totals);
+    for seed in seeds {
+        totals.add(&world.run_twice(seed).unwrap_or_else(|failure| panic!("{failure}")).totals);
     }
     println!("{totals}");
-    totals
 }
 
-/// Puts in one bug after the other. Each must be found within so many seeds.
+/// Runs seeds until each of the branches was taken, which says that the world still looks where it should.
+/// All must hold. The output names the seeds that were needed: put first, they make the test quick.
+pub(crate) fn reach<R, Bug: Copy, Branch: Copy + Debug>(
+    world: &Simulation<R, Bug>,
+    seeds: impl Iterator<Item = u64>,
+    branches: &[Branch],
+    count: impl Fn(&R, Branch) -> u64,
+) {
+    let mut missed = branches.to_vec();
+    for seed in seeds {
+        let run = world.run(seed, None, Trace::hashed());
+        let report = run.unwrap_or_else(|failure| panic!("{failure}"));
+        let taken: Vec<_> = missed.extract_if(.., |branch| count(&report, *branch) > 0).collect();
+        if !taken.is_empty() {
+            println!("seed {seed}: {taken:?}");
+        }
+        if missed.is_empty() {
+            return;
+        }
+    }
+    panic!("never: {missed:?}");
+}
+
+/// Puts in one bug after the other. Each must be found by one of the seeds.
 /// `hints` are seeds to try first: an outdated one only costs time.
 pub(crate) fn find_bugs<R, Bug: Copy + Debug + PartialEq>(
     world: &Simulation<R, Bug>,
     hints: &[(Bug, u64)],
-    seeds: u64,
+    seeds: impl Iterator<Item = u64> + Clone,
 ) {
     let is_missed = |bug: &&Bug| {
         let first = hints.iter().filter(|(of, _)| of == *bug).map(|(_, seed)| *seed);
-        let finding = world.find_among(**bug, first.chain(0..seeds));
-        println!("{bug:?}: {finding:?}");
+        let finding = world.find_among(**bug, first.chain(seeds.clone()));
+        if let Some((count, invariant)) = finding {
+            println!("{bug:?}: seed {}, {invariant}", count - 1);
+        }
         finding.is_none()
     };
     let missed: Vec<_> = world.bugs.iter().filter(is_missed).collect();
-    assert!(missed.is_empty(), "not found in {seeds} seeds: {missed:?}");
+    assert!(missed.is_empty(), "not found: {missed:?}");
 }

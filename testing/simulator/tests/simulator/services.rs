@@ -15,16 +15,13 @@ fn random_seeds_hold_and_repeat() {
     );
 }
 
-/// The same seeds in every run, so that a change which breaks them is seen at once. What they reach
-/// says that the world still looks where it should.
+/// The same seeds in every run, so that a change which breaks them is seen at once.
 #[test]
 fn fixed_seeds_hold_and_look_everywhere_that_matters() {
-    let totals = seeds::run_once(&services::SIMULATION, 0..60);
     // These take more seeds.
     let rare = [Branch::Recovered, Branch::Slowed, Branch::TookOverUntold];
-    let missed = totals.coverage.missed().into_iter().filter(|branch| !rare.contains(branch));
-    let missed: Vec<_> = missed.map(Branch::name).collect();
-    assert!(missed.is_empty(), "never: {missed:?}");
+    let expected: Vec<_> = Branch::ALL.iter().copied().filter(|it| !rare.contains(it)).collect();
+    seeds::reach(&services::SIMULATION, 0..120, &expected, |run, it| run.totals.coverage.count(it));
 }
 
 /// Within so many seeds each must be found.
@@ -32,5 +29,5 @@ const SEEDS_TO_FIND_A_BUG: u64 = 100;
 
 #[test]
 fn every_bug_put_in_on_purpose_is_found() {
-    seeds::find_bugs(&services::SIMULATION, &[], SEEDS_TO_FIND_A_BUG);
+    seeds::find_bugs(&services::SIMULATION, &[], 0..SEEDS_TO_FIND_A_BUG);
 }

@@ -229,11 +229,12 @@ impl World {
         let request =
             WatchRequest { key, range_end, from_revision, prev_kv: previous, ..Default::default() };
         let bytes_max = self.plan.store.batch_bytes;
+        let is_member = self.membership(id, group).contains(id);
         let Some(hosted) = self.hosted(id, group) else {
             self.send_to_watcher(watcher, stream, None);
             return Ok(());
         };
-        if hosted.published.is_state_lost() {
+        if hosted.published.is_state_lost() || !is_member {
             self.send_to_watcher(watcher, stream, None);
             return Ok(());
         }
@@ -337,6 +338,14 @@ impl World {
         }
         let news = WatchUpdate::Events { events, is_fragment: false };
         self.send_to_watcher(watcher, stream, Some((current, news)));
+    }
+
+    /// A replica serves no watches any more.
+    pub(in super::super) fn close_streams(&mut self, id: NodeId, group: usize) {
+        let watches = std::mem::take(&mut self.process(id).groups[group].watches);
+        for (watcher, stream) in watches.into_keys() {
+            self.send_to_watcher(watcher, stream, None);
+        }
     }
 
     fn close_stream(&mut self, id: NodeId, group: usize, watcher: usize, stream: u64) {
