@@ -11,8 +11,9 @@ use onefold_types::GroupId;
 use tokio_util::sync::CancellationToken;
 
 use crate::control::Control;
+use crate::reports::Reports;
 use crate::served::ServedKeyspaces;
-use crate::view::{KeyspaceView, NodeStatistics, Reports};
+use crate::view::{KeyspaceView, NodeStatistics};
 
 /// What the etcd gateway needs of a node, for every keyspace.
 pub struct EtcdFrontend {

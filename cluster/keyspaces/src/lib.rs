@@ -20,6 +20,7 @@ mod control;
 mod frontend;
 mod ports;
 mod reconcile;
+mod reports;
 mod routes;
 mod served;
 mod service_logs;
@@ -28,6 +29,7 @@ mod votes;
 
 pub use frontend::EtcdFrontend;
 pub use reconcile::{ReconcileConfig, reconcile};
+pub use reports::Reports;
 pub use served::ServedKeyspaces;
 pub use service_logs::journals;
-pub use view::{NodeStatistics, Reports};
+pub use view::NodeStatistics;

@@ -8,18 +8,24 @@ use std::time::Duration;
 
 use onefold_admin::{GroupReport, Role};
 use onefold_kv::LocalKv;
-use onefold_node_core::placement::CAUGHT_UP_ENTRIES;
-use onefold_replica::{Group, GroupStatus};
-use onefold_types::{GroupId, LogIndex, NodeId};
+use onefold_replica::{Group, has_caught_up};
+use onefold_types::{GroupId, NodeId};
 
 use crate::frontend::EtcdFrontend;
 
 /// How long another node may take to say how the groups are that this one lacks.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The keyspaces that are served through other nodes: those nodes, with their addresses.
+/// In one of so many rounds, one more keyspace is asked about that no client has used.
+const IDLE_ROUNDS: usize = 5;
+
+/// The keyspaces that are served through other nodes.
 #[derive(Default)]
-pub(crate) struct Routes(BTreeMap<GroupId, Vec<(NodeId, Option<String>)>>);
+pub(crate) struct Routes {
+    /// Those nodes, with their addresses.
+    remote: BTreeMap<GroupId, Vec<(NodeId, Option<String>)>>,
+    rounds: usize,
+}
 
 impl Routes {
     /// Routes a keyspace that `holders` shall hold, or every node if there are none.
@@ -37,7 +43,7 @@ impl Routes {
         if let Some(kv) =
             replica.filter(|_| is_wanted && member.host.group(group).is_some_and(can_serve))
         {
-            self.0.remove(&group);
+            self.remote.remove(&group);
             if !is_local {
                 stores.set_local(kv.clone());
             }
@@ -49,61 +55,69 @@ impl Routes {
         let first = (member.id.get() % nodes.len().max(1) as u64) as usize;
         nodes.rotate_left(first);
         let route: Vec<_> = nodes.iter().map(|node| (*node, member.peers.address(*node))).collect();
-        if self.0.get(&group) != Some(&route) {
+        if self.remote.get(&group) != Some(&route) {
             stores.set_remote(group, nodes);
-            self.0.insert(group, route);
+            self.remote.insert(group, route);
         }
     }
 
     /// Forgets a keyspace that is gone.
     pub(crate) fn forget(&mut self, frontend: &EtcdFrontend, group: GroupId) {
-        if self.0.remove(&group).is_some() {
+        if self.remote.remove(&group).is_some() {
             frontend.stores.forget(group);
         }
     }
 
     /// Whether a keyspace is served through other nodes that have not said yet how it is.
     pub(crate) fn lacks_report(&self, frontend: &EtcdFrontend, group: GroupId) -> bool {
-        self.0.contains_key(&group) && !frontend.reports.read().contains_key(&group)
+        self.remote.contains_key(&group) && !frontend.reports.has(group)
     }
 
-    /// Asks how the groups are that this node lacks: the leader of each, and all its holders if that is in doubt.
-    pub(crate) async fn ask_holders(&self, frontend: &EtcdFrontend) {
-        let known = frontend.reports.read().clone();
-        let leaders = self.0.keys().filter_map(|group| known.get(group)?.leader).collect();
+    /// Asks how those of the groups are that this node lacks and that clients have used since the last time: the
+    /// leader of each, and all its holders if that is in doubt.
+    pub(crate) async fn ask_holders(&mut self, frontend: &EtcdFrontend) {
+        let due = self.due(frontend);
+        let leaders = due.iter().filter_map(|group| frontend.reports.leader(*group)).collect();
         let mut latest = BTreeMap::new();
-        self.ask(frontend, &leaders, &mut latest).await;
+        ask(frontend, &leaders, &mut latest).await;
         let is_led =
             |group| latest.get(group).is_some_and(|it: &GroupReport| it.role == Role::Leader);
-        let in_doubt = self.0.iter().filter(|(group, _)| !is_led(*group));
+        let in_doubt = due.iter().filter(|group| !is_led(*group));
         let holders: BTreeSet<NodeId> =
-            in_doubt.flat_map(|(_, route)| route.iter().map(|(node, _)| *node)).collect();
-        self.ask(frontend, &(&holders - &leaders), &mut latest).await;
-        *frontend.reports.write() = latest;
+            in_doubt.flat_map(|group| self.remote[group].iter().map(|(node, _)| *node)).collect();
+        ask(frontend, &(&holders - &leaders), &mut latest).await;
+        latest.retain(|group, report| due.contains(group) || report.role == Role::Leader);
+        frontend.reports.update(&due, latest, |group| self.remote.contains_key(&group));
     }
 
-    async fn ask(
-        &self,
-        frontend: &EtcdFrontend,
-        nodes: &BTreeSet<NodeId>,
-        latest: &mut BTreeMap<GroupId, GroupReport>,
-    ) {
-        let statuses = frontend.placement.statuses(nodes.clone(), REPORT_TIMEOUT).await;
-        let rank = |report: &GroupReport| (report.term, report.role == Role::Leader);
-        for report in statuses.into_values().flat_map(|status| status.groups) {
-            let is_later =
-                latest.get(&report.group).is_none_or(|known| rank(known) < rank(&report));
-            if is_later && self.0.contains_key(&report.group) {
-                latest.insert(report.group, report);
-            }
+    /// The groups to ask about in this round. An idle node asks about the default keyspace, and now and then
+    /// about one more, however many there are.
+    fn due(&mut self, frontend: &EtcdFrontend) -> BTreeSet<GroupId> {
+        self.rounds += 1;
+        let mut due = frontend.reports.take_used();
+        let is_unled = |group: &&GroupId| frontend.reports.leader(**group).is_none();
+        due.extend(self.remote.keys().filter(is_unled));
+        if self.rounds.is_multiple_of(IDLE_ROUNDS) {
+            let turn = self.rounds / IDLE_ROUNDS % self.remote.len().max(1);
+            due.extend(self.remote.keys().nth(turn));
         }
+        due.insert(GroupId::KV);
+        due.retain(|group| self.remote.contains_key(group));
+        due
     }
 }
 
-fn has_caught_up(status: &GroupStatus) -> bool {
-    (status.voters.contains(&status.node) || status.learners.contains(&status.node))
-        && status.leader.is_some()
-        && !status.is_state_lost
-        && status.applied > LogIndex::ZERO
-        && status.commit.get().saturating_sub(status.applied.get()) <= CAUGHT_UP_ENTRIES
+/// Enters what these nodes say of their groups, where that is later than what others have said.
+async fn ask(
+    frontend: &EtcdFrontend,
+    nodes: &BTreeSet<NodeId>,
+    latest: &mut BTreeMap<GroupId, GroupReport>,
+) {
+    let statuses = frontend.placement.statuses(nodes.clone(), REPORT_TIMEOUT).await;
+    let rank = |report: &GroupReport| (report.term, report.role == Role::Leader);
+    for report in statuses.into_values().flat_map(|status| status.groups) {
+        if latest.get(&report.group).is_none_or(|known| rank(known) < rank(&report)) {
+            latest.insert(report.group, report);
+        }
+    }
 }

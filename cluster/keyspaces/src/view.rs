@@ -1,6 +1,5 @@
 //! What the etcd clients of one keyspace are shown of the cluster.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use onefold_admin::{GroupReport, NodeState, StatusScope};
@@ -14,7 +13,8 @@ use onefold_replica::Group;
 use onefold_table::Table;
 use onefold_transport::{Class, TransportStatus};
 use onefold_types::{ClusterId, GroupId, NodeId};
-use parking_lot::RwLock;
+
+use crate::reports::Reports;
 
 /// What etcd's status, member list and metrics show of this node beside its keyspaces.
 pub struct NodeStatistics {
@@ -31,9 +31,6 @@ pub struct NodeStatistics {
     /// Renders the node's own metrics.
     pub metrics: Box<dyn Fn() -> String + Send + Sync>,
 }
-
-/// What other nodes say of groups that are not on this one.
-pub type Reports = Arc<RwLock<BTreeMap<GroupId, GroupReport>>>;
 
 /// The cluster as the clients of one keyspace see it.
 pub(crate) struct KeyspaceView {
@@ -53,7 +50,7 @@ impl KeyspaceView {
 
     /// What a holder says of the group. Until one is asked, a replica that is about to leave knows it, too.
     fn report(&self) -> Option<GroupReport> {
-        let report = self.reports.read().get(&self.id).cloned();
+        let report = self.reports.for_client(self.id);
         report.or_else(|| {
             self.placement.member.host.group(self.id).filter(|it| !it.is_retired())?;
             self.placement

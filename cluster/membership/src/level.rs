@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use onefold_admin::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, LEVEL_2, Upgrade};
 use onefold_data_dir::SharedDataDir;
-use onefold_kv::{Kv, KvError, LocalKv, PutRequest, RangeRequest};
+use onefold_kv::{Kv, KvError, PutRequest, RangeRequest, RoutedKv};
 use onefold_node_core::registry::NodeRecord;
 use onefold_transport::{CallError, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::NodeId;
@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub struct Level {
     node: NodeId,
     peers: Peers,
-    system: LocalKv,
+    system: RoutedKv,
     registry: Arc<WatchedRecords<NodeRecord>>,
     /// It never falls.
     seen: Arc<AtomicU32>,
@@ -43,7 +43,7 @@ impl Level {
     pub(crate) fn new(
         node: NodeId,
         peers: Peers,
-        system: LocalKv,
+        system: RoutedKv,
         registry: Arc<WatchedRecords<NodeRecord>>,
         is_founding: bool,
     ) -> Self {
@@ -122,7 +122,7 @@ impl Level {
         }
     }
 
-    /// Asks this node's replica; and the leader, until that has answered once.
+    /// Asks the nearest replica; and the leader, until that has answered once.
     async fn poll(&self) -> Result<u32, RemoteError> {
         let level = self.refresh(true).await?;
         let is_known = self.is_raised.borrow().is_some();

@@ -5,6 +5,7 @@
 //! sync        applies the registry to this node: peers' addresses, removals, the data directory
 //! joining     founding or joining a cluster; nodes that move, or run twice
 //! member      `Membership`: this node's handle on its cluster, which most other parts take
+//! routes      where this node finds the groups `system` and `files`
 //! level       the cluster's feature level, for rolling upgrades
 //! records     the registry and the catalog, as watched from any node
 //! fan_out     asking many nodes within one deadline
@@ -25,6 +26,7 @@ pub mod level;
 pub mod member;
 pub mod placement;
 pub mod records;
+pub mod routes;
 pub mod sync;
 
 pub use level::STATUS_TIMEOUT;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use onefold_kv::LocalKv;
+use onefold_kv::{Keyspaces, LocalKv, RoutedKv};
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_node_core::placement::assignments::Assignment;
 use onefold_node_core::registry::{Formed, NodeRecord, Registry};
@@ -13,6 +13,7 @@ use onefold_types::{ClusterId, GroupId, NodeId};
 use crate::groups::common_group;
 use crate::level::Level;
 use crate::records::WatchedRecords;
+use crate::routes::OwnRoutes;
 
 /// Who this node is, who the other members are, and how it reaches them. It holds no system and no gateway.
 pub struct Membership {
@@ -29,12 +30,14 @@ pub struct Membership {
     /// This node's Raft groups.
     pub host: Host,
     /// The keyspace of the cluster's own records.
-    pub system: LocalKv,
+    pub system: RoutedKv,
+    /// Where its group is, and that of the files.
+    pub routes: OwnRoutes,
     /// Which nodes there are.
     pub registry: Arc<WatchedRecords<NodeRecord>>,
     /// Which keyspaces there are, and who holds each.
     pub catalog: WatchedRecords<KeyspaceRecord>,
-    /// Who holds those of the cluster's own groups that are not on every node.
+    /// Who shall hold the cluster's own groups, once they are not on every node.
     pub assignments: WatchedRecords<Assignment>,
     /// Which formats the cluster may write.
     pub level: Level,
@@ -42,6 +45,7 @@ pub struct Membership {
 
 impl Membership {
     /// The membership of a node whose groups run. `is_founding` says whether this process founded the cluster.
+    /// The store over its replica of the system group is entered into the keyspaces beside it.
     pub fn new(
         id: NodeId,
         address: String,
@@ -49,8 +53,11 @@ impl Membership {
         is_founding: bool,
         peers: Peers,
         host: Host,
-        system: LocalKv,
+        (stores, system): (Keyspaces, LocalKv),
     ) -> Self {
+        let own = [GroupId::SYSTEM, GroupId::NAMESPACE].map(|group| common_group(&host, group));
+        let routes = OwnRoutes::new(own, system, stores, peers.clone());
+        let system = routes.system_keyspace();
         let known = Registry::of_folder(&formed);
         let registry = Arc::new(WatchedRecords::new(Arc::new(system.clone()), known));
         let catalog = WatchedRecords::new(Arc::new(system.clone()), Catalog::default());
@@ -65,6 +72,7 @@ impl Membership {
             peers,
             host,
             system,
+            routes,
             registry,
             catalog,
             assignments,
@@ -72,9 +80,30 @@ impl Membership {
         }
     }
 
-    /// This node's replica of one of the cluster's own groups. That of the default keyspace may be retired.
+    /// This node's replica of one of the cluster's own groups. It may be empty, or retired.
     pub fn group(&self, common: GroupId) -> Group {
         common_group(&self.host, common)
+    }
+
+    /// The cluster's own groups of which this node knows no leader. One that does not hold the default keyspace
+    /// takes the system group's leader for a sign of it: the same nodes have both.
+    pub fn leaderless(&self) -> Vec<GroupId> {
+        let is_held = self.assignments.get().holders().is_none_or(|it| it.contains(&self.id));
+        let kv = self.group(GroupId::KV);
+        let lacks_leader = is_held && !kv.is_retired() && kv.leadership().borrow().leader.is_none();
+        let mut groups: Vec<_> = self.routes.leaderless().collect();
+        groups.extend(lacks_leader.then_some(GroupId::KV));
+        groups.sort_unstable();
+        groups
+    }
+
+    /// The other nodes that this one stays in touch with: the holders of the system group if only some nodes hold
+    /// it and they have a leader, else all.
+    pub fn contacts(&self) -> Vec<NodeId> {
+        let (holders, is_placed) =
+            (self.routes.system.holders(), self.assignments.get().holders().is_some());
+        let is_led = self.routes.system.leadership().borrow().leader.is_some();
+        if is_placed && is_led && !holders.is_empty() { holders } else { self.others() }
     }
 
     /// The members beside this node, as far as it knows.

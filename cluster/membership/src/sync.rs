@@ -196,7 +196,7 @@ async fn until_refused_at_start(member: &Membership) {
     std::future::pending().await
 }
 
-/// Asks the others in turn what they know, until one says that this node was removed.
+/// Asks its [contacts](Membership::contacts) in turn what they know, until one says that this node was removed.
 async fn exchange(member: &Membership) {
     let mut last = member.id;
     let mut logged = String::new();
@@ -205,8 +205,8 @@ async fn exchange(member: &Membership) {
         let pause = if leaves { LEAVING_INTERVAL } else { EXCHANGE_INTERVAL };
         tokio::time::sleep(pause).await;
         let registry = member.registry.get();
-        let others = registry.members().map(|record| record.id);
-        let others: Vec<NodeId> = others.filter(|id| *id != member.id).collect();
+        let mut others = member.contacts();
+        others.sort_unstable();
         let next = others.iter().find(|id| **id > last).or(others.first());
         let Some(&other) = next else { continue };
         last = other;

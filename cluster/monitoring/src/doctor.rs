@@ -8,14 +8,13 @@ use onefold_admin::doctor::{
 };
 use onefold_admin::{LEVEL, StatusScope};
 use onefold_backup::scheduler::Scheduler;
-use onefold_files::Query;
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
 use onefold_membership::placement::{LocalNode, Placement, nodes};
 use onefold_node_core::placement::World;
 use onefold_standby::StandbyServer;
 use onefold_transport::{RemoteCode, RemoteError, Router};
-use onefold_types::{GroupId, NodeId};
+use onefold_types::NodeId;
 
 use crate::machine::{self, CertificateExpiry, DiskHistory, clock_ms};
 use crate::status::{LocalStatus, cluster_status};
@@ -68,11 +67,15 @@ pub(crate) async fn facts(doctor: &Doctor, scope: StatusScope) -> Facts {
         }
     };
     let level = tokio::time::timeout(STATUS_TIMEOUT, member.level.current(true));
-    let (status, health, services, level) = tokio::join!(
+    let files =
+        async { tokio::join!(local.files.check_open(), local.files.buckets_being_restored()) };
+    let files = tokio::time::timeout(STATUS_TIMEOUT, files);
+    let (status, health, services, level, files) = tokio::join!(
         cluster_status(local, &doctor.placement, scope),
         examinations,
         services,
-        level
+        level,
+        files
     );
     let statuses = status.nodes.iter().filter_map(|it| Some((it.node, it.status.clone()?)));
     let world = World::new(
@@ -82,15 +85,15 @@ pub(crate) async fn facts(doctor: &Doctor, scope: StatusScope) -> Facts {
         &statuses.collect(),
         Default::default(),
     );
-    let files = member.group(GroupId::NAMESPACE).view();
+    let (open, being_restored) = files.unwrap_or((Ok(()), Ok(Vec::new())));
     Facts {
         members: nodes::infos(&world),
         health: health.into_iter().filter_map(|(id, examined)| Some((id, examined?))).collect(),
         services,
         backups: doctor.backups.schedule(),
         // Restores, standbys and their bounds close keys and files together.
-        refusal: Query(&files).check_open().err().map(|it| it.to_string()),
-        buckets_being_restored: Query(&files).buckets_being_restored().unwrap_or_default(),
+        refusal: open.err().map(|it| it.to_string()),
+        buckets_being_restored: being_restored.unwrap_or_default(),
         standby: doctor.standby.status().and_then(|status| {
             Some((Duration::from_millis(status.following?.lag_ms), status.problem))
         }),

@@ -20,12 +20,13 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use onefold_admin::{GroupReport, NodeStatus, StatusScope, group_name};
+use onefold_admin::{NodeStatus, StatusScope, group_name};
 use onefold_console::Console;
 use onefold_etcd::Directory;
 use onefold_membership::placement::LocalNode;
 use onefold_s3::StallGuard;
 use onefold_tls::{Acceptor, Listener, Stream};
+use onefold_types::GroupId;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -214,12 +215,13 @@ async fn ready(State(port): State<Port>) -> Response {
     if let Some(obstacle) = port.lifecycle.phase().obstacle() {
         return unavailable(obstacle);
     }
-    match port
-        .ask(|it| {
-            (obstacles(&it.local.status(StatusScope::Replicas)), it.local.served.is_complete())
-        })
-        .await
-    {
+    let judge = |Metrics { local, .. }: &Metrics| {
+        (
+            obstacles(&local.status(StatusScope::Replicas), &local.member.leaderless()),
+            local.served.is_complete(),
+        )
+    };
+    match port.ask(judge).await {
         Ok((obstacles, _)) if !obstacles.is_empty() => unavailable(obstacles.join("\n")),
         Ok((_, false)) => unavailable("starting: learning which keyspaces there are"),
         Ok((_, true)) => "ok\n".into_response(),
@@ -229,18 +231,17 @@ async fn ready(State(port): State<Port>) -> Response {
 
 /// Ready means: each of the cluster's own groups has a leader, and the disk works. One keyspace without
 /// a leader keeps nobody from the others.
-fn obstacles(status: &NodeStatus) -> Vec<String> {
-    let named = |what: &str, is_meant: fn(&GroupReport) -> bool| {
-        let groups = status.groups.iter().filter(|group| !group.group.is_keyspace());
-        let names = groups.filter(|group| is_meant(group)).map(|group| group_name(group.group));
-        let names = names.collect::<Vec<_>>().join(", ");
-        (!names.is_empty()).then(|| format!("{what}: {names}"))
+fn obstacles(status: &NodeStatus, leaderless: &[GroupId]) -> Vec<String> {
+    let named = |what: &str, groups: &[GroupId]| {
+        let names: Vec<_> = groups.iter().copied().map(group_name).collect();
+        (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")))
     };
+    let lost = status.groups.iter().filter(|it| !it.group.is_keyspace() && it.is_state_lost);
     let writing_s = status.log_writing_s;
     let slow_disk = || format!("the disk has been at one write to the log for {writing_s} s");
     let obstacles = [
-        named("no leader", |group| group.leader.is_none()),
-        named("state lost", |group| group.is_state_lost),
+        named("no leader", leaderless),
+        named("state lost", &Vec::from_iter(lost.map(|it| it.group))),
         (writing_s >= WRITE_DURATION_S_MAX).then(slow_disk),
     ];
     obstacles.into_iter().flatten().collect()

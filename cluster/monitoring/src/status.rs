@@ -170,8 +170,8 @@ impl LocalNode for LocalStatus {
         self.stores.until_released(group).await;
     }
 
-    fn check_writable(&self) -> Result<(), RemoteError> {
-        onefold_image::server::check_writable(&self.member)
+    async fn check_writable(&self) -> Result<(), RemoteError> {
+        onefold_image::server::check_writable(&self.files).await
     }
 }
 

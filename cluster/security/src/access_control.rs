@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use onefold_admin::BackupPlan;
 use onefold_authz::Principal;
 use onefold_files::LocalFiles;
-use onefold_kv::LocalKv;
+use onefold_kv::RoutedKv;
 use onefold_mapreduce::{JobId, MapReduceError};
 use onefold_node_core::catalog::DEFAULT_NAME;
 use onefold_services::ServicesNode;
@@ -57,7 +57,7 @@ pub struct Parts {
     /// Connections to the other nodes.
     pub peers: Peers,
     /// The system keyspace, which holds users, groups and tokens.
-    pub system: LocalKv,
+    pub system: RoutedKv,
     /// The access keys in that keyspace.
     pub keys: S3Keys,
     /// The file system, for the policies and ACLs of buckets.
@@ -80,17 +80,27 @@ impl Deref for AccessControl {
 }
 
 impl AccessControl {
-    /// Reads the users from this node's replica, so that the first clients are known.
+    /// Reads users and access keys from this node's replica, if it has one, so that the first clients are known.
     pub async fn start(parts: Parts) -> Arc<Self> {
         let control = Arc::new(Self(parts));
-        // `follow_users` tries again.
-        drop(control.security.directory.load(&control.system, true).await);
+        let Parts { security, system, keys, .. } = &control.0;
+        if system.is_local() && security.directory.load(system, true).await.is_ok() {
+            // `follow_keys` tries again.
+            drop(keys.load(true).await);
+        } else {
+            security.directory.set_unread();
+        }
         control
     }
 
     /// Keeps this node's view of the users current. Never ends.
     pub async fn follow_users(&self, worker: &onefold_worker::Worker) {
         self.security.directory.follow(&self.system, worker).await;
+    }
+
+    /// Keeps this node's copy of the access keys current. Never ends.
+    pub async fn follow_keys(&self, worker: &onefold_worker::Worker) {
+        self.keys.follow(worker).await;
     }
 
     /// The name of the users' keyspace that a group holds.

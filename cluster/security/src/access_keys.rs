@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use onefold_admin::{
     CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewS3Key, RemoveS3Key, S3Account,
     S3Key, S3KeyName, SetObjectOwnership,
@@ -16,9 +15,9 @@ use onefold_transport::{RemoteCode, RemoteError, Router};
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
+use crate::key_cache::{KEY_PREFIX, KeyCache};
 use crate::{AccessControl, propagated};
 
-const KEY_PREFIX: &str = "s3/keys/";
 /// Written together with the first key, so that there is only ever one first key.
 const FIRST_KEY_MARK: &str = "s3/first-key";
 
@@ -106,12 +105,23 @@ impl StoredKey {
 #[derive(Clone)]
 pub struct S3Keys {
     kv: Arc<dyn Kv>,
+    cache: Arc<KeyCache>,
 }
 
 impl S3Keys {
     /// Keys kept in `kv`, the system keyspace.
     pub fn new(kv: Arc<dyn Kv>) -> Self {
-        Self { kv }
+        Self { kv, cache: Arc::default() }
+    }
+
+    /// Renews this node's copy: from the nearest replica, or with every change that was acknowledged.
+    pub(crate) async fn load(&self, serializable: bool) -> Result<(), KvError> {
+        self.cache.load(&*self.kv, serializable).await.map(drop)
+    }
+
+    /// Keeps that copy current. Never ends.
+    pub(crate) async fn follow(&self, worker: &onefold_worker::Worker) {
+        self.cache.follow(&*self.kv, worker).await;
     }
 
     /// Creates a key, or replaces the one of that name.
@@ -256,19 +266,14 @@ impl S3Keys {
         Ok(self.kv.delete_range(request).await?.deleted > 0)
     }
 
-    async fn find(&self, access_key: &str, serializable: bool) -> Result<Option<Bytes>, KvError> {
-        let key = format!("{KEY_PREFIX}{access_key}");
-        let request = RangeRequest { serializable, ..RangeRequest::key(key) };
-        Ok(self.kv.range(request).await?.kvs.into_iter().next().map(|record| record.value))
-    }
-
     async fn stored(&self, access_key: &str) -> Result<Option<StoredKey>, KeyError> {
-        // Nearly every request names a key that this replica has; only for one that it lacks is
-        // it worth asking whether there is a later state.
-        let mut found = self.find(access_key, true).await?;
-        if found.is_none() {
-            found = self.find(access_key, false).await?;
-        }
+        // Nearly every request names a key that this node's copy has; only for one that it lacks is it worth
+        // asking whether there is a later state.
+        let key = format!("{KEY_PREFIX}{access_key}");
+        let found = match self.cache.get(&key) {
+            None => self.kv.range(RangeRequest::key(key)).await?.kvs.pop().map(|it| it.value),
+            cached => cached,
+        };
         found.map(|value| parse(access_key, &value)).transpose()
     }
 

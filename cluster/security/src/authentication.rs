@@ -25,7 +25,10 @@ impl Authenticator for Certificates {
     fn authenticate(&self, subject: &Subject) -> Option<(Subject, Revocation)> {
         let (is_known, is_revoked) =
             self.directory.with(|it| (it.is_known(), it.is_revoked(subject)));
-        if let Some(admitted) = self.directory.admit(subject) {
+        // Any person's login may have been revoked. Nodes are let in: they bring the directory.
+        let is_in_doubt =
+            self.directory.is_unread() && subject.role != Some(onefold_authz::Role::Node);
+        if let Some(admitted) = (!is_in_doubt).then(|| self.directory.admit(subject)).flatten() {
             return Some(admitted);
         }
         if !is_known {

@@ -14,8 +14,8 @@ use onefold_authz::{
 use onefold_etcd::Authorization;
 use onefold_files::{FilesNode, LocalFiles};
 use onefold_kv::{
-    AuthQuery, Caller, DeleteRangeRequest, Kv, KvError, LocalKv, Operation, Proof, RangeRequest,
-    RoutedKv, TxnRequest,
+    AuthQuery, Caller, DeleteRangeRequest, Kv, KvError, Operation, Proof, RangeRequest, RoutedKv,
+    TxnRequest,
 };
 use onefold_node_core::catalog::DEFAULT_NAME;
 use serde_json::json;
@@ -33,7 +33,7 @@ pub(crate) struct NodeAuthorizer {
 }
 
 struct Stores {
-    system: LocalKv,
+    system: RoutedKv,
     /// The default keyspace.
     kv: RoutedKv,
     files: LocalFiles,
@@ -43,7 +43,7 @@ impl Security {
     /// The authorizer for services, jobs and backups. None on a plain cluster, which authenticates nobody.
     pub fn authorizer(
         &self,
-        system: &LocalKv,
+        system: &RoutedKv,
         kv: &RoutedKv,
         files: &FilesNode,
     ) -> Option<Arc<dyn Authorizer>> {

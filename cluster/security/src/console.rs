@@ -89,7 +89,7 @@ pub(crate) fn link(control: &AccessControl, subject: Subject) -> ConsoleLink {
 pub(crate) struct ConsoleAuthenticator(pub(crate) Arc<AccessControl>);
 
 impl ConsoleAuthenticator {
-    /// What this node's replica has.
+    /// What the nearest replica has.
     async fn find(&self, key: String) -> Result<Option<KeyValue>, RemoteError> {
         let request = RangeRequest { serializable: true, ..RangeRequest::key(key) };
         Ok(self.0.system.range(request).await.map_err(unavailable)?.kvs.pop())

@@ -2,12 +2,13 @@
 //! is no majority, too.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use onefold_authz::{Permissions, Principal, Role, Subject};
 use onefold_image::admins::REMOVED;
-use onefold_kv::{Kv, KvError, LocalKv, RangeRequest, WatchRequest};
+use onefold_kv::{Kv, KvError, RangeRequest, RoutedKv, WatchRequest};
 use onefold_tls::Revocation;
 use onefold_types::Revision;
 use onefold_worker::Worker;
@@ -136,11 +137,21 @@ pub(crate) struct Latest {
     directory: RwLock<Arc<Directory>>,
     /// Bounded by the connections that the ports allow: closed ones are dropped before the list grows.
     connections: Mutex<Vec<(Subject, Revocation)>>,
+    /// Whether the node serves and has not read any replica yet, since it has none itself.
+    is_unread: AtomicBool,
 }
 
 impl Latest {
     pub(crate) fn with<T>(&self, look: impl FnOnce(&Directory) -> T) -> T {
         look(&self.directory.read())
+    }
+
+    pub(crate) fn set_unread(&self) {
+        self.is_unread.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn is_unread(&self) -> bool {
+        self.is_unread.load(Ordering::Acquire)
     }
 
     /// Lets a connection in. No newer directory takes over meanwhile, so none misses this connection.
@@ -171,10 +182,10 @@ impl Latest {
         latest.clone()
     }
 
-    /// Reads the directory: from this node's replica, or with every change that was acknowledged.
+    /// Reads the directory: from the nearest replica, or with every change that was acknowledged.
     pub(crate) async fn load(
         &self,
-        system: &LocalKv,
+        system: &RoutedKv,
         serializable: bool,
     ) -> Result<Arc<Directory>, KvError> {
         let found =
@@ -196,11 +207,13 @@ impl Latest {
                 directory.removed_admins.insert(name.to_owned(), stored.mod_revision);
             }
         }
-        Ok(self.advance(directory))
+        let latest = self.advance(directory);
+        self.is_unread.store(false, Ordering::Release);
+        Ok(latest)
     }
 
-    /// Reads this node's replica after each change. Never ends.
-    pub(crate) async fn follow(&self, system: &LocalKv, worker: &Worker) {
+    /// Reads the nearest replica after each change. Never ends.
+    pub(crate) async fn follow(&self, system: &RoutedKv, worker: &Worker) {
         loop {
             if let Err(error) = self.load_until_changed(system, worker).await {
                 worker.fail(&error);
@@ -210,7 +223,7 @@ impl Latest {
         }
     }
 
-    async fn load_until_changed(&self, system: &LocalKv, worker: &Worker) -> Result<(), KvError> {
+    async fn load_until_changed(&self, system: &RoutedKv, worker: &Worker) -> Result<(), KvError> {
         let RangeRequest { key, range_end, .. } = RangeRequest::prefix(ALL);
         let from_revision = self.load(system, true).await?.revision.next();
         let request = WatchRequest { key, range_end, from_revision, ..WatchRequest::default() };

@@ -28,6 +28,7 @@ mod console;
 mod directory;
 mod entry_points;
 mod explain;
+mod key_cache;
 mod logins;
 mod owners;
 mod ports;

@@ -1,6 +1,6 @@
 //! Rights that were taken away end at every node before the change is acknowledged.
 //!
-//! Nodes judge requests by their own replica of the system group, so that checking a key or a grant
+//! Nodes judge requests by their own copies of users and access keys, so that checking a key or a grant
 //! costs no round trip. The rare change pays instead, by having each node catch up.
 
 use std::sync::Arc;
@@ -18,7 +18,12 @@ methods! {
 }
 
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
-    router.answer_node(CatchUp, control, async |control, _, ()| current(&control).await.map(drop));
+    router.answer_node(CatchUp, control, async |control, _, ()| catch_up(&control).await);
+}
+
+async fn catch_up(control: &AccessControl) -> Result<(), RemoteError> {
+    let (users, keys) = tokio::join!(current(control), control.keys.load(false));
+    users.and(keys.map_err(crate::unavailable))
 }
 
 /// Makes a change, and then waits until every node that answers has it.
@@ -28,7 +33,8 @@ pub(crate) async fn propagated<T, E: Into<RemoteError>>(
 ) -> Result<T, RemoteError> {
     let outcome = change.await.map_err(Into::into)?;
     let others = control.cluster.members().into_iter().filter(|id| *id != control.id);
+    let others = join_all(others.map(|id| control.peers.ask::<CatchUp>(id, &(), PEER_TIMEOUT)));
     // One that is cut off, or of an earlier release, learns of it from the log.
-    join_all(others.map(|id| control.peers.ask::<CatchUp>(id, &(), PEER_TIMEOUT))).await;
+    drop(tokio::join!(others, catch_up(control)));
     Ok(outcome)
 }

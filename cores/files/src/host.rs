@@ -5,17 +5,18 @@
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::fmt::Arguments;
 use core::time::Duration;
 
 use bytes::Bytes;
 use lock_api::{Mutex, RawMutex};
 use onefold_table_core::SpaceView;
-use onefold_types::{Locations, NodeId, Timestamp};
+use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
 
 use crate::api::FilesError;
 use crate::chunk::{Answer, ChunkError, ReadRequest, Request};
-use crate::namespace::{Command, Reply};
+use crate::namespace::{ChunkRecord, Command, Query, Reply};
 
 /// What the tasks of a host share.
 pub(crate) type Shared<H, T> = Arc<Mutex<<H as Host>::Lock, T>>;
@@ -52,7 +53,7 @@ pub trait Host: Clone + Send + Sync + 'static {
     /// Logs what only a search for a fault needs.
     fn debug(&self, message: Arguments<'_>);
 
-    /// The nodes that host the namespace: each has a chunkserver, heard of or not.
+    /// The nodes of the cluster: each has a chunkserver, heard of or not.
     fn hosts(&self) -> BTreeSet<NodeId>;
 
     /// Nodes that leave the cluster or have left it.
@@ -64,11 +65,32 @@ pub trait Host: Clone + Send + Sync + 'static {
     /// The term in which this node leads the namespace, as far as it knows.
     fn term(&self) -> Option<u64>;
 
-    /// The namespace as far as this node has applied it.
+    /// The namespace as far as this node has applied it. This and the next are for the master, which has a replica.
     fn view(&self) -> SpaceView;
 
     /// A state of the namespace that shows everything acknowledged before the call.
     fn fresh_view(&self) -> impl Future<Output = Result<SpaceView, FilesError>> + Send;
+
+    /// The record of a chunk: with `is_latest` one that shows everything acknowledged before the call, else
+    /// whichever is at hand. A node without a replica of the namespace asks for it.
+    fn chunk(
+        &self,
+        chunk: ChunkId,
+        is_latest: bool,
+    ) -> impl Future<Output = Result<Option<ChunkRecord>, FilesError>> + Send {
+        async move {
+            let view = if is_latest { self.fresh_view().await? } else { self.view() };
+            Query(&view).chunk(chunk)
+        }
+    }
+
+    /// Those of the chunks that wait for garbage collection, in whichever state is at hand.
+    fn garbage_among(
+        &self,
+        chunks: &[ChunkId],
+    ) -> impl Future<Output = Result<Vec<ChunkId>, FilesError>> + Send {
+        async move { Query(&self.view()).garbage_among(chunks) }
+    }
 
     /// A name for the next command.
     fn turn(&self) -> Self::Turn;

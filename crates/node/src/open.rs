@@ -87,8 +87,15 @@ pub(crate) async fn open(
     let (host, feeds) = start_groups(config, joined, &log, recovered, &table).await?;
     let (system, kv, stores) = start_stores(config, peers, &host, feeds);
     let address = config.advertise.clone();
-    let member =
-        Membership::new(*id, address, formed.clone(), is_founding, peers.clone(), host, system);
+    let member = Membership::new(
+        *id,
+        address,
+        formed.clone(),
+        is_founding,
+        peers.clone(),
+        host,
+        (stores.clone(), system),
+    );
 
     lifecycle.set(Phase::Opening("looking through the chunks"));
     let files = start_files(config, &data_dir, &member).await?;
@@ -168,7 +175,6 @@ fn start_stores(
         true => stores.add_replica(kv),
         false => stores.set_local(kv),
     };
-    enter(system.clone());
     enter(kv);
     for (group, feed) in feeds.into_iter().filter(|(group, _)| group.is_keyspace()) {
         // What was chosen for it is known once the catalog is.
@@ -193,7 +199,7 @@ async fn start_files(
         data_dir.vault().clone(),
         member.level.is_raised(),
         config,
-        member.group(GroupId::NAMESPACE),
+        member.routes.files.clone(),
         member.peers.clone(),
     )
     .await?)
@@ -237,7 +243,7 @@ fn start_services(
     files: &FilesNode,
 ) -> Option<ServicesNode> {
     let Membership { peers, host, system, catalog, .. } = member;
-    let (node, leadership) = (member.id, member.group(GroupId::SYSTEM).leadership());
+    let (node, leadership) = (member.id, member.routes.system.leadership());
     Some(ServicesNode::start(onefold_services::Parts {
         node,
         peers: peers.clone(),

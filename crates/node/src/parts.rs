@@ -123,6 +123,7 @@ impl Parts {
         self.access.register(&mut router);
 
         member.host.register(&mut router);
+        member.routes.register(&mut router);
         onefold_kv::register(&systems.stores, &member.peers, &mut router);
         systems.files.register(&mut router);
         systems.mapreduce.register(&mut router);

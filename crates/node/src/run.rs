@@ -17,7 +17,7 @@ use onefold_monitoring::http::HttpPort;
 use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::not_ready;
 use onefold_node_core::registry::Registry;
-use onefold_replica::{GroupStatus, HostError};
+use onefold_replica::HostError;
 use onefold_services::Topology;
 use onefold_tls::Listener;
 use onefold_transport::Server;
@@ -144,7 +144,7 @@ async fn serve(
         tracing::warn!("the next start will not know of the damage: {error}");
     }
     lifecycle.begin_stopping();
-    stop::stop(&parts.member.host, &parts.systems, &parts.etcd.served, &mut tasks).await;
+    stop::stop(&parts.member, &parts.systems, &parts.etcd.served, &mut tasks).await;
     drop(tasks);
     // The last to go: until here the node needs the answers of the others, and they need its own.
     stop::until_answered(&inbound).await;
@@ -214,6 +214,7 @@ async fn until_stop(
 ) -> Result<(), NodeError> {
     let Parts { member, registry_sync, systems, .. } = parts;
     let on_change = |registry: &Registry| update_systems(systems, registry);
+    let witnesses = || member.routes.system.holders();
     let mut failure = member.host.failure();
     tokio::select! {
         () = shutdown.cancelled() => Ok(()),
@@ -223,7 +224,7 @@ async fn until_stop(
             onefold_security::delete_credentials(&config.data_dir);
             Err(registry_sync.mark_removed().await.into())
         }
-        () = until_duplicated(member.id, &member.peers) => Err(NodeError::Duplicate { node: member.id }),
+        () = until_duplicated(member.id, &member.peers, &witnesses) => Err(NodeError::Duplicate { node: member.id }),
         error = tasks.first_to_end() => Err(error),
         failed = failure.wait_for(Option::is_some) => {
             let error = failed.ok().and_then(|failed| failed.clone());
@@ -238,18 +239,18 @@ async fn until_stop(
 /// Files and services place their own data, among the nodes that stay.
 fn update_systems(systems: &Systems, registry: &Registry) {
     let (leaving, locations) = (registry.leaving(), registry.locations());
+    let nodes: std::collections::BTreeSet<_> = registry.members().map(|member| member.id).collect();
+    systems.files.set_members(nodes.clone());
     systems.files.set_leaving(leaving.clone());
     systems.files.set_locations(locations.clone());
     if let Some(services) = &systems.services {
-        let nodes = registry.members().map(|member| member.id).collect();
         services.set_topology(Topology { nodes, leaving, locations });
     }
 }
 
 async fn report_ready(config: &NodeConfig, parts: &Parts, notify: Notify<'_>) {
     let member = &parts.member;
-    let is_leaderless = |it: &GroupStatus| !it.group.is_keyspace() && it.leader.is_none();
-    while member.host.status().iter().any(is_leaderless) || !parts.etcd.served.is_complete() {
+    while !member.leaderless().is_empty() || !parts.etcd.served.is_complete() {
         tokio::time::sleep(READY_POLL_INTERVAL).await;
     }
     notify(NodeEvent::Ready { node: member.id, cluster: member.cluster });

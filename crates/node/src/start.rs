@@ -6,7 +6,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::FutureExt;
 use onefold_console::{Backend, Console};
-use onefold_image::server::check_writable;
 use onefold_keyspaces::{ReconcileConfig, reconcile};
 use onefold_membership::addresses::client_address;
 use onefold_membership::joining::announce::announce;
@@ -46,6 +45,12 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     });
     tasks.worker("assignment-watch", member, async |member, worker| {
         member.assignments.watch(None, &worker).await
+    });
+    tasks.worker("route-update", member, async |member, _| {
+        member.routes.follow(&member.assignments).await
+    });
+    tasks.worker("key-watch", &parts.access, async |access, worker| {
+        access.follow_keys(&worker).await
     });
     tasks.worker("user-watch", &parts.access, async |access, worker| {
         access.follow_users(&worker).await
@@ -127,8 +132,8 @@ pub(crate) fn s3(process: &Process, parts: &Parts, listener: Listener, tasks: &m
     tasks.for_clients("the S3 port", |until| {
         onefold_s3::serve(listener, for_gateway, keys, config, until).map(Ok)
     });
-    let (member, leader) = (parts.member.clone(), files.clone());
-    let is_due = move || leader.leads() && check_writable(&member).is_ok();
+    let leader = files.clone();
+    let is_due = move || leader.leads_open_namespace();
     let worker = tasks.new_worker("object-expiry");
     tasks.stopping_itself("the removal of what expired", |stop| {
         onefold_s3::expire(Arc::new(files), is_due, worker, stop).map(Ok)

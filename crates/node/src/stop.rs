@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use onefold_keyspaces::ServedKeyspaces;
-use onefold_replica::Host;
+use onefold_membership::Membership;
 use onefold_services::ServicesNode;
 use onefold_transport::TransportStatus;
 use tokio::time::timeout_at;
@@ -40,10 +40,11 @@ pub(crate) fn time_allowed(systems: &Systems) -> Duration {
 }
 
 /// Returns when no group has had a leader for a while.
-async fn until_leaderless(host: &Host) {
+async fn until_leaderless(member: &Membership) {
     let mut since = Instant::now();
     while since.elapsed() < LEADERLESS_TIMEOUT {
-        if host.status().iter().any(|group| group.leader.is_some()) {
+        let is_system_led = member.routes.system.leadership().borrow().leader.is_some();
+        if is_system_led || member.host.status().iter().any(|group| group.leader.is_some()) {
             since = Instant::now();
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -53,11 +54,12 @@ async fn until_leaderless(host: &Host) {
 /// Stops the parts, the uppermost first. The others lead before that, so what clients asked this
 /// node is still done.
 pub(crate) async fn stop(
-    host: &Host,
+    member: &Membership,
     systems: &Systems,
     served: &ServedKeyspaces,
     tasks: &mut Tasks,
 ) {
+    let host = &member.host;
     let still_led = host.hand_over_leadership(HAND_OVER_TIMEOUT).await;
     if still_led > 0 {
         tracing::info!(groups = still_led, "no other node could take over before this one stops");
@@ -66,7 +68,7 @@ pub(crate) async fn stop(
     let mut ended = pin!(tasks.stop());
     let in_time = tokio::select! {
         () = &mut ended => true,
-        () = until_leaderless(host) => {
+        () = until_leaderless(member) => {
             // Requests that wait for a leader fail.
             host.shutdown().await;
             timeout_at(until, ended).await.is_ok()

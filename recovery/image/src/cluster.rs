@@ -1,9 +1,10 @@
 //! Calls to a cluster, repeated at one node after the other.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_kv::RemoteKv;
+use onefold_kv::{Kv, RemoteKv};
 use onefold_transport::{AnyNode, Attempts, Class, Method, Persistence, RemoteCode};
 use onefold_types::GroupId;
 
@@ -19,7 +20,7 @@ const RETRY_TIME: Duration = Duration::from_secs(15);
 #[derive(Clone)]
 pub struct Cluster {
     nodes: AnyNode,
-    system: RemoteKv,
+    system: Arc<dyn Kv>,
 }
 
 impl Cluster {
@@ -27,12 +28,17 @@ impl Cluster {
     pub fn new(nodes: AnyNode) -> Self {
         let system =
             RemoteKv::new(nodes.peers().clone(), GroupId::SYSTEM, nodes.addresses().to_vec());
+        Self::with_system(nodes, Arc::new(system))
+    }
+
+    /// As [`new`](Self::new), for a node: other nodes do not pass its calls to the system keyspace on.
+    pub(crate) fn with_system(nodes: AnyNode, system: Arc<dyn Kv>) -> Self {
         Self { nodes, system }
     }
 
     /// The keyspace of its own records.
-    pub fn system(&self) -> &RemoteKv {
-        &self.system
+    pub fn system(&self) -> &dyn Kv {
+        &*self.system
     }
 
     /// Asks one node after the other. The request must be harmless to repeat.

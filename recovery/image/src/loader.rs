@@ -5,8 +5,8 @@ use bytes::Bytes;
 use onefold_admin::{ListNodes, NewKeyspace, NodeState};
 use onefold_files::image as files;
 use onefold_kv::{
-    Closure, DeleteRangeRequest, KeyValue, Kv, KvError, LoadStep, Operation, PutRequest,
-    RangeRequest, TxnRequest,
+    Closure, DeleteRangeRequest, KeyValue, KvError, LoadStep, Operation, PutRequest, RangeRequest,
+    TxnRequest,
 };
 use onefold_transport::{Class, Sessions};
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use onefold_admin::{KeyspaceLimits, NewKeyspace};
 use onefold_files::image::{HIDDEN, LoadStep as FilesStep};
-use onefold_kv::{Kv, LoadStep, TxnRequest};
+use onefold_kv::{LoadStep, TxnRequest};
 use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 

@@ -4,15 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_replica::{AnswerSize, Consistency, Group, ProposeError, ReadError};
-use onefold_table::SpaceView;
-use onefold_transport::Sessions;
+use onefold_replica::{AnswerSize, Consistency, ProposeError, RoutedGroup};
+use onefold_transport::{Peers, Sessions};
 use onefold_types::SessionTag;
 use tokio::sync::{Semaphore, watch};
 
 use crate::api::FilesError;
 use crate::durations::{OperationHistograms, Timer};
+use crate::lookup::{Found, Lookup};
 use crate::namespace::{Command, Reply, decode_answer};
+use crate::reads::Reads;
 use crate::sessions::{Once, sessions};
 
 /// Most commands of one node under way at once; more wait their turn.
@@ -33,18 +34,20 @@ pub(crate) struct Commands {
 }
 
 struct Inner {
-    group: Group,
+    group: RoutedGroup,
+    reads: Arc<Reads>,
     sessions: Sessions,
     permits: Semaphore,
     is_upgraded: IsUpgraded,
-    histograms: OperationHistograms,
+    histograms: Arc<OperationHistograms>,
 }
 
 impl Commands {
-    pub(crate) fn new(group: Group, is_upgraded: IsUpgraded) -> Self {
+    pub(crate) fn new(group: RoutedGroup, peers: Peers, is_upgraded: IsUpgraded) -> Self {
         let (sessions, permits) = (sessions(), Semaphore::new(COMMANDS_MAX));
-        let histograms = OperationHistograms::default();
-        let inner = Inner { group, sessions, permits, is_upgraded, histograms };
+        let histograms = Arc::new(OperationHistograms::default());
+        let reads = Arc::new(Reads::new(group.clone(), peers, histograms.clone()));
+        let inner = Inner { group, reads, sessions, permits, is_upgraded, histograms };
         Self { inner: Arc::new(inner), once: None }
     }
 
@@ -54,7 +57,7 @@ impl Commands {
     }
 
     /// The group itself.
-    pub(crate) fn group(&self) -> &Group {
+    pub(crate) fn group(&self) -> &RoutedGroup {
         &self.inner.group
     }
 
@@ -122,19 +125,17 @@ impl Commands {
         }
     }
 
-    /// A state that shows everything acknowledged before the call.
-    pub(crate) async fn view(&self) -> Result<SpaceView, FilesError> {
-        self.read(Consistency::Linearizable).await
+    pub(crate) fn reads(&self) -> &Arc<Reads> {
+        &self.inner.reads
     }
 
-    /// A state that shows everything acknowledged before so long ago.
-    pub(crate) async fn recent_view(&self, lag_max: Duration) -> Result<SpaceView, FilesError> {
-        self.read(Consistency::BoundedStale(lag_max)).await
-    }
-
-    async fn read(&self, consistency: Consistency) -> Result<SpaceView, FilesError> {
-        let _timer = Timer::start(&self.histograms().namespace_reads);
-        self.inner.group.read(consistency, DEADLINE).await.map_err(read_failed)
+    /// Answers a lookup that finds a `T`.
+    pub(crate) async fn look_up<T: TryFrom<Found, Error = FilesError>>(
+        &self,
+        lookup: Lookup,
+        consistency: Consistency,
+    ) -> Result<T, FilesError> {
+        self.inner.reads.look_up(lookup, consistency).await?.try_into()
     }
 }
 
@@ -149,13 +150,5 @@ fn propose_failed(error: ProposeError) -> FilesError {
         },
         error if error.is_not_executed() => FilesError::Unavailable { reason },
         _ => FilesError::Unknown { reason },
-    }
-}
-
-fn read_failed(error: ReadError) -> FilesError {
-    let reason = error.to_string();
-    match error {
-        ReadError::Overloaded { .. } => FilesError::Overloaded { reason },
-        _ => FilesError::Unavailable { reason },
     }
 }

@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use onefold_files_core::chunk::{Answer, ChunkError, ReadRequest, Request};
 use onefold_files_core::host::Host;
+use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_transport::Turn;
-use onefold_types::{Locations, NodeId, Timestamp};
+use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
 use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -18,7 +19,8 @@ use tokio_util::task::TaskTracker;
 use crate::api::FilesError;
 use crate::chunk::{ChunkServer, wall_time};
 use crate::commands::Commands;
-use crate::namespace::{Command, Reply};
+use crate::lookup::Lookup;
+use crate::namespace::{ChunkRecord, Command, Reply};
 
 /// This node, to the core. Cheap to clone.
 #[derive(Clone)]
@@ -27,7 +29,8 @@ pub(crate) struct NodeHost(pub(crate) Arc<Parts>);
 pub(crate) struct Parts {
     pub(crate) commands: Commands,
     pub(crate) chunks: ChunkServer,
-    /// Every node is told this and the next, whoever leads.
+    /// Every node is told these three, whoever leads.
+    pub(crate) members: RwLock<BTreeSet<NodeId>>,
     pub(crate) leaving: RwLock<BTreeSet<NodeId>>,
     pub(crate) locations: RwLock<Arc<Locations>>,
     began: Instant,
@@ -43,7 +46,16 @@ impl NodeHost {
         shutdown: CancellationToken,
     ) -> Self {
         let (leaving, locations, began) = (RwLock::default(), RwLock::default(), Instant::now());
-        Self(Arc::new(Parts { commands, chunks, leaving, locations, began, tasks, shutdown }))
+        Self(Arc::new(Parts {
+            commands,
+            chunks,
+            members: RwLock::default(),
+            leaving,
+            locations,
+            began,
+            tasks,
+            shutdown,
+        }))
     }
 }
 
@@ -84,8 +96,10 @@ impl Host for NodeHost {
     }
 
     fn hosts(&self) -> BTreeSet<NodeId> {
-        let status = self.0.commands.group().status();
-        status.voters.into_iter().chain(status.learners).collect()
+        let status = self.0.commands.group().replica().status();
+        let mut hosts = self.0.members.read().clone();
+        hosts.extend(status.voters.into_iter().chain(status.learners));
+        hosts
     }
 
     fn leaving(&self) -> BTreeSet<NodeId> {
@@ -97,16 +111,28 @@ impl Host for NodeHost {
     }
 
     fn term(&self) -> Option<u64> {
-        let leadership = *self.0.commands.group().leadership().borrow();
+        let leadership = *self.0.commands.group().replica().leadership().borrow();
         leadership.is_self.then_some(leadership.term.get())
     }
 
     fn view(&self) -> SpaceView {
-        self.0.commands.group().view()
+        self.0.commands.group().replica().view()
     }
 
     async fn fresh_view(&self) -> Result<SpaceView, FilesError> {
-        self.0.commands.view().await
+        self.0.commands.reads().own_view().await
+    }
+
+    async fn chunk(
+        &self,
+        chunk: ChunkId,
+        is_latest: bool,
+    ) -> Result<Option<ChunkRecord>, FilesError> {
+        self.0.commands.reads().chunk(chunk, is_latest).await
+    }
+
+    async fn garbage_among(&self, chunks: &[ChunkId]) -> Result<Vec<ChunkId>, FilesError> {
+        self.0.commands.look_up(Lookup::Garbage(chunks.to_vec()), Consistency::Local).await
     }
 
     fn turn(&self) -> Turn {

@@ -8,6 +8,7 @@
 //! remote/                  for clients: any node does the work
 //! local/                   on a node: write/ and read.rs between callers' bytes and chunks
 //! commands.rs              to the Raft group that knows what files there are and where they lie
+//! reads.rs, lookup.rs      reads of that group, here or at a node that has a replica
 //! master.rs                the way to its leader, which places, seals, repairs and collects
 //! host.rs                  the core's exits: clock, calls, commands
 //! chunk/                   replicas on each node's disk, appends, fences
@@ -48,9 +49,13 @@ mod host;
 #[cfg(feature = "node")]
 mod local;
 #[cfg(feature = "node")]
+mod lookup;
+#[cfg(feature = "node")]
 mod master;
 #[cfg(feature = "node")]
 mod read;
+#[cfg(feature = "node")]
+mod reads;
 mod remote;
 mod sessions;
 mod streams;

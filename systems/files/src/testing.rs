@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use md5::{Digest, Md5};
-use onefold_table::{MemoryTable, Overlay, Space, SpaceView};
+use onefold_replica::Consistency;
+use onefold_table::{MemoryTable, Overlay, Space};
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, GroupId, NodeId, Term, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
@@ -21,6 +22,7 @@ use crate::api::{
     WriteTarget,
 };
 use crate::content::{Content, Extent, inline, pieces};
+use crate::lookup::{Found, Lookup};
 use crate::namespace::{Command, Counters, Query, Reply, Work, apply};
 use crate::versioned::Hosted;
 use crate::write::check_append;
@@ -95,8 +97,8 @@ impl Hosted for MemoryFiles {
         answer
     }
 
-    async fn view(&self, _lag_max: Option<Duration>) -> Result<SpaceView, FilesError> {
-        Ok(self.space.snapshot())
+    async fn look_up(&self, lookup: Lookup, _: Consistency) -> Result<Found, FilesError> {
+        lookup.answer(Query(&self.space.snapshot()))
     }
 }
 

@@ -5,29 +5,31 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use onefold_table::SpaceView;
+use onefold_replica::Consistency;
 
 use crate::api::{
     BucketInfo, CopyOptions, FileInfo, FilePath, FileReader, FileSystem, FilesError, HeaderChanges,
     RemoveTarget, Removed, Response, Setting, Version, VersionPage, VersionedFiles, Versioning,
     VersionsRequest,
 };
-use crate::namespace::{Command, FileRecord, Query, Reply};
+use crate::lookup::{Found, Lookup};
+use crate::namespace::{Command, FileRecord, Reply};
 
 /// How long the last linearizable read stands for the reads that follow it in the same request. A view
 /// with any bound on its lag has all that this read saw.
-pub(crate) const RECENT: Duration = Duration::from_secs(1);
+pub(crate) const RECENT: Consistency = Consistency::BoundedStale(Duration::from_secs(1));
 
-/// A file system in the same process as its namespace.
+/// A file system on a node, which may use all commands and reads of the namespace.
 pub(crate) trait Hosted: FileSystem {
     /// Carries out a command, once.
     fn run(&self, command: Command) -> impl Future<Output = Result<Reply, FilesError>> + Send;
 
-    /// A state that shows everything acknowledged before the call, or before `lag_max` ago.
-    fn view(
+    /// Answers a lookup from a state that is as fresh as asked for.
+    fn look_up(
         &self,
-        lag_max: Option<Duration>,
-    ) -> impl Future<Output = Result<SpaceView, FilesError>> + Send;
+        lookup: Lookup,
+        consistency: Consistency,
+    ) -> impl Future<Output = Result<Found, FilesError>> + Send;
 
     /// Opens a file that was looked up.
     fn reader_of(&self, record: FileRecord) -> Result<FileReader, FilesError> {
@@ -46,7 +48,9 @@ pub(crate) trait Hosted: FileSystem {
 #[async_trait]
 impl<F: Hosted> VersionedFiles for F {
     async fn versioning(&self, bucket: &str) -> Result<Versioning, FilesError> {
-        Query(&self.view(None).await?).versioning(bucket)
+        self.look_up(Lookup::Versioning(bucket.to_owned()), Consistency::Linearizable)
+            .await?
+            .try_into()
     }
 
     async fn set_versioning(&self, bucket: &str, versioning: Versioning) -> Result<(), FilesError> {
@@ -59,7 +63,8 @@ impl<F: Hosted> VersionedFiles for F {
         key: &str,
         version: Option<Version>,
     ) -> Result<FileReader, FilesError> {
-        self.reader_of(Query(&self.view(None).await?).version(bucket, key, version)?)
+        let lookup = Lookup::Version(bucket.to_owned(), key.to_owned(), version);
+        self.reader_of(self.look_up(lookup, Consistency::Linearizable).await?.try_into()?)
     }
 
     async fn open_recent(
@@ -68,11 +73,12 @@ impl<F: Hosted> VersionedFiles for F {
         key: &str,
         version: Option<Version>,
     ) -> Result<FileReader, FilesError> {
-        self.reader_of(Query(&self.view(Some(RECENT)).await?).version(bucket, key, version)?)
+        let lookup = Lookup::Version(bucket.to_owned(), key.to_owned(), version);
+        self.reader_of(self.look_up(lookup, RECENT).await?.try_into()?)
     }
 
     async fn list_versions(&self, request: VersionsRequest) -> Result<VersionPage, FilesError> {
-        Query(&self.view(None).await?).list_versions(&request)
+        self.look_up(Lookup::Versions(request), Consistency::Linearizable).await?.try_into()
     }
 
     async fn remove_versions(
@@ -111,7 +117,7 @@ impl<F: Hosted> VersionedFiles for F {
     }
 
     async fn setting(&self, bucket: &str, setting: Setting) -> Result<Option<Bytes>, FilesError> {
-        Query(&self.view(None).await?).setting(bucket, setting)
+        Ok(self.settings(bucket, &[setting], None).await?.pop().flatten())
     }
 
     async fn settings(
@@ -120,20 +126,17 @@ impl<F: Hosted> VersionedFiles for F {
         settings: &[Setting],
         lag_max: Option<Duration>,
     ) -> Result<Vec<Option<Bytes>>, FilesError> {
-        Query(&self.view(lag_max).await?).settings(bucket, settings)
+        let consistency = lag_max.map_or(Consistency::Linearizable, Consistency::BoundedStale);
+        self.look_up(Lookup::Settings(bucket.to_owned(), settings.to_vec()), consistency)
+            .await?
+            .try_into()
     }
 
     async fn buckets_with(
         &self,
         setting: Setting,
     ) -> Result<Vec<(BucketInfo, Option<Bytes>)>, FilesError> {
-        let view = self.view(None).await?;
-        let query = Query(&view);
-        let with = |bucket: BucketInfo| {
-            let setting = query.setting(&bucket.name, setting)?;
-            Ok((bucket, setting))
-        };
-        query.buckets()?.into_iter().map(with).collect()
+        self.look_up(Lookup::BucketsWith(setting), Consistency::Linearizable).await?.try_into()
     }
 
     async fn create_bucket_with(

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_types::SessionTag;
+use serde::{Deserialize, Serialize};
 
 /// How large the answer to a command may be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -25,7 +26,7 @@ pub(crate) struct Command {
 }
 
 /// How fresh a read must be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Consistency {
     /// Shows every write that was acknowledged anywhere before the read began (Raft dissertation,
     /// section 6.4).

@@ -26,8 +26,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 /// clone.
 #[derive(Clone)]
 pub struct Group {
-    shared: Arc<Shared>,
-    cell: Arc<GroupCell>,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) cell: Arc<GroupCell>,
     /// The host runs for as long as anybody may use it.
     _life: Arc<ShutdownGuard>,
 }
@@ -73,7 +73,7 @@ impl Group {
         deadline: Duration,
     ) -> Result<Bytes, ProposeError> {
         let command = Command { bytes: command, session, answer };
-        propose::via_leader(&self.shared, &self.cell, command, deadline).await
+        propose::via_leader(&self.shared, &self.cell, self.leadership(), command, deadline).await
     }
 
     /// A view of the group's state that is as fresh as `consistency` says. It does not change

@@ -1,7 +1,8 @@
 //! The search for the leader of a group that this node hosts.
 
 use onefold_transport::LeaderSearch;
-use onefold_types::{GroupId, NodeId};
+use onefold_types::{GroupId, Leadership, NodeId};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::shared::Shared;
@@ -31,7 +32,18 @@ impl<'a> Search<'a> {
         began: Instant,
         until: Instant,
     ) -> Self {
-        Self { shared, cell, began, leader: LeaderSearch::new(cell.leadership.subscribe(), until) }
+        Self::following(cell.leadership.subscribe(), shared, cell, began, until)
+    }
+
+    /// A search that hears of the leader in another way than from the replica.
+    pub(crate) fn following(
+        leadership: watch::Receiver<Leadership>,
+        shared: &'a Shared,
+        cell: &'a GroupCell,
+        began: Instant,
+        until: Instant,
+    ) -> Self {
+        Self { shared, cell, began, leader: LeaderSearch::new(leadership, until) }
     }
 
     /// Whom to ask: who was named, who is known to lead, or each member in turn if this node is none.

@@ -36,6 +36,7 @@ mod pause;
 mod persist;
 mod propose;
 mod read;
+mod routed;
 mod shared;
 mod snapshot;
 mod start;
@@ -57,5 +58,6 @@ pub use onefold_replica_core::{
 };
 pub use onefold_types::{Leadership, SessionTag};
 pub use pause::Pause;
+pub use routed::{Route, RoutedGroup, has_caught_up};
 pub use state::{SESSION_ANSWERS_MAX, SESSION_IDLE_MS_MIN, SESSIONS_MAX};
 pub use stored::StoredReplica;

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
+use onefold_types::Leadership;
+use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use crate::ProposeError;
@@ -15,20 +16,21 @@ use crate::shared::Shared;
 use crate::shared::cell::GroupCell;
 use crate::shared::inbox::Proposal;
 
-/// Replicates a command, wherever the leader is.
+/// Replicates a command, wherever `leadership` says that the leader is.
 ///
 /// # Errors
 /// See [`ProposeError`].
 pub(crate) async fn via_leader(
     shared: &Arc<Shared>,
     cell: &Arc<GroupCell>,
+    leadership: watch::Receiver<Leadership>,
     command: Command,
     deadline: Duration,
 ) -> Result<Bytes, ProposeError> {
     let began = Instant::now();
     let has_session = command.session.is_some();
     let until = began + deadline;
-    let mut search = Search::new(shared, cell, began, until);
+    let mut search = Search::following(leadership, shared, cell, began, until);
     // Set once an attempt may have got through: from then on a refusal says nothing about it.
     let mut doubt: Option<ProposeError> = None;
     loop {

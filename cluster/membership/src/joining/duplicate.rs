@@ -2,7 +2,7 @@
 //!
 //! Every member that the other process is connected to refuses this one. Right after a restart that
 //! happens too, until the connections of the former process are found dead; so it only counts once
-//! it lasted longer than any dead connection does, and while nobody at all let this process in.
+//! it lasted longer than any dead connection does, and while none of those let this process in.
 
 use std::time::Duration;
 
@@ -50,8 +50,8 @@ impl RefusalTimer {
     }
 }
 
-/// Ends when another process runs as this node.
-pub async fn until_duplicated(node: NodeId, peers: &Peers) {
+/// Ends when another process runs as this node. `witnesses` gives the nodes to which that one would be connected.
+pub async fn until_duplicated(node: NodeId, peers: &Peers, witnesses: &dyn Fn() -> Vec<NodeId>) {
     let started = Instant::now();
     let mut timer = RefusalTimer::default();
     let mut refusals_seen = 0;
@@ -59,7 +59,11 @@ pub async fn until_duplicated(node: NodeId, peers: &Peers) {
         tokio::time::sleep(INTERVAL).await;
         let refusals = refusals(peers);
         // No member is asked unless a handshake was refused.
-        let round = if refusals > refusals_seen { ask(node, peers).await } else { Round::Unclear };
+        let round = if refusals > refusals_seen {
+            ask(node, peers, witnesses()).await
+        } else {
+            Round::Unclear
+        };
         refusals_seen = refusals;
         if timer.has_expired(round, started.elapsed()) {
             return;
@@ -75,9 +79,10 @@ fn refusals(peers: &Peers) -> u64 {
     refused.filter(|(found, _)| *found == kind).map(|(_, count)| count).sum()
 }
 
-async fn ask(node: NodeId, peers: &Peers) -> Round {
-    let others: Vec<NodeId> =
-        peers.addresses().into_keys().filter(|other| *other != node).collect();
+async fn ask(node: NodeId, peers: &Peers, mut others: Vec<NodeId>) -> Round {
+    if others.is_empty() {
+        others = peers.addresses().into_keys().filter(|other| *other != node).collect();
+    }
     let calls = others.into_iter().map(|other| peers.ask::<Probe>(other, &(), PROBE_TIMEOUT));
     let answers = futures::future::join_all(calls).await;
     let is_refused = |error: &CallError| {

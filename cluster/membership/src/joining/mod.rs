@@ -24,6 +24,10 @@ use tokio_util::sync::CancellationToken;
 use self::formation::{FormationError, form};
 use self::probe::ProbeResponder;
 
+/// How long a node keeps a connection to another that it does not use. Each costs a ping a second, and `status`
+/// opens one to every node.
+const UNUSED_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);
+
 /// How a node reaches other nodes, and is reached by them.
 pub struct PeerConfig {
     /// Where it listens.
@@ -101,8 +105,8 @@ impl PeerConfig {
             .dialling(self.connector.clone())
             .accepting(self.acceptor.clone());
         let identity = Arc::new(identity);
-        let peers =
-            Peers::with_routes(Arc::clone(&identity), Limits::default(), self.routes.clone());
+        let limits = Limits { unused_timeout: UNUSED_TIMEOUT, ..Limits::default() };
+        let peers = Peers::with_routes(Arc::clone(&identity), limits, self.routes.clone());
         (identity, peers)
     }
 

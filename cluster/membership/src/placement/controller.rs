@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use onefold_admin::{GetPlacement, PlacementStatus};
+use onefold_admin::{GetPlacement, NodeStatus, PlacementStatus};
 use onefold_node_core::placement::{Controller, Observation, Plan, World};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, NodeId};
@@ -76,13 +76,13 @@ pub async fn run(placement: &Placement, replace_dead_after: Duration, worker: &W
 
 async fn round(placement: &Placement, term: &mut Term, worker: &Worker) -> Vec<Outcome> {
     let member = &placement.member;
-    let (mut world, _) = placement.observe().await;
+    let (mut world, statuses) = placement.observe().await;
     let maintenance = match maintenance::read(member).await {
         Ok(maintenance) => maintenance,
         Err(error) => return vec![Err(error.into())],
     };
     let is_sizing = term.rounds.is_multiple_of(SIZE_ROUNDS);
-    let bytes = if is_sizing { sizes(placement, &world).await } else { BTreeMap::new() };
+    let bytes = if is_sizing { sizes(placement, &world, &statuses).await } else { BTreeMap::new() };
     term.rounds += 1;
     let observed = Observation { now: term.began.elapsed(), time: wall_time(), maintenance, bytes };
     let Plan { steps, keyspaces, places, events, status } =
@@ -99,8 +99,12 @@ async fn round(placement: &Placement, term: &mut Term, worker: &Worker) -> Vec<O
     outcomes
 }
 
-/// The bytes of each keyspace, as its leader counts them.
-async fn sizes(placement: &Placement, world: &World) -> BTreeMap<GroupId, u64> {
+/// The bytes of each group, as its leader counts them.
+async fn sizes(
+    placement: &Placement,
+    world: &World,
+    statuses: &BTreeMap<NodeId, NodeStatus>,
+) -> BTreeMap<GroupId, u64> {
     let leaders: BTreeSet<NodeId> = world.groups.iter().map(|view| view.leader).collect();
     let ask = async |id| {
         let mut usage = placement.keyspace_usage_of(id).await;
@@ -108,7 +112,14 @@ async fn sizes(placement: &Placement, world: &World) -> BTreeMap<GroupId, u64> {
         usage
     };
     let usage = join_all(leaders.into_iter().map(ask)).await.into_iter().flatten();
-    usage.map(|it| (it.group, it.live_bytes.saturating_add(it.history_bytes))).collect()
+    let mut sizes: BTreeMap<_, _> =
+        usage.map(|it| (it.group, it.live_bytes.saturating_add(it.history_bytes))).collect();
+    // The namespace does not count its bytes: they are what else the leader's table has.
+    if let Some(status) = world.group(GroupId::NAMESPACE).and_then(|it| statuses.get(&it.leader)) {
+        let keyspaces: u64 = status.groups.iter().filter_map(|it| sizes.get(&it.group)).sum();
+        sizes.insert(GroupId::NAMESPACE, status.table_bytes.saturating_sub(keyspaces));
+    }
+    sizes
 }
 
 /// Tells operators what the controller saw, wherever it runs.
@@ -116,7 +127,7 @@ pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     router.answer_node(GetLastRound, placement, async |placement, _, ()| last_round(&placement));
     router.answer(GetPlacement, placement, async |placement, ()| {
         let member = &placement.member;
-        let leader = member.group(GroupId::SYSTEM).leadership().borrow().leader;
+        let leader = member.routes.system.leadership().borrow().leader;
         match leader.filter(|leader| *leader != member.id) {
             Some(leader) => {
                 Ok(member.peers.ask::<GetLastRound>(leader, &(), STATUS_TIMEOUT).await.map_err(

@@ -27,15 +27,15 @@ pub type CatalogError = RecordsError<Refused>;
 /// Enters the methods into the node's router.
 pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     router.answer(CreateKeyspace, placement, async |placement, new| {
-        placement.local.check_writable()?;
+        placement.local.check_writable().await?;
         Ok(create(&placement, new).await?)
     });
     router.answer(DeleteKeyspace, placement, async |placement, name| {
-        placement.local.check_writable()?;
+        placement.local.check_writable().await?;
         Ok(placement.member.catalog.change(|catalog| change::delete(catalog, &name)).await?)
     });
     router.answer(SetKeyspace, placement, async |placement, wanted| {
-        placement.local.check_writable()?;
+        placement.local.check_writable().await?;
         Ok(placement.member.catalog.change(|catalog| change::set_limits(catalog, &wanted)).await?)
     });
     router.answer(ListKeyspaces, placement, async |placement, ()| Ok(list(&placement).await?));

@@ -53,7 +53,7 @@ pub trait LocalNode: Send + Sync {
     ///
     /// # Errors
     /// While it is a standby, or a restore fills it.
-    fn check_writable(&self) -> Result<(), RemoteError>;
+    async fn check_writable(&self) -> Result<(), RemoteError>;
 }
 
 /// What the changes of nodes and keyspaces are decided from.

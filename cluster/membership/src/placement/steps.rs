@@ -10,7 +10,7 @@ use onefold_node_core::catalog::change::Change;
 use onefold_node_core::catalog::{Catalog, Refused};
 use onefold_node_core::placement::{KeyspaceStep, Place, Step, World, assignments};
 use onefold_node_core::{catalog, registry};
-use onefold_replica::{Group, MembershipChange, TransferError};
+use onefold_replica::{Group, MembershipChange, Route, TransferError};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, NodeId};
 
@@ -64,6 +64,10 @@ pub(super) async fn take(member: &Membership, step: Step, world: &World) -> Outc
             member.registry.change(|it| registry::change::settle(it, id)).await?;
         }
         Step::Bury(id) => {
+            // One without any replica has not been told so yet.
+            if world.up.contains(&id) {
+                drain_clients(member, id).await;
+            }
             tracing::info!("node {id} has left");
             member.registry.change(|it| registry::change::finish_removal(it, id)).await?;
         }
@@ -93,14 +97,18 @@ pub(super) async fn advance_keyspaces(member: &Membership, steps: &[KeyspaceStep
 /// Records which nodes shall hold groups, unless another controller has changed that since `world` was seen.
 pub(super) async fn place(member: &Membership, places: Vec<Place>, world: &World) -> Outcome {
     for Place { group, members, reason } in &places {
-        tracing::info!("{} shall be on the nodes {}: {reason}", group_name(*group), list(members));
+        let name = match group.is_keyspace() {
+            true => group_name(*group),
+            false => "system, kv and files".to_owned(),
+        };
+        tracing::info!("{name} shall be on the nodes {}: {reason}", list(members));
     }
     let (keyspaces, own): (Vec<_>, Vec<_>) =
         places.into_iter().partition(|it| it.group.is_keyspace());
     for Place { group, members, .. } in own {
         let assigning =
             member.assignments.change(|now| match now.of(group) == world.placed.get(&group) {
-                true => Ok(assignments::assign(group, &members)),
+                true => Ok(assignments::assign(&members)),
                 false => Ok(onefold_node_core::records::Change::none(())),
             });
         assigning.await?;
@@ -169,8 +177,7 @@ async fn order_hand_over(member: &Membership, group: GroupId, from: NodeId, to: 
 pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     let member = &placement.member;
     router.answer_node(ReleaseReplica, placement, async |placement, _, group| {
-        let released = tokio::time::timeout(STATUS_TIMEOUT, placement.local.until_released(group));
-        released
+        tokio::time::timeout(STATUS_TIMEOUT, until_released(&placement, group))
             .await
             .map_err(|_| RemoteError::new(RemoteCode::Conflict, "the replica is still served from"))
     });
@@ -183,6 +190,15 @@ pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     router.answer_node(HandOver, member, async |member, _, (group, to)| {
         hand_over(&member, group, to).await
     });
+}
+
+/// Waits until no request is served from this node's replica of a group.
+async fn until_released(placement: &Placement, group: GroupId) {
+    if group != GroupId::NAMESPACE {
+        return placement.local.until_released(group).await;
+    }
+    // The membership has the sender.
+    let _ = placement.member.routes.files.route().wait_for(|route| *route != Route::Local).await;
 }
 
 async fn retire(placement: &Placement, group: GroupId) -> Result<(), RemoteError> {

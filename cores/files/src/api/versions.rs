@@ -64,7 +64,7 @@ impl Attributes {
 }
 
 /// One version in a listing.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionEntry {
     /// The key.
     pub key: String,
@@ -79,7 +79,7 @@ pub struct VersionEntry {
 }
 
 /// Which versions to list: by ascending key, of each key the latest first.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionsRequest {
     /// The bucket.
     pub bucket: String,
@@ -95,7 +95,7 @@ pub struct VersionsRequest {
 }
 
 /// One page of versions.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionPage {
     /// Versions.
     pub entries: Vec<VersionEntry>,

@@ -436,6 +436,19 @@ impl Query<'_> {
         self.chunks_in(&keys::chunks(), after, limit)
     }
 
+    /// Those of the chunks that wait for garbage collection.
+    pub fn garbage_among(&self, chunks: &[ChunkId]) -> Answer<Vec<ChunkId>> {
+        let mut garbage = Vec::new();
+        for &chunk in chunks {
+            let record = self.chunk(chunk)?;
+            if record.is_some_and(|it| it.state == super::ChunkState::Sealed && it.references == 0)
+            {
+                garbage.push(chunk);
+            }
+        }
+        Ok(garbage)
+    }
+
     /// Chunks that are not sealed, after a chunk.
     pub fn open_chunks(&self, after: Option<ChunkId>, limit: usize) -> Answer<Vec<ChunkId>> {
         self.chunks_in(&keys::open_chunks(), after, limit)

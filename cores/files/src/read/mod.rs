@@ -19,7 +19,7 @@ use self::replicas::State;
 use crate::api::FilesError;
 use crate::chunk::{At, ReadRequest};
 use crate::host::{Host, Shared};
-use crate::namespace::{ChunkRecord, ChunkState, Extent, Query};
+use crate::namespace::{ChunkRecord, ChunkState, Extent};
 
 /// Rounds over all replicas before a read fails.
 const ROUNDS_MAX: u32 = 6;
@@ -51,13 +51,9 @@ impl<H: Host> ChunkReader<H> {
         let mut pause = ROUND_PAUSE;
         let mut problem = None;
         for round in 0..ROUNDS_MAX {
-            // What this replica of the namespace has applied is nearly always enough: where bytes
-            // are changes rarely, and no replica serves wrong ones.
-            let record = if round == 0 {
-                Query(&self.host.view()).chunk(piece.chunk)?
-            } else {
-                Query(&self.host.fresh_view().await?).chunk(piece.chunk)?
-            };
+            // A record that lags is nearly always enough: where bytes are changes rarely, and no replica
+            // serves wrong ones.
+            let record = self.host.chunk(piece.chunk, round > 0).await?;
             let Some(record) = record else {
                 if round == 0 {
                     continue;

@@ -10,7 +10,7 @@ use onefold_types::ChunkId;
 
 use crate::api::FilesError;
 use crate::host::Host;
-use crate::namespace::{COMMAND_CHUNKS_MAX, ChunkState, Command, Content, Query};
+use crate::namespace::{COMMAND_CHUNKS_MAX, Command, Content};
 
 /// The contents that are being read on a node. Cheap to clone.
 pub struct OpenFiles<L>(Arc<Mutex<L, Vec<Weak<Content>>>>);
@@ -57,18 +57,11 @@ impl<L: RawMutex> OpenFiles<L> {
 /// # Errors
 /// When the namespace does not answer.
 pub async fn keep_chunks(host: &impl Host, chunks: BTreeSet<ChunkId>) -> Result<(), FilesError> {
-    let mut garbage = Vec::new();
-    {
-        let view = host.view();
-        for chunk in chunks {
-            let record = Query(&view).chunk(chunk)?;
-            if record.is_some_and(|it| it.state == ChunkState::Sealed && it.references == 0) {
-                garbage.push(chunk);
-            }
+    for chunks in Vec::from_iter(chunks).chunks(COMMAND_CHUNKS_MAX) {
+        let chunks = host.garbage_among(chunks).await?;
+        if !chunks.is_empty() {
+            host.run(&Command::Touch { chunks }).await?;
         }
-    }
-    for chunks in garbage.chunks(COMMAND_CHUNKS_MAX) {
-        host.run(&Command::Touch { chunks: chunks.to_vec() }).await?;
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use onefold_types::ChunkId;
 use crate::api::FilesError;
 use crate::chunk::Request;
 use crate::host::Host;
-use crate::namespace::{ChunkRecord, ChunkState, Extent, Query};
+use crate::namespace::{ChunkRecord, ChunkState, Extent};
 
 /// Chunks that are asked about at once.
 const CHUNKS_AT_ONCE: usize = 32;
@@ -71,14 +71,14 @@ pub async fn confirm(host: &impl Host, extents: &[Extent]) -> Result<(), Unconfi
 
 async fn confirm_chunk(host: &impl Host, chunk: ChunkId, end: u64) -> Result<(), Unconfirmed> {
     // A record that lags nearly always names a good replica. Only a refusal needs the newest one.
-    let known = Query(&host.view()).chunk(chunk)?;
+    let known = host.chunk(chunk, false).await?;
     let mut outcome = find_replica(host, chunk, known, end).await;
     for round in 0..ROUNDS_MAX - 1 {
         if outcome.is_ok() {
             break;
         }
         host.sleep(ROUND_PAUSE * (1 << round)).await;
-        let record = Query(&host.fresh_view().await?).chunk(chunk)?;
+        let record = host.chunk(chunk, true).await?;
         outcome = find_replica(host, chunk, record, end).await;
     }
     outcome

@@ -1,11 +1,14 @@
-//! Which nodes shall hold those of the cluster's own groups that are not on every node.
+//! Which nodes shall hold the cluster's own groups: `system`, `kv` and `files`.
+//!
+//! The three are on the same nodes, so that any one of those can begin a new cluster after a disaster, and are
+//! moved as one under the number of `kv`.
 //!
 //! ```text
-//! placement/group/<number>   one record for each such group, as JSON; a group without one is on every node
-//! placement/next             always 1: the set gives no numbers
+//! placement/group/2   those nodes, as JSON; without the record the groups are on every node
+//! placement/next      always 1: the set gives no numbers
 //! ```
 //!
-//! They are a set of [`crate::records`]. The [catalog](crate::catalog) says the same of keyspaces.
+//! That is a set of [`crate::records`]. The [catalog](crate::catalog) says the same of keyspaces.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -15,6 +18,9 @@ use onefold_types::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::records::{Change, Record, Records};
+
+/// The group that stands for all three where they are placed.
+pub const OWN_GROUPS: GroupId = GroupId::KV;
 
 /// The assignments at one revision.
 pub type Assignments = Records<Assignment>;
@@ -47,15 +53,20 @@ impl Record for Assignment {
 }
 
 impl Assignments {
-    /// The nodes that shall hold a group; none if all shall.
+    /// The nodes that shall hold the cluster's own groups; none if all shall.
+    pub fn holders(&self) -> Option<&BTreeSet<NodeId>> {
+        self.all.get(&OWN_GROUPS.get()).map(|record| &record.members)
+    }
+
+    /// The nodes that shall hold a group; none if all shall, or it is a keyspace's.
     pub fn of(&self, group: GroupId) -> Option<&BTreeSet<NodeId>> {
-        self.all.get(&group.get()).map(|record| &record.members)
+        self.holders().filter(|_| !group.is_keyspace())
     }
 }
 
-/// These nodes shall hold a group.
-pub fn assign(group: GroupId, members: &BTreeSet<NodeId>) -> Change<Assignment> {
-    let record = Assignment { group: group.get(), members: members.clone() };
+/// These nodes shall hold the cluster's own groups.
+pub fn assign(members: &BTreeSet<NodeId>) -> Change<Assignment> {
+    let record = Assignment { group: OWN_GROUPS.get(), members: members.clone() };
     Change { next: Some(1), ..Change::put((), vec![record]) }
 }
 

@@ -14,6 +14,7 @@ use super::health::Health;
 use super::keyspaces::KeyspacePlanner;
 use super::load::Loads;
 use super::replicas::{Conditions, ReplicaPlanner};
+use super::world::moved_with;
 use super::{KeyspaceStep, Place, Planner, Step, World};
 use crate::api::{
     AbsentNode, ClusterEvent, GroupLoad, KeyspaceState, NodeLoad, PlacementStatus, ReplicaMove,
@@ -30,7 +31,7 @@ pub struct Observation {
     pub time: Timestamp,
     /// When the maintenance of each node ends that has had one announced.
     pub maintenance: BTreeMap<NodeId, Timestamp>,
-    /// Bytes of the keyspaces whose size was asked for in this round.
+    /// Bytes of the groups whose size was asked for in this round.
     pub bytes: BTreeMap<GroupId, u64>,
 }
 
@@ -93,7 +94,8 @@ impl Controller {
         let places = self.replicas.plan(world, &conditions);
         let mut steps = self.groups.plan(world);
         // What was planned for a group's former nodes may undo what its new ones are for.
-        let replaced: BTreeSet<GroupId> = places.iter().map(|place| place.group).collect();
+        let replaced: BTreeSet<GroupId> =
+            places.iter().flat_map(|place| moved_with(place.group)).collect();
         steps.retain(|it| !matches!(it, Step::Change(group, _) | Step::Retire(group, _) if replaced.contains(group)));
 
         let names: BTreeMap<GroupId, &String> =
@@ -141,7 +143,12 @@ impl Controller {
                 writes_per_second,
             });
         }
-        let moves = self.replicas.incoming.iter().map(|(&(group, to), incoming)| ReplicaMove {
+        let incoming = self.replicas.incoming.iter().flat_map(|(&(unit, to), incoming)| {
+            moved_with(unit).map(move |group| (group, to, incoming))
+        });
+        let is_over = |group, to| world.group(group).is_some_and(|view| world.is_ready(view, to));
+        let incoming = incoming.filter(|(group, to, _)| !is_over(*group, *to));
+        let moves = incoming.map(|(group, to, incoming)| ReplicaMove {
             group,
             name: name(group),
             to,

@@ -274,7 +274,9 @@ fn has_joined(world: &World, node: NodeId) -> bool {
     };
     // Placed groups are for active nodes.
     let own = world.groups.iter().filter(|view| !world.placed.contains_key(&view.group));
-    own.clone().count() + world.placed.len() == world.hosted && own.clone().all(is_in)
+    world.up.contains(&node)
+        && own.clone().count() + world.placed.len() == world.hosted
+        && own.clone().all(is_in)
 }
 
 fn has_left(world: &World, record: &NodeRecord) -> bool {

@@ -5,12 +5,12 @@
 //! that stay can give it. Who shall leave goes last: after those who come were made voters, and
 //! after its chunks were copied. And a leader hands over before it leaves.
 //!
-//! A placed group follows the nodes that shall hold it. In a group that is on every node, only the votes move.
+//! A placed group follows the nodes that shall hold it. The cluster's own groups are on every node until
+//! there are more than five, or until the upgrade is finished.
 
 use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 
 use onefold_raft::MembershipChange;
 use onefold_types::{GroupId, NodeId};
@@ -19,8 +19,8 @@ use crate::api::{GroupMembers, NodeState, group_name};
 use crate::placement::{GroupView, World};
 use crate::registry::NodeRecord;
 
-/// Voters that a group on every node gets by itself. Founders keep their votes beyond that; other nodes are
-/// learners, which take a voter's place when one goes.
+/// Voters of the cluster's own groups. Until those are placed, founders keep their votes beyond that, and other
+/// nodes are learners, which take a voter's place when one goes.
 pub(crate) const VOTERS_MAX: usize = 5;
 
 /// Voters down to which a group gives up dead ones that nobody replaces. Each of those only raises the number
@@ -54,13 +54,12 @@ pub(super) fn change(world: &World, view: &GroupView) -> Option<MembershipChange
     if !remove.is_empty() {
         return Some(MembershipChange { remove, ..MembershipChange::default() });
     }
-    (world.may_move && !world.placed.contains_key(&view.group)).then(|| move_vote(world, view))?
+    (world.may_move && !world.placed.contains_key(&view.group)).then(|| take_vote(world, view))?
 }
 
-/// In a group that is on every node: takes the vote from a node that yields its seats or is one too many, or gives
-/// one to a learner in a zone or rack that has none.
-fn move_vote(world: &World, view: &GroupView) -> Option<MembershipChange> {
-    let GroupMembers { voters, learners, joining, .. } = &view.members;
+/// In a group that is on every node, so that nobody could replace it: takes the vote from a dead node.
+fn take_vote(world: &World, view: &GroupView) -> Option<MembershipChange> {
+    let GroupMembers { voters, joining, .. } = &view.members;
     let demote = |node: NodeId| MembershipChange { learn: [node].into(), ..Default::default() };
     if let Some(node) = joining.iter().find(|node| world.yields_seats(**node)) {
         return Some(demote(*node));
@@ -69,39 +68,13 @@ fn move_vote(world: &World, view: &GroupView) -> Option<MembershipChange> {
     if joining.iter().any(|node| world.up.contains(node)) || !voters.iter().all(is_staying) {
         return None;
     }
-    let followers = || voters.iter().copied().filter(|node| *node != view.leader);
-    let is_spare = |node: &NodeId| {
-        let needed = if world.dead.contains(node) { VOTERS_MIN } else { VOTERS_MAX };
-        world.yields_seats(*node)
-            && world.ready_beside(view, *node) >= needed
+    let is_burden = |node: &NodeId| {
+        world.dead.contains(node)
+            && *node != view.leader
+            && world.ready_beside(view, *node) >= VOTERS_MIN
             && keeps_majority(world, &view.members, &[*node].into())
     };
-    if let Some(node) = followers().find(is_spare) {
-        return Some(demote(node));
-    }
-    if !voters.iter().all(|node| world.is_ready(view, *node)) {
-        return None;
-    }
-    let locations = world.registry.locations();
-    let spread_without = |all: &BTreeSet<NodeId>, node: NodeId| {
-        locations.spread(all.iter().copied().filter(|other| *other != node))
-    };
-    // An even number of voters survives no more failures than one fewer.
-    if voters.len() > VOTERS_MAX && voters.len().is_multiple_of(2) {
-        let leads = |node: &NodeId| world.groups.iter().any(|it| it.leader == *node);
-        let rank =
-            |node: &NodeId| (Reverse(spread_without(voters, *node)), leads(node), Reverse(*node));
-        return followers().min_by_key(rank).map(demote);
-    }
-    let may_vote = |node: &NodeId| {
-        world.up.contains(node)
-            && world.registry.all.get(node).is_some_and(NodeRecord::may_get_vote)
-    };
-    let candidates: Vec<NodeId> = learners.iter().copied().filter(may_vote).collect();
-    let best = locations.farthest(&Vec::from_iter(voters.iter().copied()), &candidates)?;
-    let (now, with) = (locations.spread(voters.iter().copied()), voters | &[best].into());
-    (voters.len() == VOTERS_MAX && followers().any(|node| spread_without(&with, node) > now))
-        .then(|| MembershipChange { join: [best].into(), ..Default::default() })
+    voters.iter().copied().find(is_burden).map(demote)
 }
 
 /// Whether a node has left a placed group that goes on well without it. A leader appends the final configuration

@@ -9,7 +9,7 @@
 //! members      changes of a group's members towards that
 //! groups       those changes and moves of leaders, paced; when a node has joined or left
 //! events       what has happened between two rounds
-//! assignments  the records of the cluster's own groups that are not on every node
+//! assignments  the record of the five nodes that hold the cluster's own groups
 //! ```
 
 pub mod assignments;

@@ -5,7 +5,8 @@
 //! controller that takes over in between needs nothing from the one before.
 //!
 //! Nodes are added for these reasons, in this order: replicas are missing (a node is dead, drains or is removed),
-//! two share a zone or rack, space or writes are uneven.
+//! two share a zone or rack, space or writes are uneven. The cluster's own groups are planned as one, and stay
+//! where they are for the last two: keyspaces move around them.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -15,8 +16,10 @@ use core::time::Duration;
 
 use onefold_types::{GroupId, Locations, NodeId, Spread};
 
+use super::assignments::OWN_GROUPS;
 use super::load::{Loads, Measure};
 use super::members::{VOTERS_MAX, VOTERS_MIN};
+use super::world::moved_with;
 use crate::api::NodeState;
 use crate::placement::{GroupView, World};
 
@@ -31,7 +34,7 @@ const TARGETS_TRIED_MAX: usize = 8;
 /// unit of weight, as with a full disk. The node is then given nothing for the third.
 const SILENT_TARGET_TIMEOUT: Duration = Duration::from_secs(30);
 const MOVE_TIMEOUT: Duration = Duration::from_secs(300);
-const SHUNNED: Duration = Duration::from_secs(600);
+const TARGET_BACKOFF: Duration = Duration::from_secs(600);
 
 /// Other nodes shall hold a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,7 +98,7 @@ pub(super) struct Incoming {
 #[derive(Debug, Default)]
 pub(super) struct ReplicaPlanner {
     pub(super) incoming: BTreeMap<(GroupId, NodeId), Incoming>,
-    shunned_until: BTreeMap<NodeId, Duration>,
+    backoff_until: BTreeMap<NodeId, Duration>,
 }
 
 /// What one round is planned from, beside the world.
@@ -112,10 +115,11 @@ impl ReplicaPlanner {
     /// The changes of one round, at most one for each group.
     pub(super) fn plan(&mut self, world: &World, conditions: &Conditions<'_>) -> Vec<Place> {
         let now = conditions.now;
-        self.shunned_until.retain(|_, until| *until > now);
-        let groups = world.placed.iter().filter(|(group, _)| !conditions.forming.contains(group));
-        self.note_incoming(world, groups.clone(), now);
-        let mut round = Round::new(self, world, conditions);
+        self.backoff_until.retain(|_, until| *until > now);
+        let units = Units { world, own: world.own_groups() };
+        let groups = units.placed().filter(|(group, _)| !conditions.forming.contains(group));
+        self.note_incoming(&units, groups.clone(), now);
+        let mut round = Round::new(self, &units, conditions);
         let mut places = Vec::from_iter(first_assignment(world));
         let mut at_rest = Vec::new();
         for (&group, members) in groups {
@@ -129,7 +133,7 @@ impl ReplicaPlanner {
         }
         for Place { group, members, reason } in &places {
             if let Reason::GivenUp(node) = reason {
-                self.shunned_until.insert(*node, now + SHUNNED);
+                self.backoff_until.insert(*node, now + TARGET_BACKOFF);
             }
             let Some(before) = world.placed.get(group) else { continue };
             for node in members.difference(before) {
@@ -142,15 +146,15 @@ impl ReplicaPlanner {
 
     fn note_incoming<'a>(
         &mut self,
-        world: &World,
+        units: &Units<'_>,
         groups: impl Iterator<Item = (&'a GroupId, &'a BTreeSet<NodeId>)>,
         now: Duration,
     ) {
-        let before = core::mem::take(&mut self.incoming);
+        let (world, before) = (units.world, core::mem::take(&mut self.incoming));
         for (&group, members) in groups {
             for &node in members.iter().filter(|node| may_vote(world, group, **node)) {
                 let known = before.get(&(group, node));
-                let is_incoming = world.group(group).map_or(known.is_some(), |view| {
+                let is_incoming = units.view(group).map_or(known.is_some(), |view| {
                     !view.members.voters.contains(&node)
                         || known.is_some() && !world.is_ready(view, node)
                 });
@@ -163,14 +167,33 @@ impl ReplicaPlanner {
     }
 }
 
-/// Takes the default keyspace off the nodes that do not vote in it, once there are more nodes than it needs.
+/// What is placed as one: each keyspace, and the cluster's own groups together.
+struct Units<'a> {
+    world: &'a World,
+    own: Option<GroupView>,
+}
+
+impl<'a> Units<'a> {
+    fn placed(
+        &self,
+    ) -> impl Iterator<Item = (&'a GroupId, &'a BTreeSet<NodeId>)> + Clone + use<'a> {
+        self.world.placed.iter().filter(|(group, _)| group.is_keyspace() || **group == OWN_GROUPS)
+    }
+
+    fn view(&self, group: GroupId) -> Option<&GroupView> {
+        if group == OWN_GROUPS { self.own.as_ref() } else { self.world.group(group) }
+    }
+}
+
+/// Takes the cluster's own groups off the nodes that do not vote in the system group, once there are more nodes
+/// than they need.
 fn first_assignment(world: &World) -> Option<Place> {
     let is_due = world.may_move
-        && !world.placed.contains_key(&GroupId::KV)
+        && !world.placed.contains_key(&OWN_GROUPS)
         && world.registry.having(NodeState::is_staying).count() > VOTERS_MAX;
-    let members = &world.group(GroupId::KV).filter(|_| is_due)?.members;
+    let members = &world.group(GroupId::SYSTEM).filter(|_| is_due)?.members;
     let members = &(&members.voters | &members.outgoing) | &members.joining;
-    Some(Place { group: GroupId::KV, members, reason: Reason::TooMany })
+    Some(Place { group: OWN_GROUPS, members, reason: Reason::TooMany })
 }
 
 /// Whether a node stays in the cluster, and has a vote in a group or can get one.
@@ -186,6 +209,7 @@ fn may_vote(world: &World, group: GroupId, node: NodeId) -> bool {
 /// One round: the loads as they will be when the moves under way have ended.
 struct Round<'a> {
     world: &'a World,
+    units: &'a Units<'a>,
     conditions: &'a Conditions<'a>,
     incoming: &'a BTreeMap<(GroupId, NodeId), Incoming>,
     locations: Locations,
@@ -201,11 +225,16 @@ struct Round<'a> {
 }
 
 impl<'a> Round<'a> {
-    fn new(planner: &'a ReplicaPlanner, world: &'a World, conditions: &'a Conditions<'a>) -> Self {
+    fn new(
+        planner: &'a ReplicaPlanner,
+        units: &'a Units<'a>,
+        conditions: &'a Conditions<'a>,
+    ) -> Self {
+        let world = units.world;
         let is_target = |node: &NodeId| {
             world.up.contains(node)
                 && !world.stalled.contains_key(node)
-                && !planner.shunned_until.contains_key(node)
+                && !planner.backoff_until.contains_key(node)
         };
         let active = world.registry.having(|state| state == NodeState::Active);
         let targets: Vec<NodeId> =
@@ -213,6 +242,7 @@ impl<'a> Round<'a> {
         let places: BTreeSet<_> = world.registry.members().map(|it| &it.location).collect();
         let mut round = Self {
             world,
+            units,
             conditions,
             incoming: &planner.incoming,
             locations: world.registry.locations(),
@@ -222,13 +252,13 @@ impl<'a> Round<'a> {
             receiving: BTreeMap::new(),
             leaving: BTreeMap::new(),
         };
-        for (group, members) in &world.placed {
+        for (group, members) in units.placed() {
             members.iter().for_each(|node| round.add_load(*group, *node));
         }
         for (group, node) in planner.incoming.keys() {
             *round.receiving.entry(*node).or_default() += round.size(*group);
         }
-        for (group, members) in &world.placed {
+        for (group, members) in units.placed() {
             let counted = round.counted(*group, members);
             if counted.len() > round.wanted(*group) {
                 let worst = round.worst(*group, &counted);
@@ -241,7 +271,7 @@ impl<'a> Round<'a> {
 
     /// Replaces members that are gone, dead or draining, and adds those that are missing.
     fn restore(&mut self, group: GroupId, before: &BTreeSet<NodeId>) -> Option<Place> {
-        let (world, view) = (self.world, self.world.group(group));
+        let (world, view) = (self.world, self.units.view(group));
         let is_gone = |node: &NodeId| match world.registry.state(*node) {
             None | Some(NodeState::Removed) => true,
             Some(NodeState::Removing) => view.is_some_and(|view| !view.members.contains(*node)),
@@ -249,8 +279,8 @@ impl<'a> Round<'a> {
         };
         let mut members: BTreeSet<NodeId> =
             before.iter().copied().filter(|it| !is_gone(it)).collect();
-        if group == GroupId::KV {
-            // Whom etcd's `member add --learner` has invited learns this group.
+        if group == OWN_GROUPS {
+            // Whom etcd's `member add --learner` has invited learns the default keyspace.
             let learners = world.registry.having(NodeState::is_staying).filter(|it| it.is_learner);
             members.extend(learners.map(|it| it.id));
         }
@@ -284,7 +314,7 @@ impl<'a> Round<'a> {
     fn trim(&self, group: GroupId, members: &BTreeSet<NodeId>) -> Option<Place> {
         let world = self.world;
         let view =
-            world.group(group).filter(|it| world.may_move && it.members.outgoing.is_empty())?;
+            self.units.view(group).filter(|it| world.may_move && it.members.outgoing.is_empty())?;
         let without =
             |node: NodeId, reason| Some(Place { group, members: members - &[node].into(), reason });
         let counted = self.counted(group, members);
@@ -315,12 +345,12 @@ impl<'a> Round<'a> {
 
     /// Adds a node to a group that is whole, if it is then better without one of the others.
     fn improve(&mut self, group: GroupId, members: &BTreeSet<NodeId>) -> Option<Place> {
-        let (counted, view) = (self.counted(group, members), self.world.group(group)?);
+        let (counted, view) = (self.counted(group, members), self.units.view(group)?);
         if counted.len() != self.wanted(group) || !self.is_settled(view, members, &counted) {
             return None;
         }
         let measure = self.conditions.loads.measure(group);
-        let weight = self.conditions.loads.weight(group, measure);
+        let weight = self.weight(group, measure);
         // Less than the weight would only swap the roles of the two; the rest is against sizes and rates that drift.
         let gain_min = weight + (weight / 2).max(1);
         let heaviest = counted.iter().map(|node| self.load(measure, *node)).max()?;
@@ -328,7 +358,7 @@ impl<'a> Round<'a> {
         candidates.retain(|node| self.conditions.steady.contains(node));
         let apart =
             self.has_places.then(|| self.locations.farthest(&counted, &candidates)).flatten();
-        candidates.truncate(TARGETS_TRIED_MAX);
+        candidates.truncate(if group == OWN_GROUPS { 0 } else { TARGETS_TRIED_MAX });
         candidates.retain(|node| self.load(measure, *node) + gain_min <= heaviest);
 
         let spread = self.locations.spread(counted.iter().copied());
@@ -340,6 +370,7 @@ impl<'a> Round<'a> {
             self.remove_load(group, node);
             let reason = match measure {
                 _ if self.spread_without(&with, worst) > spread => Reason::Spread,
+                _ if group == OWN_GROUPS => continue,
                 _ if worst == node || before + gain_min > self.load(measure, worst) => continue,
                 Measure::Space => Reason::Space,
                 Measure::Writes => Reason::Writes,
@@ -435,7 +466,11 @@ impl<'a> Round<'a> {
     }
 
     fn size(&self, group: GroupId) -> u64 {
-        self.conditions.loads.weight(group, Measure::Space)
+        self.weight(group, Measure::Space)
+    }
+
+    fn weight(&self, group: GroupId, measure: Measure) -> u64 {
+        moved_with(group).map(|group| self.conditions.loads.weight(group, measure)).sum()
     }
 
     fn load(&self, measure: Measure, node: NodeId) -> u64 {
@@ -444,15 +479,13 @@ impl<'a> Round<'a> {
 
     fn add_load(&mut self, group: GroupId, node: NodeId) {
         for measure in [Measure::Space, Measure::Writes] {
-            *self.loads.entry((measure, node)).or_default() +=
-                self.conditions.loads.weight(group, measure);
+            *self.loads.entry((measure, node)).or_default() += self.weight(group, measure);
         }
     }
 
     fn remove_load(&mut self, group: GroupId, node: NodeId) {
         for measure in [Measure::Space, Measure::Writes] {
-            *self.loads.entry((measure, node)).or_default() -=
-                self.conditions.loads.weight(group, measure);
+            *self.loads.entry((measure, node)).or_default() -= self.weight(group, measure);
         }
     }
 }

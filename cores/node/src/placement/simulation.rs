@@ -11,7 +11,7 @@ use core::time::Duration;
 use onefold_types::{GroupId, LogIndex, NodeId, Term, Timestamp};
 
 use super::testing::{set, voters};
-use super::{Controller, GroupView, Observation, Plan, Step, World};
+use super::{COMMON_GROUPS, Controller, GroupView, Observation, Plan, Step, World};
 use crate::api::{GroupMembers, NodeState};
 use crate::catalog::Catalog;
 use crate::registry::NodeRecord;
@@ -45,10 +45,10 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// The system group, the default keyspace and further keyspaces on three nodes, and more nodes beside them.
+    /// The cluster's own groups and some keyspaces on three nodes, and more nodes beside them.
     fn new(nodes: u64, keyspaces: u64) -> Self {
         let mut cluster = Self {
-            world: World { may_move: true, hosted: 2 + keyspaces as usize, ..World::default() },
+            world: World { may_move: true, hosted: 3 + keyspaces as usize, ..World::default() },
             groups: BTreeMap::new(),
             controller: Controller::new(Duration::from_secs(DEAD_AFTER_S)),
             observed: Observation::default(),
@@ -64,7 +64,7 @@ impl Cluster {
             cluster.world.registry.all.insert(node, NodeRecord::new(node, "h", Some(1), state));
             cluster.world.up.insert(node);
         }
-        for group in [1, 2].into_iter().chain(16..16 + keyspaces).map(GroupId) {
+        for group in [1, 2, 3].into_iter().chain(16..16 + keyspaces).map(GroupId) {
             let (members, data) = (voters(&[1, 2, 3]), set(&[1, 2, 3]));
             if group.is_keyspace() {
                 cluster.world.placed.insert(group, data.clone());
@@ -201,8 +201,7 @@ impl Cluster {
             }
             for place in places {
                 if !self.is_lost(1) {
-                    self.world.replicas.entry(place.group).or_insert(5);
-                    self.world.placed.insert(place.group, place.members);
+                    self.world.place(place.group, &place.members);
                 }
             }
         }
@@ -242,10 +241,11 @@ impl Cluster {
 fn replicas_spread_evenly_over_new_nodes_with_few_copies_to_spare() {
     let mut cluster = Cluster::new(12, 40);
     cluster.settle();
-    assert!(cluster.held().iter().all(|held| (10..=11).contains(held)), "{:?}", cluster.held());
-    assert_eq!(cluster.groups[&GroupId::KV].data.len(), 5);
-    assert_eq!(cluster.groups[&GroupId::SYSTEM].members.voters.len(), 5);
-    // Nine nodes need the system group and about ten replicas each.
+    assert!(cluster.held().iter().all(|held| (11..=12).contains(held)), "{:?}", cluster.held());
+    let holders = &cluster.groups[&GroupId::SYSTEM].data;
+    assert_eq!(holders.len(), 5);
+    assert!(COMMON_GROUPS.iter().all(|group| cluster.groups[group].data == *holders));
+    // Nine nodes need about eleven replicas each.
     assert!(cluster.copies <= 9 * 13, "{} copies", cluster.copies);
 }
 
@@ -259,7 +259,9 @@ fn nothing_moves_for_balance_before_the_upgrade_is_finished() {
     assert_eq!(cluster.groups[&GroupId::KV].data.len(), 7);
     cluster.world.may_move = true;
     cluster.settle();
-    assert_eq!((&cluster.groups[&GroupId::KV].data & &cluster.world.up).len(), 5);
+    for group in COMMON_GROUPS {
+        assert_eq!((&cluster.groups[&group].data & &cluster.world.up).len(), 5);
+    }
 }
 
 #[test]
@@ -288,7 +290,7 @@ fn nine_nodes_that_die_one_by_one_serve_until_two_are_left_and_are_used_again() 
     }
     cluster.world.up = (1..=9).map(NodeId).collect();
     cluster.settle();
-    assert!(cluster.held().iter().all(|held| (3..=4).contains(held)), "{:?}", cluster.held());
+    assert!(cluster.held().iter().all(|held| (4..=6).contains(held)), "{:?}", cluster.held());
     assert_eq!(cluster.groups[&GroupId::SYSTEM].members.voters.len(), 5);
     assert_eq!(
         Vec::from_iter(&cluster.kinds),
@@ -389,5 +391,5 @@ fn a_thousand_keyspaces_spread_over_five_hundred_nodes() {
     let mut cluster = Cluster::new(500, 1000);
     cluster.run(45);
     assert!(cluster.held().iter().all(|held| (5..=7).contains(held)), "{:?}", cluster.held());
-    assert!(cluster.copies <= 500 + 3300, "{} copies", cluster.copies);
+    assert!(cluster.copies <= 3300, "{} copies", cluster.copies);
 }

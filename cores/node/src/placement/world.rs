@@ -8,8 +8,7 @@ use onefold_types::{GroupId, LogIndex, NodeId, Term};
 use crate::api::{GroupMembers, GroupReport, KeyspaceState, NodeState, NodeStatus, Role};
 use crate::catalog::{Catalog, replicas};
 use crate::placement::CAUGHT_UP_ENTRIES;
-use crate::placement::assignments::Assignments;
-use crate::placement::members::VOTERS_MAX;
+use crate::placement::assignments::{Assignments, OWN_GROUPS};
 use crate::registry::Registry;
 
 /// The cluster's own groups, which every node starts.
@@ -26,7 +25,7 @@ pub struct World {
     pub hosted: usize,
     /// The placed groups, and the nodes that shall hold them. Every node holds the others.
     pub placed: BTreeMap<GroupId, BTreeSet<NodeId>>,
-    /// How many voters each of them shall have where there are as many nodes.
+    /// How many voters each keyspace shall have where there are as many nodes.
     pub replicas: BTreeMap<GroupId, usize>,
     /// The groups that each node that answers has, whatever it is in them.
     pub hosting: BTreeMap<NodeId, BTreeSet<GroupId>>,
@@ -73,19 +72,14 @@ impl World {
         statuses: &BTreeMap<NodeId, NodeStatus>,
         chunks_left: BTreeMap<NodeId, u64>,
     ) -> Self {
-        let mut placed = placed(catalog);
+        let placed = placed(catalog);
         let hosted = COMMON_GROUPS.len() + placed.len();
-        let mut wanted: BTreeMap<_, _> =
-            catalog.all.values().map(|it| (it.group, replicas(&it.name))).collect();
-        for record in assignments.all.values() {
-            placed.insert(GroupId(record.group), record.members.clone());
-            wanted.insert(GroupId(record.group), VOTERS_MAX);
-        }
+        let wanted = catalog.all.values().map(|it| (it.group, replicas(&it.name))).collect();
         let mut groups = views(statuses);
         // A keyspace that goes is led by nobody for long.
         groups.retain(|view| !view.group.is_keyspace() || placed.contains_key(&view.group));
         let groups_of = |status: &NodeStatus| status.groups.iter().map(|it| it.group).collect();
-        Self {
+        let mut world = Self {
             groups,
             hosted,
             placed,
@@ -102,7 +96,29 @@ impl World {
             registry,
             may_move: false,
             dead: BTreeSet::new(),
+        };
+        assignments.holders().into_iter().for_each(|holders| world.place(OWN_GROUPS, holders));
+        world
+    }
+
+    /// These nodes shall hold a group, and those that move with it.
+    pub(super) fn place(&mut self, group: GroupId, nodes: &BTreeSet<NodeId>) {
+        self.placed.extend(moved_with(group).map(|group| (group, nodes.clone())));
+    }
+
+    /// The cluster's own groups as if they were one, if each has a leader. Its members are those of any, and a node
+    /// is ready in it only when it is in all.
+    pub(super) fn own_groups(&self) -> Option<GroupView> {
+        let mut merged = self.group(OWN_GROUPS)?.clone();
+        for group in COMMON_GROUPS {
+            let view = self.group(group)?;
+            merged.lag.retain(|node, _| self.is_ready(view, *node));
+            merged.members.voters.extend(&view.members.voters);
+            merged.members.outgoing.extend(&view.members.outgoing);
+            merged.members.learners.extend(&view.members.learners);
+            merged.members.joining.extend(&view.members.joining);
         }
+        Some(merged)
     }
 
     /// A group, if it has a leader.
@@ -134,6 +150,12 @@ impl World {
         let others = view.members.voters.iter().filter(|voter| **voter != node);
         others.filter(|voter| self.is_ready(view, **voter)).count()
     }
+}
+
+/// The groups that move when this one does, itself included.
+pub(super) fn moved_with(group: GroupId) -> impl Iterator<Item = GroupId> {
+    let is_own = !group.is_keyspace();
+    COMMON_GROUPS.into_iter().filter(move |_| is_own).chain((!is_own).then_some(group))
 }
 
 /// The keyspaces that serve or come, and the nodes that shall hold them.

@@ -16,7 +16,7 @@ use onefold_admin::{ClusterStatus, ServiceInfo, ServiceState, StatusDetails, Wor
 use onefold_client::{Client, ClientError};
 use onefold_image::Cluster;
 use onefold_image::records::{UNFINISHED, Unfinished};
-use onefold_kv::{Kv, RangeRequest};
+use onefold_kv::RangeRequest;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout, timeout_at};
 

@@ -11,9 +11,8 @@ use onefold_kv::{Load, LoadStep, StoreImage};
 use onefold_membership::placement::keyspaces;
 use onefold_node_core::catalog::change;
 use onefold_replica::Consistency;
-use onefold_table::SpaceView;
-use onefold_transport::{Class, RemoteCode, RemoteError, Router, methods};
-use onefold_types::{GroupId, SessionTag};
+use onefold_transport::{Class, Method, RemoteCode, RemoteError, Router, methods};
+use onefold_types::{GroupId, NodeId, SessionTag};
 
 use super::{ImageServer, from_call, from_files, from_kv, require_level, unavailable};
 
@@ -22,6 +21,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(8);
 methods! {
     /// Takes a step in a keyspace that the node has.
     530 pub(super) LoadHere "image.load_here" (GroupId, Load, SessionTag) => bool, Peer on Cluster;
+    /// The epoch of the latest loader, from a node that has the system keyspace.
+    531 EpochHere "image.epoch_here" () => u64, Peer on Cluster;
 }
 
 pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
@@ -37,6 +38,7 @@ pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
             .await
             .map_err(from_kv)
     });
+    router.answer_node(EpochHere, server, async |server, _, ()| epoch_here(&server).await);
 }
 
 async fn apply(
@@ -48,7 +50,8 @@ async fn apply(
     require_level(&server.member).await?;
     match step {
         Step::System(step) => {
-            return server.member.system.load(Load { epoch, step }, tag).await.map_err(from_kv);
+            let holders = server.stores.holders(GroupId::SYSTEM);
+            return load_at(server, holders, (GroupId::SYSTEM, Load { epoch, step }, tag)).await;
         }
         Step::Keys(name, step) => return keys(server, &name, Load { epoch, step }, tag).await,
         Step::Files(steps) => {
@@ -88,26 +91,37 @@ async fn keys(
             format!("the keyspace {name:?} was deleted meanwhile"),
         )
     };
-    let (group, mut holders) = if name == DEFAULT_KEYSPACE {
+    let (group, holders) = if name == DEFAULT_KEYSPACE {
         (GroupId::KV, server.stores.holders(GroupId::KV))
     } else {
         let catalog = server.member.catalog.read().await?;
         let record = catalog.all.get(name).ok_or_else(gone)?;
         (record.group, Vec::from_iter(record.members.iter().copied()))
     };
-    if let Some(kv) = server.stores.local(group) {
-        return kv.load(load, tag).await.map_err(from_kv);
+    load_at(server, holders, (group, load, tag)).await
+}
+
+/// Takes a step in a keyspace: here if it is served from here, else at one of its holders.
+async fn load_at(
+    server: &ImageServer,
+    holders: Vec<NodeId>,
+    request: (GroupId, Load, SessionTag),
+) -> Result<bool, RemoteError> {
+    match server.stores.local(request.0) {
+        Some(kv) => kv.load(request.1, request.2).await.map_err(from_kv),
+        None => ask_holders::<LoadHere>(server, holders, &request).await,
     }
-    holders.retain(|holder| *holder != server.member.id);
-    let (request, mut last) = ((group, load, tag), unavailable("no node holds the keyspace"));
-    for holder in holders {
-        let call = server.member.peers.call::<LoadHere>(
-            holder,
-            Class::Bulk,
-            &request,
-            Bytes::new(),
-            STEP_TIMEOUT,
-        );
+}
+
+async fn ask_holders<M: Method>(
+    server: &ImageServer,
+    holders: Vec<NodeId>,
+    request: &M::Request,
+) -> Result<M::Response, RemoteError> {
+    let mut last = unavailable("no node holds the keyspace");
+    for holder in holders.into_iter().filter(|holder| *holder != server.member.id) {
+        let peers = &server.member.peers;
+        let call = peers.call::<M>(holder, Class::Bulk, request, Bytes::new(), STEP_TIMEOUT);
         match call.await.map_err(from_call) {
             Err(error) if error.code == RemoteCode::Unavailable => last = error,
             answer => return Ok(answer?.0),
@@ -134,18 +148,23 @@ async fn set_keyspace(server: &ImageServer, new: NewKeyspace) -> Result<(), Remo
     Ok(server.member.catalog.change(|catalog| change::set_limits(catalog, &wanted)).await?)
 }
 
-async fn view(server: &ImageServer, group: GroupId) -> Result<SpaceView, RemoteError> {
-    server
-        .member
-        .group(group)
-        .read(Consistency::Linearizable, STEP_TIMEOUT)
-        .await
-        .map_err(unavailable)
+async fn epoch_here(server: &ImageServer) -> Result<u64, RemoteError> {
+    let system = &server.member.routes.system;
+    if !system.is_local() {
+        return Err(unavailable("the system keyspace is not here"));
+    }
+    let view = system.replica().read(Consistency::Linearizable, STEP_TIMEOUT).await;
+    StoreImage(&view.map_err(unavailable)?).epoch().map_err(from_kv)
 }
 
 /// Refuses a loader after whom another one has closed the cluster.
 async fn check_epoch(server: &ImageServer, epoch: u64) -> Result<(), RemoteError> {
-    if StoreImage(&view(server, GroupId::SYSTEM).await?).epoch().map_err(from_kv)? <= epoch {
+    let system = &server.member.routes.system;
+    let latest = match system.is_local() {
+        true => epoch_here(server).await?,
+        false => ask_holders::<EpochHere>(server, system.holders(), &()).await?,
+    };
+    if latest <= epoch {
         return Ok(());
     }
     Err(RemoteError::new(

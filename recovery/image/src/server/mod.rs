@@ -15,12 +15,11 @@ mod read;
 use std::sync::Arc;
 
 use onefold_files::limits::PIECE_BYTES_MAX;
-use onefold_files::{FilesError, LocalFiles, Query};
+use onefold_files::{FilesError, LocalFiles};
 use onefold_kv::{Keyspaces, Kv, KvError, PutRequest};
 use onefold_membership::Membership;
 use onefold_membership::placement::Placement;
 use onefold_transport::{AnyNode, CallError, RemoteCode, RemoteError, Router};
-use onefold_types::GroupId;
 use onefold_worker::Worker;
 
 pub use self::cut::{Contents, Head, contents};
@@ -59,15 +58,16 @@ impl ImageServer {
 /// A member's own cluster, reached through that member.
 pub fn own_cluster(member: &Membership) -> Cluster {
     let address = member.peers.address(member.id).unwrap_or_else(|| member.address.clone());
-    Cluster::new(AnyNode::new(member.peers.clone(), vec![address]))
+    let own = AnyNode::new(member.peers.clone(), vec![address]);
+    Cluster::with_system(own, Arc::new(member.system.clone()))
 }
 
 /// Checks that the cluster takes writes, as this node knows it.
 ///
 /// # Errors
 /// While it is a standby, or a restore fills it.
-pub fn check_writable(member: &Membership) -> Result<(), RemoteError> {
-    Query(&member.group(GroupId::NAMESPACE).view()).check_open().map_err(from_files)
+pub async fn check_writable(files: &LocalFiles) -> Result<(), RemoteError> {
+    files.check_open().await.map_err(from_files)
 }
 
 fn register(server: &Arc<ImageServer>, router: &mut Router) {

@@ -91,7 +91,7 @@ impl LocalFiles {
     /// One pass, if it is worth it; says how many bytes it moved.
     async fn compact(&self, dead_bytes_min: u64) -> Result<Option<u64>, FilesError> {
         let (sparse, live_bytes) = {
-            let view = self.commands.group().view();
+            let view = self.commands.group().replica().view();
             (Query(&view).sparse(CHUNKS_MAX)?, Query(&view).counters()?.live_bytes)
         };
         let worth = dead_bytes_min.max(live_bytes / LIVE_FOR_ONE_DEAD);
@@ -101,7 +101,7 @@ impl LocalFiles {
         let (began, moved) = (Instant::now(), Moved::default());
         let (mut after, mut bytes) = (None, 0);
         loop {
-            let view = self.commands.view().await?;
+            let view = self.commands.reads().own_view().await?;
             let users = Query(&view).users_of(&sparse.chunks, after, PAGE)?;
             drop(view);
             after = users.next;

@@ -1,38 +1,40 @@
-//! The primitives of [`FileSystem`] on a node that hosts the namespace's group.
+//! The primitives of [`FileSystem`] on a node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use onefold_table::SpaceView;
+use onefold_files_core::host::Host;
+use onefold_replica::Consistency;
 use onefold_transport::Peers;
 use onefold_types::{NodeId, Timestamp};
 
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::api::{
-    AppendRequest, Appended, FileInfo, FilePath, FileSystem, FileWriter, FilesError, FilesMetrics,
-    RangeSource, Request, Response, Setting, WriteTarget,
+    AppendRequest, Appended, FileInfo, FileSystem, FileWriter, FilesError, FilesMetrics,
+    RangeSource, Request, Response, WriteTarget,
 };
-use crate::commands::{Commands, DEADLINE};
+use crate::commands::Commands;
 use crate::content::class;
 use crate::durations::FilesDurations;
 use crate::encryption::{FileKey, WHOLE, no_appends};
 use crate::host::NodeHost;
+use crate::lookup::{Found, Lookup};
 use crate::master::Leader;
 use crate::namespace::{Command, Content, FileRecord, Query, Reply, Work};
 use crate::read::{ChunkReader, Counts, LocalSource, OpenFiles};
 use crate::remote::methods::{Append, AppendCall};
 use crate::sessions::Once;
 use crate::versioned::{Hosted, RECENT};
-use crate::write::{Appender, ChunkPool, HeldChunks, LocalWriter, check_append};
+use crate::write::{Appender, Appenders, ChunkPool, HeldChunks, LocalWriter, check_append};
 
 /// The longest that a client waits for a change with one call: less than it waits for an answer.
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// The shortest time between two looks for a change.
-const LOOK_PAUSE: Duration = Duration::from_millis(5);
+/// How long the node on which a file's appends meet may take, before this one appends.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The file system on a node. Cheap to clone; all clones share the node's open chunks.
 #[derive(Clone)]
@@ -44,6 +46,7 @@ pub struct LocalFiles {
     pub(super) reader: ChunkReader,
     pub(super) leader: Leader,
     pub(super) appender: Appender,
+    pub(super) appenders: Arc<Appenders>,
     pub(super) peers: Peers,
     /// See [`for_gateway`](Self::for_gateway).
     pub(super) caller_reads_settings: bool,
@@ -79,7 +82,12 @@ impl LocalFiles {
     /// Whether this node leads the namespace's group, as far as it knows: for work that one node does
     /// for all.
     pub fn leads(&self) -> bool {
-        self.commands.group().leadership().borrow().is_self
+        self.host().term().is_some()
+    }
+
+    /// Whether it [leads](Self::leads), and the namespace takes writes.
+    pub fn leads_open_namespace(&self) -> bool {
+        self.leads() && Query(&self.host().view()).check_open().is_ok()
     }
 
     /// Numbers of this node.
@@ -104,36 +112,13 @@ impl LocalFiles {
 
     /// A file's description and where its bytes are.
     pub(crate) async fn find(&self, bucket: &str, key: &str) -> Result<FileRecord, FilesError> {
-        let view = self.commands.view().await?;
-        Query(&view).file(bucket, key)
+        let lookup = Lookup::File(bucket.to_owned(), key.to_owned());
+        self.commands.look_up(lookup, Consistency::Linearizable).await
     }
 
-    async fn wait(
-        &self,
-        file: &FilePath,
-        etag: &str,
-        timeout: Duration,
-    ) -> Result<FileInfo, FilesError> {
-        let until = Instant::now() + timeout.min(WAIT_MAX);
-        let mut info = self.find(file.bucket(), file.key()).await?.info;
-        let mut applied = self.commands.group().applied_updates();
-        while info.etag == etag {
-            let left = until.saturating_duration_since(Instant::now());
-            // What this node has applied is enough to hear of a change soon.
-            if !matches!(tokio::time::timeout(left, applied.changed()).await, Ok(Ok(()))) {
-                break;
-            }
-            tokio::time::sleep(LOOK_PAUSE.min(left)).await;
-            applied.borrow_and_update();
-            let view = self.commands.group().view();
-            info = Query(&view).file(file.bucket(), file.key())?.info;
-        }
-        Ok(info)
-    }
-
-    /// The state in which a new write finds its bucket's settings: with all that was acknowledged.
-    async fn settings_view(&self) -> Result<SpaceView, FilesError> {
-        self.view(self.caller_reads_settings.then_some(RECENT)).await
+    /// How fresh the state is in which a new write finds its bucket's settings: it has all that was acknowledged.
+    fn settings_consistency(&self) -> Consistency {
+        if self.caller_reads_settings { RECENT } else { Consistency::Linearizable }
     }
 
     /// A writer that stores bytes as they come, and the key with which the caller has to encrypt them.
@@ -144,24 +129,25 @@ impl LocalFiles {
         key: Option<FileKey>,
     ) -> Result<(LocalWriter, Option<FileKey>), FilesError> {
         target.validate()?;
-        let view = match target {
+        let consistency = match target {
             // Where a file ends changes too often for a state that lags.
-            WriteTarget::Record { .. } => self.commands.view().await?,
-            _ => self.settings_view().await?,
+            WriteTarget::Record { .. } => Consistency::Linearizable,
+            _ => self.settings_consistency(),
         };
         // The command checks it again; this is so that nobody sends bytes in vain.
-        target.check(&Query(&view))?;
+        let encrypts: bool =
+            self.commands.look_up(Lookup::Target(target.clone()), consistency).await?;
         let key = match (&mut target, key) {
             (WriteTarget::File { options, .. }, Some(key)) => {
                 key.keep(&mut options.attributes, None);
                 Some(key)
             }
-            (WriteTarget::File { bucket, options, .. }, None)
-                if !options.attributes.is_encrypted() && encrypts(&view, bucket) =>
+            (WriteTarget::File { options, .. }, None)
+                if !options.attributes.is_encrypted() && encrypts =>
             {
                 Some(FileKey::create(&mut options.attributes, None))
             }
-            (WriteTarget::Record { bucket, .. }, _) if encrypts(&view, bucket) => {
+            (WriteTarget::Record { .. }, _) if encrypts => {
                 return Err(no_appends());
             }
             _ => None,
@@ -185,8 +171,7 @@ impl LocalFiles {
         &self.reader
     }
 
-    /// Appends records once, on the node where small appends to all files meet: the one that leads the
-    /// namespace, which has to hear of them anyway.
+    /// Appends records once, on the node where small appends to their file meet.
     pub(crate) async fn append_call(
         &self,
         mut call: AppendCall,
@@ -194,23 +179,25 @@ impl LocalFiles {
     ) -> Result<Appended, FilesError> {
         check_append(&call.request, &bytes)?;
         let mut doubt = None;
-        let leader = self.commands.group().leadership().borrow().leader;
-        let is_small = bytes.len() < PIECE_BYTES_MAX;
-        if let Some(leader) = leader.filter(|_| is_small && !call.is_forwarded && !self.leads()) {
+        let may_forward = bytes.len() < PIECE_BYTES_MAX && !call.is_forwarded;
+        if let Some(node) = may_forward.then(|| self.other_appender(&call.request)).flatten() {
             call.is_forwarded = true;
             let class = class(bytes.len());
-            let there = self.peers.call::<Append>(leader, class, &call, bytes.clone(), DEADLINE);
+            let there =
+                self.peers.call::<Append>(node, class, &call, bytes.clone(), FORWARD_TIMEOUT);
             match there.await {
                 Ok((answer, _)) => return answer,
                 // Whatever became of it there, it is carried out once.
                 Err(error) => {
-                    tracing::info!(%leader, %error, "appending on this node instead");
+                    tracing::info!(%node, %error, "appending on this node instead");
+                    self.appenders.note_failure(node);
                     doubt = (!error.is_unsent()).then(|| error.to_string());
                 }
             }
         }
         let appended = async {
-            if encrypts(&self.settings_view().await?, &call.request.bucket) {
+            let lookup = Lookup::Encrypts(call.request.bucket.clone());
+            if self.commands.look_up(lookup, self.settings_consistency()).await? {
                 return Err(no_appends());
             }
             self.appender.append(call.request, bytes, call.once).await
@@ -222,11 +209,14 @@ impl LocalFiles {
             (appended, _) => appended,
         }
     }
-}
 
-/// Whether a bucket encrypts by default.
-fn encrypts(view: &SpaceView, bucket: &str) -> bool {
-    matches!(Query(view).setting(bucket, Setting::Encryption), Ok(Some(_)))
+    /// The node on which the appends to a file meet, unless it is this one.
+    fn other_appender(&self, request: &AppendRequest) -> Option<NodeId> {
+        let host = self.host();
+        let staying = &host.hosts() - &host.leaving();
+        let chosen = self.appenders.choose((&request.bucket, &request.key), staying.into_iter());
+        chosen.filter(|node| *node != host.node())
+    }
 }
 
 #[async_trait]
@@ -235,11 +225,14 @@ impl FileSystem for LocalFiles {
         if let Request::CompleteUpload { bucket, key, upload, parts, .. } = &request {
             self.confirm_parts((bucket, key, upload), parts).await?;
         }
-        match request.into() {
+        match request.clone().into() {
             Work::Change(command) => self.commands.run(&command).await?.into_response(),
-            Work::Question(ask) => ask(Query(&self.commands.view().await?)),
+            Work::Question(_) => {
+                self.commands.look_up(Lookup::Request(request), Consistency::Linearizable).await
+            }
             Work::Wait { file, etag, timeout } => {
-                self.wait(&file, &etag, timeout).await.map(Response::File)
+                let changed = self.commands.reads().await_change(file, etag, timeout.min(WAIT_MAX));
+                changed.await.map(Response::File)
             }
             Work::Usage => self.leader.usage().await.map(Response::Usage),
         }
@@ -269,10 +262,7 @@ impl Hosted for LocalFiles {
         self.commands.run(&command).await
     }
 
-    async fn view(&self, lag_max: Option<Duration>) -> Result<SpaceView, FilesError> {
-        match lag_max {
-            Some(lag_max) => self.commands.recent_view(lag_max).await,
-            None => self.commands.view().await,
-        }
+    async fn look_up(&self, lookup: Lookup, consistency: Consistency) -> Result<Found, FilesError> {
+        self.commands.reads().look_up(lookup, consistency).await
     }
 }

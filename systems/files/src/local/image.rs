@@ -1,6 +1,8 @@
 //! The access to a node's files that taking and loading a cluster image need.
 
 use bytes::Bytes;
+use onefold_files_core::read::keep_chunks;
+use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_types::{ChunkId, SessionTag};
 
@@ -8,6 +10,7 @@ use super::LocalFiles;
 use crate::api::FilesError;
 use crate::content::Extent;
 use crate::image::Load;
+use crate::lookup::Lookup;
 use crate::namespace::{COMMAND_CHUNKS_MAX, Command, Query};
 
 impl LocalFiles {
@@ -35,11 +38,37 @@ impl LocalFiles {
     /// # Errors
     /// When the namespace does not answer.
     pub async fn keep_all_of(&self, earlier: SpaceView) -> Result<(), FilesError> {
-        let now = self.commands.view().await?;
-        let looking = move || Query(&now).garbage_needed_by(&Query(&earlier));
-        let needed = tokio::task::spawn_blocking(looking).await;
-        self.keep(&needed.map_err(|error| FilesError::Internal { reason: error.to_string() })??)
-            .await
+        if self.commands.group().is_local() {
+            let now = self.commands.reads().own_view().await?;
+            let needed = blocking(move || Query(&now).garbage_needed_by(&Query(&earlier))).await?;
+            return self.keep(&needed).await;
+        }
+        // The replica has moved away since, so another node says which of the chunks are garbage now.
+        let mut after = None;
+        loop {
+            let earlier = earlier.clone();
+            let chunks =
+                blocking(move || Query(&earlier).chunks(after, COMMAND_CHUNKS_MAX)).await?;
+            let Some(last) = chunks.last() else { return Ok(()) };
+            after = Some(*last);
+            keep_chunks(self.host(), chunks.into_iter().collect()).await?;
+        }
+    }
+
+    /// Checks that the namespace takes writes, as far as the nearest replica knows.
+    ///
+    /// # Errors
+    /// While the cluster is a standby or a restore fills it, or when no replica answers.
+    pub async fn check_open(&self) -> Result<(), FilesError> {
+        self.commands.look_up(Lookup::Open, Consistency::Local).await
+    }
+
+    /// The buckets that a restore has begun to fill, as far as the nearest replica knows.
+    ///
+    /// # Errors
+    /// When no replica answers.
+    pub async fn buckets_being_restored(&self) -> Result<Vec<String>, FilesError> {
+        self.commands.look_up(Lookup::BucketsBeingRestored, Consistency::Local).await
     }
 
     /// At most a piece of a chunk, verified.
@@ -49,4 +78,11 @@ impl LocalFiles {
     pub async fn read_piece(&self, piece: Extent) -> Result<Bytes, FilesError> {
         self.reader.read(piece).await
     }
+}
+
+async fn blocking(
+    scan: impl FnOnce() -> Result<Vec<ChunkId>, FilesError> + Send + 'static,
+) -> Result<Vec<ChunkId>, FilesError> {
+    let scanned = tokio::task::spawn_blocking(scan).await;
+    scanned.map_err(|error| FilesError::Internal { reason: error.to_string() })?
 }

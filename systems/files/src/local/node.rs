@@ -8,7 +8,7 @@ use onefold_cipher::Vault;
 use onefold_files_core::host::Host;
 use onefold_files_core::master::{Master, MasterConfig};
 use onefold_files_core::read::keep_chunks;
-use onefold_replica::Group;
+use onefold_replica::{Group, RoutedGroup};
 use onefold_transport::{Peers, Router};
 use onefold_types::{ClusterId, Locations, NodeId};
 use onefold_worker::Worker;
@@ -94,10 +94,11 @@ impl FilesNode {
         peers: Peers,
     ) -> Result<Self, StoreError> {
         let (_, is_upgraded) = tokio::sync::watch::channel(Some(true));
-        Self::start_in(Vault::default(), is_upgraded, config, group, peers).await
+        Self::start_in(Vault::default(), is_upgraded, config, RoutedGroup::new(group), peers).await
     }
 
-    /// As [`Self::start`], for chunks that are kept in a vault, in a cluster that may have older nodes.
+    /// As [`Self::start`], for chunks that are kept in a vault, in a cluster that may have older nodes, and
+    /// nodes without a replica of the namespace.
     ///
     /// # Errors
     /// As [`start`](Self::start).
@@ -105,7 +106,7 @@ impl FilesNode {
         vault: Vault,
         is_upgraded: IsUpgraded,
         config: FilesConfig,
-        group: Group,
+        group: RoutedGroup,
         peers: Peers,
     ) -> Result<Self, StoreError> {
         let FilesConfig { node, cluster, folder, garbage_grace, undelete_grace, .. } = config;
@@ -120,7 +121,7 @@ impl FilesNode {
             Err(StoreError::Io { path, source: std::io::Error::other(error) })
         })?;
         let chunks = ChunkServer::new(store, peers.clone(), copy_bytes_per_second);
-        let commands = Commands::new(group, is_upgraded);
+        let commands = Commands::new(group, peers.clone(), is_upgraded);
         let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
         let host = NodeHost::new(commands.clone(), chunks, tasks.clone(), shutdown.clone());
         let master = Master::new(host.clone(), MasterConfig { garbage_grace, undelete_grace });
@@ -141,6 +142,7 @@ impl FilesNode {
             reader,
             leader,
             appender,
+            appenders: Default::default(),
             peers,
             caller_reads_settings: false,
         };
@@ -161,6 +163,7 @@ impl FilesNode {
         self.host.0.chunks.register(router);
         self.scrubber.register(router);
         self.files.leader.register(router);
+        self.files.commands.reads().register(router);
         self.remote.register(router);
     }
 
@@ -172,6 +175,11 @@ impl FilesNode {
     /// Its background workers.
     pub fn workers(&self) -> &[Worker] {
         &self.workers
+    }
+
+    /// Tells which nodes the cluster has, beside those that hold the namespace. Every node has to be told.
+    pub fn set_members(&self, nodes: BTreeSet<NodeId>) {
+        *self.host.0.members.write() = nodes;
     }
 
     /// Tells which nodes leave the cluster, or have left it: they get no new chunks, and what they

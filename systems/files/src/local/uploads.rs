@@ -1,10 +1,14 @@
 //! The check before a multipart upload is completed: days may have passed since its parts were stored.
 
+use std::collections::BTreeMap;
+
 use onefold_files_core::write::{Unconfirmed, confirm};
+use onefold_replica::Consistency;
 
 use super::LocalFiles;
 use crate::api::FilesError;
-use crate::namespace::{Extent, Query};
+use crate::lookup::Lookup;
+use crate::namespace::{Content, Extent};
 
 impl LocalFiles {
     /// Makes sure that running nodes have the bytes of the chosen parts. The upload stays open after a
@@ -14,7 +18,9 @@ impl LocalFiles {
         upload: (&str, &str, &str),
         chosen: &[(u16, String)],
     ) -> Result<(), FilesError> {
-        let mut stored = match Query(&self.commands.view().await?).part_contents(upload) {
+        let lookup = Lookup::Parts(upload.0.to_owned(), upload.1.to_owned(), upload.2.to_owned());
+        let found = self.commands.look_up(lookup, Consistency::Linearizable).await;
+        let mut stored: BTreeMap<u16, Content> = match found {
             Ok(stored) => stored,
             // The command says so itself, unless it is the retry of one that completed the upload.
             Err(FilesError::NoSuchUpload { .. } | FilesError::NoSuchBucket { .. }) => return Ok(()),

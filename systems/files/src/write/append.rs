@@ -11,6 +11,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use onefold_replica::Consistency;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -19,7 +20,8 @@ use crate::api::limits::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use crate::api::{AppendRequest, Appended, FilesError, validate_key};
 use crate::commands::Commands;
 use crate::durations::Timer;
-use crate::namespace::{Command, Extent, Query, Reply};
+use crate::lookup::Lookup;
+use crate::namespace::{Command, Extent, FileRecord, Reply};
 use crate::read::ChunkReader;
 use crate::sessions::Once;
 
@@ -173,9 +175,10 @@ impl Appender {
     }
 
     async fn try_join(&self, bucket: &str, key: &str) -> Result<(), FilesError> {
-        let Some((row, file)) = Query(&self.0.commands.group().view()).row(bucket, key)? else {
-            return Ok(());
-        };
+        let lookup = Lookup::Row(bucket.to_owned(), key.to_owned());
+        let found: Option<(Bytes, FileRecord)> =
+            self.0.commands.look_up(lookup, Consistency::Local).await?;
+        let Some((row, file)) = found else { return Ok(()) };
         let is_short = |extent: &&Extent| extent.length < SHORT_BYTES && !extent.is_zeros();
         let short: Vec<_> = file.content.extents.iter().filter(is_short).copied().collect();
         if short.len() <= SHORT_EXTENTS_MAX {

@@ -9,6 +9,7 @@
 //! Records that are appended to a file go the same way, each file's behind each other in one chunk.
 
 mod append;
+mod appenders;
 mod writer;
 
 use onefold_files_core::write;
@@ -16,6 +17,7 @@ use onefold_files_core::write;
 pub(crate) use self::append::{Appender, check as check_append};
 pub(crate) use self::writer::LocalWriter;
 use crate::master::Leader;
+pub(crate) use appenders::Appenders;
 
 pub(crate) type ChunkPool = write::ChunkPool<Leader>;
 pub(crate) type HeldChunks = write::HeldChunks<parking_lot::RawMutex>;

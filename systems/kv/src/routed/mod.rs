@@ -67,6 +67,11 @@ impl RoutedKv {
         }
     }
 
+    /// Whether this node's replica serves now.
+    pub fn is_local(&self) -> bool {
+        self.route().borrow().local().is_some()
+    }
+
     /// The store that serves now.
     fn target(&self) -> Arc<dyn Kv> {
         let Inner { group, peers, target, written } = &*self.inner;

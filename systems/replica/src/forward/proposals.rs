@@ -80,7 +80,8 @@ pub(crate) async fn forward(
 async fn run(shared: Arc<Shared>, cell: Arc<GroupCell>) {
     // Whatever else is ready to run may have commands for the same call.
     tokio::task::yield_now().await;
-    let mut leadership = cell.leadership.subscribe();
+    let (mut leadership, mut routed) =
+        (cell.leadership.subscribe(), cell.routed_leadership.subscribe());
     loop {
         let items = {
             let mut state = lock(&cell.forwarding_proposals);
@@ -93,11 +94,18 @@ async fn run(shared: Arc<Shared>, cell: Arc<GroupCell>) {
         };
         let leader = items[0].leader;
         leadership.mark_unchanged();
+        routed.mark_unchanged();
+        let is_replaced = async {
+            tokio::select! {
+                () = replaced(leader, &mut leadership) => {}
+                () = replaced(leader, &mut routed) => {}
+            }
+        };
         let mut call = Box::pin(call(shared.clone(), cell.clone(), items));
         tokio::select! {
             () = &mut call => {}
             // The one that was asked may be gone. It holds up nobody who has a command for the next.
-            () = replaced(leader, &mut leadership) => {
+            () = is_replaced => {
                 // Sent to it, these would take up every call again until a connection times out.
                 let unsent = lock(&cell.forwarding_proposals).withdraw(leader);
                 for item in unsent {

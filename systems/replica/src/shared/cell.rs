@@ -36,6 +36,8 @@ pub(crate) struct GroupCell {
     /// To the thread that applies its entries.
     applier: OnceLock<Arc<Queue>>,
     pub(crate) leadership: watch::Sender<Leadership>,
+    /// Of a [`RoutedGroup`](crate::RoutedGroup): the same while this node is a member, else what one has told it.
+    pub(crate) routed_leadership: watch::Sender<Leadership>,
     pub(crate) published: Arc<Published>,
     role: AtomicU8,
     is_removed: AtomicBool,
@@ -70,6 +72,7 @@ impl GroupCell {
             gathered: AtomicU64::default(),
             applier: OnceLock::new(),
             leadership: watch::Sender::new(Leadership::default()),
+            routed_leadership: watch::Sender::default(),
             published: Arc::default(),
             root: Mutex::default(),
             role: AtomicU8::default(),
