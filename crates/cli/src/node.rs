@@ -74,7 +74,7 @@ pub enum NodeCommand {
         #[arg(long)]
         no_wait: bool,
     },
-    /// Announce that a node will be silent for a while, so that it keeps its votes and keyspaces meanwhile.
+    /// Announce that a node will be silent for a while, so that it keeps its votes, keyspaces and chunks meanwhile.
     Maintenance {
         /// The node's number.
         node: u64,

@@ -13,6 +13,7 @@ use onefold_disaster::{Fence, ForceOptions, begin_forcing, finish_forcing};
 use onefold_etcd::Directory;
 use onefold_membership::joining::duplicate::until_duplicated;
 use onefold_membership::joining::{Joined, PeerConfig, join};
+use onefold_membership::placement::maintenance;
 use onefold_monitoring::http::HttpPort;
 use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::not_ready;
@@ -216,8 +217,10 @@ async fn until_stop(
     let on_change = |registry: &Registry| update_systems(systems, registry);
     let witnesses = || member.routes.system.holders();
     let mut failure = member.host.failure();
+    let set_maintenance = |until| systems.files.set_maintenance(until);
     tokio::select! {
         () = shutdown.cancelled() => Ok(()),
+        never = maintenance::watch(member, &set_maintenance).then(|()| std::future::pending()) => never,
         never = report_ready(config, parts, notify).then(|()| std::future::pending()) => never,
         removed = registry_sync.until_removed(&on_change) => {
             removed?;

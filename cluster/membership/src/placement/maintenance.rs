@@ -1,4 +1,4 @@
-//! Announced maintenance: a node keeps its seats until it ends, however long it is silent.
+//! Announced maintenance: a node keeps its seats and its chunks until it ends, however long it is silent.
 //!
 //! ```text
 //! maintenance/<node>   when it ends, in milliseconds since 1970
@@ -6,18 +6,36 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use onefold_admin::{Maintenance, NodeState, SetMaintenance};
 use onefold_kv::{KeyValue, Kv, KvError, PutRequest, RangeRequest};
 use onefold_node_core::registry::ChangeRefused;
 use onefold_transport::{RemoteCode, RemoteError, Router};
-use onefold_types::{NodeId, Timestamp};
+use onefold_types::{GroupId, NodeId, Timestamp};
 
 use super::wall_time;
 use crate::error::MembershipError;
 use crate::member::Membership;
 
 const PREFIX: &str = "maintenance/";
+
+/// Well below the 5 s for which a node has to be silent before its chunks are copied.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Tells `on_read` when the maintenance of each node ends, while this node leads the namespace. Never ends.
+pub async fn watch(member: &Membership, on_read: &(dyn Fn(BTreeMap<NodeId, Timestamp>) + Sync)) {
+    loop {
+        let leads = member.group(GroupId::NAMESPACE).leadership().borrow().is_self;
+        if leads {
+            match read(member).await {
+                Ok(until) => on_read(until),
+                Err(error) => tracing::debug!("reading which nodes are under maintenance: {error}"),
+            }
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
 
 /// When the last maintenance of each node ends or has ended, by this node's replica.
 pub(super) async fn read(member: &Membership) -> Result<BTreeMap<NodeId, Timestamp>, KvError> {

@@ -7,7 +7,7 @@
 pub mod controller;
 mod events;
 pub mod keyspaces;
-mod maintenance;
+pub mod maintenance;
 pub mod nodes;
 pub mod pinned;
 mod steps;

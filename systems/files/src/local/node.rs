@@ -1,6 +1,6 @@
 //! What a node runs for files: its chunkserver, its share of the leader's work, its heartbeat.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use onefold_files_core::master::{Master, MasterConfig};
 use onefold_files_core::read::keep_chunks;
 use onefold_replica::{Group, RoutedGroup};
 use onefold_transport::{Peers, Router};
-use onefold_types::{ClusterId, Locations, NodeId};
+use onefold_types::{ClusterId, Locations, NodeId, Timestamp};
 use onefold_worker::Worker;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -193,6 +193,12 @@ impl FilesNode {
     /// be told.
     pub fn set_locations(&self, locations: Locations) {
         *self.host.0.locations.write() = locations.into();
+    }
+
+    /// Tells until when nodes are under maintenance: a chunk with two good replicas waits for its third on
+    /// such a node. Whichever node leads the namespace has to be told within 5 s of its election.
+    pub fn set_maintenance(&self, until: BTreeMap<NodeId, Timestamp>) {
+        self.files.leader.master.set_maintenance(until);
     }
 
     /// Stops the node's work and waits until it has ended.

@@ -114,6 +114,42 @@ async fn a_node_that_returns_keeps_what_it_has_and_gets_what_it_missed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "waits twice until a node counts as dead"]
+async fn the_chunks_of_a_node_under_maintenance_are_not_copied() {
+    let mut cluster = Cluster::start(4).await;
+    let node = cluster.follower().await;
+    let files = cluster.files(node % 4 + 1);
+    put(&cluster.files(node), "x", &content(100_000, 1)).await.unwrap();
+    let is_held_by = async |count: usize, with_node: bool| {
+        let is_so = |it: &BTreeSet<u64>| it.len() == count && it.contains(&node) == with_node;
+        eventually("the record lists these replicas", || async {
+            hosts(&files, "x").await.filter(is_so)
+        })
+        .await;
+    };
+    let waits_uncopied = async || {
+        let usage = eventually("a replica is missed", || async {
+            files.usage().await.ok().filter(|usage| usage.chunks_under_replicated == 1)
+        })
+        .await;
+        assert_eq!((usage.missing_bytes, usage.copied_bytes_per_second), (0, 0));
+    };
+
+    // The chunk is open, so its seal leaves the node out.
+    cluster.set_maintenance(&[node]);
+    cluster.stop(node).await;
+    is_held_by(2, false).await;
+    waits_uncopied().await;
+    cluster.restart(node).await;
+    is_held_by(3, true).await;
+
+    cluster.stop(node).await;
+    waits_uncopied().await;
+    cluster.set_maintenance(&[]);
+    is_held_by(3, false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_new_node_fills_up_and_then_nothing_moves() {
     let mut cluster = Cluster::start(4).await;
     cluster.stop(4).await;

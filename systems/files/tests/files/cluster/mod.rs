@@ -16,7 +16,7 @@ use onefold_log::{Log, LogOptions};
 use onefold_replica::{Formation, Group, GroupSpec, Host, HostConfig};
 use onefold_table::MemoryTable;
 use onefold_transport::{Identity, IdentityCell, Limits, Peers, Router, Server};
-use onefold_types::{ClusterId, GroupId, Locations, NodeId};
+use onefold_types::{ClusterId, GroupId, Locations, NodeId, Timestamp};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -126,6 +126,14 @@ impl Cluster {
     pub(crate) fn set_leaving(&self, nodes: &[u64]) {
         for node in self.nodes.iter().flatten() {
             node.files.set_leaving(nodes.iter().copied().map(NodeId).collect());
+        }
+    }
+
+    /// Tells every running node which ones are under maintenance, for good.
+    pub(crate) fn set_maintenance(&self, nodes: &[u64]) {
+        let for_good = |node: &u64| (NodeId(*node), Timestamp(u64::MAX));
+        for node in self.nodes.iter().flatten() {
+            node.files.set_maintenance(nodes.iter().map(for_good).collect());
         }
     }
 
