@@ -307,6 +307,32 @@ fn services_leave_a_node_that_lets_nothing_in() {
 }
 
 #[test]
+#[ignore = "slow: seven nodes, two of which fail"]
+fn services_of_a_large_cluster_leave_nodes_that_hang_or_let_nothing_in() {
+    let mut nodes = Nodes::start(7, &[]);
+    // Three pairs use six nodes, so also one without a replica of the system group.
+    let mut counters = [("a", "durable"), ("b", "pair"), ("c", "pair")]
+        .map(|(name, mode)| nodes.deploy(name, mode));
+    let (hanging, _) = nodes.members(&counters[0]);
+    assert!(nodes.run(&["service", "move", "c"]).status.success());
+    let (closed, _) = nodes.members(&counters[2]);
+    let open = (1..=7).rfind(|node| ![hanging, closed].contains(node)).expect("there are seven");
+    counters.iter_mut().for_each(|counter| nodes.count(counter, open));
+    nodes.close_firewall(closed);
+    counters.iter_mut().for_each(|counter| nodes.count(counter, open));
+    for counter in &counters {
+        nodes.until("both members are elsewhere", || {
+            let (primary, backup) = nodes.members(counter);
+            (primary != closed && backup != closed).then_some(())
+        });
+    }
+    let process = Pid::from_child(&nodes.processes[&nodes.places[&hanging]]);
+    kill_process(process, Signal::STOP).expect("it runs");
+    counters.iter_mut().for_each(|counter| nodes.count(counter, open));
+    assert!(!nodes.logs().contains("begun anew"), "{}", nodes.logs());
+}
+
+#[test]
 #[ignore = "slow: five nodes, two of which are drained and removed"]
 fn a_pair_outlives_the_removal_of_both_its_nodes_at_once() {
     let mut nodes = Nodes::start(5, &[]);
