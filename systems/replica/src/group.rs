@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_raft::MembershipChange;
 use onefold_table::SpaceView;
-use onefold_types::{GroupId, Leadership, LogIndex, NodeId, SessionTag};
+use onefold_types::{GroupId, Leadership, LogIndex, NodeId, SessionTag, Term};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -127,11 +127,12 @@ impl Group {
     }
 
     /// Has a replica that has left the group give up its data. It keeps what it has promised as a voter, and
-    /// becomes whole again by a snapshot if the node is added again. False if it leads or installs a snapshot,
-    /// or the host has stopped.
-    pub async fn retire(&self) -> bool {
+    /// becomes whole again by a snapshot if the node is added again. `left_by` is the term and the commit index of a
+    /// leader that did not list this node. False if it was added again after that, leads or installs a snapshot, or
+    /// if the host has stopped.
+    pub async fn retire(&self, left_by: (Term, LogIndex)) -> bool {
         let (reply, answer) = oneshot::channel();
-        self.shared.inbox.report(Event::Retire { group: self.cell.id, reply });
+        self.shared.inbox.report(Event::Retire { group: self.cell.id, left_by, reply });
         answer.await.unwrap_or(false)
     }
 

@@ -12,7 +12,7 @@ use onefold_node_core::placement::{KeyspaceStep, Place, Step, World, assignments
 use onefold_node_core::{catalog, registry};
 use onefold_replica::{Group, MembershipChange, Route, TransferError};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
-use onefold_types::{GroupId, NodeId};
+use onefold_types::{GroupId, LogIndex, NodeId, Term};
 
 use super::Placement;
 use crate::level::STATUS_TIMEOUT;
@@ -39,8 +39,8 @@ methods! {
     345 pub DrainClients "node.take_leave" () => (), Peer on Cluster;
     /// Answered when a node no longer serves from its replica of a group, which it is about to leave.
     366 ReleaseReplica "node.release_replica" GroupId => (), Peer on Cluster;
-    /// Has a node that has left a group give up its replica.
-    367 RetireReplica "node.retire_replica" GroupId => (), Peer on Cluster;
+    /// Has a node give up its replica of a group whose leader, at this term and commit index, did not list it.
+    367 RetireReplica "node.retire_replica" (GroupId, (Term, LogIndex)) => (), Peer on Cluster;
 }
 
 /// Whether a step was taken.
@@ -57,7 +57,9 @@ pub(super) async fn take(member: &Membership, step: Step, world: &World) -> Outc
             order_hand_over(member, group, from, to).await?;
         }
         Step::Retire(group, id) => {
-            member.peers.ask::<RetireReplica>(id, &group, STATUS_TIMEOUT).await?;
+            let view = world.group(group).expect("a retirement is planned from its leader's view");
+            let order = (group, (view.term, view.commit));
+            member.peers.ask::<RetireReplica>(id, &order, STATUS_TIMEOUT).await?;
         }
         Step::Settle(id) => {
             tracing::info!("node {id} has joined");
@@ -181,8 +183,8 @@ pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
             .await
             .map_err(|_| RemoteError::new(RemoteCode::Conflict, "the replica is still served from"))
     });
-    router.answer_node(RetireReplica, placement, async |placement, _, group| {
-        retire(&placement, group).await
+    router.answer_node(RetireReplica, placement, async |placement, _, (group, left_by)| {
+        retire(&placement, group, left_by).await
     });
     router.answer_node(ChangeMembers, member, async |member, _, (group, change)| {
         change_members(&member, group, change).await
@@ -201,13 +203,17 @@ async fn until_released(placement: &Placement, group: GroupId) {
     let _ = placement.member.routes.files.route().wait_for(|route| *route != Route::Local).await;
 }
 
-async fn retire(placement: &Placement, group: GroupId) -> Result<(), RemoteError> {
+async fn retire(
+    placement: &Placement,
+    group: GroupId,
+    left_by: (Term, LogIndex),
+) -> Result<(), RemoteError> {
     let member = &placement.member;
     let (catalog, assignments) = (member.catalog.get(), member.assignments.get());
     let holders = catalog.of_group(group).map(|record| &record.members).or(assignments.of(group));
     // The order may be late, or this node's records.
     let is_unwanted = holders.is_some_and(|holders| !holders.contains(&member.id));
-    if !is_unwanted || !hosted(member, group)?.retire().await {
+    if !is_unwanted || !hosted(member, group)?.retire(left_by).await {
         return Err(RemoteError::new(RemoteCode::Conflict, "the replica is still in use"));
     }
     tracing::info!("has given up its replica of {}", group_name(group));

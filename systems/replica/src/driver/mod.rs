@@ -132,9 +132,7 @@ fn step(
             out.forget(group);
             let _ = gone.send(());
         }
-        Event::Retire { group, reply } => {
-            // The order does not say how old it is, so a late one is obeyed.
-            let left_by = (onefold_types::Term(u64::MAX), onefold_types::LogIndex::ZERO);
+        Event::Retire { group, left_by, reply } => {
             let _ = reply.send(consensus.retire(out, group, left_by)?);
         }
         Event::ChangeMembership { group, change, reply } => {

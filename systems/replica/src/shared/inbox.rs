@@ -13,7 +13,7 @@ use bytes::Bytes;
 use onefold_raft::MembershipChange;
 use onefold_replica_core::consensus::{self, Arrived, ChangeStep, GroupSetup, Report};
 use onefold_replica_core::metrics::NodeCounters;
-use onefold_types::{GroupId, LogIndex, NodeId, share};
+use onefold_types::{GroupId, LogIndex, NodeId, Term, share};
 use tokio::sync::oneshot;
 
 use super::cell::GroupCell;
@@ -46,7 +46,7 @@ pub(crate) enum Event {
     /// A group that is destroyed in the table shall be taken part in no more.
     GroupDestroyed { group: GroupId, gone: oneshot::Sender<()> },
     /// A replica that has left its group shall give up its state.
-    Retire { group: GroupId, reply: oneshot::Sender<bool> },
+    Retire { group: GroupId, left_by: (Term, LogIndex), reply: oneshot::Sender<bool> },
     /// Somebody asked for other members.
     ChangeMembership {
         group: GroupId,

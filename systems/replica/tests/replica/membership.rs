@@ -313,10 +313,12 @@ async fn a_replica_that_retires_keeps_its_term_and_its_place_in_the_log_and_can_
     let group = cluster.group(leader);
     propose(&group, "put before 1").await.expect("a majority");
     cluster.agreed().await;
-    assert!(!group.retire().await, "a leader does not retire");
+    let position = || (group.status().term, group.status().commit);
+    assert!(!group.retire(position()).await, "a leader does not retire");
     group.change_membership(remove([leaver.get()]), LONG).await.expect("a majority");
     let before = cluster.group(leaver).status();
-    assert!(cluster.group(leaver).retire().await);
+    let left_by = position();
+    assert!(cluster.group(leaver).retire(left_by).await);
     propose(&group, "put meanwhile 2").await.expect("a majority");
 
     cluster.stop(leaver).await;
@@ -334,6 +336,7 @@ async fn a_replica_that_retires_keeps_its_term_and_its_place_in_the_log_and_can_
     voters(&retired, 1..=3).await;
     cluster.agreed().await;
     eventually("the retirement ends", || async { (!retired.is_retired()).then_some(()) }).await;
+    assert!(!retired.retire(left_by).await, "the order is from before it was added again");
     drop(retired);
     cluster.stop(leaver).await;
     cluster.restart(leaver).await;
