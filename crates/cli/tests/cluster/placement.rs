@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
+use std::path::Path;
 
 use serde_json::Value;
 
@@ -10,6 +11,9 @@ use crate::local_cluster::{LocalCluster, TIMEOUT, free_base_port, onefold};
 use crate::planned::{ask, under_load};
 
 const KV: u64 = 2;
+
+/// The groups `system`, `kv` and `files`.
+const OWN_GROUPS: [u64; 3] = [1, KV, 3];
 
 fn status(cluster: &LocalCluster) -> Value {
     serde_json::from_slice(&cluster.run(&["status", "--events", "--output=json"]).stdout)
@@ -45,6 +49,31 @@ fn wait_until_on(
         found.len() == count && holders(&status, group) == found && are_right(&found)
     });
     found
+}
+
+/// Waits until the cluster's own groups are all on the same five nodes, which are as `are_right` says.
+fn wait_until_own_groups_on(
+    cluster: &mut LocalCluster,
+    are_right: impl Fn(&BTreeSet<u64>) -> bool,
+) {
+    let on = OWN_GROUPS.map(|group| wait_until_on(cluster, group, 5, &are_right));
+    assert!(on.iter().all(|nodes| *nodes == on[0]), "{on:?}");
+}
+
+/// Replaces a file through one node, and finds its new content through another. It lies in the namespace's
+/// record or in a chunk, by turns.
+fn write_and_read(folder: &Path, writer: &str, reader: &str, round: usize) {
+    let content = format!("{round}\n").repeat(if round.is_multiple_of(3) { 10 } else { 10_000 });
+    let local = folder.join("file");
+    std::fs::write(&local, &content).expect("the folder is writable");
+    let through = |node: &str, arguments: &[&str]| {
+        let output = onefold().args(["--endpoint", node, "fs"]).args(arguments).output();
+        let output = output.expect("the program starts");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        output.stdout
+    };
+    through(writer, &["put", local.to_str().expect("a plain path"), "/files/file"]);
+    assert!(through(reader, &["cat", "/files/file"]) == content.as_bytes(), "round {round}");
 }
 
 /// A watch of the key "key" at one node, over plain HTTP.
@@ -93,20 +122,29 @@ fn put(address: &str) -> u64 {
 }
 
 #[test]
-fn the_default_keyspace_moves_away_and_back_under_load_and_no_client_notices() {
+fn the_clusters_own_groups_move_away_and_back_under_load_and_no_client_notices() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 5);
     cluster.act_on_nodes(&["add"]);
-    assert!(!wait_until_on(&mut cluster, KV, 5, |_| true).contains(&6));
+    wait_until_own_groups_on(&mut cluster, |nodes| !nodes.contains(&6));
+    cluster.must(&["fs", "mkdir", "/files"]);
     let mut watches: Vec<_> = cluster.nodes.iter().map(|node| Watch::start(&node.etcd)).collect();
 
     let first = cluster.leader(KV);
+    let peers = [first, 6].map(|id| cluster.nodes[id as usize - 1].peer.clone());
     under_load(&mut cluster, "moves", |cluster| {
-        cluster.must(&["node", "drain", &first.to_string()]);
-        wait_until_on(cluster, KV, 5, |nodes| !nodes.contains(&first));
-        cluster.must(&["node", "drain", "--undo", &first.to_string()]);
-        cluster.must(&["node", "drain", "6"]);
-        wait_until_on(cluster, KV, 5, |nodes| nodes.contains(&first) && !nodes.contains(&6));
+        std::thread::scope(|scope| {
+            let moving = scope.spawn(|| {
+                cluster.must(&["node", "drain", &first.to_string()]);
+                wait_until_own_groups_on(cluster, |nodes| !nodes.contains(&first));
+                cluster.must(&["node", "drain", "--undo", &first.to_string()]);
+                cluster.must(&["node", "drain", "6"]);
+                wait_until_own_groups_on(cluster, |it| it.contains(&first) && !it.contains(&6));
+            });
+            for round in (0..).take_while(|_| !moving.is_finished()) {
+                write_and_read(folder.path(), &peers[round % 2], &peers[1 - round % 2], round);
+            }
+        });
     });
     let revision = put(&cluster.nodes[5].etcd);
     watches.iter_mut().for_each(|watch| watch.follow_to(revision));
@@ -118,7 +156,8 @@ fn the_default_keyspace_moves_away_and_back_under_load_and_no_client_notices() {
     cluster.wait_for("node 6 to be ready", |_| {
         ask(&without.http, "GET /readyz", "").is_ok_and(|it| it.0.ends_with("200 OK"))
     });
-    assert!(!holders(&status(&cluster), KV).contains(&6));
+    assert!(OWN_GROUPS.iter().all(|group| !holders(&status(&cluster), *group).contains(&6)));
+    (0..3).for_each(|round| write_and_read(folder.path(), &without.peer, &without.peer, round));
     let revision = put(&without.etcd);
     let file = folder.path().join("snapshot.db");
     let file = file.to_str().expect("a plain path");

@@ -42,6 +42,6 @@ const SEEDS_TO_FIND_A_BUG: u64 = 200;
 
 #[test]
 fn every_bug_put_in_on_purpose_is_found() {
-    let hints = [(Sabotage::LeaseIgnored, 52), (Sabotage::CopyUnverified, 56)];
+    let hints = [(Sabotage::LeaseIgnored, 8), (Sabotage::CopyUnverified, 56)];
     seeds::find_bugs(&files::SIMULATION, &hints, 0..SEEDS_TO_FIND_A_BUG);
 }
