@@ -6,6 +6,7 @@ use core::time::Duration;
 use onefold_types::{GroupId, LogIndex};
 
 use crate::placement::World;
+use crate::placement::world::moved_with;
 
 /// A replica weighs 1, and 1 more for each so many bytes.
 const BYTES_PER_WEIGHT: u64 = 256 << 20;
@@ -64,11 +65,13 @@ impl Loads {
         self.rates.get(&group).map_or(0, |rate| rate.recent * 1000 / AVERAGE_MS)
     }
 
-    /// What a replica of a group weighs.
+    /// What a replica weighs of a group and those that move with it.
     pub(super) fn weight(&self, group: GroupId, measure: Measure) -> u64 {
         match measure {
-            Measure::Space => 1 + self.bytes(group) / BYTES_PER_WEIGHT,
-            Measure::Writes => self.writes_per_second(group),
+            Measure::Space => {
+                1 + moved_with(group).map(|it| self.bytes(it)).sum::<u64>() / BYTES_PER_WEIGHT
+            }
+            Measure::Writes => moved_with(group).map(|it| self.writes_per_second(it)).sum(),
         }
     }
 

@@ -19,7 +19,6 @@ use onefold_types::{GroupId, Locations, NodeId, Spread};
 use super::assignments::OWN_GROUPS;
 use super::load::{Loads, Measure};
 use super::members::{VOTERS_MAX, VOTERS_MIN};
-use super::world::moved_with;
 use crate::api::NodeState;
 use crate::placement::{GroupView, World};
 
@@ -350,7 +349,7 @@ impl<'a> Round<'a> {
             return None;
         }
         let measure = self.conditions.loads.measure(group);
-        let weight = self.weight(group, measure);
+        let weight = self.conditions.loads.weight(group, measure);
         // Less than the weight would only swap the roles of the two; the rest is against sizes and rates that drift.
         let gain_min = weight + (weight / 2).max(1);
         let heaviest = counted.iter().map(|node| self.load(measure, *node)).max()?;
@@ -466,11 +465,7 @@ impl<'a> Round<'a> {
     }
 
     fn size(&self, group: GroupId) -> u64 {
-        self.weight(group, Measure::Space)
-    }
-
-    fn weight(&self, group: GroupId, measure: Measure) -> u64 {
-        moved_with(group).map(|group| self.conditions.loads.weight(group, measure)).sum()
+        self.conditions.loads.weight(group, Measure::Space)
     }
 
     fn load(&self, measure: Measure, node: NodeId) -> u64 {
@@ -479,13 +474,15 @@ impl<'a> Round<'a> {
 
     fn add_load(&mut self, group: GroupId, node: NodeId) {
         for measure in [Measure::Space, Measure::Writes] {
-            *self.loads.entry((measure, node)).or_default() += self.weight(group, measure);
+            *self.loads.entry((measure, node)).or_default() +=
+                self.conditions.loads.weight(group, measure);
         }
     }
 
     fn remove_load(&mut self, group: GroupId, node: NodeId) {
         for measure in [Measure::Space, Measure::Writes] {
-            *self.loads.entry((measure, node)).or_default() -= self.weight(group, measure);
+            *self.loads.entry((measure, node)).or_default() -=
+                self.conditions.loads.weight(group, measure);
         }
     }
 }

@@ -222,9 +222,11 @@ impl Cluster {
         }
     }
 
-    /// How many placed groups each node holds that answers.
+    /// How many placed groups each node holds that answers; the cluster's own count as one.
     fn held(&self) -> Vec<usize> {
-        let count = |node| self.world.placed.values().filter(|it| it.contains(node)).count();
+        let units =
+            || self.world.placed.iter().filter(|(id, _)| id.is_keyspace() || **id == GroupId::KV);
+        let count = |node| units().filter(|(_, it)| it.contains(node)).count();
         self.world.up.iter().map(count).collect()
     }
 
@@ -241,11 +243,11 @@ impl Cluster {
 fn replicas_spread_evenly_over_new_nodes_with_few_copies_to_spare() {
     let mut cluster = Cluster::new(12, 40);
     cluster.settle();
-    assert!(cluster.held().iter().all(|held| (11..=12).contains(held)), "{:?}", cluster.held());
+    assert!(cluster.held().iter().all(|held| (10..=11).contains(held)), "{:?}", cluster.held());
     let holders = &cluster.groups[&GroupId::SYSTEM].data;
     assert_eq!(holders.len(), 5);
     assert!(COMMON_GROUPS.iter().all(|group| cluster.groups[group].data == *holders));
-    // Nine nodes need about eleven replicas each.
+    // Nine nodes need about ten replicas each.
     assert!(cluster.copies <= 9 * 13, "{} copies", cluster.copies);
 }
 
@@ -290,7 +292,7 @@ fn nine_nodes_that_die_one_by_one_serve_until_two_are_left_and_are_used_again() 
     }
     cluster.world.up = (1..=9).map(NodeId).collect();
     cluster.settle();
-    assert!(cluster.held().iter().all(|held| (4..=6).contains(held)), "{:?}", cluster.held());
+    assert!(cluster.held().iter().all(|held| (3..=4).contains(held)), "{:?}", cluster.held());
     assert_eq!(cluster.groups[&GroupId::SYSTEM].members.voters.len(), 5);
     assert_eq!(
         Vec::from_iter(&cluster.kinds),
