@@ -88,6 +88,9 @@ impl Authorizer for NodeAuthorizer {
     }
 
     async fn authorize(&self, request: Request<'_>) -> Result<(), Denial> {
+        if self.directory.is_unread() {
+            self.directory.load(&self.stores()?.system, true).await.map_err(unavailable)?;
+        }
         let owner = self.directory.with(|it| it.permissions_of_owner(request.principal));
         let mut decision = self.decide_for_owner(owner, request).await;
         if let Err(Denial::Denied(_)) = decision {

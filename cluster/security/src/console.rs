@@ -99,6 +99,10 @@ impl ConsoleAuthenticator {
 #[async_trait]
 impl onefold_console::Authenticator for ConsoleAuthenticator {
     async fn secret(&self) -> Result<Key, RemoteError> {
+        // No session is valid without the secret, so none is judged before the users are known.
+        if self.0.security.directory.is_unread() {
+            self.0.security.directory.load(&self.0.system, true).await.map_err(unavailable)?;
+        }
         let stored = match self.find(SECRET_KEY.to_owned()).await? {
             None => put_first(&self.0, PutRequest::new(SECRET_KEY, Key::random().reveal())).await?,
             stored => stored,

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use onefold_transport::{RemoteError, Router, methods};
+use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 
 use crate::AccessControl;
 use crate::PEER_TIMEOUT;
@@ -18,7 +18,11 @@ methods! {
 }
 
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
-    router.answer_node(CatchUp, control, async |control, _, ()| catch_up(&control).await);
+    router.answer_node(CatchUp, control, async |control, _, ()| {
+        // It goes on when the caller has stopped waiting, as it does while this node turns to another holder.
+        let loading = tokio::spawn(async move { catch_up(&control).await });
+        loading.await.map_err(|error| RemoteError::new(RemoteCode::Internal, error.to_string()))?
+    });
 }
 
 async fn catch_up(control: &AccessControl) -> Result<(), RemoteError> {

@@ -55,7 +55,7 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
     });
     router.answer(ListRights, control, async |control, after| list(&control, after, None).await);
     router.answer(CreateUserKey, control, async |control, (name, new)| {
-        create_key(&control, &name, new).await
+        propagated(&control, create_key(&control, &name, new)).await
     });
 }
 

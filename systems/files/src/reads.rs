@@ -64,6 +64,10 @@ impl Reads {
     pub(crate) fn register(self: &Arc<Self>, router: &mut Router) {
         router.answer_node(LookUp, self, async |reads, _, (lookup, consistency, seen)| {
             let view = reads.while_local(reads.view(consistency, seen)).await.ok_or_else(moved)?;
+            // Another holder may be better off.
+            if let Err(FilesError::Unavailable { reason }) = view {
+                return Err(RemoteError::new(RemoteCode::Unavailable, reason));
+            }
             let applied = reads.group.replica().applied();
             let lookup = Arc::into_inner(lookup).expect("nobody else has what was just decoded");
             Ok((view.and_then(|view| lookup.answer(Query(&view))), applied))

@@ -35,7 +35,7 @@ struct Cluster {
     observed: Observation,
     /// Entries that a group commits in each round.
     writes: BTreeMap<GroupId, u64>,
-    /// Nodes on which no data arrives.
+    /// Nodes on which no data arrives, but that of the small system group.
     full: BTreeSet<NodeId>,
     /// One in so many steps is lost, and the controller changes ten times less often; zero for never.
     loss: u64,
@@ -117,7 +117,8 @@ impl Cluster {
                 members.learners.remove(&node);
                 members.voters.insert(node);
             }
-            for node in &(&members.learners & &world.up) - &self.full {
+            let has_room = |node: &NodeId| id == GroupId::SYSTEM || !self.full.contains(node);
+            for node in (&members.learners & &world.up).into_iter().filter(has_room) {
                 self.copies += usize::from(group.data.insert(node));
             }
             group.commit += self.writes.get(&id).copied().unwrap_or_default();
@@ -347,6 +348,26 @@ fn a_draining_node_is_emptied_and_a_full_one_is_given_up_as_a_target() {
         groups.all(|it| !it.members.voters.contains(&NodeId(1)) && it.members.voters.len() >= 3)
     );
     assert_eq!(cluster.held()[0], 0);
+}
+
+#[test]
+fn a_node_that_takes_only_one_of_the_own_groups_is_given_up_for_another() {
+    for full in [6, 7] {
+        let mut cluster = Cluster::new(5, 0);
+        cluster.settle();
+        for node in [6, 7].map(NodeId) {
+            let record = NodeRecord::new(node, "h", Some(1), NodeState::Joining);
+            cluster.world.registry.all.insert(node, record);
+            cluster.world.up.insert(node);
+        }
+        cluster.settle();
+        cluster.full.insert(NodeId(full));
+        cluster.kill(1);
+        cluster.run(DEAD_AFTER_S + 400);
+        for group in COMMON_GROUPS {
+            assert_eq!(cluster.groups[&group].members.voters, set(&[2, 3, 4, 5, 13 - full]));
+        }
+    }
 }
 
 #[test]

@@ -106,18 +106,20 @@ impl World {
         self.placed.extend(moved_with(group).map(|group| (group, nodes.clone())));
     }
 
-    /// The cluster's own groups as if they were one, if each has a leader. Its members are those of any, and a node
-    /// is ready in it only when it is in all.
+    /// The cluster's own groups as if they were one, if each has a leader. Its members are those of any; a node
+    /// votes in it, or is ready, only when it does or is in all.
     pub(super) fn own_groups(&self) -> Option<GroupView> {
         let mut merged = self.group(OWN_GROUPS)?.clone();
         for group in COMMON_GROUPS {
             let view = self.group(group)?;
             merged.lag.retain(|node, _| self.is_ready(view, *node));
-            merged.members.voters.extend(&view.members.voters);
+            merged.members.voters.retain(|node| view.members.voters.contains(node));
+            merged.members.learners.extend(&view.members.voters);
             merged.members.outgoing.extend(&view.members.outgoing);
             merged.members.learners.extend(&view.members.learners);
             merged.members.joining.extend(&view.members.joining);
         }
+        merged.members.learners = &merged.members.learners - &merged.members.voters;
         Some(merged)
     }
 

@@ -7,6 +7,7 @@ mod search;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -63,6 +64,8 @@ struct State {
     search: watch::Sender<Search>,
     is_wanted: watch::Sender<bool>,
     route: watch::Sender<Route>,
+    /// Whether the replica has not applied what another member knew to be committed a poll ago.
+    is_lagging: AtomicBool,
 }
 
 impl RoutedGroup {
@@ -73,6 +76,7 @@ impl RoutedGroup {
             search: watch::Sender::new(Search::new(status.node, &status.voters)),
             is_wanted: watch::Sender::new(true),
             route: watch::Sender::new(Route::Local),
+            is_lagging: false.into(),
             replica,
         });
         state.update();
@@ -167,6 +171,8 @@ impl State {
                 false => MISS_PAUSE_STEP.saturating_mul(misses.max(1)).min(MISS_PAUSE_MAX),
             })
             .await;
+            let is_behind = self.replica.applied() < self.search.borrow().commit();
+            self.is_lagging.store(is_behind && is_local && has_leader, Ordering::Relaxed);
         }
     }
 
@@ -229,7 +235,9 @@ impl State {
 
     fn describe(&self) -> Answer {
         let (status, search) = (self.replica.status(), self.search.borrow());
+        let is_lagging = status.is_state_lost || self.is_lagging.load(Ordering::Relaxed);
         match self.is_member(&status, &search) {
+            true if is_lagging => Answer::Lagging(Location::of(&status), status.commit),
             true => Answer::Member(Location::of(&status), status.commit),
             false => Answer::Ask(search.holders()),
         }

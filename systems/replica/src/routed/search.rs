@@ -42,6 +42,8 @@ pub(super) enum Answer {
     Member(Location, LogIndex),
     /// It is none, and asks these nodes itself.
     Ask(Vec<NodeId>),
+    /// As `Member`, but its state is so far behind that it had better not be read.
+    Lagging(Location, LogIndex),
 }
 
 /// What one node has found out about a group.
@@ -56,8 +58,8 @@ pub(super) struct Search {
     source: Option<NodeId>,
     /// Calls since the last answer that named a leader.
     misses: usize,
-    /// Advances with each miss.
-    turn: usize,
+    /// The place among the holders after that of the last one that was missed.
+    next_place: usize,
     answers: usize,
 }
 
@@ -65,7 +67,7 @@ impl Search {
     /// The search of `node`, whose own replica names these voters.
     pub(super) fn new(node: NodeId, voters: &BTreeSet<NodeId>) -> Self {
         let holders = voters.iter().copied().filter(|voter| *voter != node).collect();
-        Self { node, known: None, holders, source: None, misses: 0, turn: 0, answers: 0 }
+        Self { node, known: None, holders, source: None, misses: 0, next_place: 0, answers: 0 }
     }
 
     /// The latest location that had a leader.
@@ -76,6 +78,11 @@ impl Search {
     /// Who leads, unless every holder has since failed to name a leader.
     pub(super) fn leader(&self) -> Option<NodeId> {
         self.location().filter(|_| !self.has_asked_all())?.leader
+    }
+
+    /// How far the log was committed at the last answer.
+    pub(super) fn commit(&self) -> LogIndex {
+        self.known.as_ref().map_or(LogIndex::ZERO, |(_, commit)| *commit)
     }
 
     pub(super) fn misses(&self) -> usize {
@@ -99,14 +106,14 @@ impl Search {
     pub(super) fn holders(&self) -> Vec<NodeId> {
         let mut holders = self.holders.clone();
         let first = holders.iter().position(|holder| Some(*holder) == self.source);
-        let first = first.unwrap_or_else(|| self.place(0, holders.len()));
+        let first = first.unwrap_or_else(|| self.home(holders.len()));
         holders.rotate_left(first);
         holders
     }
 
     /// Each node begins at another place.
-    fn place(&self, turn: usize, count: usize) -> usize {
-        (self.node.get() as usize).wrapping_add(turn) % count.max(1)
+    fn home(&self, count: usize) -> usize {
+        self.node.get() as usize % count.max(1)
     }
 
     /// Whom to ask next. When no holder has helped, every other call goes to one of `all` nodes.
@@ -120,15 +127,17 @@ impl Search {
                 return Some(*other);
             }
         }
-        // A follower notices within an election when the leader dies; a call to the leader would only time out.
-        let mut holders = self.holders.clone();
-        if holders.len() > 1 && self.misses == 0 {
-            holders.retain(|holder| Some(*holder) != self.leader());
-            if self.source.is_some_and(|source| holders.contains(&source)) && !self.is_due_home() {
-                return self.source;
-            }
+        if self.misses > 0 || self.holders.len() < 2 {
+            return self.holders.get(self.next_place % self.holders.len().max(1)).copied();
         }
-        holders.get(self.place(self.turn, holders.len())).copied()
+        // A follower notices within an election when the leader dies; a call to the leader would only time out.
+        let mut followers = self.holders.clone();
+        followers.retain(|holder| Some(*holder) != self.leader());
+        let place = match self.source.filter(|_| !self.is_due_home()) {
+            Some(source) => followers.partition_point(|follower| *follower < source),
+            None => self.home(followers.len()),
+        };
+        Some(followers[place % followers.len()])
     }
 
     fn is_due_home(&self) -> bool {
@@ -137,14 +146,20 @@ impl Search {
 
     /// Takes in what a node has answered; none if it has not.
     pub(super) fn heard(&mut self, from: NodeId, answer: Option<Answer>) {
-        let was_holder = self.holders.contains(&from);
+        let answer = match answer {
+            // The last holder of a round is better than none.
+            Some(Answer::Lagging(location, commit)) if self.misses + 1 >= self.holders.len() => {
+                Some(Answer::Member(location, commit))
+            }
+            answer => answer,
+        };
         match answer {
             Some(Answer::Member(location, commit)) if !self.is_stale(&location, commit) => {
                 self.set_holders(location.voters.iter().copied());
                 if location.leader.is_some() {
                     let commit = self.known.as_ref().map_or(commit, |known| known.1.max(commit));
                     (self.known, self.source) = (Some((location, commit)), Some(from));
-                    (self.misses, self.turn, self.answers) = (0, 0, self.answers + 1);
+                    (self.misses, self.answers) = (0, self.answers + 1);
                     return;
                 }
             }
@@ -158,7 +173,9 @@ impl Search {
             _ => {}
         }
         self.misses += 1;
-        self.turn += usize::from(was_holder);
+        if let Some(place) = self.holders.iter().position(|holder| *holder == from) {
+            self.next_place = place + 1;
+        }
     }
 
     fn is_stale(&self, location: &Location, commit: LogIndex) -> bool {
@@ -233,6 +250,23 @@ mod tests {
         search.heard(NodeId(2), member(2, Some(1), &[1, 2, 3], 30));
         assert_eq!(search.holders(), [4, 5, 6].map(NodeId));
         assert_eq!(search.leader(), Some(NodeId(4)));
+    }
+
+    #[test]
+    fn a_holder_that_lags_is_left_unless_all_do() {
+        let lagging = |answer| match answer {
+            Some(Answer::Member(location, commit)) => Some(Answer::Lagging(location, commit)),
+            other => other,
+        };
+        let well = || member(1, Some(1), &[1, 2, 3], 5);
+        let mut search = Search::new(NodeId(9), &nodes(1..=3));
+        let first = ask(&mut search, 3, |_| well())[2];
+        ask(&mut search, 4, |node| if node == first { lagging(well()) } else { well() });
+        assert_ne!(search.holders()[0].get(), first);
+        for _ in 0..10 {
+            ask(&mut search, 1, |_| lagging(well()));
+            assert_eq!(search.leader(), Some(NodeId(1)));
+        }
     }
 
     #[test]
