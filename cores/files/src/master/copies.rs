@@ -109,7 +109,7 @@ impl<H: Host> Master<H> {
     }
 
     /// Chunks that may have too few replicas: a page of those whose records say so, and of those on
-    /// nodes that are dead or leave.
+    /// nodes that are dead or leave; and those with a damaged replica, whose copy may have failed.
     fn suspects(
         &self,
         term: u64,
@@ -117,7 +117,7 @@ impl<H: Host> Master<H> {
         nodes: &Nodes,
     ) -> Result<BTreeSet<ChunkId>, FilesError> {
         let query = Query(view);
-        let mut suspects = BTreeSet::new();
+        let mut suspects: BTreeSet<_> = nodes.damaged.iter().map(|(chunk, _)| *chunk).collect();
         for replicas in 1..nodes.wanted() {
             let cursor = self.state(term).copies.under_replicated.get(&replicas).copied().flatten();
             let page = query.under_replicated_chunks(replicas, cursor, PAGE)?;

@@ -57,7 +57,12 @@ impl Supervisor {
         if self.abandoned_for(service, view) < waiting_time(&known) && may_return {
             return;
         }
-        let Some(node) = self.choose(absent, None).await else { return };
+        let Some(node) = self.choose(absent.clone(), None).await else { return };
+        // Choosing takes time, in which a member may have returned with the state.
+        let has_returned = |node| absent.contains(&node) && !self.absent().contains(&node);
+        if view.members().any(has_returned) {
+            return;
+        }
         tracing::warn!(service, %node, "nobody runs the service any more: this node shall");
         let next = match view.epoch.0 {
             0 => View { primary: node, ..view },
