@@ -236,10 +236,9 @@ impl Latest {
 #[cfg(test)]
 mod tests {
     use onefold_admin::{Rights, User};
-    use onefold_authz::LoginId;
+    use onefold_authz::{LoginId, Revocations};
 
     use super::*;
-    use crate::record::Revocations;
 
     fn directory(role: Role, revocations: Option<Revocations>) -> Directory {
         let user = User { name: "ann".to_owned(), role };

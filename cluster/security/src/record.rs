@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use onefold_admin::{Rights, User};
-use onefold_authz::{LoginId, Subject};
+use onefold_authz::{Revocations, Subject};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const USERS: &str = "security/users/";
@@ -18,17 +18,6 @@ pub(crate) struct UserRecord {
     pub(crate) rights: Rights,
     /// Present from the first change of role or revocation on: the user's certificates no longer tell the truth.
     pub(crate) revocations: Option<Revocations>,
-}
-
-/// Which of a user's certificates are void.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Revocations {
-    pub(crate) logins: BTreeSet<LoginId>,
-    /// Certificates of the cluster's own CA with a lower generation are void.
-    pub(crate) generation: u32,
-    /// How often the role was changed. By it two sites tell which of them has the later role.
-    #[serde(default)]
-    pub(crate) role_changes: u32,
 }
 
 impl UserRecord {

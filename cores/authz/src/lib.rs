@@ -40,5 +40,5 @@ pub use authorizer::{
 };
 pub use decision::{Basis, Decision};
 pub use permissions::{Permissions, Source};
-pub use principal::{Denial, InvalidLoginId, LoginId, Principal, Role, Subject};
+pub use principal::{Denial, InvalidLoginId, LoginId, Principal, Revocations, Role, Subject};
 pub use rules::{Actor, Context, decide};

@@ -1,6 +1,7 @@
 //! Who asks.
 
 use alloc::borrow::ToOwned;
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use core::fmt;
@@ -74,6 +75,18 @@ impl Subject {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct LoginId(u64);
+
+/// Which of a user's certificates are void, as the user's record has it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revocations {
+    /// Single ones.
+    pub logins: BTreeSet<LoginId>,
+    /// Certificates of the cluster's own CA with a lower generation are void.
+    pub generation: u32,
+    /// How often the role was changed. By it two sites tell which of them has the later role.
+    #[serde(default)]
+    pub role_changes: u32,
+}
 
 /// Text that is no [`LoginId`].
 #[derive(Debug, thiserror::Error)]

@@ -3,24 +3,13 @@
 //! Revocations stand in a user's record, which `onefold-security` defines. A standby that replaced its record, or
 //! kept its own administrator's, would otherwise lose those of one site.
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use onefold_authz::Revocations;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Revocations {
-    logins: BTreeSet<String>,
-    generation: u32,
-    #[serde(default)]
-    role_changes: u32,
-}
-
-impl Revocations {
-    fn of(record: &Value) -> Self {
-        Self::deserialize(&record["amended"]["revocations"]).unwrap_or_default()
-    }
+fn revocations(record: &Value) -> Revocations {
+    Revocations::deserialize(&record["amended"]["revocations"]).unwrap_or_default()
 }
 
 /// What the target stores of a user whose name both sites have: the source's record, or with `keeps_own` its own,
@@ -29,7 +18,7 @@ pub(crate) fn merged(source: &Bytes, target: &Bytes, keeps_own: bool) -> Bytes {
     let unchanged = if keeps_own { target } else { source }.clone();
     let read = |bytes: &Bytes| serde_json::from_slice::<Value>(bytes).ok().filter(Value::is_object);
     let (Some(source), Some(target)) = (read(source), read(target)) else { return unchanged };
-    let (theirs, ours) = (Revocations::of(&source), Revocations::of(&target));
+    let (theirs, ours) = (revocations(&source), revocations(&target));
     // Another user of the same name takes the place of the target's, whose generations end with it.
     let is_one_person = keeps_own || source["number"] == target["number"];
     let (mut record, before) = if keeps_own { (target, &ours) } else { (source, &theirs) };
@@ -37,7 +26,7 @@ pub(crate) fn merged(source: &Bytes, target: &Bytes, keeps_own: bool) -> Bytes {
     let mut both = Revocations { role_changes: before.role_changes, ..theirs.clone() };
     // A later generation has voided all that the target lists, so the list does not grow for ever.
     if theirs.generation <= ours.generation {
-        both.logins.extend(ours.logins.iter().cloned());
+        both.logins.extend(ours.logins.iter().copied());
     }
     if is_one_person {
         both.generation = theirs.generation.max(ours.generation);
@@ -61,6 +50,7 @@ mod tests {
         if generation == 0 && logins.is_empty() {
             return json!({ "number": number, "rights": rights });
         }
+        let logins: Vec<_> = logins.iter().map(|digit| digit.repeat(16)).collect();
         let revocations = json!({ "logins": logins, "generation": generation, "role_changes": 0 });
         let amended = json!({ "rights": rights, "revocations": revocations });
         json!({ "number": number, "rights": null, "amended": amended })
