@@ -68,6 +68,8 @@ impl Ports {
     /// Opens and closes ports as services come and go, until it shall stop; then open requests end first.
     pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
         let mut news = self.supervisor.catalog.subscribe();
+        // The services may have been read before this began.
+        news.mark_changed();
         let mut looks = tokio::time::interval(std::time::Duration::from_secs(1));
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
