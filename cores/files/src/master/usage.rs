@@ -44,11 +44,12 @@ impl<H: Host> Master<H> {
         for replicas in 1..wanted {
             weak.extend(query.under_replicated_chunks(replicas, None, COUNTED_MAX)?);
         }
-        let dead = servers.iter().filter(|server| !server.alive).map(|server| server.node);
+        // `nodes` may be a moment older, and would count the replicas of a node that is shown as dead.
+        let dead: BTreeSet<_> = servers.iter().filter(|it| !it.alive).map(|it| it.node).collect();
         let mut leaving = BTreeMap::new();
         // One bound for all dead nodes, or a large outage would have every record read each time.
         let counted_max = weak.len() + COUNTED_MAX;
-        for node in dead.filter(|node| !nodes.leaving.contains(node)) {
+        for &node in dead.difference(&nodes.leaving) {
             weak.extend(query.chunks_on(node, None, counted_max - weak.len())?);
         }
         for &node in &nodes.leaving {
@@ -61,7 +62,9 @@ impl<H: Host> Master<H> {
             let record = query.chunk(chunk)?.filter(|record| !record.is_gone(time));
             let Some(record) = record else { continue };
             let is_there = |node: &&_| {
-                nodes.alive.contains(*node) && !nodes.damaged.contains(&(chunk, **node))
+                nodes.alive.contains(*node)
+                    && !dead.contains(*node)
+                    && !nodes.damaged.contains(&(chunk, **node))
             };
             let good = record.replicas.iter().filter(is_there).count();
             under += u64::from(good < wanted);

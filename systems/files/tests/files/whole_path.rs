@@ -6,7 +6,7 @@ use crate::cluster::{BUCKET, Cluster, chunk_files, content, eventually, get, put
 use futures::TryStreamExt;
 use onefold_files::{
     Condition, CopyOptions, CreateOptions, FileSystem, FilesError, FinishOptions, ListRequest,
-    Removal, SplitRequest, Usage,
+    Removal, ServerUsage, SplitRequest, Usage,
 };
 use onefold_types::ClusterId;
 
@@ -313,7 +313,9 @@ async fn a_dead_nodes_chunks_are_replicated_again() {
     cluster.stop(holder.unwrap()).await;
     eventually("the dead node is noticed", || async {
         let usage = usage(&files).await?;
-        usage.servers.iter().any(|server| !server.alive).then_some(())
+        // Another node may not have been heard of yet.
+        let is_right = |server: &ServerUsage| server.alive == (Some(server.node.get()) != holder);
+        usage.servers.iter().all(is_right).then_some(())
     })
     .await;
     all_replicated(&files).await;
