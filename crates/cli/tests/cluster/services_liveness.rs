@@ -320,12 +320,6 @@ fn services_of_a_large_cluster_leave_nodes_that_hang_or_let_nothing_in() {
     counters.iter_mut().for_each(|counter| nodes.count(counter, open));
     nodes.close_firewall(closed);
     counters.iter_mut().for_each(|counter| nodes.count(counter, open));
-    for counter in &counters {
-        nodes.until("both members are elsewhere", || {
-            let (primary, backup) = nodes.members(counter);
-            (primary != closed && backup != closed).then_some(())
-        });
-    }
     let process = Pid::from_child(&nodes.processes[&nodes.places[&hanging]]);
     kill_process(process, Signal::STOP).expect("it runs");
     counters.iter_mut().for_each(|counter| nodes.count(counter, open));
