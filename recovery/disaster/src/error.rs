@@ -41,10 +41,10 @@ pub enum RecoveryError {
         /// What it says.
         reason: onefold_transport::Refusal,
     },
-    /// One of the groups that are on every node has no data here.
+    /// One of the cluster's own groups has no data here.
     #[error(
-        "the data of the group {group} is not in {paths}: it was not received yet, or lost with the \
-         table. Use another node's directory (`onefold node inspect` compares them), or restore a backup"
+        "the data of the group {group} is not in {paths}: other nodes hold it, it was not received \
+         yet, or it was lost with the table. Use another node's directory (`onefold node inspect` compares them), or restore a backup"
     )]
     NoState {
         /// The directories.
