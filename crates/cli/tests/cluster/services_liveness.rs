@@ -172,6 +172,17 @@ impl Nodes {
         serde_json::from_value(log["members"].clone()).expect("nodes")
     }
 
+    /// The nodes that hold the system group, once they are five.
+    fn system_holders(&self) -> BTreeSet<u64> {
+        self.until("the system group is on five nodes", || {
+            let status = self.json(&["status", "--placement"]);
+            let system =
+                status["placement"]["groups"].as_array()?.iter().find(|it| it["group"] == 1)?;
+            let voters: BTreeSet<u64> = serde_json::from_value(system["voters"].clone()).ok()?;
+            (voters.len() == 5).then_some(voters)
+        })
+    }
+
     /// Deploys a counter, and waits until it has a backup.
     pub fn deploy(&mut self, name: &str, mode: &str) -> Counter {
         let port = self.base_port + 70 + 10 * self.services;
@@ -234,20 +245,26 @@ fn durable_services_run_away_from_their_log_and_nodes_stop_while_it_has_no_major
     }
     assert!(!primaries.is_subset(&holders), "{primaries:?} all hold the log");
 
-    let (counter, primary, backup) = nodes.until("a primary holds the log", || {
+    // Three holders of the log die, the primary last. The system group has to keep its majority.
+    assert_eq!(holders.len(), 5);
+    let system = nodes.system_holders();
+    let (counter, victims, backup) = nodes.until("a primary holds the log", || {
         counters.iter().find_map(|counter| {
             let (primary, backup) = nodes.members(counter);
-            if holders.contains(&backup) && !holders.contains(&primary) {
-                nodes.run(&["service", "move", &counter.name]);
+            let mut victims = Vec::from_iter(&holders - &[primary, backup].into());
+            victims.sort_by_key(|node| system.contains(node));
+            let victims = [victims[0], victims[1], primary];
+            let spares_system = victims.iter().any(|node| !system.contains(node));
+            if holders.contains(&primary) && spares_system {
+                return Some((counter, victims, backup));
             }
-            holders.contains(&primary).then_some((counter, primary, backup))
+            nodes.run(&["service", "move", &counter.name]);
+            None
         })
     });
-    assert_eq!(holders.len(), 5);
-    for other in holders.iter().filter(|node| ![primary, backup].contains(node)).take(2) {
-        nodes.end(*other, Signal::KILL);
+    for victim in victims {
+        nodes.end(victim, Signal::KILL);
     }
-    nodes.end(primary, Signal::KILL);
     nodes.until("the backup takes over, and says why it cannot", || {
         let status = nodes.json(&["service", "status", &counter.name]);
         let is_explained = status["problem"].as_str()?.contains("its log has no majority");
@@ -354,7 +371,9 @@ fn a_pair_outlives_the_removal_of_both_its_nodes_at_once() {
 fn deploy_fails_and_leaves_nothing_when_the_service_cannot_serve() {
     let mut nodes = Nodes::start(7, &[]);
     nodes.deploy("first", "durable");
-    for node in nodes.log_holders().into_iter().take(3) {
+    let (mut victims, system) = (Vec::from_iter(nodes.log_holders()), nodes.system_holders());
+    victims.sort_by_key(|node| system.contains(node));
+    for node in victims.into_iter().take(3) {
         nodes.end(node, Signal::KILL);
     }
     let port = (nodes.base_port + 80).to_string();
