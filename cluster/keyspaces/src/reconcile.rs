@@ -107,7 +107,7 @@ impl Reconciler {
                 self.apply(&catalog, group).await;
             }
             self.worker.record(&self.failures.values().next().map_or(Ok(()), Err));
-            self.route_own_groups();
+            self.route_default_keyspace();
             if std::mem::take(&mut self.are_ports_stale) || is_due {
                 self.ports.set(&self.wanted_ports).await;
             }
@@ -229,7 +229,7 @@ impl Reconciler {
     }
 
     /// Has calls find the cluster's own groups where they are now.
-    fn route_own_groups(&mut self) {
+    fn route_default_keyspace(&mut self) {
         let (frontend, assignments) = (&*self.frontend, self.member.assignments.get());
         let default = self.replicas.get(&GroupId::KV);
         self.routes.update(frontend, GroupId::KV, assignments.of(GroupId::KV), default);
