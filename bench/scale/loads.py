@@ -57,6 +57,12 @@ class Bench:
         # The paths of the objects that were put, by their size.
         self.stored: dict[int, list[str]] = {}
         self.numbers = itertools.count()
+        # Buckets that are older than the groups of the namespace would move during the loads.
+        wait_until(
+            "the namespace has its groups",
+            lambda: len(cluster.ask("fs", "groups")) > len(cluster.nodes) // 3 - 1,
+        )
+        cluster.settle()
         cluster.run("fs", "mkdir", *(f"/{bucket}" for bucket in self.buckets))
         cluster.settle()
         self.idle = idle_cores(cluster.nodes, IDLE_SECONDS)

@@ -50,7 +50,7 @@ pub use onefold_node_core::api::*;
 pub use onefold_pair::{Epoch, Mode, ModuleId, Position};
 pub use onefold_worker::{WorkerError, WorkerState, WorkerStatus};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
-pub use placement::{GetEvents, GetPlacement, SetMaintenance};
+pub use placement::{GetEvents, GetPlacement, GiveUpNamespaceGroup, SetMaintenance};
 pub use services::{
     Compilation, DeployService, GetCompilation, GetServiceLog, ListServices, MoveService,
     NewService, Protocol, RemoveService, ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport,

@@ -1,7 +1,7 @@
 //! Calls about where replicas are, what moves, and what has happened. A node of 0.2.0 does not know them.
 
 use onefold_transport::methods;
-use onefold_types::Timestamp;
+use onefold_types::{GroupId, Timestamp};
 
 use crate::{ClusterEvent, Maintenance, PlacementStatus};
 
@@ -12,4 +12,6 @@ methods! {
     364 pub GetEvents "cluster.events" () => Vec<ClusterEvent>, Monitor on Cluster;
     /// Begins, prolongs or ends a node's maintenance, and answers when it ends.
     365 pub SetMaintenance "node.maintenance" Maintenance => Timestamp, Operate on Cluster;
+    /// Deletes a group of the namespace that has lost its majority, with its buckets.
+    369 pub GiveUpNamespaceGroup "cluster.give_up_namespace_group" GroupId => (), Administer on Cluster;
 }

@@ -10,6 +10,7 @@
 //! ports         the keyspaces' own ports
 //! served        what is served now, for the default port and the node's status
 //! service_logs  the keyspace in which durable services keep their logs
+//! namespace     the other groups of the catalog: those that hold buckets
 //! ```
 //!
 //! Which node holds which keyspace is decided in `onefold-membership`, never here.
@@ -18,6 +19,7 @@
 
 mod control;
 mod frontend;
+mod namespace;
 mod ports;
 mod reconcile;
 mod reports;
@@ -28,6 +30,7 @@ mod view;
 mod votes;
 
 pub use frontend::EtcdFrontend;
+pub use namespace::follow_namespace_groups;
 pub use reconcile::{ReconcileConfig, reconcile};
 pub use reports::Reports;
 pub use served::ServedKeyspaces;

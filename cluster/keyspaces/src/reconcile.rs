@@ -130,7 +130,7 @@ impl Reconciler {
         let mut groups: BTreeSet<_> = match &changed {
             Some(numbers) => numbers.iter().copied().map(GroupId).collect(),
             None => {
-                catalog.all.values().map(|it| it.group).chain(self.served.keys().copied()).collect()
+                catalog.keyspaces().map(|it| it.group).chain(self.served.keys().copied()).collect()
             }
         };
         if is_due || changed.is_none() {
@@ -150,8 +150,7 @@ impl Reconciler {
         }
         let has_moved = |node| before.get(node) != self.addresses.get(node);
         catalog
-            .all
-            .values()
+            .keyspaces()
             .filter(|it| it.members.iter().any(has_moved))
             .map(|it| it.group)
             .collect()

@@ -34,15 +34,15 @@ pub fn group_spec(
     GroupSpec { election_rank, ..GroupSpec::new(group, formation, machine) }
 }
 
-/// The keyspaces that a node's own data knows, whatever the cluster has decided meanwhile.
+/// The groups of the catalog that a node's own data knows, whatever the cluster has decided meanwhile.
 ///
 /// # Errors
 /// When the table cannot be read.
-pub fn stored_keyspaces(
+pub fn stored_catalog_groups(
     table: &Arc<dyn Table>,
     recovered: &Recovered,
 ) -> Result<BTreeSet<GroupId>, HostError> {
     let StoredGroups { present, destroyed } = stored_groups(table)?;
     let logged = recovered.keys().copied().filter(|group| !destroyed.contains(group));
-    Ok(present.into_iter().chain(logged).filter(|group| group.is_keyspace()).collect())
+    Ok(present.into_iter().chain(logged).filter(|group| group.is_in_catalog()).collect())
 }

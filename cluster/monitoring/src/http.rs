@@ -236,7 +236,7 @@ fn obstacles(status: &NodeStatus, leaderless: &[GroupId]) -> Vec<String> {
         let names: Vec<_> = groups.iter().copied().map(group_name).collect();
         (!names.is_empty()).then(|| format!("{what}: {}", names.join(", ")))
     };
-    let lost = status.groups.iter().filter(|it| !it.group.is_keyspace() && it.is_state_lost);
+    let lost = status.groups.iter().filter(|it| !it.group.is_in_catalog() && it.is_state_lost);
     let writing_s = status.log_writing_s;
     let slow_disk = || format!("the disk has been at one write to the log for {writing_s} s");
     let obstacles = [

@@ -167,7 +167,10 @@ impl LocalNode for LocalStatus {
     }
 
     async fn until_released(&self, group: GroupId) {
-        self.stores.until_released(group).await;
+        match group.is_namespace() {
+            true => self.files.groups().until_released(group).await,
+            false => self.stores.until_released(group).await,
+        }
     }
 
     async fn check_writable(&self) -> Result<(), RemoteError> {

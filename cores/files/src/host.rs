@@ -92,6 +92,17 @@ pub trait Host: Clone + Send + Sync + 'static {
         async move { Query(&self.view()).garbage_among(chunks) }
     }
 
+    /// Has the other groups of the namespace close their pins of a chunk that is being sealed; answers the end of
+    /// the last byte that they refer to.
+    fn close_pins(&self, _chunk: ChunkId) -> impl Future<Output = Result<u64, FilesError>> + Send {
+        async { Ok(0) }
+    }
+
+    /// Sends a command to each of those groups, whatever becomes of it.
+    fn run_in_other_groups(&self, _command: &Command) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// A name for the next command.
     fn turn(&self) -> Self::Turn;
 

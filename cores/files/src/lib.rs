@@ -25,6 +25,8 @@ pub mod namespace;
 pub mod read;
 pub mod request;
 #[cfg(feature = "node")]
+pub mod router;
+#[cfg(feature = "node")]
 pub mod write;
 
 pub use api::content;

@@ -13,6 +13,7 @@ extern crate alloc;
 pub mod checkpoints;
 mod config;
 pub mod consensus;
+mod consistency;
 pub mod divergence;
 mod error;
 pub mod frames;
@@ -28,6 +29,7 @@ pub mod state;
 mod status;
 
 pub use config::{HostConfig, Limits};
+pub use consistency::Consistency;
 pub use error::{ChangeError, ProposeError, ReadError, ReplicaError, TransferError};
 pub use machine::{Apply, StateMachine};
 pub use onefold_types::SessionTag;

@@ -18,6 +18,13 @@ pub trait StateMachine: Send + 'static {
     /// Only what the table answers. It stops the host: the replica's state is in doubt.
     fn apply(&mut self, context: &mut Apply<'_, '_>, command: &Bytes) -> Result<Bytes, TableError>;
 
+    /// Whether a session keeps this answer for retries. An answer that says "not here" or "not now" is not kept:
+    /// the command has changed nothing, and may be sent again under the same name.
+    fn is_final(&self, answer: &[u8]) -> bool {
+        let _ = answer;
+        true
+    }
+
     /// The writes of a round are in the table and visible to readers, up to and with `applied`:
     /// publish events, wake waiters. Called before the proposers get their answers; must be quick.
     fn committed(&mut self, applied: LogIndex) {

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeSet, btree_set};
+use alloc::sync::Arc;
 use core::iter::Peekable;
 use core::ops::Bound;
 
@@ -15,7 +16,7 @@ use crate::{Batch, KeyRange, Order, Scan, TableError, View};
 /// Buffered writes over a view: reads through the overlay see them. Memory grows with what is
 /// written; the owner watches [`Overlay::bytes`] and commits in time.
 pub struct Overlay<'a> {
-    base: &'a dyn View,
+    base: Base<'a>,
     /// In the order of first changes; `None` for a key that is deleted.
     changes: IndexMap<Bytes, Option<Bytes>, foldhash::fast::RandomState>,
     /// Their keys in order, since the last scan that no change followed.
@@ -28,6 +29,20 @@ pub struct Overlay<'a> {
     hash: Option<u64>,
 }
 
+enum Base<'a> {
+    Borrowed(&'a dyn View),
+    Shared(Arc<dyn View>),
+}
+
+impl Base<'_> {
+    fn view(&self) -> &dyn View {
+        match self {
+            Self::Borrowed(view) => *view,
+            Self::Shared(view) => &**view,
+        }
+    }
+}
+
 /// Where the hash of a sequence of changes begins, and what tells a put from a delete in it.
 const HASH_START: u64 = 0;
 const HASH_PUT: u64 = 1;
@@ -36,6 +51,15 @@ const HASH_DELETE: u64 = 2;
 impl<'a> Overlay<'a> {
     /// An overlay without changes.
     pub fn new(base: &'a dyn View) -> Self {
+        Self::over(Base::Borrowed(base))
+    }
+
+    /// An overlay without changes that keeps its base alive.
+    pub fn owning(base: Arc<dyn View>) -> Self {
+        Self::over(Base::Shared(base))
+    }
+
+    fn over(base: Base<'a>) -> Self {
         Self {
             base,
             changes: IndexMap::default(),
@@ -174,7 +198,7 @@ impl View for Overlay<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {
         match self.changes.get(key) {
             Some(value) => Ok(value.clone()),
-            None => self.base.get(key),
+            None => self.base.view().get(key),
         }
     }
 
@@ -188,7 +212,7 @@ impl View for Overlay<'_> {
             Order::Ascending => Keys::Ascending(keys),
             Order::Descending => Keys::Descending(keys.rev()),
         };
-        let base = self.base.scan(range, order).peekable();
+        let base = self.base.view().scan(range, order).peekable();
         Box::new(MergedScan { base, overlay: self, changed: keys.peekable(), order })
     }
 }

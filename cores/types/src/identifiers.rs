@@ -102,7 +102,36 @@ impl GroupId {
 
     /// Whether the group holds a keyspace that somebody created.
     pub const fn is_keyspace(self) -> bool {
+        self.is_in_catalog() && self.namespace_index().is_none()
+    }
+
+    /// Whether the group was created while the cluster ran: a keyspace, or a further group of the namespace.
+    pub const fn is_in_catalog(self) -> bool {
         self.0 >= Self::FIRST_KEYSPACE.0
+    }
+
+    /// The group `files/INDEX` of the namespace, to which the catalog gave this number. The identifier tells
+    /// the kind, since a node starts its state machines before it can read the catalog.
+    pub const fn of_namespace(index: u8, catalog_number: u32) -> Self {
+        Self((index as u64) << u32::BITS | catalog_number as u64)
+    }
+
+    /// The index of a further group of the namespace, from 1.
+    pub const fn namespace_index(self) -> Option<u8> {
+        match self.0 >> u32::BITS {
+            index @ 1..=255 => Some(index as u8),
+            _ => None,
+        }
+    }
+
+    /// Whether the group is `files`, or a further group of the namespace.
+    pub const fn is_namespace(self) -> bool {
+        self.0 == Self::NAMESPACE.0 || self.namespace_index().is_some()
+    }
+
+    /// The number that the catalog gave to the group.
+    pub const fn catalog_number(self) -> u64 {
+        if self.namespace_index().is_some() { self.0 as u32 as u64 } else { self.0 }
     }
 }
 
@@ -112,7 +141,10 @@ impl fmt::Display for GroupId {
             Self::SYSTEM => f.pad("system"),
             Self::KV => f.pad("kv"),
             Self::NAMESPACE => f.pad("files"),
-            Self(number) => number.fmt(f),
+            Self(number) => match self.namespace_index() {
+                Some(index) => f.pad(&alloc::format!("files/{index}")),
+                None => number.fmt(f),
+            },
         }
     }
 }

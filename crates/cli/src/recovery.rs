@@ -110,7 +110,13 @@ pub fn describe(recovery: &Recovery) -> String {
                 .into(),
         );
     }
-    if missing.keyspaces.is_empty() && missing.chunks == 0 {
+    if !missing.buckets.is_empty() {
+        lines.push(
+            "these buckets are deleted; `onefold backup restore --path /BUCKET` brings one back"
+                .into(),
+        );
+    }
+    if missing.keyspaces.is_empty() && missing.buckets.is_empty() && missing.chunks == 0 {
         lines.push("this node has every keyspace and every chunk that it knows of".into());
     }
     lines.push(
@@ -122,10 +128,16 @@ pub fn describe(recovery: &Recovery) -> String {
 
 /// A line for each kind of data that is missing, and one for each file that is named.
 pub fn missing_lines(missing: &Missing) -> Vec<String> {
-    let Missing { keyspaces, chunks, files, paths } = missing;
+    let Missing { keyspaces, buckets, chunks, files, paths } = missing;
     let mut lines = Vec::new();
     if !keyspaces.is_empty() {
         lines.push(format!("missing: no replica of the keyspace {}", list(keyspaces)));
+    }
+    if !buckets.is_empty() {
+        lines.push(format!(
+            "missing: no replica of the group that has the bucket {}",
+            list(buckets)
+        ));
     }
     if *chunks > 0 {
         lines.push(format!("missing: {chunks} chunks, without which {files} files cannot be read"));

@@ -137,6 +137,11 @@ pub struct StartArgs {
     )]
     replace_dead_after: Duration,
 
+    /// Over how many Raft groups of three nodes the buckets are spread [default: one for every three nodes, from six
+    /// nodes on]. With 0 they are all in the group `files`, on five. All nodes should have the same.
+    #[arg(long, env = "ONEFOLD_NAMESPACE_GROUPS", value_name = "N")]
+    namespace_groups: Option<u8>,
+
     /// Let leaders answer reads without asking the others each time, for as long as their lease lasts.
     /// It relies on clocks: a read may miss a write that was acknowledged elsewhere while two nodes'
     /// clocks run at rates that differ by more than 1 %, or after a virtual machine was paused and its
@@ -247,6 +252,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         },
         copy_bytes_per_second: arguments.copy_bytes_per_second,
         replace_dead_after: arguments.replace_dead_after,
+        namespace_groups: arguments.namespace_groups,
         lease_reads: arguments.lease_reads,
         undelete_grace: Duration::from_secs(3600 * u64::from(arguments.undelete_hours)),
         join,

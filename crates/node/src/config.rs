@@ -40,6 +40,8 @@ pub struct NodeConfig {
     pub undelete_grace: Duration,
     /// How long a node is silent before others get its seats; zero for never.
     pub replace_dead_after: Duration,
+    /// How many groups beside `files` get buckets; without it, as many as the nodes call for.
+    pub namespace_groups: Option<u8>,
     /// Whether leaders answer reads by their leases, which relies on clocks: see
     /// [`HostConfig::lease_reads`](onefold_replica::HostConfig::lease_reads).
     pub lease_reads: bool,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onefold_data_dir::{DataDir, SharedDataDir, blocking, decrypted};
-use onefold_files::{FilesConfig, FilesNode, Namespace};
+use onefold_files::{FilesConfig, FilesNode, Namespace, NamespaceGroup};
 use onefold_keyspaces::journals;
 use onefold_kv::{
     AutoCompaction, Feed, Keyspaces, KvOptions, KvStore, LEASE_CHECKPOINT_INTERVAL_DEFAULT,
@@ -14,12 +14,12 @@ use onefold_kv::{
 use onefold_log::{Log, Recovered};
 use onefold_mapreduce::{MapReduceNode, Protection};
 use onefold_membership::Membership;
-use onefold_membership::groups::{common_group, group_spec, stored_keyspaces};
+use onefold_membership::groups::{common_group, group_spec, stored_catalog_groups};
 use onefold_membership::joining::Joined;
 use onefold_monitoring::lifecycle::{Lifecycle, Phase};
 use onefold_monitoring::status::Storage;
 use onefold_repair::open_or_replace_table;
-use onefold_replica::{Formation, Group, GroupSpec, Host, HostConfig};
+use onefold_replica::{Formation, Group, GroupSpec, Host, HostConfig, StateMachine};
 use onefold_sandbox::{Mode, Sandbox};
 use onefold_security::Security;
 use onefold_services::{ServicesNode, SystemLeader};
@@ -128,9 +128,11 @@ async fn start_groups(
         group_spec(GroupId::KV, joined.id, &founders, &members, store(GroupId::KV)),
         group_spec(GroupId::NAMESPACE, joined.id, &founders, &members, Box::new(Namespace)),
     ];
-    for group in stored_keyspaces(table, &recovered)? {
+    for group in stored_catalog_groups(table, &recovered)? {
         // The formation counts only for a group whose root is lost: its leader tells the members.
-        groups.push(GroupSpec::new(group, Formation::Joining, store(group)));
+        let machine: Box<dyn StateMachine> =
+            if group.is_namespace() { Box::new(NamespaceGroup(group)) } else { store(group) };
+        groups.push(GroupSpec::new(group, Formation::Joining, machine));
     }
     let (log, table, peers) = (log.clone(), Arc::clone(table), joined.peers.clone());
     let config = HostConfig { lease_reads: config.lease_reads, ..HostConfig::new(joined.id) };

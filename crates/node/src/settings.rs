@@ -32,6 +32,10 @@ pub(crate) fn for_bundle(
         ("http-listen", config.http_listen.clone()),
         ("keyspace-port-offset", config.keyspace_port_offset.to_string()),
         ("copy-bytes-per-second", config.copy_bytes_per_second.to_string()),
+        (
+            "namespace-groups",
+            config.namespace_groups.map_or("auto".to_owned(), |it| it.to_string()),
+        ),
         ("replace-dead-after", format!("{}s", config.replace_dead_after.as_secs())),
         ("undelete-hours", (config.undelete_grace.as_secs() / 3600).to_string()),
         ("lease-reads", config.lease_reads.to_string()),

@@ -6,10 +6,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures::FutureExt;
 use onefold_console::{Backend, Console};
-use onefold_keyspaces::{ReconcileConfig, reconcile};
+use onefold_keyspaces::{ReconcileConfig, follow_namespace_groups, reconcile};
 use onefold_membership::addresses::client_address;
 use onefold_membership::joining::announce::announce;
-use onefold_membership::placement::controller;
+use onefold_membership::placement::controller::{self, ControllerConfig};
 use onefold_membership::sync::{publish_location, watch_registry};
 use onefold_monitoring::history;
 use onefold_s3::Embedded;
@@ -74,9 +74,18 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     tasks.worker("location-update", member, async move |member, worker| {
         publish_location(&member, &location, &worker).await
     });
-    let replace_dead_after = config.replace_dead_after;
+    let NodeConfig { replace_dead_after, namespace_groups, .. } = *config;
     tasks.worker("placement-controller", placement, async move |placement, worker| {
-        controller::run(&placement, replace_dead_after, &worker).await
+        controller::run(
+            &placement,
+            ControllerConfig { replace_dead_after, namespace_groups },
+            &worker,
+        )
+        .await
+    });
+    let state = (member.clone(), systems.files.files().groups().clone());
+    tasks.worker("namespace-reconciler", &state, async move |(member, groups), worker| {
+        follow_namespace_groups(&member, &groups, namespace_groups, &worker).await
     });
 
     tasks.worker("backup-schedule", &recovery.backups, async |backups, worker| {

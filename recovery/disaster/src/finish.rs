@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use onefold_data_dir::{DataDir, Forcing, SharedDataDir, blocking};
-use onefold_files::StoredChunks;
+use onefold_files::{Command, GroupCommand, Query, StoredChunks};
 use onefold_kv::{Kv, PutRequest, RangeRequest, StoreImage};
 use onefold_membership::Membership;
 use onefold_node_core::catalog::{Catalog, DEFAULT_NAME};
@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::RecoveryError;
 use crate::missing::{FILES_NAMED, Missing};
+use crate::namespace::Namespaces;
 
 /// Where the system keyspace has the latest [`Recovery`], as JSON.
 const KEY: &str = "cluster/recovery";
@@ -69,7 +70,12 @@ pub async fn finish_forcing(
     report: impl FnOnce(Recovery),
 ) -> Result<(), RecoveryError> {
     let views = views(member).await.map_err(RecoveryError::data)?;
-    let held = views.keys().copied().collect();
+    let held: BTreeSet<_> = views.keys().copied().collect();
+    let enrolled = Query(&views[&GroupId::NAMESPACE]).groups().map_err(RecoveryError::data)?;
+    if !enrolled.is_empty() {
+        // At once: the master is about to collect chunks whose pins the root may have lost.
+        tell_root(member, GroupCommand::Recover).await?;
+    }
     // The report is stored first: once the catalog has changed, nothing tells which keyspaces were lost.
     let recovery = match Recovery::read(member, false).await? {
         Some(stored) if stored.cluster == member.cluster => stored,
@@ -80,10 +86,19 @@ pub async fn finish_forcing(
             recovery
         }
     };
+    if !enrolled.is_empty() {
+        let lost = enrolled.iter().map(|it| it.group).filter(|group| !held.contains(group));
+        tell_root(member, GroupCommand::Dismiss(lost.collect())).await?;
+    }
     let incarnation = data_dir.lock().incarnation();
     rewrite_records(member, incarnation, &recovery.lost, &held).await?;
     report(recovery);
     Ok(data_dir.write(DataDir::end_forcing).await?)
+}
+
+async fn tell_root(member: &Membership, command: GroupCommand) -> Result<(), RecoveryError> {
+    let (root, command) = (member.group(GroupId::NAMESPACE), Command::from(command).encode());
+    root.propose(command, None, REPLAY_TIMEOUT).await.map(drop).map_err(RecoveryError::data)
 }
 
 /// The states of the groups that go on, with their whole logs applied.
@@ -110,9 +125,9 @@ async fn assess(
         let cluster = data_dir.chunk_cluster().unwrap_or(member.cluster);
         StoredChunks::new(data_dir.vault().clone(), data_dir.part("chunks"), cluster, member.id)
     };
-    let namespace = member.group(GroupId::NAMESPACE).view();
     let (missing, revisions) = blocking(move || {
         let held = views.keys().copied().collect();
+        let namespace = Namespaces::of(&views, newest_entry).map_err(RecoveryError::data)?;
         let missing = Missing::find(&catalog, &held, &namespace, &[chunks], FILES_NAMED)?;
         Ok::<_, RecoveryError>((missing, revisions(&catalog, &views)?))
     })
@@ -126,7 +141,7 @@ fn revisions(
     catalog: &Catalog,
     views: &BTreeMap<GroupId, SpaceView>,
 ) -> Result<BTreeMap<String, Revision>, RecoveryError> {
-    let named = catalog.all.values().map(|record| (record.name.as_str(), record.group));
+    let named = catalog.keyspaces().map(|record| (record.name.as_str(), record.group));
     let mut revisions = BTreeMap::new();
     for (name, group) in named.chain([(DEFAULT_NAME, GroupId::KV)]) {
         if let Some(view) = views.get(&group) {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use onefold_files::StoredChunks;
-use onefold_files::image::{BucketEntry, HIDDEN, Slot};
+use onefold_files::image::{BucketEntry, Slot};
 use onefold_image::methods::ReadRequest;
 use onefold_image::records::Unfinished;
 use onefold_image::server::{self, Contents, Head, contents};
@@ -50,9 +50,10 @@ impl StoppedImage {
                     record.is_ok_and(|record| nodes.views.contains_key(&record.group))
                 });
             }
+            head.retain_buckets(&|bucket| nodes.namespace.buckets.get(bucket) == Some(group));
             heads.insert(*group, head);
         }
-        let Contents { mut manifest, keyspaces, condition } =
+        let Contents { mut manifest, keyspaces, condition, .. } =
             contents(nodes.cluster, nodes.newest_entry(), heads).map_err(RecoveryError::data)?;
         if !matches!(condition.unfinished, None | Some(Unfinished::Opening)) {
             return Err(RecoveryError::data(
@@ -60,7 +61,6 @@ impl StoppedImage {
                  data is not whole; use the backup or the cluster that they were filled from",
             ));
         }
-        manifest.buckets.retain(|bucket| !bucket.name.starts_with(HIDDEN));
         let chunks = nodes.chunks();
         let omitted = omit_incomplete(&nodes, &chunks, &mut manifest)?;
         Ok(Self { manifest, keyspaces, omitted, chunks: chunks.into(), nodes })
@@ -75,8 +75,8 @@ fn omit_incomplete(
     manifest: &mut Manifest,
 ) -> Result<BTreeMap<String, Arc<Omitted>>, RecoveryError> {
     let mut all: BTreeMap<String, Omitted> = BTreeMap::new();
-    let short = ShortChunks::find(nodes.namespace(), chunks)?;
-    short.visit(nodes.namespace(), &mut |bucket, version, is_incomplete| {
+    let short = ShortChunks::find(&nodes.namespace, chunks)?;
+    short.visit(&nodes.namespace, &mut |bucket, version, is_incomplete| {
         let Slot { key, sequence } = &version.slot;
         let lacks_latest = all.get(bucket).is_some_and(|it| it.contains(&(key.clone(), None)));
         if !is_incomplete && !lacks_latest {
@@ -117,7 +117,9 @@ impl Source for StoppedImage {
         let (group, omitted) = match part {
             Part::Records => (Some(GroupId::SYSTEM), None),
             Part::Keyspace(name) => (self.keyspaces.get(name).copied(), None),
-            Part::Bucket(name) => (Some(GroupId::NAMESPACE), self.omitted.get(name)),
+            Part::Bucket(name) => {
+                (self.nodes.namespace.buckets.get(name).copied(), self.omitted.get(name))
+            }
         };
         let Some(group) = group else {
             let lacking = ImageError::Refused(format!("the image lacks {part}"));

@@ -91,13 +91,13 @@ impl StoppedNodes {
             newest_entry: node.newest_entry,
             groups: groups.collect(),
             entries_behind: entries_behind(&node.positions, newest),
-            missing: Missing::find(&self.catalog, &held, self.namespace(), &chunks, paths_max)?,
+            missing: Missing::find(&self.catalog, &held, &self.namespace, &chunks, paths_max)?,
         })
     }
 
     /// What a group is called, if it still exists.
     fn name(&self, group: GroupId) -> Option<String> {
-        match group.is_keyspace() {
+        match group.is_in_catalog() {
             true => self.catalog.of_group(group).map(|record| record.name.clone()),
             false => Some(group_name(group)),
         }

@@ -24,6 +24,7 @@ mod force;
 mod image;
 mod inspect;
 mod missing;
+mod namespace;
 mod peers;
 mod replicas;
 mod stopped;

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use onefold_admin::KeyspaceState;
-use onefold_files::image::{BucketEntry, HIDDEN, StoredVersion};
+use onefold_files::image::{BucketEntry, StoredVersion};
 use onefold_files::{Extent, Query, StoredChunks};
 use onefold_node_core::catalog::Catalog;
-use onefold_table::SpaceView;
 use onefold_types::{ChunkId, GroupId};
 use serde::{Deserialize, Serialize};
 
 use crate::error::RecoveryError;
+use crate::namespace::Namespaces;
 
 /// How many incomplete files a report names unless it is asked for more.
 pub(crate) const FILES_NAMED: usize = 10;
@@ -23,6 +23,9 @@ const CHUNKS_PAGE: usize = 1_000;
 pub struct Missing {
     /// Keyspaces without a replica.
     pub keyspaces: Vec<String>,
+    /// Buckets whose group has no replica.
+    #[serde(default)]
+    pub buckets: Vec<String>,
     /// Chunks that are referred to, and have no replica with all those bytes.
     pub chunks: u64,
     /// Files and versions with bytes in these chunks.
@@ -36,15 +39,18 @@ impl Missing {
     pub(crate) fn find(
         catalog: &Catalog,
         held: &BTreeSet<GroupId>,
-        namespace: &SpaceView,
+        namespace: &Namespaces,
         chunks: &[StoredChunks],
         paths_max: usize,
     ) -> Result<Self, RecoveryError> {
-        let active = catalog.all.values().filter(|it| it.state == KeyspaceState::Active);
+        let active = catalog.keyspaces().filter(|it| it.state == KeyspaceState::Active);
         let keyspaces = active.filter(|it| !held.contains(&it.group)).map(|it| it.name.clone());
         let short = ShortChunks::find(namespace, chunks)?;
+        let elsewhere = namespace.elsewhere.keys();
+        let unheld = namespace.buckets.iter().filter(|(_, group)| !held.contains(group));
         let mut missing = Self {
             keyspaces: keyspaces.collect(),
+            buckets: elsewhere.chain(unheld.map(|(bucket, _)| bucket)).cloned().collect(),
             chunks: short.0.len() as u64,
             ..Self::default()
         };
@@ -65,25 +71,42 @@ pub(crate) struct ShortChunks(BTreeMap<ChunkId, u64>);
 impl ShortChunks {
     /// Compares the namespace with the headers of the chunk files in some directories.
     pub(crate) fn find(
-        namespace: &SpaceView,
+        namespace: &Namespaces,
         data_dirs: &[StoredChunks],
     ) -> Result<Self, RecoveryError> {
-        let (query, mut short, mut after) = (Query(namespace), BTreeMap::new(), None);
+        let mut short = Self(BTreeMap::new());
+        let root = Query(&namespace.views[&GroupId::NAMESPACE]);
+        for view in namespace.views.values() {
+            short.add(&Query(view), &root, data_dirs)?;
+        }
+        Ok(short)
+    }
+
+    /// Each group knows how much of a chunk its own files need.
+    fn add(
+        &mut self,
+        query: &Query<'_>,
+        root: &Query<'_>,
+        data_dirs: &[StoredChunks],
+    ) -> Result<(), RecoveryError> {
+        let mut after = None;
         loop {
             let page = query.chunks(after, CHUNKS_PAGE).map_err(RecoveryError::data)?;
-            let Some(last) = page.last() else { return Ok(Self(short)) };
+            let Some(last) = page.last() else { return Ok(()) };
             after = Some(*last);
             for chunk in page {
                 let record = query.chunk(chunk).map_err(RecoveryError::data)?;
                 let needed = record.filter(|it| it.references > 0).map_or(0, |it| it.committed_end);
                 let mut length = 0;
+                // Readers find no chunk that the root has not heard of.
+                let is_known = root.chunk(chunk).map_err(RecoveryError::data)?.is_some();
                 for data_dir in data_dirs {
-                    if length < needed {
+                    if is_known && length < needed {
                         length = length.max(data_dir.length(chunk).map_err(RecoveryError::data)?);
                     }
                 }
                 if length < needed {
-                    short.insert(chunk, length);
+                    self.0.insert(chunk, length);
                 }
             }
         }
@@ -93,19 +116,17 @@ impl ShortChunks {
     /// does.
     pub(crate) fn visit(
         &self,
-        namespace: &SpaceView,
+        namespace: &Namespaces,
         visitor: &mut dyn FnMut(&str, &StoredVersion, bool),
     ) -> Result<(), RecoveryError> {
         if self.0.is_empty() {
             return Ok(());
         }
-        let query = Query(namespace);
-        let buckets = query.bucket_images().map_err(RecoveryError::data)?;
-        for bucket in buckets.iter().filter(|bucket| !bucket.name.starts_with(HIDDEN)) {
-            let visiting = query.visit(&bucket.name, None, &mut |entry| {
+        for (bucket, group) in &namespace.buckets {
+            let visiting = Query(&namespace.views[group]).visit(bucket, None, &mut |entry| {
                 if let BucketEntry::Version(version) = entry {
                     let is_incomplete = version.content.extents.iter().any(|it| self.lacks(it));
-                    visitor(&bucket.name, &version, is_incomplete);
+                    visitor(bucket, &version, is_incomplete);
                 }
                 true
             });

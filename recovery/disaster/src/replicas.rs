@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use onefold_files::Namespace;
+use onefold_files::NamespaceGroup;
 use onefold_kv::{Feed, KvStore};
 use onefold_log::Recovered;
-use onefold_membership::groups::{group_spec, stored_keyspaces};
+use onefold_membership::groups::{group_spec, stored_catalog_groups};
 use onefold_node_core::placement::COMMON_GROUPS;
 use onefold_node_core::registry::Formed;
 use onefold_replica::{Formation, GroupSpec, HostError, StateMachine, StoredReplica};
@@ -22,12 +22,12 @@ pub(crate) fn open_replicas(
 ) -> Result<BTreeMap<GroupId, StoredReplica>, HostError> {
     let founders = formed.founders();
     let mut replicas = BTreeMap::new();
-    for group in COMMON_GROUPS.into_iter().chain(stored_keyspaces(table, &recovered)?) {
+    for group in COMMON_GROUPS.into_iter().chain(stored_catalog_groups(table, &recovered)?) {
         let machine: Box<dyn StateMachine> = match group {
-            GroupId::NAMESPACE => Box::new(Namespace),
+            _ if group.is_namespace() => Box::new(NamespaceGroup(group)),
             _ => Box::new(KvStore::new(Feed::default())),
         };
-        let spec = match group.is_keyspace() {
+        let spec = match group.is_in_catalog() {
             true => GroupSpec::new(group, Formation::Joining, machine),
             false => group_spec(group, node, &founders, &founders, machine),
         };

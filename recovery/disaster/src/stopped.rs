@@ -18,6 +18,7 @@ use tempfile::TempDir;
 
 use crate::error::RecoveryError;
 use crate::missing::Missing;
+use crate::namespace::Namespaces;
 use crate::replicas::{lacking_common_group, open_replicas};
 
 /// One node, with its whole log applied to a copy of its table.
@@ -66,6 +67,7 @@ pub struct StoppedNodes {
     pub(crate) cluster: ClusterId,
     /// The newest state of each group; the cluster's own three are there.
     pub(crate) views: BTreeMap<GroupId, SpaceView>,
+    pub(crate) namespace: Namespaces,
     pub(crate) catalog: Catalog,
     pub(crate) nodes: Vec<StoppedNode>,
 }
@@ -97,7 +99,13 @@ impl StoppedNodes {
         }
         let (cluster, catalog) =
             (nodes[0].data_dir.formed.cluster, catalog(&views[&GroupId::SYSTEM])?);
-        Ok(Self { cluster, views, catalog, nodes })
+        views.retain(|group, _| {
+            group.namespace_index().is_none() || catalog.of_group(*group).is_some()
+        });
+        let time = nodes.iter().map(|node| node.newest_entry).max().unwrap_or_default();
+        let namespace = Namespaces::of(&views, time).map_err(RecoveryError::data)?;
+        views.extend(namespace.views.clone());
+        Ok(Self { cluster, views, namespace, catalog, nodes })
     }
 
     /// What none of them has. Names up to `paths_max` files.
@@ -106,11 +114,7 @@ impl StoppedNodes {
     /// When a table or a chunk file cannot be read.
     pub fn missing(&self, paths_max: usize) -> Result<Missing, RecoveryError> {
         let held: BTreeSet<_> = self.views.keys().copied().collect();
-        Missing::find(&self.catalog, &held, self.namespace(), &self.chunks(), paths_max)
-    }
-
-    pub(crate) fn namespace(&self) -> &SpaceView {
-        &self.views[&GroupId::NAMESPACE]
+        Missing::find(&self.catalog, &held, &self.namespace, &self.chunks(), paths_max)
     }
 
     pub(crate) fn chunks(&self) -> Vec<StoredChunks> {

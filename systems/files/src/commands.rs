@@ -1,26 +1,31 @@
-//! Talking to the namespace's group: commands exactly once, reads as fresh as they must be.
+//! Talking to the namespace: commands exactly once, reads as fresh as they must be.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use onefold_replica::{AnswerSize, Consistency, ProposeError, RoutedGroup};
-use onefold_transport::{Peers, Sessions};
-use onefold_types::SessionTag;
-use tokio::sync::{Semaphore, watch};
+use futures::future::BoxFuture;
+use onefold_files_core::router::{Groups, Name, Router};
+use onefold_replica::{Consistency, RoutedGroup};
+use onefold_table::SpaceView;
+use onefold_transport::Sessions;
+use onefold_types::{ChunkId, SessionTag};
+use quick_cache::sync::Cache;
+use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::api::FilesError;
 use crate::durations::{OperationHistograms, Timer};
-use crate::lookup::{Found, Lookup};
-use crate::namespace::{Command, Reply, decode_answer};
-use crate::reads::Reads;
-use crate::sessions::{Once, sessions};
-
-/// Most commands of one node under way at once; more wait their turn.
-const COMMANDS_MAX: usize = 256;
+use crate::groups::NamespaceGroups;
+use crate::namespace::{ChunkRecord, Command, Found, Lookup, Query, Reply};
+use crate::sessions::Once;
 
 /// How long a command or a read may take, leader elections included.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(15);
+
+/// Chunks whose places a node without a replica of the root remembers, and for how long. As with a replica that
+/// lags, an old place costs a reader one more attempt and never gives wrong bytes.
+const CHUNKS_CACHED_MAX: usize = 16 << 10;
+const CHUNK_CACHE_TIME: Duration = Duration::from_secs(10);
 
 /// Whether the cluster uses the commands of this release; nothing while the node does not know yet.
 pub type IsUpgraded = watch::Receiver<Option<bool>>;
@@ -34,21 +39,15 @@ pub(crate) struct Commands {
 }
 
 struct Inner {
-    group: RoutedGroup,
-    reads: Arc<Reads>,
-    sessions: Sessions,
-    permits: Semaphore,
-    is_upgraded: IsUpgraded,
-    histograms: Arc<OperationHistograms>,
+    groups: Arc<NamespaceGroups>,
+    chunks: Cache<ChunkId, (Instant, ChunkRecord)>,
+    histograms: OperationHistograms,
 }
 
 impl Commands {
-    pub(crate) fn new(group: RoutedGroup, peers: Peers, is_upgraded: IsUpgraded) -> Self {
-        let (sessions, permits) = (sessions(), Semaphore::new(COMMANDS_MAX));
-        let histograms = Arc::new(OperationHistograms::default());
-        let reads = Arc::new(Reads::new(group.clone(), peers, histograms.clone()));
-        let inner = Inner { group, reads, sessions, permits, is_upgraded, histograms };
-        Self { inner: Arc::new(inner), once: None }
+    pub(crate) fn new(groups: NamespaceGroups) -> Self {
+        let (chunks, histograms) = (Cache::new(CHUNKS_CACHED_MAX), OperationHistograms::default());
+        Self { inner: Arc::new(Inner { groups: Arc::new(groups), chunks, histograms }), once: None }
     }
 
     /// Where this node records how long its operations take.
@@ -56,14 +55,22 @@ impl Commands {
         &self.inner.histograms
     }
 
-    /// The group itself.
-    pub(crate) fn group(&self) -> &RoutedGroup {
-        &self.inner.group
+    pub(crate) fn groups(&self) -> &Arc<NamespaceGroups> {
+        &self.inner.groups
+    }
+
+    pub(crate) fn router(&self) -> Router<'_> {
+        self.groups().router()
+    }
+
+    /// The group that has the chunks.
+    pub(crate) fn root(&self) -> &RoutedGroup {
+        &self.groups().routed
     }
 
     /// Names for commands of this node.
     pub(crate) fn sessions(&self) -> &Sessions {
-        &self.inner.sessions
+        &self.groups().sessions
     }
 
     /// A handle for one command, which is executed once under this name.
@@ -78,11 +85,23 @@ impl Commands {
 
     /// Carries out a command, exactly once.
     pub(crate) async fn run(&self, command: &Command) -> Result<Reply, FilesError> {
+        let spans_groups = command.foreign_source().is_some()
+            || matches!(command, Command::CreateBucket { .. } | Command::CreateBucketWith { .. });
+        if !spans_groups || !self.groups().has_several() {
+            return self.run_here(command).await;
+        }
+        // A transfer that its caller drops would hold its files until its lease ends.
+        let (own, command) = (self.clone(), command.clone());
+        let ran = tokio::spawn(async move { own.run_here(&command).await }).await;
+        ran.unwrap_or_else(|error| Err(FilesError::Unknown { reason: error.to_string() }))
+    }
+
+    async fn run_here(&self, command: &Command) -> Result<Reply, FilesError> {
         if let Some(once) = self.once {
             return self.run_once(command, once).await;
         }
-        let turn = self.inner.sessions.turn();
-        self.run_once(command, Once::from(&turn)).await
+        let turn = self.sessions().turn();
+        self.run_named(command, Name { tag: Once::from(&turn).tag(), is_shared: false }).await
     }
 
     /// Carries out a command unless one of this name was: then it answers what that did.
@@ -100,33 +119,39 @@ impl Commands {
         command: &Command,
         tag: SessionTag,
     ) -> Result<Reply, FilesError> {
-        let _timer = Timer::start(&self.histograms().namespace_writes);
-        let _permit = self.inner.permits.acquire().await.expect("the semaphore is never closed");
-        let size = if command.has_small_answer() { AnswerSize::Small } else { AnswerSize::Any };
-        let group = &self.inner.group;
-        let answer =
-            group.propose_sized(self.encode(command).await?, Some(tag), size, DEADLINE).await;
-        decode_answer(&answer.map_err(propose_failed)?)
+        self.run_named(command, Name { tag, is_shared: true }).await
     }
 
-    /// A command in a form that every node knows.
-    async fn encode(&self, command: &Command) -> Result<Bytes, FilesError> {
-        if *self.inner.is_upgraded.borrow() == Some(true) {
-            return Ok(command.encode());
-        }
-        let mut is_upgraded = self.inner.is_upgraded.clone();
-        let known = async { *is_upgraded.wait_for(Option::is_some).await.ok()? };
-        match tokio::time::timeout(DEADLINE, known).await {
-            Ok(Some(true)) => Ok(command.encode()),
-            Ok(Some(false)) => Ok(command.clone().into_former()?.encode()),
-            _ => Err(FilesError::Unavailable {
-                reason: "the group system has had no leader since this node started".to_owned(),
-            }),
+    fn run_named<'a>(
+        &'a self,
+        command: &'a Command,
+        name: Name,
+    ) -> BoxFuture<'a, Result<Reply, FilesError>> {
+        Box::pin(async move {
+            let _timer = Timer::start(&self.histograms().namespace_writes);
+            self.count(|| command.bucket());
+            self.router().run(command, name).await
+        })
+    }
+
+    fn count<'a>(&self, bucket: impl FnOnce() -> Option<&'a str>) {
+        if let Some(bucket) = self.groups().has_several().then(bucket).flatten() {
+            self.groups().load.count(bucket);
         }
     }
 
-    pub(crate) fn reads(&self) -> &Arc<Reads> {
-        &self.inner.reads
+    /// Answers a lookup from a state that is as fresh as asked for.
+    pub(crate) fn find(
+        &self,
+        lookup: Lookup,
+        consistency: Consistency,
+    ) -> BoxFuture<'_, Result<Found, FilesError>> {
+        Box::pin(async move {
+            let waits = matches!(lookup, Lookup::Change(..));
+            let _timer = (!waits).then(|| Timer::start(&self.histograms().namespace_reads));
+            self.count(|| lookup.bucket());
+            self.router().look_up(lookup, consistency).await
+        })
     }
 
     /// Answers a lookup that finds a `T`.
@@ -135,20 +160,34 @@ impl Commands {
         lookup: Lookup,
         consistency: Consistency,
     ) -> Result<T, FilesError> {
-        self.inner.reads.look_up(lookup, consistency).await?.try_into()
+        self.find(lookup, consistency).await?.try_into()
     }
-}
 
-fn propose_failed(error: ProposeError) -> FilesError {
-    let reason = error.to_string();
-    match error {
-        ProposeError::Overloaded { .. } => FilesError::Overloaded { reason },
-        ProposeError::TooLarge { bytes, bytes_max } => FilesError::TooLarge {
-            what: "the file's description".to_owned(),
-            bytes: bytes as u64,
-            maximum: bytes_max as u64,
-        },
-        error if error.is_not_executed() => FilesError::Unavailable { reason },
-        _ => FilesError::Unknown { reason },
+    /// A state of this node's replica of the root that shows everything acknowledged before the call.
+    pub(crate) async fn root_view(&self) -> Result<SpaceView, FilesError> {
+        let _timer = Timer::start(&self.histograms().namespace_reads);
+        self.groups().root.own_view().await
+    }
+
+    /// The record of a chunk: the latest, or one that may be older.
+    pub(crate) async fn chunk(
+        &self,
+        chunk: ChunkId,
+        is_latest: bool,
+    ) -> Result<Option<ChunkRecord>, FilesError> {
+        let (is_local, chunks) = (self.root().is_local(), &self.inner.chunks);
+        if !is_latest && is_local {
+            return Query(&self.root().replica().view()).chunk(chunk);
+        }
+        let cached = chunks.get(&chunk).filter(|(at, _)| at.elapsed() < CHUNK_CACHE_TIME);
+        if let Some((_, record)) = cached.filter(|_| !is_latest) {
+            return Ok(Some(record));
+        }
+        let consistency = if is_latest { Consistency::Linearizable } else { Consistency::Local };
+        let record: Option<ChunkRecord> = self.look_up(Lookup::Chunk(chunk), consistency).await?;
+        if let Some(record) = record.as_ref().filter(|_| !is_local) {
+            chunks.insert(chunk, (Instant::now(), record.clone()));
+        }
+        Ok(record)
     }
 }

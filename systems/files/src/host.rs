@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use onefold_files_core::chunk::{Answer, ChunkError, ReadRequest, Request};
 use onefold_files_core::host::Host;
+use onefold_files_core::router::Groups;
 use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_transport::Turn;
@@ -19,8 +20,7 @@ use tokio_util::task::TaskTracker;
 use crate::api::FilesError;
 use crate::chunk::{ChunkServer, wall_time};
 use crate::commands::Commands;
-use crate::lookup::Lookup;
-use crate::namespace::{ChunkRecord, Command, Reply};
+use crate::namespace::{ChunkRecord, Command, Lookup, Query, Reply};
 
 /// This node, to the core. Cheap to clone.
 #[derive(Clone)]
@@ -96,7 +96,7 @@ impl Host for NodeHost {
     }
 
     fn hosts(&self) -> BTreeSet<NodeId> {
-        let status = self.0.commands.group().replica().status();
+        let status = self.0.commands.root().replica().status();
         let mut hosts = self.0.members.read().clone();
         hosts.extend(status.voters.into_iter().chain(status.learners));
         hosts
@@ -111,16 +111,16 @@ impl Host for NodeHost {
     }
 
     fn term(&self) -> Option<u64> {
-        let leadership = *self.0.commands.group().replica().leadership().borrow();
+        let leadership = *self.0.commands.root().replica().leadership().borrow();
         leadership.is_self.then_some(leadership.term.get())
     }
 
     fn view(&self) -> SpaceView {
-        self.0.commands.group().replica().view()
+        self.0.commands.root().replica().view()
     }
 
     async fn fresh_view(&self) -> Result<SpaceView, FilesError> {
-        self.0.commands.reads().own_view().await
+        self.0.commands.root_view().await
     }
 
     async fn chunk(
@@ -128,11 +128,22 @@ impl Host for NodeHost {
         chunk: ChunkId,
         is_latest: bool,
     ) -> Result<Option<ChunkRecord>, FilesError> {
-        self.0.commands.reads().chunk(chunk, is_latest).await
+        self.0.commands.chunk(chunk, is_latest).await
     }
 
     async fn garbage_among(&self, chunks: &[ChunkId]) -> Result<Vec<ChunkId>, FilesError> {
         self.0.commands.look_up(Lookup::Garbage(chunks.to_vec()), Consistency::Local).await
+    }
+
+    async fn close_pins(&self, chunk: ChunkId) -> Result<u64, FilesError> {
+        let pins = Query(&self.view()).open_pins(chunk)?;
+        self.0.commands.router().close_pins(pins).await
+    }
+
+    async fn run_in_other_groups(&self, command: &Command) {
+        if self.0.commands.groups().has_several() {
+            self.0.commands.router().run_in_others(command).await;
+        }
     }
 
     fn turn(&self) -> Turn {

@@ -7,9 +7,9 @@
 //! encryption/              files with a key of their own
 //! remote/                  for clients: any node does the work
 //! local/                   on a node: write/ and read.rs between callers' bytes and chunks
-//! commands.rs              to the Raft group that knows what files there are and where they lie
-//! reads.rs, lookup.rs      reads of that group, here or at a node that has a replica
-//! master.rs                the way to its leader, which places, seals, repairs and collects
+//! commands.rs              to the namespace, which knows what files there are and where they lie
+//! groups/                  its Raft groups, here or at nodes that have a replica
+//! master.rs                the way to the root's leader, which places, seals, repairs and collects
 //! host.rs                  the core's exits: clock, calls, commands
 //! chunk/                   replicas on each node's disk, appends, fences
 //! ```
@@ -43,19 +43,17 @@ pub mod core;
 #[cfg(feature = "node")]
 mod durations;
 pub mod encryption;
+#[cfg(feature = "node")]
+mod groups;
 mod hasher;
 #[cfg(feature = "node")]
 mod host;
 #[cfg(feature = "node")]
 mod local;
 #[cfg(feature = "node")]
-mod lookup;
-#[cfg(feature = "node")]
 mod master;
 #[cfg(feature = "node")]
 mod read;
-#[cfg(feature = "node")]
-mod reads;
 mod remote;
 mod sessions;
 mod streams;
@@ -73,12 +71,12 @@ use onefold_files_core::namespace;
 pub use api::{
     AppendRequest, Appended, Attributes, BucketInfo, ByteStream, Condition, CopyOptions,
     CreateOptions, ErrorKind, FileInfo, FilePath, FileReader, FileSystem, FileWriter, FilesError,
-    FilesMetrics, FinishOptions, HeaderChanges, ListEntry, ListPage, ListRequest, NativeFiles,
-    PartInfo, PartPage, Quota, RangeSource, RecordPage, Removal, RemoveCondition, RemoveTarget,
-    Removed, RemovedInfo, Request, Response, Scrub, ServerUsage, Setting, Split, SplitPage,
-    SplitRequest, Totals, UploadInfo, UploadPage, Usage, VERSION_HEADER, Version, VersionEntry,
-    VersionPage, VersionedFiles, Versioning, VersionsRequest, WriteTarget, image, limits, lock,
-    validate_bucket_name, validate_key,
+    FilesMetrics, FinishOptions, HeaderChanges, ListEntry, ListPage, ListRequest,
+    NamespaceGroupInfo, NativeFiles, PartInfo, PartPage, PlacedBucket, Quota, RangeSource,
+    RecordPage, Removal, RemoveCondition, RemoveTarget, Removed, RemovedInfo, Request, Response,
+    Scrub, ServerUsage, Setting, Split, SplitPage, SplitRequest, Totals, UploadInfo, UploadPage,
+    Usage, VERSION_HEADER, Version, VersionEntry, VersionPage, VersionedFiles, Versioning,
+    VersionsRequest, WriteTarget, image, limits, lock, validate_bucket_name, validate_key,
 };
 #[cfg(feature = "node")]
 pub use chunk::{ChunkError, StoreError, StoredChunks};
@@ -89,8 +87,13 @@ pub use content::{Content, Extent};
 pub use durations::FilesDurations;
 pub use etag::has_appended;
 #[cfg(feature = "node")]
+pub use groups::{GroupPlace, NamespaceGroups};
+#[cfg(feature = "node")]
 pub use local::{FilesConfig, FilesNode, LocalFiles};
 #[cfg(feature = "node")]
-pub use namespace::{ChunkRecord, ChunkState, Namespace, Query};
+pub use namespace::{
+    ChunkRecord, ChunkState, Command, GroupCommand, GroupState, Namespace, NamespaceGroup, Query,
+    TransferId, finished, unfinished,
+};
 pub use onefold_files_core::content::pieces;
 pub use remote::{RemoteFiles, methods, vouchers};

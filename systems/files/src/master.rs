@@ -8,11 +8,12 @@ use bytes::Bytes;
 use onefold_files_core::chunk::{HeartbeatRequest, Reporter};
 use onefold_files_core::host::Host;
 use onefold_files_core::master::{Grant, Master};
-use onefold_files_core::write::{Allocator, ChunkPool};
+use onefold_files_core::router::Groups;
+use onefold_files_core::write::Allocator;
 use onefold_transport::{LeaderSearch, Method, Peers, RemoteCode, RemoteError, Router, methods};
 use onefold_types::{ChunkId, NodeId, Timestamp};
 
-use crate::api::{FilesError, FilesMetrics, Usage};
+use crate::api::{FilesError, FilesMetrics, NamespaceGroupInfo, Usage};
 use crate::chunk::Scrubber;
 use crate::chunk::methods::ScrubNow;
 use crate::host::NodeHost;
@@ -34,6 +35,8 @@ methods! {
     147 pub(crate) GetUsage "files.usage" () => Result<Usage, FilesError>, Peer on Cluster;
     /// Any node to leader: have all chunkservers verify what they hold; answers when each began.
     148 pub(crate) ScrubAll "files.scrub" () => BTreeMap<NodeId, Timestamp>, Peer on Cluster;
+    /// Any node to leader, which knows the requests of each bucket.
+    152 DescribeGroups "files.describe_groups" () => Result<Vec<NamespaceGroupInfo>, FilesError>, Peer on Cluster;
 }
 
 /// The leader as any node reaches it.
@@ -49,7 +52,7 @@ impl Leader {
     /// Calls the leader, whoever it is by then, until it answers or the time is over.
     async fn call<M: Method>(&self, request: &M::Request) -> Result<M::Response, FilesError> {
         let until = Instant::now() + LEADER_TIMEOUT;
-        let mut search = LeaderSearch::new(self.host.0.commands.group().leadership(), until.into());
+        let mut search = LeaderSearch::new(self.host.0.commands.root().leadership(), until.into());
         let mut reason = "the namespace has no leader".to_owned();
         while search.next_attempt().await {
             let Some(leader) = search.leader() else { continue };
@@ -62,10 +65,32 @@ impl Leader {
     }
 
     pub(crate) async fn usage(&self) -> Result<Usage, FilesError> {
-        if self.master.term().is_ok() {
-            return self.master.usage().await;
+        let usage = match self.master.term() {
+            Ok(_) => self.master.usage().await?,
+            Err(_) => self.call::<GetUsage>(&()).await??,
+        };
+        let commands = &self.host.0.commands;
+        if commands.groups().has_several() {
+            commands.router().add_usage(usage).await
+        } else {
+            Ok(usage)
         }
-        self.call::<GetUsage>(&()).await?
+    }
+
+    /// The groups of the namespace, with their nodes and buckets.
+    pub(crate) async fn groups(&self) -> Result<Vec<NamespaceGroupInfo>, FilesError> {
+        // A leader of the last release does not know the call, and there is one group then.
+        if !self.host.0.commands.groups().has_several() {
+            return self.describe_groups().await;
+        }
+        self.call::<DescribeGroups>(&()).await?
+    }
+
+    async fn describe_groups(&self) -> Result<Vec<NamespaceGroupInfo>, FilesError> {
+        let groups = self.host.0.commands.groups();
+        let mut all = groups.router().describe(&groups.load.rates()).await?;
+        all.iter_mut().for_each(|it| it.nodes = groups.holders(it.group));
+        Ok(all)
     }
 
     /// Has every node that answers verify all its replicas now; says when each began.
@@ -109,9 +134,9 @@ impl Leader {
     }
 
     /// Tells the leader that this node lives and what it has, until it is dropped.
-    pub(crate) async fn heartbeats(self, pool: ChunkPool<Self>) {
+    pub(crate) async fn heartbeats(self, writing: impl Fn() -> Vec<ChunkId>) {
         let (chunks, mut reporter) = (&self.host.0.chunks, Reporter::default());
-        let mut leadership = self.host.0.commands.group().leadership();
+        let mut leadership = self.host.0.commands.root().leadership();
         let mut ticks = tokio::time::interval(Reporter::INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
@@ -119,7 +144,7 @@ impl Leader {
                 _ = ticks.tick() => {}
                 Ok(()) = leadership.changed() => reporter = Reporter::default(),
             }
-            let (free_bytes, writing) = (chunks.free_bytes().await, pool.writing());
+            let (free_bytes, writing) = (chunks.free_bytes().await, writing());
             let nodes = self.host.hosts().len();
             let mut request =
                 reporter.report(&chunks.store().replicas(), nodes, free_bytes, writing);
@@ -143,7 +168,7 @@ impl Leader {
             return self.master.heartbeat(request);
         }
         let unavailable = |reason: String| FilesError::Unavailable { reason };
-        let leader = self.host.0.commands.group().leadership().borrow().leader;
+        let leader = self.host.0.commands.root().leadership().borrow().leader;
         let leader = leader.ok_or_else(|| unavailable("the namespace has no leader".to_owned()))?;
         let heard = self.peers.ask::<Heartbeat>(leader, &request, Reporter::TIMEOUT).await;
         heard.map_err(|error| unavailable(error.to_string()))
@@ -161,6 +186,7 @@ impl Leader {
             chunks.into_iter().for_each(|chunk| own.master.seal_soon(chunk));
         });
         self.route::<ScrubAll, _>(router, async |own, term, ()| own.scrub_all(term).await);
+        self.route::<DescribeGroups, _>(router, async |own, _, ()| own.describe_groups().await);
         self.route::<GetUsage, _>(router, async |own, _, ()| own.master.usage().await);
     }
 

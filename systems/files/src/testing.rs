@@ -22,8 +22,7 @@ use crate::api::{
     WriteTarget,
 };
 use crate::content::{Content, Extent, inline, pieces};
-use crate::lookup::{Found, Lookup};
-use crate::namespace::{Command, Counters, Query, Reply, Work, apply};
+use crate::namespace::{Command, Counters, Found, Lookup, Query, ROOT, Reply, Work, apply};
 use crate::versioned::Hosted;
 use crate::write::check_append;
 
@@ -98,7 +97,7 @@ impl Hosted for MemoryFiles {
     }
 
     async fn look_up(&self, lookup: Lookup, _: Consistency) -> Result<Found, FilesError> {
-        lookup.answer(Query(&self.space.snapshot()))
+        lookup.answer(ROOT, Query(&self.space.snapshot()))
     }
 }
 

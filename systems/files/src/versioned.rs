@@ -8,12 +8,11 @@ use bytes::Bytes;
 use onefold_replica::Consistency;
 
 use crate::api::{
-    BucketInfo, CopyOptions, FileInfo, FilePath, FileReader, FileSystem, FilesError, HeaderChanges,
-    RemoveTarget, Removed, Response, Setting, Version, VersionPage, VersionedFiles, Versioning,
-    VersionsRequest,
+    BucketInfo, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileSystem, FileWriter,
+    FilesError, HeaderChanges, RemoveTarget, Removed, Response, Setting, Version, VersionPage,
+    VersionedFiles, Versioning, VersionsRequest, WriteTarget,
 };
-use crate::lookup::{Found, Lookup};
-use crate::namespace::{Command, FileRecord, Reply};
+use crate::namespace::{Command, FileRecord, Found, Lookup, Reply};
 
 /// How long the last linearizable read stands for the reads that follow it in the same request. A view
 /// with any bound on its lag has all that this read saw.
@@ -30,6 +29,14 @@ pub(crate) trait Hosted: FileSystem {
         lookup: Lookup,
         consistency: Consistency,
     ) -> impl Future<Output = Result<Found, FilesError>> + Send;
+
+    /// Starts a file without a look at its bucket.
+    fn unchecked_writer(
+        &self,
+        target: WriteTarget,
+    ) -> impl Future<Output = Result<Box<dyn FileWriter>, FilesError>> + Send {
+        self.writer(target)
+    }
 
     /// Opens a file that was looked up.
     fn reader_of(&self, record: FileRecord) -> Result<FileReader, FilesError> {
@@ -132,11 +139,37 @@ impl<F: Hosted> VersionedFiles for F {
             .try_into()
     }
 
+    async fn settings_and_file(
+        &self,
+        bucket: &str,
+        settings: &[Setting],
+        key: &str,
+    ) -> Result<(Vec<Option<Bytes>>, Option<FileReader>), FilesError> {
+        let lookup = Lookup::SettingsAndFile(bucket.to_owned(), settings.to_vec(), key.to_owned());
+        let (settings, file): (_, Option<FileRecord>) =
+            self.look_up(lookup, Consistency::Linearizable).await?.try_into()?;
+        Ok((settings, file.map(|file| self.reader_of(file)).transpose()?))
+    }
+
+    async fn create_small(
+        &self,
+        bucket: &str,
+        key: &str,
+        options: CreateOptions,
+    ) -> Result<Box<dyn FileWriter>, FilesError> {
+        self.unchecked_writer(WriteTarget::File {
+            bucket: bucket.to_owned(),
+            key: key.to_owned(),
+            options,
+        })
+        .await
+    }
+
     async fn buckets_with(
         &self,
         setting: Setting,
     ) -> Result<Vec<(BucketInfo, Option<Bytes>)>, FilesError> {
-        self.look_up(Lookup::BucketsWith(setting), Consistency::Linearizable).await?.try_into()
+        self.look_up(Lookup::Buckets(Some(setting)), Consistency::Linearizable).await?.try_into()
     }
 
     async fn create_bucket_with(

@@ -1,10 +1,8 @@
 //! What a caller says about a command, and about a read.
 
-use std::time::Duration;
-
 use bytes::Bytes;
+pub use onefold_replica_core::Consistency;
 use onefold_types::SessionTag;
-use serde::{Deserialize, Serialize};
 
 /// How large the answer to a command may be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,16 +21,4 @@ pub(crate) struct Command {
     pub(crate) bytes: Bytes,
     pub(crate) session: Option<SessionTag>,
     pub(crate) answer: AnswerSize,
-}
-
-/// How fresh a read must be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Consistency {
-    /// Shows every write that was acknowledged anywhere before the read began (Raft dissertation,
-    /// section 6.4).
-    Linearizable,
-    /// Shows every write that was acknowledged longer ago than this.
-    BoundedStale(Duration),
-    /// Whatever this replica has applied.
-    Local,
 }

@@ -7,7 +7,8 @@
 //!
 //! [`cluster`] runs whole nodes with many groups, their logs, tables and key-value stores, and clients
 //! whose histories [`onefold_checker`] judges; [`raft`] is that world with one bare group. [`files`] runs
-//! what writes files: chunkservers, writers, and the work of the namespace's leader. [`services`] runs
+//! what writes files: chunkservers, writers, and the work of the namespace's leader. [`buckets`] runs a
+//! namespace of several groups, between which files and buckets move. [`services`] runs
 //! a service on a pair of nodes. [`check`] leaves nothing to chance: it looks at every interleaving of a
 //! small group, to a stated depth.
 //!
@@ -20,10 +21,12 @@ mod queue;
 mod random;
 mod sampling;
 mod seeded;
+mod tasks;
 mod totals;
 mod trace;
 mod violation;
 
+pub mod buckets;
 pub mod check;
 pub mod cluster;
 pub mod files;

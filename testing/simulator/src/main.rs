@@ -10,7 +10,7 @@ use commands::{
     raft::RaftArgs,
     seeds::{self, SeedArgs},
 };
-use onefold_simulator::{cluster, files, services};
+use onefold_simulator::{buckets, cluster, files, services};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -67,6 +67,8 @@ enum World {
     ///     cargo run --release --bin onefold-sim -- files --simulated-seconds 2000000
     #[command(verbatim_doc_comment)]
     Files(SeedArgs),
+    /// A namespace of several groups: renames and copies between them, buckets that move, and pins.
+    Buckets(SeedArgs),
     /// A service on a pair of nodes: its log, its answers, take-overs and new beginnings.
     ///
     /// The ordinary tests run some seeds. Before a release, run the long target:
@@ -93,6 +95,7 @@ fn main() -> ExitCode {
         World::Scenarios(args) => seeds::run(&cluster::SCENARIOS, &args, u64::MAX),
         World::Moves(args) => seeds::run(&cluster::moves::SIMULATION, &args, u64::MAX),
         World::Files(args) => seeds::run(&files::SIMULATION, &args, 200_000),
+        World::Buckets(args) => seeds::run(&buckets::SIMULATION, &args, u64::MAX),
         World::Services(args) => seeds::run(&services::SIMULATION, &args, 200_000),
         World::Bugs { seeds, only } => commands::find_bugs(seeds, only.as_deref()),
     }

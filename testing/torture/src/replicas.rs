@@ -63,7 +63,7 @@ fn check_group(
     ensure!(outgoing.is_empty(), "its voters are changing");
     ensure!(voters.is_subset(living), "dead nodes vote: {}", list(&(voters - living)));
     let is_full = voters.len() == REPLICAS_OF_OWN_GROUPS.min(living.len())
-        || group.is_keyspace() && voters.len() == REPLICAS_MIN;
+        || group.is_in_catalog() && voters.len() == REPLICAS_MIN;
     ensure!(is_full, "its voters are {}, among {} living nodes", list(voters), living.len());
     if demand == Demand::Settled {
         ensure!(learners.is_empty(), "it has the learners {}", list(learners));

@@ -19,7 +19,7 @@ use onefold_worker::Worker;
 use super::events::EventLog;
 use super::steps::{self, Outcome};
 pub use super::steps::{DrainClients, TRANSFER_TIMEOUT};
-use super::{Placement, maintenance, wall_time};
+use super::{Placement, maintenance, namespace, wall_time};
 use crate::level::STATUS_TIMEOUT;
 
 /// Pause between two rounds.
@@ -41,9 +41,17 @@ struct Term {
     rounds: u64,
 }
 
-/// Runs the controller, which gives a node's seats to others when it has been silent for `replace_dead_after`.
-/// Never ends.
-pub async fn run(placement: &Placement, replace_dead_after: Duration, worker: &Worker) {
+/// What a node was started with for its time as the controller.
+#[derive(Clone, Copy, Debug)]
+pub struct ControllerConfig {
+    /// How long a node is silent before others get its seats; zero for never.
+    pub replace_dead_after: Duration,
+    /// How many groups the namespace has beside `files`; without it, as many as the nodes call for.
+    pub namespace_groups: Option<u8>,
+}
+
+/// Runs the controller. Never ends.
+pub async fn run(placement: &Placement, config: ControllerConfig, worker: &Worker) {
     let member = &placement.member;
     let leadership = member.group(GroupId::SYSTEM).leadership();
     let mut current = None;
@@ -60,10 +68,11 @@ pub async fn run(placement: &Placement, replace_dead_after: Duration, worker: &W
             continue;
         }
         let (_, term) = current.get_or_insert_with(|| {
-            let (controller, events) = (Controller::new(replace_dead_after), EventLog::default());
+            let (controller, events) =
+                (Controller::new(config.replace_dead_after), EventLog::default());
             (now.term, Term { controller, events, began: Instant::now(), rounds: 0 })
         });
-        let outcomes = round(placement, term, worker).await;
+        let outcomes = round(placement, term, config, worker).await;
         if outcomes.iter().all(Result::is_ok) {
             worker.recover();
         }
@@ -74,7 +83,12 @@ pub async fn run(placement: &Placement, replace_dead_after: Duration, worker: &W
     }
 }
 
-async fn round(placement: &Placement, term: &mut Term, worker: &Worker) -> Vec<Outcome> {
+async fn round(
+    placement: &Placement,
+    term: &mut Term,
+    config: ControllerConfig,
+    worker: &Worker,
+) -> Vec<Outcome> {
     let member = &placement.member;
     let (mut world, statuses) = placement.observe().await;
     let maintenance = match maintenance::read(member).await {
@@ -96,6 +110,7 @@ async fn round(placement: &Placement, term: &mut Term, worker: &Worker) -> Vec<O
         .extend(join_all(steps.into_iter().map(|step| steps::take(member, step, &world))).await);
     outcomes.push(steps::advance_keyspaces(member, &keyspaces).await);
     outcomes.push(steps::place(member, places, &world).await);
+    outcomes.push(namespace::grow(member, &world, config.namespace_groups).await);
     outcomes
 }
 
@@ -114,10 +129,13 @@ async fn sizes(
     let usage = join_all(leaders.into_iter().map(ask)).await.into_iter().flatten();
     let mut sizes: BTreeMap<_, _> =
         usage.map(|it| (it.group, it.live_bytes.saturating_add(it.history_bytes))).collect();
-    // The namespace does not count its bytes: they are what else the leader's table has.
-    if let Some(status) = world.group(GroupId::NAMESPACE).and_then(|it| statuses.get(&it.leader)) {
-        let keyspaces: u64 = status.groups.iter().filter_map(|it| sizes.get(&it.group)).sum();
-        sizes.insert(GroupId::NAMESPACE, status.table_bytes.saturating_sub(keyspaces));
+    // The groups of the namespace do not count their bytes: they share what else the leader's table has.
+    let keyspaces = sizes.clone();
+    for view in world.groups.iter().filter(|view| view.group.is_namespace()) {
+        let Some(status) = statuses.get(&view.leader) else { continue };
+        let counted: u64 = status.groups.iter().filter_map(|it| keyspaces.get(&it.group)).sum();
+        let sharing = status.groups.iter().filter(|it| it.group.is_namespace()).count().max(1);
+        sizes.insert(view.group, status.table_bytes.saturating_sub(counted) / sharing as u64);
     }
     sizes
 }

@@ -103,7 +103,7 @@ async fn list(placement: &Placement) -> Result<Vec<KeyspaceInfo>, CatalogError> 
     let catalog = placement.member.catalog.read().await?;
     let (world, statuses) = placement.observe_in(StatusScope::Full).await;
     let mut infos = vec![default_info(placement, &world)];
-    let named = catalog.all.values();
+    let named = catalog.keyspaces();
     infos.extend(named.map(|record| info_from(placement, record, &world, &statuses)));
     let leaders: BTreeSet<NodeId> = infos.iter().filter_map(|info| info.leader).collect();
     let usage = join_all(leaders.into_iter().map(|id| usage(placement, id))).await;

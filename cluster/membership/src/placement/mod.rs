@@ -8,6 +8,7 @@ pub mod controller;
 mod events;
 pub mod keyspaces;
 pub mod maintenance;
+mod namespace;
 pub mod nodes;
 pub mod pinned;
 mod steps;
@@ -75,6 +76,7 @@ impl Placement {
     pub fn register(self: &Arc<Self>, router: &mut Router) {
         nodes::register(self, router);
         keyspaces::register(self, router);
+        namespace::register(self, router);
         controller::register(self, router);
         steps::register(self, router);
         events::register(&self.member, router);

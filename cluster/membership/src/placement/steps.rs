@@ -10,7 +10,7 @@ use onefold_node_core::catalog::change::Change;
 use onefold_node_core::catalog::{Catalog, Refused};
 use onefold_node_core::placement::{KeyspaceStep, Place, Step, World, assignments};
 use onefold_node_core::{catalog, registry};
-use onefold_replica::{Group, MembershipChange, Route, TransferError};
+use onefold_replica::{Group, MembershipChange, TransferError};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, LogIndex, NodeId, Term};
 
@@ -81,7 +81,7 @@ pub(super) async fn take(member: &Membership, step: Step, world: &World) -> Outc
 pub(super) async fn advance_keyspaces(member: &Membership, steps: &[KeyspaceStep]) -> Outcome {
     for step in steps {
         match step {
-            KeyspaceStep::Activate(name, _) => tracing::info!("the keyspace {name} serves"),
+            KeyspaceStep::Activate(name, _) => tracing::info!("the group {name} serves"),
             KeyspaceStep::RollBack(name, _) => {
                 tracing::warn!("the keyspace {name} could not be formed, and is given up");
             }
@@ -99,14 +99,14 @@ pub(super) async fn advance_keyspaces(member: &Membership, steps: &[KeyspaceStep
 /// Records which nodes shall hold groups, unless another controller has changed that since `world` was seen.
 pub(super) async fn place(member: &Membership, places: Vec<Place>, world: &World) -> Outcome {
     for Place { group, members, reason } in &places {
-        let name = match group.is_keyspace() {
+        let name = match group.is_in_catalog() {
             true => group_name(*group),
             false => "system, kv and files".to_owned(),
         };
         tracing::info!("{name} shall be on the nodes {}: {reason}", list(members));
     }
     let (keyspaces, own): (Vec<_>, Vec<_>) =
-        places.into_iter().partition(|it| it.group.is_keyspace());
+        places.into_iter().partition(|it| it.group.is_in_catalog());
     for Place { group, members, .. } in own {
         let assigning =
             member.assignments.change(|now| match now.of(group) == world.placed.get(&group) {
@@ -179,7 +179,7 @@ async fn order_hand_over(member: &Membership, group: GroupId, from: NodeId, to: 
 pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     let member = &placement.member;
     router.answer_node(ReleaseReplica, placement, async |placement, _, group| {
-        tokio::time::timeout(STATUS_TIMEOUT, until_released(&placement, group))
+        tokio::time::timeout(STATUS_TIMEOUT, placement.local.until_released(group))
             .await
             .map_err(|_| RemoteError::new(RemoteCode::Conflict, "the replica is still served from"))
     });
@@ -192,15 +192,6 @@ pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     router.answer_node(HandOver, member, async |member, _, (group, to)| {
         hand_over(&member, group, to).await
     });
-}
-
-/// Waits until no request is served from this node's replica of a group.
-async fn until_released(placement: &Placement, group: GroupId) {
-    if group != GroupId::NAMESPACE {
-        return placement.local.until_released(group).await;
-    }
-    // The membership has the sender.
-    let _ = placement.member.routes.files.route().wait_for(|route| *route != Route::Local).await;
 }
 
 async fn retire(

@@ -3,7 +3,7 @@
 use onefold_admin::doctor::GetSupportBundle;
 use onefold_admin::*;
 use onefold_files::Request;
-use onefold_files::methods::Call;
+use onefold_files::methods::{Call, MoveBucket};
 use onefold_image::methods::{Claim as ClaimLoad, Take};
 use onefold_kv::methods::{ChangeAuth, Import, KeyspaceRequest};
 use onefold_kv::{AuthChange, ImportStep};
@@ -40,6 +40,8 @@ pub(super) fn target(control: &AccessControl, call: &PendingCall) -> Option<Valu
         RemoveNode(removal) => removal,
         FinishUpgrade(()) => (),
         ScrubFiles(()) => (),
+        MoveBucket((bucket, group)) => (bucket, group.to_string()),
+        GiveUpNamespaceGroup(group) => group.to_string(),
         SetBackupSchedule(plan) => plan.target.to_string(),
         RemoveBackupSchedule(()) => (),
         AddUser((user, _)) => user,

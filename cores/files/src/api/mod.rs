@@ -2,6 +2,7 @@
 
 pub mod content;
 mod error;
+mod groups;
 pub mod image;
 mod info;
 pub mod limits;
@@ -11,6 +12,7 @@ mod path;
 mod versions;
 
 pub use error::{ErrorKind, FilesError};
+pub use groups::{NamespaceGroupInfo, PlacedBucket};
 pub use info::{
     AppendRequest, Appended, Attributes, BucketInfo, Condition, CopyOptions, CreateOptions,
     FileInfo, FinishOptions, ListEntry, ListPage, ListRequest, PartInfo, PartPage, Quota,

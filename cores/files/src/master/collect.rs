@@ -11,7 +11,7 @@ use super::Master;
 use crate::api::FilesError;
 use crate::chunk::ChunkError;
 use crate::host::Host;
-use crate::namespace::{COMMAND_CHUNKS_MAX, Command, Query, Reply};
+use crate::namespace::{COMMAND_CHUNKS_MAX, Chore, Command, Query, Reply};
 
 /// Ticks between two looks for garbage.
 const COLLECT_EVERY: u64 = 5;
@@ -22,12 +22,8 @@ const WORK: Duration = Duration::from_secs(2);
 /// What is given up early at once when a disk is nearly full, the oldest first.
 const EARLY_STEP: u32 = 100;
 
-/// What one command does at most.
-const STEP: u32 = COMMAND_CHUNKS_MAX as u32;
-
-fn milliseconds(grace: Duration) -> u64 {
-    u64::try_from(grace.as_millis()).unwrap_or(u64::MAX)
-}
+/// Ticks between two such steps in the other groups, whose garbage the root sees only when their pins go.
+const EARLY_ELSEWHERE_EVERY: u64 = 15 * COLLECT_EVERY;
 
 impl<H: Host> Master<H> {
     /// Does what is due of all this.
@@ -41,28 +37,26 @@ impl<H: Host> Master<H> {
         if !tick.is_multiple_of(COLLECT_EVERY) {
             return Ok(());
         }
-        let kept = self.config.undelete_grace;
-        if Query(&self.host.view()).has_removed(self.before(kept))? {
-            self.repeat(&Command::Purge { grace_ms: milliseconds(kept), limit: STEP }).await?;
-        }
         // What was removed is only kept while there is room for it. What was given up before has to be
         // off the disks first, or nothing would be kept at all.
         let is_waiting = Query(&self.host.view()).has_garbage(Timestamp(u64::MAX))?;
         if is_short && !is_waiting {
             let purge = Command::Purge { grace_ms: 0, limit: EARLY_STEP };
             self.host.run(&purge).await?;
+            if tick.is_multiple_of(EARLY_ELSEWHERE_EVERY) {
+                self.host.run_in_other_groups(&purge).await;
+            }
         }
-        if Query(&self.host.view()).has_ownerless()? {
-            self.repeat(&Command::Reclaim { limit: STEP }).await?;
-        }
-        if Query(&self.host.view()).has_merges()? {
-            self.repeat(&Command::Merge { limit: STEP }).await?;
+        for chore in Chore::on_rows(self.config.undelete_grace) {
+            if let Some(command) = self.step_of(chore)? {
+                self.repeat(&command).await?;
+            }
         }
         self.collect_chunks(term).await
     }
 
-    fn before(&self, grace: Duration) -> Timestamp {
-        Timestamp(self.host.wall_time().0.saturating_sub(milliseconds(grace)))
+    fn step_of(&self, chore: Chore) -> Result<Option<Command>, FilesError> {
+        chore.step(&Query(&self.host.view()), self.host.wall_time())
     }
 
     /// Runs a command until it has nothing more to do, or has done enough for now.
@@ -79,8 +73,9 @@ impl<H: Host> Master<H> {
     async fn collect_chunks(&self, term: u64) -> Result<(), FilesError> {
         let grace = self.config.garbage_grace;
         let until = self.host.now() + WORK;
-        while self.host.now() < until && Query(&self.host.view()).has_garbage(self.before(grace))? {
-            let collect = Command::Collect { grace_ms: milliseconds(grace), limit: STEP };
+        while self.host.now() < until
+            && let Some(collect) = self.step_of(Chore::Collect(grace))?
+        {
             let Reply::Collected(chunks) = self.host.run(&collect).await? else { break };
             let mut replicas: BTreeMap<NodeId, Vec<ChunkId>> = BTreeMap::new();
             for (chunk, nodes) in &chunks {

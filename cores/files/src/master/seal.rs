@@ -153,7 +153,7 @@ impl<H: Host> Master<H> {
 
     async fn seal(&self, term: u64, chunk: ChunkId) -> Result<(), FilesError> {
         let begun = self.host.run(&Command::BeginSeal { chunk }).await?;
-        let Reply::Chunk { record: Some(record), .. } = begun else { return Ok(()) };
+        let Reply::Chunk { record: Some(mut record), .. } = begun else { return Ok(()) };
         if record.state == ChunkState::Sealed {
             return Ok(());
         }
@@ -162,6 +162,7 @@ impl<H: Host> Master<H> {
             self.host.ask(*node, Request::Fence(FenceRequest { order: self.order(term), at }))
         });
         let results = join_all(fences).await;
+        record.committed_end = record.committed_end.max(self.host.close_pins(chunk).await?);
         let (mut fenced, mut silent) = (Vec::new(), Vec::new());
         for (node, result) in record.replicas.iter().zip(results) {
             match result {

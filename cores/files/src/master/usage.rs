@@ -29,7 +29,7 @@ impl<H: Host> Master<H> {
 
     fn usage_in(&self, term: u64, view: &SpaceView) -> Result<Usage, FilesError> {
         let (query, time) = (Query(view), self.host.wall_time());
-        let counters = query.counters()?;
+        let counters = query.users_counters()?;
         let (nodes, now) = (self.nodes(term), self.now());
         let (servers, (repairs_running, moves_running), uneven_bytes, copied_bytes_per_second) = {
             let State { servers, scheduler, copies, .. } = &mut *self.state(term);

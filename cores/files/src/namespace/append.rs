@@ -55,7 +55,7 @@ pub(super) fn records(
     limit: usize,
 ) -> Result<RecordPage, TableError> {
     let total = runs.last().map_or(0, |run| run.end);
-    let identity = runs.first().map_or(0, |run| run.id.0);
+    let identity = runs.first().map_or(0, |run| run.identity());
     let lengths = Vec::new();
     let mut page = RecordPage { first: from.min(total), offset: size, lengths, total, identity };
     while page.lengths.len() < limit {
@@ -198,7 +198,7 @@ impl Change<'_> {
     /// An ETag for bytes that nobody has hashed: like those of multipart uploads it says by its dash
     /// that it is no MD5. No two changes get the same.
     fn changed_etag(&mut self, records: u64) -> String {
-        format!("{:032x}-{records}", self.next_id())
+        format!("{:032x}-{records}", self.next_global_id())
     }
 
     pub(super) fn write_at(

@@ -14,6 +14,7 @@ use onefold_types::{ChunkId, ChunkVersion, NodeId, Timestamp};
 
 use super::command::{COMMAND_CHUNKS_MAX, Reply};
 use super::files::invalid;
+use super::groups::ROOT;
 use super::keys;
 use super::records::{ChunkRecord, ChunkState, Content, Extent, corrupt, decode, encode};
 use super::state::{Applied, Change};
@@ -24,6 +25,24 @@ pub(super) fn get_chunk(
     chunk: ChunkId,
 ) -> Result<Option<ChunkRecord>, TableError> {
     view.get(&keys::chunk(chunk))?.map(|bytes| decode("chunk", &bytes)).transpose()
+}
+
+/// The record of a chunk, unless the chunk is gone or was sealed before `end`.
+pub(super) fn check_holds(
+    chunk: ChunkId,
+    record: Option<ChunkRecord>,
+    end: u64,
+) -> Result<ChunkRecord, FilesError> {
+    let lost = |what: &str| FilesError::Unavailable {
+        reason: format!("chunk {chunk} {what}; the file has to be written again"),
+    };
+    match record {
+        None => Err(lost("was collected before the file was finished")),
+        Some(record) if record.state == ChunkState::Sealed && end > record.length => {
+            Err(lost("was sealed without the file's last bytes"))
+        }
+        Some(record) => Ok(record),
+    }
 }
 
 impl Change<'_> {
@@ -87,6 +106,7 @@ impl Change<'_> {
             let reason = format!("chunk {chunk} cannot be sealed at {length} on {survivors:?}");
             return Err(invalid(reason).into());
         }
+        self.check_pins_closed(chunk)?;
         if length < record.committed_end {
             // Never cut what a file refers to: a longer replica must be found first.
             let reason = format!(
@@ -99,18 +119,35 @@ impl Change<'_> {
             self.table.delete(keys::replica(*node, chunk));
         }
         record.replicas = kept;
-        record.state = ChunkState::Sealed;
-        record.length = length;
+        // Replicas compare a hash of their changes, in order, also with those of the last release.
         self.table.delete(keys::open_chunk(chunk));
         self.index_under_replicated(chunk, &record);
+        let record = self.set_length(chunk, record, length);
+        Ok(Reply::Chunk { chunk, record: Some(record), changed: true })
+    }
+
+    /// Makes a record that of a sealed chunk with this length.
+    pub(super) fn set_length(
+        &mut self,
+        chunk: ChunkId,
+        mut record: ChunkRecord,
+        length: u64,
+    ) -> ChunkRecord {
+        let was_sparse = record.is_sparse();
+        match (record.state, record.references) {
+            (ChunkState::Sealed, 0) => self.leave_garbage(chunk, &record),
+            (ChunkState::Sealed, _) => self.counters.live_bytes -= record.length,
+            _ => self.table.delete(keys::open_chunk(chunk)),
+        }
+        (record.state, record.length) = (ChunkState::Sealed, length);
         if record.references == 0 {
             self.enter_garbage(chunk, &mut record);
         } else {
             self.counters.live_bytes += length;
-            self.index_sparse(chunk, false, &record);
+            self.index_sparse(chunk, was_sparse, &record);
         }
         self.put_chunk(chunk, &record);
-        Ok(Reply::Chunk { chunk, record: Some(record), changed: true })
+        record
     }
 
     pub(super) fn add_replica(
@@ -195,6 +232,9 @@ impl Change<'_> {
     }
 
     pub(super) fn collect(&mut self, grace_ms: u64, limit: u32) -> Applied<Reply> {
+        if self.state.is_recovering {
+            return Ok(Reply::Collected(Vec::new()));
+        }
         let before = Timestamp(self.time.0.saturating_sub(grace_ms));
         let (start, end) = keys::garbage_until(before);
         let limit = (limit as usize).min(COMMAND_CHUNKS_MAX);
@@ -217,7 +257,11 @@ impl Change<'_> {
             self.counters.chunks -= 1;
             collected.push((chunk, record.replicas));
         }
-        Ok(Reply::Collected(collected))
+        if self.group == ROOT {
+            return Ok(Reply::Collected(collected));
+        }
+        let pins = collected.into_iter().map(|(chunk, _)| Ok((chunk, self.give_up_pin(chunk)?)));
+        Ok(Reply::Unpinned(pins.collect::<Applied<_>>()?))
     }
 
     /// A file or part refers to the content from now on.
@@ -241,26 +285,29 @@ impl Change<'_> {
         if extent.length == 0 || extent.end() > CHUNK_BYTES_MAX {
             return Err(invalid(format!("{extent:?} lies outside of a chunk")).into());
         }
-        let lost = |what: &str| FilesError::Unavailable {
-            reason: format!("chunk {chunk} {what}; the file has to be written again"),
-        };
-        let record = get_chunk(&self.table, chunk)?;
-        let mut record =
-            record.ok_or_else(|| lost("was collected before the file was finished"))?;
-        if record.state == ChunkState::Sealed && extent.end() > record.length {
-            return Err(lost("was sealed without the file's last bytes").into());
-        }
-        if record.state == ChunkState::Sealed && record.references == 0 {
-            self.leave_garbage(chunk, &record);
-            self.counters.live_bytes += record.length;
-        }
-        let was_sparse = record.is_sparse();
-        record.references += u64::from(!is_joined);
-        record.referenced_bytes += u64::from(extent.length);
-        self.index_sparse(chunk, was_sparse, &record);
+        let mut record = check_holds(chunk, get_chunk(&self.table, chunk)?, extent.end())?;
+        self.count_reference(chunk, &mut record, u64::from(!is_joined), extent.length);
         record.committed_end = record.committed_end.max(extent.end());
         self.put_chunk(chunk, &record);
         Ok(())
+    }
+
+    /// Adds to the references of a record, which the caller writes.
+    pub(super) fn count_reference(
+        &mut self,
+        chunk: ChunkId,
+        record: &mut ChunkRecord,
+        references: u64,
+        bytes: u32,
+    ) {
+        if record.state == ChunkState::Sealed && record.references == 0 {
+            self.leave_garbage(chunk, record);
+            self.counters.live_bytes += record.length;
+        }
+        let was_sparse = record.is_sparse();
+        record.references += references;
+        record.referenced_bytes += u64::from(bytes);
+        self.index_sparse(chunk, was_sparse, record);
     }
 
     /// A file or part that referred to the content is gone.
@@ -269,16 +316,17 @@ impl Change<'_> {
     }
 
     pub(super) fn unreference_extent(&mut self, extent: &Extent) -> Applied<()> {
-        if extent.is_zeros() {
-            return Ok(());
-        }
-        let chunk = extent.chunk;
+        if extent.is_zeros() { Ok(()) } else { self.drop_reference(extent.chunk, extent.length) }
+    }
+
+    /// One reference to so many bytes is gone.
+    pub(super) fn drop_reference(&mut self, chunk: ChunkId, bytes: u32) -> Applied<()> {
         let record = get_chunk(&self.table, chunk)?;
         let mut record = record.ok_or_else(|| corrupt("file", "its chunk has no record"))?;
         assert!(record.references > 0, "a chunk in use has references");
         let was_sparse = record.is_sparse();
         record.references -= 1;
-        record.referenced_bytes -= u64::from(extent.length);
+        record.referenced_bytes -= u64::from(bytes);
         self.index_sparse(chunk, was_sparse, &record);
         if record.references == 0 && record.state == ChunkState::Sealed {
             self.counters.live_bytes -= record.length;
@@ -297,7 +345,7 @@ impl Change<'_> {
         }
     }
 
-    fn put_chunk(&mut self, chunk: ChunkId, record: &ChunkRecord) {
+    pub(super) fn put_chunk(&mut self, chunk: ChunkId, record: &ChunkRecord) {
         self.table.put(keys::chunk(chunk), encode(record));
     }
 

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use onefold_types::{ChunkId, ChunkVersion, NodeId, Term, serialize_after};
 use serde::{Deserialize, Serialize};
 
+use super::groups::{Arrived, Declined, GroupCommand, Pin};
 use super::records::{ChunkRecord, Content, Extent};
 use crate::api::image::Load;
 use crate::api::{
@@ -245,6 +246,7 @@ pub enum Command {
         settings: Vec<(Setting, Bytes)>,
     },
     Load(Load),
+    Group(GroupCommand),
 }
 
 /// What a command answers when it was carried out.
@@ -278,6 +280,23 @@ pub enum Reply {
         more: bool,
     },
     Appended(Appended),
+    /// It was not carried out, and may be sent again.
+    Declined(Declined),
+    Number(u64),
+    Pinned(Vec<Pin>),
+    /// The pins that a group has given up, by chunk and number.
+    Unpinned(Vec<(ChunkId, u64)>),
+    /// What a transfer has committed; nothing if it is aborted.
+    Resolved(Option<Arrived>),
+}
+
+/// How every [`Reply::Declined`] begins: the format, `Ok`, and the number of the variant.
+pub(super) const DECLINED: [u8; 3] = [COMMAND_FORMAT, 0, 11];
+
+impl From<GroupCommand> for Command {
+    fn from(command: GroupCommand) -> Self {
+        Self::Group(command)
+    }
 }
 
 /// Attributes of a file with which the answer to its creation is surely small.
@@ -291,6 +310,9 @@ impl Command {
 
     /// Whether it changes what users see, so that a namespace which is closed refuses it.
     pub(crate) fn is_of_user(&self) -> bool {
+        if let Self::Group(command) = self {
+            return command.is_of_user();
+        }
         !matches!(
             self,
             Self::Allocate { .. }

@@ -5,9 +5,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use onefold_table_core::{KeyRange, Order, TableError, View};
 
 use super::command::Reply;
+use super::groups::Declined;
 use super::keys;
 use super::layers::find_entry;
 use super::records::{
@@ -19,7 +21,7 @@ use super::versions::{get_version, has_versions};
 use super::walk::Walk;
 use crate::api::{
     Attributes, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FilesError, Quota,
-    Removal, Totals, Version, Versioning, limits, validate_bucket_name, validate_key,
+    Removal, Setting, Totals, Version, Versioning, limits, validate_bucket_name, validate_key,
 };
 
 /// Most buckets of a cluster (S3's bound on an account).
@@ -32,6 +34,10 @@ pub(super) fn precondition_failed(bucket: &str, key: &str, reason: &str) -> File
 
 pub(super) fn invalid(reason: impl Into<String>) -> FilesError {
     FilesError::Invalid { reason: reason.into() }
+}
+
+pub(super) fn no_folders_with_versions() -> FilesError {
+    invalid("a folder cannot be renamed in a bucket with versions; copy its files and remove them")
 }
 
 /// Whether a condition holds for a path.
@@ -128,16 +134,34 @@ impl Change<'_> {
         if get_bucket(&self.table, bucket)?.is_some() {
             return Err(FilesError::BucketExists { bucket: bucket.to_owned() }.into());
         }
+        self.check_name_is_here(bucket)?;
         self.add_bucket(bucket)
+    }
+
+    pub(super) fn create_bucket_with(
+        &mut self,
+        bucket: &str,
+        settings: Vec<(Setting, Bytes)>,
+    ) -> Applied<Reply> {
+        self.create_bucket(bucket)?;
+        for (setting, value) in settings {
+            self.set_setting(bucket, setting, Some(value))?;
+        }
+        Ok(Reply::Done)
     }
 
     /// Enters an empty bucket under a name that none has.
     pub(super) fn add_bucket(&mut self, bucket: &str) -> Applied<Reply> {
-        if self.counters.buckets >= BUCKETS_MAX {
+        if self.counters.buckets + self.buckets_elsewhere()? >= BUCKETS_MAX {
             return Err(
                 invalid(format!("there are {BUCKETS_MAX} buckets; no more can be had")).into()
             );
         }
+        self.put_empty_bucket(bucket);
+        Ok(Reply::Done)
+    }
+
+    pub(super) fn put_empty_bucket(&mut self, bucket: &str) {
         let (id, layer) = (BucketId(self.next_id()), SharedId(self.next_id()));
         self.counters.buckets += 1;
         let record = BucketRecord {
@@ -150,7 +174,6 @@ impl Change<'_> {
             quota: Quota::default(),
         };
         self.table.put(keys::bucket(bucket), encode(&record));
-        Ok(Reply::Done)
     }
 
     pub(super) fn delete_bucket(&mut self, bucket: &str) -> Applied<Reply> {
@@ -158,6 +181,9 @@ impl Change<'_> {
         let is_empty = record.tree.totals.files == 0 && !has_versions(&self.table, record.id)?;
         if !is_empty || self.has_uploads(record.id)? {
             return Err(FilesError::BucketNotEmpty { bucket: bucket.to_owned() }.into());
+        }
+        if self.is_moving(bucket) {
+            return Err(Declined::Busy(format!("the bucket {bucket:?} is moving")).into());
         }
         self.forget_settings(record.id)?;
         self.counters.buckets -= 1;
@@ -320,11 +346,7 @@ impl Change<'_> {
             [&source, &target].iter().any(|bucket| bucket.versioning != Versioning::Never);
         if from.is_directory() {
             if has_versions {
-                return Err(invalid(
-                    "a folder cannot be renamed in a bucket with versions; copy its files and \
-                     remove them",
-                )
-                .into());
+                return Err(no_folders_with_versions().into());
             }
             return self.rename_directory((from, &source), (to, &target));
         }

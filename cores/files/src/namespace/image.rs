@@ -5,8 +5,9 @@ use alloc::vec::Vec;
 use onefold_table_core::{KeyRange, Order, TableError};
 use onefold_types::{ChunkId, Timestamp};
 
+use super::groups::is_internal;
 use super::query::{Query, text};
-use super::records::{BucketRecord, Entry, FileRecord, corrupt, decode};
+use super::records::{BucketId, BucketRecord, Entry, FileRecord, corrupt, decode};
 use super::tree::{get_any_bucket, no_such_bucket};
 use super::versions::VersionRecord;
 use super::walk::Walk;
@@ -31,7 +32,9 @@ impl Query<'_> {
                 decode("bucket", &value)?;
             let (name, all) = (text(key[1..].to_vec())?, tree.totals + older);
             let (files, bytes) = (all.files, all.bytes);
-            buckets.push(BucketImage { name, created, versioning, quota, files, bytes });
+            if !is_internal(&name) {
+                buckets.push(BucketImage { name, created, versioning, quota, files, bytes });
+            }
         }
         Ok(buckets)
     }
@@ -44,22 +47,34 @@ impl Query<'_> {
         visitor: Visitor<'_>,
     ) -> Result<(), FilesError> {
         let record = get_any_bucket(self.0, bucket)?.ok_or_else(|| no_such_bucket(bucket))?;
-        if from.is_none() {
-            let mut settings = Vec::new();
-            for pair in self.0.scan(KeyRange::prefix(&keys::settings(record.id)), Order::Ascending)
-            {
-                let (key, value) = pair?;
-                settings.extend(key.last().map(|number| (*number, value)));
-            }
-            if !visitor(BucketEntry::Settings(settings)) {
-                return Ok(());
-            }
+        if from.is_none() && !visitor(self.settings_entry(record.id)?) {
+            return Ok(());
         }
+        self.visit_versions(&record, "", from, visitor)
+    }
+
+    pub(super) fn settings_entry(&self, bucket: BucketId) -> Result<BucketEntry, TableError> {
+        let mut settings = Vec::new();
+        for pair in self.0.scan(KeyRange::prefix(&keys::settings(bucket)), Order::Ascending) {
+            let (key, value) = pair?;
+            settings.extend(key.last().map(|number| (*number, value)));
+        }
+        Ok(BucketEntry::Settings(settings))
+    }
+
+    /// Shows the versions and records of a bucket from a place on, or else from the key `start`.
+    pub(super) fn visit_versions(
+        &self,
+        record: &BucketRecord,
+        start: &str,
+        from: Option<&BucketPlace>,
+        visitor: Visitor<'_>,
+    ) -> Result<(), FilesError> {
         let begun = match from {
             Some(BucketPlace::Records(slot, first)) => Some((slot, *first)),
             _ => None,
         };
-        let key = begun.map_or("", |(slot, _)| &slot.key);
+        let key = begun.map_or(start, |(slot, _)| &slot.key);
         let mut walk = Walk::starting_at(self.0, &record.tree, key.as_bytes())?;
         let sequence = begun.and_then(|(slot, _)| slot.sequence).unwrap_or(u64::MAX);
         let start = core::ops::Bound::Included(keys::version(record.id, key, sequence).into());
@@ -89,7 +104,7 @@ impl Query<'_> {
     }
 
     /// Shows a version and its records, or only those from `first` on. Says whether more is wanted.
-    fn show(
+    pub(super) fn show(
         &self,
         slot: Slot,
         VersionRecord { version, modified, file }: VersionRecord,
@@ -116,7 +131,7 @@ impl Query<'_> {
         Ok(true)
     }
 
-    /// The chunks that wait for their removal here, and that files of an earlier view refer to.
+    /// The chunks that wait for their removal in the root, and that files of an earlier view refer to.
     pub fn garbage_needed_by(&self, earlier: &Query<'_>) -> Result<Vec<ChunkId>, FilesError> {
         let (start, end) = keys::garbage_until(Timestamp(u64::MAX));
         let mut needed = Vec::new();

@@ -9,6 +9,7 @@ use onefold_types::ChunkId;
 use onefold_types::limits::CHUNK_REPLICAS;
 use serde::de::DeserializeOwned;
 
+use super::groups::{INTERNAL, IntentKind, Pin};
 use super::keys;
 use super::layers::Entries;
 use super::query::Query;
@@ -47,11 +48,15 @@ impl Checker<'_> {
     /// Everything that is kept twice agrees.
     fn check(&self) {
         let mut found = Recount::default();
-        for (_, bucket) in self.with_tag::<BucketRecord>(b'B') {
+        for (key, bucket) in self.with_tag::<BucketRecord>(b'B') {
             found.expected.buckets += 1;
             found.expected.used = found.expected.used + bucket.used();
             found.directory(self, &bucket.tree);
-            let older = self.check_versions(&bucket, &mut found);
+            let older = self.check_versions(
+                &bucket,
+                !key[1..].starts_with(INTERNAL.as_bytes()),
+                &mut found,
+            );
             assert_eq!(bucket.older, older, "a bucket counts its older versions");
             assert_eq!(bucket.part_bytes, self.part_bytes(&bucket), "a bucket counts its parts");
         }
@@ -83,7 +88,18 @@ impl Checker<'_> {
                 Entry::Gone => {}
             }
         }
-        for key in self.keys_of(b'A') {
+        let state = Query(self.table).group_state().expect(READABLE);
+        for intent in &state.intents {
+            if let IntentKind::Move { journal, .. } = intent.kind {
+                found.owners.insert(SharedId(journal), 1);
+            }
+        }
+        // The target of a transfer gets a file before its records.
+        assert!(
+            found.uncovered == 0 || !state.arrivals.is_empty() || self.has_leftovers(),
+            "records cover their file"
+        );
+        for key in self.keys_of(b'A').into_iter().chain(self.keys_of(b'j')) {
             rows_of.insert(SharedId(leading_number(&key)));
         }
         for (_, part) in self.with_tag::<PartRecord>(b'P') {
@@ -104,6 +120,12 @@ impl Checker<'_> {
 
     fn keys_of(&self, tag: u8) -> Vec<Bytes> {
         self.rows(tag).map(|(key, _)| key).collect()
+    }
+
+    /// Whether rows that nobody uses have yet to be removed.
+    fn has_leftovers(&self) -> bool {
+        [b'X', b'Z'].iter().any(|tag| self.rows(*tag).next().is_some())
+            || Query(self.table).has_discarded().expect(READABLE)
     }
 
     fn part_bytes(&self, bucket: &BucketRecord) -> u64 {
@@ -135,9 +157,18 @@ impl Checker<'_> {
         let Recount { mut expected, mut references, .. } = found;
         let (mut garbage, mut replicas, mut open, mut under_replicated, mut sparse) =
             (0, 0, 0, 0, 0);
+        let mut pins = BTreeMap::<ChunkId, u64>::new();
+        for (_, pin) in self.with_tag::<Pin>(b'p') {
+            *pins.entry(pin.chunk).or_default() += 1;
+        }
         for (key, chunk) in self.with_tag::<ChunkRecord>(b'C') {
             let id = keys::trailing_chunk(&key).expect(READABLE);
-            let counted = references.remove(&id).unwrap_or_default();
+            let mut counted = references.remove(&id).unwrap_or_default();
+            // Outside the root a record has no replicas, and stands for the group's one pin.
+            let (is_pinned, pinned) =
+                (chunk.replicas.is_empty(), pins.remove(&id).unwrap_or_default());
+            assert!(!is_pinned || pinned == 1, "a group refers only to chunks that it has pinned");
+            counted.files += if is_pinned { 0 } else { pinned };
             assert_eq!(
                 (chunk.references, chunk.referenced_bytes),
                 (counted.files, counted.bytes),
@@ -156,7 +187,7 @@ impl Checker<'_> {
             assert!(in_garbage.is_some() || !sealed || live, "an unreferenced chunk is garbage");
             open += usize::from(!sealed);
             assert_eq!(self.table.get(&keys::open_chunk(id)).expect(READABLE).is_some(), !sealed);
-            let wants = sealed && chunk.replicas.len() < CHUNK_REPLICAS;
+            let wants = sealed && !is_pinned && chunk.replicas.len() < CHUNK_REPLICAS;
             under_replicated += usize::from(wants);
             let listed =
                 self.table.get(&keys::under_replicated(chunk.replicas.len(), id)).expect(READABLE);
@@ -167,6 +198,7 @@ impl Checker<'_> {
             }
         }
         assert!(references.is_empty(), "files refer to chunks without records: {references:?}");
+        assert!(pins.is_empty(), "chunks without records are pinned: {pins:?}");
         let counts = [b'G', b'R', b'O', b'W', b'H'].map(|tag| self.keys_of(tag).len());
         assert_eq!(
             counts,
@@ -179,7 +211,8 @@ impl Checker<'_> {
     }
 
     /// What the list of versions says of files, and that each null version is where it is said to be.
-    fn check_versions(&self, bucket: &BucketRecord, found: &mut Recount) -> Totals {
+    /// A bucket that is not `is_whole` is being imported or swept, and has some versions of a key.
+    fn check_versions(&self, bucket: &BucketRecord, is_whole: bool, found: &mut Recount) -> Totals {
         let mut older = Totals::default();
         let mut nulls = 0;
         let mut newest = None;
@@ -190,9 +223,13 @@ impl Checker<'_> {
             let (name, sequence) = keys::parse_version(&key).expect(READABLE);
             let file = find_file(self.table, &bucket.tree, &name).expect(READABLE);
             let is_newest = newest.replace(name.clone()) != Some(name.clone());
-            assert!(file.is_some() || !is_newest || record.file.is_none(), "a file lies hidden");
+            assert!(
+                !is_whole || file.is_some() || !is_newest || record.file.is_none(),
+                "a file lies hidden"
+            );
             match record.version {
                 Version::Number(number) => assert_eq!(number, sequence),
+                Version::Null if !is_whole => {}
                 Version::Null => {
                     nulls += 1;
                     let at =
@@ -208,7 +245,9 @@ impl Checker<'_> {
                 found.file(self, &file);
             }
         }
-        assert_eq!(self.keys_of(b'L').len(), nulls);
+        let listed =
+            self.keys_of(b'L').into_iter().filter(|key| leading_number(key) == bucket.id.0);
+        assert!(!is_whole || listed.count() == nulls, "null versions are indexed");
         older
     }
 
@@ -235,6 +274,8 @@ struct Recount {
     /// Extents and their bytes.
     references: BTreeMap<ChunkId, Totals>,
     owners: BTreeMap<SharedId, u64>,
+    /// Files whose records do not add up to their size.
+    uncovered: usize,
 }
 
 impl Recount {
@@ -248,14 +289,14 @@ impl Recount {
     fn file(&mut self, checker: &Checker<'_>, file: &FileRecord) {
         assert_eq!(file.info.size, file.content.size(), "a file is as long as its content");
         self.content(&file.content);
-        for run in &file.records {
+        for run in file.records.iter().filter(|run| run.id.has_rows()) {
             *self.owners.entry(run.id).or_default() += 1;
         }
         let runs = (&file.records[..], file.info.size);
         let page = super::append::records(checker.table, runs, 0, usize::MAX).expect(READABLE);
         assert_eq!(page.lengths.len() as u64, page.total);
         let bytes = page.lengths.iter().sum::<u64>();
-        assert!(file.records.is_empty() || bytes == file.info.size, "records cover their file");
+        self.uncovered += usize::from(!file.records.is_empty() && bytes != file.info.size);
     }
 
     fn directory(&mut self, checker: &Checker<'_>, directory: &Directory) {

@@ -25,17 +25,27 @@
 //! | `X` | layer or run | nobody owns it any more: its rows are to be removed |
 //! | `Y` | bucket, key (escaped), number | when it was removed: where in `T` it is |
 //! | `Z` | bucket | it is gone, and what was removed from it can be given up |
+//! | `g` | | in the root: the [other groups](super::groups::Enrolled) |
+//! | `i` | | [`GroupState`](super::groups::GroupState): transfers that are under way |
+//! | `j` | journal, number | a [part](super::groups::Scope) of a bucket that has changed while it moves |
+//! | `p` | chunk, group | [`Pin`](super::groups::Pin) |
+//! | `r` | bucket name | in the root: its [`Route`](super::groups::Route) |
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use onefold_types::{ChunkId, NodeId, Timestamp};
+use onefold_types::{ChunkId, GroupId, NodeId, Timestamp};
 
 use super::records::{BucketId, SharedId, UploadId};
 use crate::api::Setting;
 
 pub(super) const COUNTERS: &[u8] = b"N";
 pub(super) const FENCE: &[u8] = b"F";
+pub(super) const GROUPS: &[u8] = b"g";
+pub(super) const GROUP_STATE: &[u8] = b"i";
+
+/// What the keys of all pins start with.
+pub(super) const PINS: &[u8] = b"p";
 
 fn key(tag: u8, numbers: &[u64], name: &[u8]) -> Vec<u8> {
     let mut key = Vec::with_capacity(1 + 8 * numbers.len() + name.len());
@@ -54,6 +64,28 @@ pub(super) fn bucket(name: &str) -> Vec<u8> {
 /// What all buckets' keys start with.
 pub(super) fn buckets() -> Vec<u8> {
     key(b'B', &[], b"")
+}
+
+pub(super) fn route(bucket: &str) -> Vec<u8> {
+    key(b'r', &[], bucket.as_bytes())
+}
+
+pub(super) fn pin(chunk: ChunkId, group: GroupId) -> Vec<u8> {
+    key(PINS[0], &[chunk.0, group.0], b"")
+}
+
+/// What the keys of all pins of a chunk start with.
+pub(super) fn pins_of(chunk: ChunkId) -> Vec<u8> {
+    key(PINS[0], &[chunk.0], b"")
+}
+
+pub(super) fn journal_entry(journal: u64, number: u64) -> Vec<u8> {
+    key(b'j', &[journal, number], b"")
+}
+
+/// What the keys of all entries of a journal start with.
+pub(super) fn journal(journal: SharedId) -> Vec<u8> {
+    key(b'j', &[journal.0], b"")
 }
 
 pub(super) fn entry(layer: SharedId, name: &[u8]) -> Vec<u8> {

@@ -135,14 +135,17 @@ impl Change<'_> {
 
     /// One more owns it.
     fn share(&mut self, layer: SharedId) -> Applied<()> {
-        let owners = self.owners(layer)?;
-        self.set_owners(layer, owners + 1);
+        if layer.has_rows() {
+            let owners = self.owners(layer)?;
+            self.set_owners(layer, owners + 1);
+        }
         Ok(())
     }
 
     /// One of its owners is gone.
     pub(super) fn release(&mut self, layer: SharedId) -> Applied<()> {
         match self.owners(layer)? {
+            _ if !layer.has_rows() => {}
             1 => self.table.put(keys::ownerless(layer), Vec::new()),
             owners => self.set_owners(layer, owners - 1),
         }
@@ -151,7 +154,7 @@ impl Change<'_> {
 
     /// Whether it has one owner.
     pub(super) fn is_exclusive(&self, layer: SharedId) -> Applied<bool> {
-        Ok(self.owners(layer)? == 1)
+        Ok(layer.has_rows() && self.owners(layer)? == 1)
     }
 
     /// A second directory with the same entries, which can be changed.
@@ -214,9 +217,9 @@ impl Change<'_> {
         Ok(Reply::Progress { more: true })
     }
 
-    /// Deletes rows of one ownerless layer or run, up to `limit`; returns the work that it did.
+    /// Deletes rows of one ownerless layer, run or journal, up to `limit`; returns the work that it did.
     fn reclaim_rows(&mut self, layer: SharedId, limit: usize) -> Applied<usize> {
-        let prefixes = [keys::entry(layer, b""), keys::run(layer)];
+        let prefixes = [keys::entry(layer, b""), keys::run(layer), keys::journal(layer)];
         let rows = prefixes
             .iter()
             .flat_map(|prefix| self.table.scan(KeyRange::prefix(prefix), Order::Ascending));

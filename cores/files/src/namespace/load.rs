@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::command::Reply;
 use super::files::{check_size, invalid};
 use super::keys;
-use super::records::{FileRecord, corrupt, decode, encode};
+use super::records::{FileRecord, RecordRun, corrupt, decode, encode};
 use super::state::{Applied, Change};
 use super::tree::get_any_bucket;
 use super::versions::{VersionRecord, sequence_of};
@@ -53,6 +53,13 @@ fn bucket_of(step: &LoadStep) -> Option<&str> {
     }
 }
 
+impl Load {
+    /// The bucket that its steps change, unless they change only hidden ones, which are in the root.
+    pub(crate) fn bucket(&self) -> Option<&str> {
+        self.steps.iter().filter_map(bucket_of).find(|bucket| !bucket.starts_with(HIDDEN))
+    }
+}
+
 impl Change<'_> {
     pub(super) fn load(&mut self, Load { epoch, steps }: Load) -> Applied<Reply> {
         self.is_loading = true;
@@ -73,8 +80,14 @@ impl Change<'_> {
                 LoadStep::Numbers(last) => self.counters.last_id = self.counters.last_id.max(last),
                 LoadStep::Bucket(bucket) => self.load_bucket(bucket, exists == Some(true))?,
                 LoadStep::Settings(bucket, settings) => self.load_settings(&bucket, settings)?,
-                LoadStep::Put(bucket, version) => self.load_version(&bucket, version)?,
-                LoadStep::Records(bucket, records) => self.load_records(&bucket, records)?,
+                LoadStep::Put(bucket, version) => self.load_version(&bucket, version, None)?,
+                LoadStep::Records(bucket, records) => {
+                    let key = records.slot.key.clone();
+                    if !self.load_records(&bucket, records)? {
+                        let reason = format!("the image's records of {key:?} do not fit the file");
+                        return Err(invalid(reason).into());
+                    }
+                }
                 LoadStep::Drop(..) | LoadStep::DropBucket(_) if exists == Some(false) => {}
                 LoadStep::Drop(bucket, slot) => self.empty_slot(&bucket, &slot)?,
                 LoadStep::DropBucket(bucket) => self.drop_bucket(&bucket)?,
@@ -115,7 +128,11 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn load_settings(&mut self, bucket: &str, settings: Vec<(u8, Bytes)>) -> Applied<()> {
+    pub(super) fn load_settings(
+        &mut self,
+        bucket: &str,
+        settings: Vec<(u8, Bytes)>,
+    ) -> Applied<()> {
         let id = self.bucket(bucket)?.id;
         self.forget_settings(id)?;
         for (number, value) in settings {
@@ -124,7 +141,12 @@ impl Change<'_> {
         Ok(())
     }
 
-    fn load_version(&mut self, bucket: &str, stored: StoredVersion) -> Applied<()> {
+    pub(super) fn load_version(
+        &mut self,
+        bucket: &str,
+        stored: StoredVersion,
+        naming: Option<RecordRun>,
+    ) -> Applied<()> {
         let StoredVersion { slot, version, modified, info, content, .. } = stored;
         check_size(&content)?;
         let is_sound = !slot.key.is_empty()
@@ -135,28 +157,29 @@ impl Change<'_> {
         }
         self.reference(&content)?;
         self.empty_slot(bucket, &slot)?;
-        let file = info.map(|info| FileRecord::new(info, content));
+        let file = info.map(|info| FileRecord { info, content, records: Vec::from_iter(naming) });
         self.fill_slot(bucket, &slot, VersionRecord { version, modified, file })
     }
 
-    fn load_records(&mut self, bucket: &str, records: StoredRecords) -> Applied<()> {
+    /// Says whether they fit the file; if not, nothing changes.
+    pub(super) fn load_records(&mut self, bucket: &str, records: StoredRecords) -> Applied<bool> {
         let StoredRecords { slot, first, offset, lengths } = records;
-        let misfit =
-            || invalid(format!("the image's records of {:?} do not fit the file", slot.key));
-        let mut version = self.take_slot(bucket, &slot)?.ok_or_else(misfit)?;
-        let file = version.file.as_mut().ok_or_else(misfit)?;
+        let Some(mut version) = self.take_slot(bucket, &slot)? else { return Ok(false) };
         let end = lengths.iter().try_fold(offset, |end, length| end.checked_add(*length));
-        if first != file.records.last().map_or(0, |run| run.end)
-            || !(1..=limits::APPEND_RECORDS_MAX).contains(&lengths.len())
-            || end.is_none_or(|end| end > file.info.size)
-        {
-            return Err(misfit().into());
+        let fitting = version.file.as_mut().filter(|file| {
+            first == file.records.last().map_or(0, |run| run.end)
+                && (1..=limits::APPEND_RECORDS_MAX).contains(&lengths.len())
+                && end.is_some_and(|end| end <= file.info.size)
+        });
+        let fits = fitting.is_some();
+        if let Some(file) = fitting {
+            self.add_records(&mut file.records, offset, lengths)?;
         }
-        self.add_records(&mut file.records, offset, lengths)?;
-        self.fill_slot(bucket, &slot, version)
+        self.fill_slot(bucket, &slot, version)?;
+        Ok(fits)
     }
 
-    fn empty_slot(&mut self, bucket: &str, slot: &Slot) -> Applied<()> {
+    pub(super) fn empty_slot(&mut self, bucket: &str, slot: &Slot) -> Applied<()> {
         let file = self.take_slot(bucket, slot)?.and_then(|version| version.file);
         file.map_or(Ok(()), |file| self.give_up_file(&file))
     }
@@ -193,6 +216,12 @@ impl Change<'_> {
     }
 
     fn drop_bucket(&mut self, bucket: &str) -> Applied<()> {
+        self.empty_bucket(bucket)?;
+        self.delete_bucket(bucket).map(drop)
+    }
+
+    /// Gives up a bucket's uploads and latest files.
+    pub(super) fn empty_bucket(&mut self, bucket: &str) -> Applied<()> {
         let uploads = KeyRange::prefix(&keys::uploads_under(self.bucket(bucket)?.id, ""));
         let rows: Result<Vec<_>, _> = self.table.scan(uploads, Order::Ascending).collect();
         for (row, _) in rows? {
@@ -205,8 +234,7 @@ impl Change<'_> {
         }
         // What it held leaves the counters.
         self.settle_buckets()?;
-        self.enter_any_bucket(bucket)?;
-        self.delete_bucket(bucket).map(drop)
+        self.enter_any_bucket(bucket).map(drop)
     }
 
     fn reveal(&mut self, hidden: &str, name: String) -> Applied<()> {
@@ -214,6 +242,7 @@ impl Change<'_> {
         if get_any_bucket(&self.table, &name)?.is_some() {
             return Err(FilesError::BucketExists { bucket: name }.into());
         }
+        self.check_name_is_here(&name)?;
         let record = self.bucket(hidden)?;
         self.forget_bucket(hidden);
         self.table.put(keys::bucket(&name), encode(&record));

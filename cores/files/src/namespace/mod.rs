@@ -1,5 +1,5 @@
 //! The namespace: which files there are, and where their bytes lie. A deterministic state machine,
-//! replicated by a Raft group of its own; its leader is what GFS calls the master.
+//! replicated by the Raft group `files`, whose leader is what GFS calls the master, and by further groups.
 //!
 //! ```text
 //! Request ─▶ work               a Command, or a question for query
@@ -12,8 +12,9 @@
 //!                   ├─ versions what was replaced and removed, settings of buckets
 //!                   ├─ uploads  multipart
 //!                   ├─ load     copies of another cluster's buckets
+//!                   ├─ groups   routes, pins and transfers between the groups
 //!                   └─ chunks   allocate, seal, references, garbage
-//! SpaceView ─▶ query, walk      stat, list, splits: reads, never through the log
+//! Lookup ─▶ query, walk         stat, list, splits: reads, never through the log
 //! ```
 //!
 //! A directory is a stack of layers, nearly always one; entries are keyed `(layer, name)`, a file's name
@@ -24,15 +25,18 @@
 //! This room never reads a clock, a disk or a random number: time comes with the command.
 
 mod append;
+mod chores;
 mod chunks;
 mod command;
 mod files;
 mod former;
+mod groups;
 mod image;
 mod invariants;
 mod keys;
 mod layers;
 mod load;
+mod lookup;
 mod query;
 mod records;
 mod relocate;
@@ -51,10 +55,18 @@ mod versions;
 mod walk;
 mod work;
 
+pub(crate) use chores::Chore;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
+pub use groups::{
+    Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,
+    GroupState, Intent, IntentKind, Item, Located, Page, Pin, Prepare, ROOT, Route, Scope,
+    Selection, TransferId, finished, unfinished,
+};
 pub use invariants::check_invariants;
+pub use lookup::{Directory, Found, Lookup};
 pub use query::Query;
 pub use records::{ChunkRecord, ChunkState, Content, Counters, Extent, FileRecord};
-pub use relocate::{SparseChunks, Users};
-pub use state::{Namespace, apply};
+pub use relocate::Users;
+pub use splits::SplitFiles;
+pub use state::{Namespace, NamespaceGroup, apply, apply_in, is_final};
 pub use work::{Question, Work};

@@ -12,12 +12,13 @@ use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::{ChunkId, NodeId, Timestamp};
 
 use super::chunks::get_chunk;
+use super::groups::{INTERNAL, is_internal};
 use super::keys;
 use super::records::{
     BucketId, BucketRecord, ChunkRecord, Content, Counters, Directory, Entry, EntryHead,
     FileRecord, UploadId, UploadRecord, corrupt, decode,
 };
-use super::relocate::{SparseChunks, Users};
+use super::relocate::Users;
 use super::state::Stop;
 use super::tree::{components, find_directory, find_file, get_bucket, no_such_bucket, no_such_key};
 use super::uploads::{get_upload, no_such_upload, parts};
@@ -38,6 +39,7 @@ type Answer<T> = Result<T, FilesError>;
 impl From<Stop> for FilesError {
     fn from(stop: Stop) -> Self {
         match stop {
+            Stop::Declined(why) => Self::Unavailable { reason: format!("{why:?}") },
             Stop::Refused(error) => error,
             Stop::Table(error) => error.into(),
         }
@@ -78,6 +80,16 @@ impl Query<'_> {
         Ok(value.map_or(Ok(Counters::default()), |bytes| decode("counters", &bytes))?)
     }
 
+    /// The same without the copies that transfers are making or have left behind.
+    pub fn users_counters(&self) -> Answer<Counters> {
+        let mut counters = self.counters()?;
+        for pair in self.0.scan(KeyRange::prefix(&keys::bucket(INTERNAL)), Order::Ascending) {
+            counters.buckets -= 1;
+            counters.used = counters.used - decode::<BucketRecord>("bucket", &pair?.1)?.used();
+        }
+        Ok(counters)
+    }
+
     /// One bucket.
     pub fn bucket(&self, bucket: &str) -> Answer<BucketInfo> {
         Ok(info(bucket.to_owned(), &self.bucket_record(bucket)?))
@@ -94,7 +106,8 @@ impl Query<'_> {
     pub fn buckets_being_restored(&self) -> Answer<Vec<String>> {
         let name =
             |it: &BucketInfo| Some(it.name.strip_prefix(HIDDEN)?.split(HIDDEN).next()?.into());
-        Ok(self.buckets_with_hidden()?.iter().filter_map(name).collect())
+        let buckets = self.buckets_with_hidden()?;
+        Ok(buckets.iter().filter(|it| !is_internal(&it.name)).filter_map(name).collect())
     }
 
     fn buckets_with_hidden(&self) -> Answer<Vec<BucketInfo>> {
@@ -351,19 +364,6 @@ impl Query<'_> {
         Ok(get_chunk(self.0, chunk)?)
     }
 
-    /// The records of the chunks of a content.
-    pub fn chunks_of(&self, content: &Content) -> Answer<Vec<(ChunkId, ChunkRecord)>> {
-        let extents = content.extents.iter().filter(|extent| !extent.is_zeros());
-        let mut chunks: Vec<ChunkId> = extents.map(|extent| extent.chunk).collect();
-        chunks.sort_unstable();
-        chunks.dedup();
-        let record = |chunk| {
-            let record = get_chunk(self.0, chunk)?;
-            Ok((chunk, record.ok_or_else(|| corrupt("file", "its chunk has no record"))?))
-        };
-        chunks.into_iter().map(record).collect()
-    }
-
     fn chunks_in(
         &self,
         prefix: &[u8],
@@ -393,9 +393,9 @@ impl Query<'_> {
         Ok(row.zip(find_file(self.0, &tree, key)?))
     }
 
-    /// Chunks that hold mostly bytes of files that are gone.
-    pub fn sparse(&self, limit: usize) -> Answer<SparseChunks> {
-        Ok(super::relocate::sparse(self.0, limit)?)
+    /// Chunks that hold mostly bytes of files that are gone, or of other groups; after a chunk.
+    pub fn sparse(&self, after: Option<ChunkId>, limit: usize) -> Answer<Vec<ChunkId>> {
+        self.chunks_in(&keys::sparse_chunks(), after, limit)
     }
 
     /// Rows of files that refer to some chunks, after a row.

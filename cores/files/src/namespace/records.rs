@@ -135,6 +135,28 @@ pub(crate) struct RecordRun {
     pub(crate) last_row: u64,
 }
 
+/// Marks the id of a run that has no rows, and is counted nowhere.
+const NAMING: u64 = 1 << 63;
+
+impl RecordRun {
+    /// An empty first run, by which a file keeps the identity that it had in another group.
+    pub(crate) fn naming(identity: u64) -> Self {
+        Self { id: SharedId(identity | NAMING), end: 0, last_row: 0 }
+    }
+
+    /// Of a file's first run: what tells the file from others of its key.
+    pub(crate) fn identity(&self) -> u64 {
+        self.id.0 & !NAMING
+    }
+}
+
+impl SharedId {
+    /// Whether it stands for rows.
+    pub(crate) fn has_rows(self) -> bool {
+        self.0 & NAMING == 0
+    }
+}
+
 /// The boundaries of records that were appended together; its key has the first one's number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Boundaries {
@@ -197,7 +219,7 @@ pub struct ChunkRecord {
     pub length: u64,
     /// The end of the last byte that a file refers to: a seal never cuts below it.
     pub committed_end: u64,
-    /// Extents of files and parts that lie in it.
+    /// Extents of files and parts that lie in it, and groups that have pinned it.
     pub references: u64,
     /// Bytes of all these extents.
     pub referenced_bytes: u64,
@@ -220,7 +242,7 @@ impl ChunkRecord {
     /// Whether most of its bytes are of files that are gone. Its space comes back when the others are
     /// moved elsewhere.
     pub fn is_sparse(&self) -> bool {
-        let is_used = self.state == ChunkState::Sealed && self.references > 0;
+        let is_used = self.state == ChunkState::Sealed && self.referenced_bytes > 0;
         is_used && self.referenced_bytes < self.length / 2
     }
 }

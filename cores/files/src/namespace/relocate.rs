@@ -11,11 +11,10 @@ use bytes::Bytes;
 use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::ChunkId;
 
-use super::chunks::get_chunk;
 use super::command::Reply;
 use super::keys;
 use super::records::{
-    Content, Directory, Entry, Extent, RemovedEntry, RemovedRecord, corrupt, decode, encode,
+    Content, Directory, Entry, Extent, RemovedEntry, RemovedRecord, decode, encode,
 };
 use super::state::{Applied, Change};
 use super::tree::{components, find_directory};
@@ -25,15 +24,6 @@ use crate::api::FilesError;
 /// What the keys of rows start with that have a file, ascending.
 const FILE_TAGS: [u8; 3] = [keys::ENTRY_TAG, keys::REMOVED_TAG, keys::VERSION_TAG];
 
-/// Chunks that are mostly empty.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct SparseChunks {
-    /// The sparse chunks.
-    pub chunks: BTreeSet<ChunkId>,
-    /// Bytes in them that nothing refers to.
-    pub dead_bytes: u64,
-}
-
 /// Files that refer to some chunks.
 #[derive(Debug, Default)]
 pub struct Users {
@@ -41,20 +31,6 @@ pub struct Users {
     pub rows: Vec<(Bytes, Vec<Extent>)>,
     /// The last row that was looked at; `None` when that was all.
     pub next: Option<Bytes>,
-}
-
-/// Up to `limit` of them.
-pub(super) fn sparse(view: &dyn View, limit: usize) -> Result<SparseChunks, TableError> {
-    let mut sparse = SparseChunks::default();
-    let listed = KeyRange::prefix(&keys::sparse_chunks());
-    for pair in view.scan(listed, Order::Ascending).take(limit) {
-        let chunk = keys::trailing_chunk(&pair?.0).ok_or_else(|| corrupt("hollow", "short key"))?;
-        if let Some(record) = get_chunk(view, chunk)? {
-            sparse.dead_bytes += record.length.saturating_sub(record.referenced_bytes);
-            sparse.chunks.insert(chunk);
-        }
-    }
-    Ok(sparse)
 }
 
 /// The files after a row that refer to one of the chunks, among the next `limit` rows.

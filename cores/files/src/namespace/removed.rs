@@ -52,7 +52,11 @@ pub(super) fn list(
     Ok(found)
 }
 
-fn get(view: &dyn View, since: Timestamp, number: u64) -> Result<RemovedRecord, TableError> {
+pub(super) fn get(
+    view: &dyn View,
+    since: Timestamp,
+    number: u64,
+) -> Result<RemovedRecord, TableError> {
     let record = view.get(&keys::removed(since, number))?;
     decode("removed", &record.ok_or_else(|| corrupt("removed", "a name without a record"))?)
 }
@@ -65,15 +69,25 @@ impl Change<'_> {
         key: &str,
         what: RemovedEntry,
     ) -> Applied<()> {
+        self.keep_removed_since(bucket, key, what, self.time)
+    }
+
+    pub(super) fn keep_removed_since(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        what: RemovedEntry,
+        since: Timestamp,
+    ) -> Applied<()> {
         let removed = self.counters.removed + what.totals();
         if removed.bytes.max(removed.files) > USED_MAX {
             return self.give_up_removed(&what);
         }
         self.counters.removed = removed;
         let (bucket, number) = (self.bucket(bucket)?.id, self.next_id());
-        self.table.put(keys::removed_name(bucket, key, number), encode(&self.time));
+        self.table.put(keys::removed_name(bucket, key, number), encode(&since));
         let record = RemovedRecord { bucket, key: key.to_owned(), what };
-        self.table.put(keys::removed(self.time, number), encode(&record));
+        self.table.put(keys::removed(since, number), encode(&record));
         Ok(())
     }
 
@@ -81,8 +95,13 @@ impl Change<'_> {
     pub(super) fn trim_removed(&mut self, bucket: &str, key: &str) -> Applied<()> {
         let names = KeyRange::prefix(&keys::removed_names(self.bucket(bucket)?.id, key));
         let surplus = self.table.scan(names, Order::Descending).nth(REPLACED_MAX).transpose()?;
-        let Some((row, since)) = surplus else { return Ok(()) };
-        let (since, number, record) = self.removed(&row, &since)?;
+        surplus.map_or(Ok(()), |(row, _)| self.drop_removed(&row))
+    }
+
+    /// Gives up what has this row of its name.
+    pub(super) fn drop_removed(&mut self, row: &[u8]) -> Applied<()> {
+        let Some(since) = self.table.get(row)? else { return Ok(()) };
+        let (since, number, record) = self.removed(row, &since)?;
         self.forget_removed(since, number, &record);
         self.give_up_removed(&record.what)
     }
@@ -182,6 +201,10 @@ impl Change<'_> {
     /// Gives up what was removed longer ago than this, and before that whatever was removed from a bucket
     /// that is gone.
     pub(super) fn purge(&mut self, grace_ms: u64, limit: u32) -> Applied<Reply> {
+        // No journal would tell the target of a move, which may have half of a folder.
+        if self.state.has_move() {
+            return Ok(Reply::Progress { more: false });
+        }
         let limit = (limit as usize).min(super::COMMAND_CHUNKS_MAX);
         let gone = KeyRange::prefix(&keys::gone_buckets());
         let gone = self.table.scan(gone, Order::Ascending).next().transpose()?;

@@ -82,7 +82,7 @@ impl Change<'_> {
         Ok(Reply::Done)
     }
 
-    fn files_below(&self, folder: &FilePath) -> Applied<Vec<(String, FileRecord)>> {
+    pub(super) fn files_below(&self, folder: &FilePath) -> Applied<Vec<(String, FileRecord)>> {
         let (tree, prefix) = (self.bucket(folder.bucket())?.tree, folder.key().as_bytes());
         let mut files = Vec::new();
         let mut walk = Walk::starting_at(&self.table, &tree, prefix)?;

@@ -1,10 +1,12 @@
 //! Cutting files into ranges that are read where their bytes are.
 
 use alloc::borrow::ToOwned;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use onefold_types::{ChunkId, NodeId};
+use serde::{Deserialize, Serialize};
 
 use super::{Content, Extent, Query};
 use crate::api::{FilePath, FilesError, Split, SplitPage, SplitRequest, limits};
@@ -12,13 +14,48 @@ use crate::api::{FilePath, FilesError, Split, SplitPage, SplitRequest, limits};
 /// About the most splits of one file.
 const SPLITS_MAX: u64 = 100_000;
 
+/// A page of files, before they are cut. Only the root knows where their chunks are.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SplitFiles {
+    /// The path, ETag and content of each.
+    files: Vec<(FilePath, String, Content)>,
+    target_bytes: u64,
+    next: Option<String>,
+}
+
+impl SplitFiles {
+    /// The chunks that they lie in.
+    pub fn chunks(&self) -> Vec<ChunkId> {
+        let extents = self.files.iter().flat_map(|(_, _, content)| &content.extents);
+        let chunks = extents.filter(|extent| !extent.is_zeros()).map(|extent| extent.chunk);
+        Vec::from_iter(chunks.collect::<BTreeSet<_>>())
+    }
+
+    /// Their ranges, given the nodes of each chunk.
+    pub fn cut(self, replicas: &BTreeMap<ChunkId, Vec<NodeId>>) -> SplitPage {
+        let splits = self.files.iter().flat_map(|(path, etag, content)| {
+            split(path, etag, content, self.target_bytes, replicas)
+        });
+        SplitPage { splits: splits.collect(), next: self.next }
+    }
+}
+
 impl Query<'_> {
-    /// The ranges of a page of files.
+    /// The ranges of a page of files of the root.
     pub fn splits(&self, request: SplitRequest) -> Result<SplitPage, FilesError> {
+        let (files, mut replicas) = (self.split_files(request)?, BTreeMap::new());
+        for chunk in files.chunks() {
+            replicas.extend(self.chunk(chunk)?.map(|record| (chunk, record.replicas)));
+        }
+        Ok(files.cut(&replicas))
+    }
+
+    /// The files of such a page.
+    pub fn split_files(&self, request: SplitRequest) -> Result<SplitFiles, FilesError> {
         let SplitRequest { bucket, prefix, exact, target_bytes, start_after, limit } = request;
         let after = start_after.as_deref();
         let limit = limit.min(limits::PAGE_ENTRIES_MAX);
-        let files = if exact {
+        let mut files = if exact {
             let file = self.find_file(&bucket, &prefix)?;
             let is_wanted = after.is_none_or(|after| after < prefix.as_str());
             file.filter(|_| is_wanted).map(|file| (prefix, file)).into_iter().collect()
@@ -26,18 +63,12 @@ impl Query<'_> {
             self.files_under(&bucket, &prefix, after, limit + 1)?
         };
         let is_more = files.len() > limit;
-        let mut page = SplitPage::default();
-        for (key, file) in files.into_iter().take(limit) {
-            let mut replicas: BTreeMap<ChunkId, Vec<NodeId>> = BTreeMap::new();
-            for (chunk, record) in self.chunks_of(&file.content)? {
-                replicas.insert(chunk, record.replicas);
-            }
-            let path = FilePath::existing(&bucket, &key);
-            let (etag, content) = (&file.info.etag, &file.content);
-            page.splits.extend(split(&path, etag, content, target_bytes, &replicas));
-            page.next = is_more.then_some(key);
-        }
-        Ok(page)
+        files.truncate(limit);
+        let next = files.last().filter(|_| is_more).map(|(key, _)| key.clone());
+        let files = files
+            .into_iter()
+            .map(|(key, file)| (FilePath::existing(&bucket, &key), file.info.etag, file.content));
+        Ok(SplitFiles { files: files.collect(), target_bytes, next })
     }
 }
 

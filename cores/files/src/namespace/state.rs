@@ -8,9 +8,10 @@ use alloc::string::String;
 use bytes::Bytes;
 use onefold_replica_core::{Apply, StateMachine};
 use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
-use onefold_types::{Term, Timestamp};
+use onefold_types::{GroupId, Term, Timestamp};
 
-use super::command::{Command, Reply, encode_answer};
+use super::command::{Command, DECLINED, Reply, encode_answer};
+use super::groups::{Declined, GroupState, ROOT, is_internal};
 use super::keys;
 use super::load::Fence;
 use super::records::{BucketRecord, Counters, corrupt, decode, encode};
@@ -24,11 +25,16 @@ const ROW_KEY_BYTES_MAX: usize = KEY_BYTES_MAX - 64;
 #[derive(Debug, Default)]
 pub struct Namespace;
 
+/// The same for any group of the namespace; [`Namespace`] is that of the root.
+#[derive(Debug)]
+pub struct NamespaceGroup(pub GroupId);
+
 /// More than any cluster holds. Snapshots of snapshots could count the same bytes beyond all numbers.
 pub(super) const USED_MAX: u64 = 1 << 60;
 
-/// Why a command changed nothing: it was refused, or the disk is broken.
+/// Why a command changed nothing: it was declined or refused, or the disk is broken.
 pub(super) enum Stop {
+    Declined(Declined),
     Refused(FilesError),
     Table(TableError),
 }
@@ -36,6 +42,12 @@ pub(super) enum Stop {
 impl From<FilesError> for Stop {
     fn from(error: FilesError) -> Self {
         Self::Refused(error)
+    }
+}
+
+impl From<Declined> for Stop {
+    fn from(why: Declined) -> Self {
+        Self::Declined(why)
     }
 }
 
@@ -49,6 +61,8 @@ pub(super) type Applied<T> = Result<T, Stop>;
 
 /// One command being applied: its writes stay apart until it has succeeded.
 pub(super) struct Change<'a> {
+    pub(super) group: GroupId,
+    pub(super) state: GroupState,
     term: Term,
     pub(super) time: Timestamp,
     pub(super) table: Overlay<'a>,
@@ -66,6 +80,11 @@ impl Change<'_> {
     pub(super) fn next_id(&mut self) -> u64 {
         self.counters.last_id += 1;
         self.counters.last_id
+    }
+
+    /// A number that no group has given out before, for what keeps its number when its bucket moves.
+    pub(super) fn next_global_id(&mut self) -> u64 {
+        u64::from(self.group.namespace_index().unwrap_or_default()) << 56 ^ self.next_id()
     }
 
     /// A bucket as the command has left it so far.
@@ -89,9 +108,12 @@ impl Change<'_> {
 
     /// Lets the command find a bucket even if it is hidden; says whether there is one.
     pub(super) fn enter_any_bucket(&mut self, bucket: &str) -> Applied<bool> {
+        if self.buckets.contains_key(bucket) {
+            return Ok(true);
+        }
         let Some(record) = get_any_bucket(&self.table, bucket)? else { return Ok(false) };
         let before = record.used();
-        self.buckets.entry(bucket.to_owned()).or_insert((record, before));
+        self.buckets.insert(bucket.to_owned(), (record, before));
         Ok(true)
     }
 
@@ -113,7 +135,7 @@ impl Change<'_> {
                 None => exceeds(used.files, before.files, record.quota.files)
                     .map(|most| format!("{} files of {most}", used.files)),
             };
-            if let Some(reason) = broken.filter(|_| !self.is_loading) {
+            if let Some(reason) = broken.filter(|_| !self.is_loading && !is_internal(&name)) {
                 return Err(FilesError::QuotaExceeded { bucket: name, reason }.into());
             }
             self.counters.used = self.counters.used + used - before;
@@ -130,20 +152,17 @@ impl Change<'_> {
         if command.is_of_user() {
             Fence::read(&self.table)?.check()?;
         }
+        self.admit(&command)?;
         let reply = self.dispatch(command)?;
         self.settle_buckets()?;
         Ok(reply)
     }
 
-    fn dispatch(&mut self, command: Command) -> Applied<Reply> {
+    pub(super) fn dispatch(&mut self, command: Command) -> Applied<Reply> {
         match command {
             Command::CreateBucket { bucket } => self.create_bucket(&bucket),
             Command::CreateBucketWith { bucket, settings } => {
-                self.create_bucket(&bucket)?;
-                for (setting, value) in settings {
-                    self.set_setting(&bucket, setting, Some(value))?;
-                }
-                Ok(Reply::Done)
+                self.create_bucket_with(&bucket, settings)
             }
             Command::DeleteBucket { bucket } => self.delete_bucket(&bucket),
             Command::PutFile { bucket, key, content, etag, options } => {
@@ -207,6 +226,7 @@ impl Change<'_> {
                 Err(FilesError::Unavailable { reason }.into())
             }
             Command::Load(load) => self.load(load),
+            Command::Group(command) => self.dispatch_group(command),
             Command::Settle => Ok(Reply::Done),
             Command::Relocate { row, moves } => self.relocate(row, moves),
             Command::Append { bucket, key, extents, lengths, options, offset } => {
@@ -230,11 +250,29 @@ impl Change<'_> {
     }
 }
 
-/// Applies one command to the state below `table`, all of it or nothing.
+/// [`apply_in`] for the root.
+///
+/// # Errors
+/// As there.
+pub fn apply(
+    when: (Term, Timestamp),
+    table: &mut Overlay<'_>,
+    command: &[u8],
+) -> Result<Result<Reply, FilesError>, TableError> {
+    apply_in(ROOT, when, table, command)
+}
+
+/// Whether a session keeps this answer.
+pub fn is_final(answer: &[u8]) -> bool {
+    !answer.starts_with(&DECLINED)
+}
+
+/// Applies one command to the state of a group below `table`, all of it or nothing.
 ///
 /// # Errors
 /// When the table fails or the command cannot be read. A refusal is an answer.
-pub fn apply(
+pub fn apply_in(
+    group: GroupId,
     (term, time): (Term, Timestamp),
     table: &mut Overlay<'_>,
     command: &[u8],
@@ -245,13 +283,22 @@ pub fn apply(
         Some(bytes) => decode::<Counters>("counters", &bytes)?,
         None => Counters::default(),
     };
-    let before = counters.clone();
-    let (table_now, buckets) = (Overlay::new(&*table), BTreeMap::new());
-    let replaced = Removal::Final;
-    let mut change =
-        Change { term, time, table: table_now, counters, replaced, is_loading: false, buckets };
+    let state = GroupState::read(table)?;
+    let (before, state_before) = (counters.clone(), state.clone());
+    let mut change = Change {
+        group,
+        state,
+        term,
+        time,
+        table: Overlay::new(&*table),
+        counters,
+        replaced: Removal::Final,
+        is_loading: false,
+        buckets: BTreeMap::new(),
+    };
     let reply = match change.carry_out(command) {
         Ok(reply) => reply,
+        Err(Stop::Declined(why)) => return Ok(Ok(Reply::Declined(why))),
         Err(Stop::Refused(error)) => return Ok(Err(error)),
         Err(Stop::Table(error)) => return Err(error),
     };
@@ -259,6 +306,11 @@ pub fn apply(
     assert!(change.buckets.is_empty(), "every changed bucket is checked against its quota");
     if change.counters != before {
         change.table.put(keys::COUNTERS, encode(&change.counters));
+    }
+    match &change.state {
+        state if *state == state_before => {}
+        state if *state == GroupState::default() => change.table.delete(keys::GROUP_STATE),
+        state => change.table.put(keys::GROUP_STATE, encode(state)),
     }
     // Names grow when folders are moved into others, and what the table refuses stops the node.
     if change.table.keys().any(|key| key.len() > ROW_KEY_BYTES_MAX) {
@@ -272,8 +324,30 @@ pub fn apply(
 
 impl StateMachine for Namespace {
     fn apply(&mut self, context: &mut Apply<'_, '_>, command: &Bytes) -> Result<Bytes, TableError> {
-        let answer = apply((context.term, context.time), context.table, command)?;
+        NamespaceGroup(ROOT).apply(context, command)
+    }
+
+    fn is_final(&self, answer: &[u8]) -> bool {
+        is_final(answer)
+    }
+
+    fn may_gather(&self) -> bool {
+        NamespaceGroup(ROOT).may_gather()
+    }
+
+    fn restored(&mut self, view: &SpaceView) -> Result<(), TableError> {
+        NamespaceGroup(ROOT).restored(view)
+    }
+}
+
+impl StateMachine for NamespaceGroup {
+    fn apply(&mut self, context: &mut Apply<'_, '_>, command: &Bytes) -> Result<Bytes, TableError> {
+        let answer = apply_in(self.0, (context.term, context.time), context.table, command)?;
         Ok(encode_answer(&answer))
+    }
+
+    fn is_final(&self, answer: &[u8]) -> bool {
+        is_final(answer)
     }
 
     fn may_gather(&self) -> bool {

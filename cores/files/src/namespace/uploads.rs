@@ -76,7 +76,7 @@ impl Change<'_> {
         validate_key(key)?;
         check_attributes(&options.attributes)?;
         let id = self.bucket(bucket)?.id;
-        let upload = UploadId(self.next_id());
+        let upload = UploadId(self.next_global_id());
         let record = UploadRecord { created: self.time, options };
         self.table.put(keys::upload(id, key, upload), encode(&record));
         Ok(Reply::Upload(upload.to_string()))

@@ -108,6 +108,11 @@ impl<A: Allocator> ChunkPool<A> {
         });
     }
 
+    /// Whether no writer has this pool.
+    pub fn is_unused(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
+    }
+
     /// Open chunks that writers of this node use: their leases are to be renewed.
     pub fn writing(&self) -> Vec<ChunkId> {
         let state = self.state();

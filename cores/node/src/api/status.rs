@@ -109,6 +109,7 @@ pub struct ClientPort {
 pub fn group_name(group: GroupId) -> String {
     match group {
         GroupId::SYSTEM | GroupId::KV | GroupId::NAMESPACE => group.to_string(),
+        other if other.is_namespace() => other.to_string(),
         other => format!("group {other}"),
     }
 }

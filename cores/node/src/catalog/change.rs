@@ -3,7 +3,7 @@
 
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeSet;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec;
 
 use onefold_types::{GroupId, NodeId};
@@ -120,7 +120,7 @@ pub fn create(
     if let Some(record) = catalog.all.get(&new.name) {
         return Err(Refused::Exists { name: new.name.clone(), state: record.state });
     }
-    if catalog.all.len() >= KEYSPACES_MAX {
+    if catalog.all.len() - catalog.namespace_groups().count() >= KEYSPACES_MAX {
         return Err(Refused::Full);
     }
     if let Some(port) = new.port {
@@ -140,6 +140,46 @@ pub fn create(
         limits: new.limits,
     };
     Ok(Change { next: Some(group.next().get()), ..Change::put(group, vec![record]) })
+}
+
+/// Begins a further group of the namespace, unless there are `wanted` already; answers it.
+pub fn add_namespace_group(
+    catalog: &Catalog,
+    wanted: usize,
+    founders: &BTreeSet<NodeId>,
+) -> Decision<Option<GroupId>> {
+    let taken: BTreeSet<u8> =
+        catalog.namespace_groups().filter_map(|it| it.group.namespace_index()).collect();
+    let index = (1..=u8::MAX).find(|index| !taken.contains(index)).filter(|_| taken.len() < wanted);
+    let number = catalog.next_group().get();
+    let Some((index, number)) = index.zip(u32::try_from(number).ok()) else {
+        return Ok(Change::none(None));
+    };
+    if founders.is_empty() {
+        return Err(Refused::NoNodes);
+    }
+    let group = GroupId::of_namespace(index, number);
+    let record = KeyspaceRecord {
+        name: group.to_string(),
+        group,
+        state: KeyspaceState::Creating,
+        port: None,
+        founders: founders.clone(),
+        members: founders.clone(),
+        limits: KeyspaceLimits::default(),
+    };
+    Ok(Change { next: Some(u64::from(number) + 1), ..Change::put(Some(group), vec![record]) })
+}
+
+/// Begins to delete a group of the namespace.
+pub fn give_up(catalog: &Catalog, group: GroupId) -> Decision {
+    advance(catalog, &group.to_string(), group, KeyspaceState::Active, KeyspaceState::Deleting)
+}
+
+/// The record of a keyspace that users see.
+fn keyspace<'a>(catalog: &'a Catalog, name: &str) -> Result<&'a KeyspaceRecord, Refused> {
+    let record = catalog.all.get(name).filter(|record| record.group.is_keyspace());
+    record.ok_or_else(|| Refused::Unknown(name.to_owned()))
 }
 
 /// Whether a name may be given.
@@ -205,7 +245,7 @@ pub fn delete(catalog: &Catalog, name: &str) -> Decision {
     if RESERVED_NAMES.contains(&name) {
         return Err(Refused::Own(name.to_owned()));
     }
-    let record = catalog.all.get(name).ok_or_else(|| Refused::Unknown(name.to_owned()))?;
+    let record = keyspace(catalog, name)?;
     if record.state == KeyspaceState::Deleting {
         return Ok(Change::none(()));
     }
@@ -218,7 +258,7 @@ pub fn set_limits(catalog: &Catalog, wanted: &LimitsChange) -> Decision {
     if RESERVED_NAMES.contains(&name.as_str()) {
         return Err(Refused::OwnLimits(name.clone()));
     }
-    let record = catalog.all.get(name).ok_or_else(|| Refused::Unknown(name.clone()))?;
+    let record = keyspace(catalog, name)?;
     if record.state == KeyspaceState::Deleting {
         let (name, state) = (name.clone(), record.state);
         return Err(Refused::WrongState { name, state, hint: "what was in it is gone" });
@@ -265,7 +305,7 @@ pub fn place(
 /// # Errors
 /// When there is none.
 pub fn serving(catalog: &Catalog, name: &str) -> Result<GroupId, Refused> {
-    let record = catalog.all.get(name).ok_or_else(|| Refused::Unknown(name.to_owned()))?;
+    let record = keyspace(catalog, name)?;
     let hint = match record.state {
         KeyspaceState::Active => return Ok(record.group),
         KeyspaceState::Creating => "try again in a moment",

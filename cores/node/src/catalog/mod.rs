@@ -8,6 +8,9 @@
 //! delete ─▶ record: deleting ─▶ every node destroys its replica ─▶ none is left ──▶ no record
 //! ```
 //!
+//! The groups of the namespace beside `files` have records too, under names that no keyspace can have, so they are
+//! placed, moved and healed as keyspaces are.
+//!
 //! They are a set of [`crate::records`]. As with the nodes ([`crate::registry`]), a record says what shall be, and whoever can do a part
 //! of it derives the next step from what it sees: each node for its replicas, [`crate::placement`] on the leader of
 //! the system group. A step that was lost is taken again; a keyspace is never half made for long.
@@ -33,6 +36,15 @@ pub const KEYSPACES_MAX: usize = 1_000;
 
 /// Replicas of a keyspace where there are as many nodes.
 pub const REPLICAS: usize = 3;
+
+/// Most groups of the namespace beside `files`.
+pub const NAMESPACE_GROUPS_MAX: usize = u8::MAX as usize;
+
+/// How many such groups a cluster of so many nodes gets unless told otherwise: one for every three nodes, once
+/// there are nodes for two. Each node then applies a share of the commands that is as large as in a cluster of three.
+pub fn namespace_groups(nodes: usize) -> usize {
+    if nodes < 2 * REPLICAS { 0 } else { NAMESPACE_GROUPS_MAX.min(nodes / REPLICAS) }
+}
 
 /// Replicas of the logs of durable services, which have to outlast what the common groups do.
 const SERVICE_LOG_REPLICAS: usize = 5;
@@ -87,14 +99,25 @@ impl records::Record for KeyspaceRecord {
     }
 
     fn number(&self) -> Option<u64> {
-        Some(self.group.get())
+        Some(self.group.catalog_number())
     }
 }
 
 impl Catalog {
     /// The keyspace that a group holds.
     pub fn of_group(&self, group: GroupId) -> Option<&KeyspaceRecord> {
-        self.all.numbered(group.get())
+        self.all.numbered(group.catalog_number()).filter(|record| record.group == group)
+    }
+
+    /// The keyspaces that users see.
+    pub fn keyspaces(&self) -> impl Iterator<Item = &KeyspaceRecord> {
+        self.all.values().filter(|record| record.group.is_keyspace())
+    }
+
+    /// The groups of the namespace beside `files`.
+    pub fn namespace_groups(&self) -> impl Iterator<Item = &KeyspaceRecord> {
+        // Their names are `files/INDEX`, and '0' follows '/'.
+        self.all.range(String::from("files/")..String::from("files0")).map(|(_, record)| record)
     }
 
     /// The number of the next keyspace's group.
@@ -104,6 +127,8 @@ impl Catalog {
 
     /// Whether a group was given to a keyspace that is deleted, with all of it.
     pub fn is_gone(&self, group: GroupId) -> bool {
-        group.is_keyspace() && group < self.next_group() && self.of_group(group).is_none()
+        group.is_in_catalog()
+            && group.catalog_number() < self.next_group().get()
+            && self.of_group(group).is_none()
     }
 }

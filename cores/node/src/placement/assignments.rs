@@ -60,7 +60,7 @@ impl Assignments {
 
     /// The nodes that shall hold a group; none if all shall, or it is a keyspace's.
     pub fn of(&self, group: GroupId) -> Option<&BTreeSet<NodeId>> {
-        self.holders().filter(|_| !group.is_keyspace())
+        self.holders().filter(|_| !group.is_in_catalog())
     }
 }
 

@@ -76,7 +76,7 @@ impl History {
         }
         (self.silent, self.dead) = (silent, world.dead.clone());
 
-        self.groups.retain(|group, _| !group.is_keyspace() || world.placed.contains_key(group));
+        self.groups.retain(|group, _| !group.is_in_catalog() || world.placed.contains_key(group));
         for view in &world.groups {
             let (group, leader, voters) = (view.group, view.leader, &view.members.voters);
             let before = self.groups.get(&group);

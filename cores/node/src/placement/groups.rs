@@ -148,7 +148,7 @@ impl Planner {
 
     /// Whether a group got a leader since the last round whom nobody chose.
     fn saw_election(&mut self, world: &World) -> bool {
-        let exists = |group: &GroupId| !group.is_keyspace() || world.placed.contains_key(group);
+        let exists = |group: &GroupId| !group.is_in_catalog() || world.placed.contains_key(group);
         self.terms.retain(|group, _| exists(group));
         self.moved.retain(|group, _| exists(group));
         let mut has_seen = false;
@@ -170,7 +170,7 @@ impl Planner {
         let mut moved = BTreeSet::new();
         while steps.len() < BALANCE_STEPS_MAX {
             let movable = |view: &&GroupView| {
-                let is_first = moved.is_empty() || view.group.is_keyspace();
+                let is_first = moved.is_empty() || view.group.is_in_catalog();
                 is_first && !moved.contains(&view.group) && !world.held.contains(&view.group)
             };
             let Some((group, from, to)) = self.best_move(world, &loads, movable) else { break };

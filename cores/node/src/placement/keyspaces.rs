@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use onefold_types::{GroupId, NodeId};
 
 use crate::api::{KeyspaceState, NodeState};
-use crate::catalog::{Catalog, replicas};
+use crate::catalog::{Catalog, REPLICAS, replicas};
 use crate::placement::World;
 use crate::registry::Registry;
 
@@ -70,6 +70,20 @@ fn loads(catalog: &Catalog) -> BTreeMap<NodeId, usize> {
         *loads.entry(*node).or_default() += 1;
     }
     loads
+}
+
+/// The nodes with which a new group of the namespace begins: those that hold the fewest such groups.
+pub fn namespace_founders(
+    catalog: &Catalog,
+    registry: &Registry,
+    up: &BTreeSet<NodeId>,
+) -> BTreeSet<NodeId> {
+    let mut loads = loads(catalog);
+    for node in catalog.namespace_groups().flat_map(|record| &record.members) {
+        *loads.entry(*node).or_default() += catalog.all.len();
+    }
+    let nodes = emptiest(registry, up, &loads, catalog.next_group());
+    registry.locations().choose(&[], &nodes, REPLICAS).into_iter().collect()
 }
 
 /// The nodes with which a new keyspace begins.

@@ -43,7 +43,7 @@ struct Rate {
 impl Loads {
     /// Notes how far each group is at `now`, and the sizes that are known anew.
     pub(super) fn observe(&mut self, world: &World, now: Duration, bytes: &BTreeMap<GroupId, u64>) {
-        let exists = |group: &GroupId| !group.is_keyspace() || world.placed.contains_key(group);
+        let exists = |group: &GroupId| !group.is_in_catalog() || world.placed.contains_key(group);
         self.bytes.extend(bytes);
         self.bytes.retain(|group, _| exists(group));
         self.rates.retain(|group, _| exists(group));

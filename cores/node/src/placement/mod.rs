@@ -31,7 +31,7 @@ mod world;
 
 pub use controller::{Controller, Observation, Plan};
 pub use groups::{CAUGHT_UP_ENTRIES, Planner, Step, election_rank};
-pub use keyspaces::{KeyspaceStep, founders};
+pub use keyspaces::{KeyspaceStep, founders, namespace_founders};
 pub use members::{MajorityLost, may_remove};
 pub use replicas::{Place, Reason};
 pub use world::{COMMON_GROUPS, GroupView, World, views};

@@ -176,7 +176,7 @@ impl<'a> Units<'a> {
     fn placed(
         &self,
     ) -> impl Iterator<Item = (&'a GroupId, &'a BTreeSet<NodeId>)> + Clone + use<'a> {
-        self.world.placed.iter().filter(|(group, _)| group.is_keyspace() || **group == OWN_GROUPS)
+        self.world.placed.iter().filter(|(group, _)| group.is_in_catalog() || **group == OWN_GROUPS)
     }
 
     fn view(&self, group: GroupId) -> Option<&GroupView> {

@@ -66,7 +66,7 @@ impl Cluster {
         }
         for group in [1, 2, 3].into_iter().chain(16..16 + keyspaces).map(GroupId) {
             let (members, data) = (voters(&[1, 2, 3]), set(&[1, 2, 3]));
-            if group.is_keyspace() {
+            if group.is_in_catalog() {
                 cluster.world.placed.insert(group, data.clone());
                 cluster.world.replicas.insert(group, 3);
             }
@@ -149,7 +149,7 @@ impl Cluster {
                 members.joining = &(&members.joining | &change.join) - &losing;
                 members.learners =
                     &(&(&members.learners | &change.join) | &change.learn) - &change.remove;
-                let full = if id.is_keyspace() { 3 } else { 5 };
+                let full = if id.is_in_catalog() { 3 } else { 5 };
                 assert!(copies(members) >= before.min(full), "{id} has lost a copy");
                 assert!(2 * copies(members) > members.voters.len(), "{id} has lost its majority");
             }
@@ -226,7 +226,7 @@ impl Cluster {
     /// How many placed groups each node holds that answers; the cluster's own count as one.
     fn held(&self) -> Vec<usize> {
         let units =
-            || self.world.placed.iter().filter(|(id, _)| id.is_keyspace() || **id == GroupId::KV);
+            || self.world.placed.iter().filter(|(id, _)| id.is_in_catalog() || **id == GroupId::KV);
         let count = |node| units().filter(|(_, it)| it.contains(node)).count();
         self.world.up.iter().map(count).collect()
     }
@@ -404,7 +404,7 @@ fn moves_end_whichever_source_target_or_controller_dies_on_the_way() {
             cluster.world.up.insert(NodeId(node));
         }
         cluster.settle();
-        let counts = cluster.world.placed.iter().map(|(id, it)| (id.is_keyspace(), it.len()));
+        let counts = cluster.world.placed.iter().map(|(id, it)| (id.is_in_catalog(), it.len()));
         assert!(counts.clone().all(|it| it == (true, 3) || it == (false, 5)), "seed {seed}");
     }
 }

@@ -77,7 +77,7 @@ impl World {
         let wanted = catalog.all.values().map(|it| (it.group, replicas(&it.name))).collect();
         let mut groups = views(statuses);
         // A keyspace that goes is led by nobody for long.
-        groups.retain(|view| !view.group.is_keyspace() || placed.contains_key(&view.group));
+        groups.retain(|view| !view.group.is_in_catalog() || placed.contains_key(&view.group));
         let groups_of = |status: &NodeStatus| status.groups.iter().map(|it| it.group).collect();
         let mut world = Self {
             groups,
@@ -131,7 +131,7 @@ impl World {
 
     /// Whether a node shall hold a replica of a group.
     pub(super) fn is_wanted(&self, group: GroupId, node: NodeId) -> bool {
-        self.placed.get(&group).map_or(!group.is_keyspace(), |nodes| nodes.contains(&node))
+        self.placed.get(&group).map_or(!group.is_in_catalog(), |nodes| nodes.contains(&node))
     }
 
     /// Whether a node stays in the cluster, and yet its seats are to go to others.
@@ -156,7 +156,7 @@ impl World {
 
 /// The groups that move when this one does, itself included.
 pub(super) fn moved_with(group: GroupId) -> impl Iterator<Item = GroupId> {
-    let is_own = !group.is_keyspace();
+    let is_own = !group.is_in_catalog();
     COMMON_GROUPS.into_iter().filter(move |_| is_own).chain((!is_own).then_some(group))
 }
 

@@ -320,7 +320,9 @@ impl GroupState {
             }),
             Admission::Execute => {
                 let answer = self.execute(index, time, command, round)?;
-                self.sessions.answered(&mut round.host, tag, session_time, &answer)?;
+                if self.machine.is_final(&answer) {
+                    self.sessions.answered(&mut round.host, tag, session_time, &answer)?;
+                }
                 Ok(answer)
             }
         })

@@ -55,13 +55,14 @@ impl StoppedArgs {
         let nodes = StoppedNodes::open(&self.data_dir, key.as_ref())?;
         let missing = nodes.missing(FILES_NAMED)?;
         // Chunks of removed files and unfinished uploads are in no backup.
-        if !missing.keyspaces.is_empty() || missing.files > 0 {
+        if !missing.keyspaces.is_empty() || !missing.buckets.is_empty() || missing.files > 0 {
             eprintln!("{}", missing_lines(&missing).join("\n"));
             ensure!(
                 self.allow_missing,
-                "no backup was made: these folders lack {} keyspaces and {} files; add the --data-dir \
+                "no backup was made: these folders lack {} keyspaces, {} buckets and {} files; add the --data-dir \
                  of other nodes, or leave that data out with --allow-missing",
                 missing.keyspaces.len(),
+                missing.buckets.len(),
                 missing.files
             );
         }

@@ -3,6 +3,7 @@
 mod copies;
 mod disks;
 mod folders;
+mod groups;
 mod list;
 mod paths;
 mod records;
@@ -226,6 +227,8 @@ pub enum FsCommand {
         #[arg(long)]
         no_wait: bool,
     },
+    /// Show which Raft group has the names of which buckets, or move a bucket.
+    Groups(groups::GroupsArgs),
 }
 
 type Files = Arc<dyn FileSystem>;
@@ -300,6 +303,7 @@ pub async fn run(command: FsCommand, client: &Client, format: Format) -> anyhow:
         }
         FsCommand::Stat { path } => list::stat(&native, &path, format).await,
         FsCommand::Du { paths } => list::sums(&files, &native, &paths, format).await,
+        FsCommand::Groups(arguments) => groups::run(client, arguments, format).await,
         FsCommand::Df => disks::df(&files, format).await,
         FsCommand::Scrub { no_wait } => disks::scrub(client, no_wait, format).await,
     }

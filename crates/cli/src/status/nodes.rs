@@ -74,7 +74,7 @@ pub(super) fn summary(status: &ClusterStatus) -> Vec<String> {
             range(&|node| node.table_bytes, bytes),
         ),
     ];
-    for (group, leader) in leaders.iter().filter(|(group, _)| !group.is_keyspace()) {
+    for (group, leader) in leaders.iter().filter(|(group, _)| !group.is_in_catalog()) {
         let of_leader =
             answering.iter().filter(|node| node.node == *leader).flat_map(|node| &node.groups);
         let voters = of_leader
@@ -92,7 +92,10 @@ pub(super) fn summary(status: &ClusterStatus) -> Vec<String> {
     if !status.keyspaces.is_empty() {
         let with_leader =
             status.keyspaces.keys().filter(|group| leaders.contains_key(group)).count();
-        lines.push(format!("{with_leader} of {} keyspaces have a leader", status.keyspaces.len()));
+        lines.push(format!(
+            "{with_leader} of {} further groups have a leader",
+            status.keyspaces.len()
+        ));
     }
     lines
 }
@@ -100,7 +103,7 @@ pub(super) fn summary(status: &ClusterStatus) -> Vec<String> {
 /// The names of groups, as far as a row has room for them.
 pub fn names(groups: impl Iterator<Item = GroupId>, name: impl Fn(GroupId) -> String) -> String {
     let groups: Vec<_> = groups.collect();
-    let own = groups.iter().filter(|group| !group.is_keyspace()).count();
+    let own = groups.iter().filter(|group| !group.is_in_catalog()).count();
     let shown = own + KEYSPACES_SHOWN_MAX;
     let mut names: Vec<_> = groups.iter().take(shown).map(|group| name(*group)).collect();
     if groups.len() > shown {

@@ -35,6 +35,7 @@ mod local_cluster;
 mod membership;
 mod metrics;
 mod moving;
+mod namespace_groups;
 mod packaging;
 mod placement;
 mod planned;

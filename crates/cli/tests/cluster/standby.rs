@@ -7,6 +7,7 @@ use onefold_client::kv::PutRequest;
 use crate::encrypted::site::Site;
 use crate::images::{client, content, fill, reach, refuses, s3};
 use crate::local_cluster::LocalCluster;
+use crate::namespace_groups::with_groups;
 use crate::readme::{bash, must};
 
 const COUNTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/modules/counter.wat");
@@ -43,8 +44,9 @@ fn count(cluster: &mut LocalCluster, folder: &Path) -> String {
 async fn a_standby_is_switched_to_and_back_and_promoted() {
     let folders = [(); 2].map(|()| tempfile::tempdir().expect("a temporary folder"));
     let here = folders[0].path();
+    // When the first site follows in its turn, its buckets are in several groups.
     let (mut first, mut second) =
-        (LocalCluster::start(here, 1), LocalCluster::start(folders[1].path(), 3));
+        (with_groups(here, 1, 2), LocalCluster::start(folders[1].path(), 3));
     fill(&first, here);
     let has_curl = onefold_untested::program("/usr/bin/curl").is_some();
     if has_curl {

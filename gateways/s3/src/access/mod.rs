@@ -71,7 +71,11 @@ impl Access {
     ) -> S3Result<(Rights, Opened)> {
         // Nobody's rules hold for a bucket that is to be created.
         let ruled = if operation == "CreateBucket" { "" } else { bucket };
-        let rights = Rights::load(&*self.files, ruled, request).await?;
+        let reads_latest = matches!(operation, "GetObject" | "HeadObject");
+        let read = needed.first().filter(|it| reads_latest && it.version.is_none());
+        let key = read.and_then(|it| it.key.as_deref());
+        let (rights, object) =
+            Rights::load_with_object(&*self.files, (ruled, key), request).await?;
         rights.expect_owner(request.headers, "x-amz-expected-bucket-owner")?;
         let mut opened = Opened::default();
         for needed in needed {
@@ -86,6 +90,10 @@ impl Access {
                 there.expect_owner(request.headers, "x-amz-source-expected-bucket-owner")?;
             }
             opened.add(needed, there.admit(&*self.files, needed).await?);
+        }
+        // Behind any that an ACL was read from, which is the one to serve.
+        if let Some(needed) = read {
+            opened.add(needed, object);
         }
         Ok((rights, opened))
     }

@@ -36,6 +36,8 @@ struct Known {
     exists: bool,
     /// Whether it encrypts by default.
     encrypts: bool,
+    /// Whether it has lifecycle rules.
+    has_lifecycle: bool,
     ownership: Ownership,
     bucket: Bucket,
 }
@@ -46,8 +48,8 @@ struct Known {
 /// # Errors
 /// [`Denial::Unavailable`] when they cannot be read now; a denial when they are damaged.
 pub async fn bucket_rules(files: &dyn VersionedFiles, bucket: &str) -> Result<Bucket, Denial> {
-    let stored = stored_settings(files, bucket, true).await;
-    let rules = stored.and_then(|stored| read_rules(bucket, stored, None));
+    let stored = stored_settings(files, (bucket, None), true).await;
+    let rules = stored.and_then(|(stored, _)| read_rules(bucket, stored, None));
     rules.map(|(_, rules)| rules).map_err(|error| {
         let reason = error.message().unwrap_or_default().to_owned();
         match error.code() {
@@ -57,23 +59,29 @@ pub async fn bucket_rules(files: &dyn VersionedFiles, bucket: &str) -> Result<Bu
     })
 }
 
-/// What [`Ownership::read`] wants, then policy and encryption; `None` where there is no bucket.
+/// What [`Ownership::read`] wants, then policy, lifecycle rules and encryption; `None` where there is no bucket.
 type Stored = Option<Vec<Option<bytes::Bytes>>>;
 
 /// A linearizable read, so that a setting holds at every node from the moment at which it is acknowledged.
+/// The object of a key comes with it, if there is one.
 async fn stored_settings(
     files: &dyn VersionedFiles,
-    bucket: &str,
+    (bucket, key): (&str, Option<&str>),
     may_be_absent: bool,
-) -> S3Result<Stored> {
+) -> S3Result<(Stored, Option<FileReader>)> {
     if bucket.is_empty() {
-        return Ok(None);
+        return Ok((None, None));
     }
     let mut settings = Ownership::SETTINGS.to_vec();
-    settings.extend([Setting::Policy, Setting::Encryption]);
-    match files.settings(bucket, &settings, None).await {
-        Err(FilesError::NoSuchBucket { .. }) if may_be_absent => Ok(None),
-        stored => stored.map(Some).map_err(|error| from_files(&error)),
+    settings.extend([Setting::Policy, Setting::Lifecycle, Setting::Encryption]);
+    let read = match key {
+        Some(key) => files.settings_and_file(bucket, &settings, key).await,
+        None => files.settings(bucket, &settings, None).await.map(|stored| (stored, None)),
+    };
+    match read {
+        Ok((stored, object)) => Ok((Some(stored), object)),
+        Err(FilesError::NoSuchBucket { .. }) if may_be_absent => Ok((None, None)),
+        Err(error) => Err(from_files(&error)),
     }
 }
 
@@ -86,7 +94,8 @@ fn read_rules(
     let (ownership, policy) = match stored {
         None => (Ownership::of_absent_bucket(requester.cloned().unwrap_or_default()), None),
         Some(mut stored) => {
-            let (_encryption, policy) = (stored.pop(), stored.pop().flatten());
+            stored.truncate(Ownership::SETTINGS.len() + 1);
+            let policy = stored.pop().flatten();
             (Ownership::read(bucket, &stored)?, policy)
         }
     };
@@ -113,10 +122,25 @@ impl Rights {
         bucket: &str,
         request: &Request<'_>,
     ) -> S3Result<Self> {
+        Ok(Self::load_with_object(files, (bucket, None), request).await?.0)
+    }
+
+    /// The same, and with one read the latest version of a key, if there is one. Nobody is allowed it yet.
+    ///
+    /// # Errors
+    /// As [`load`](Self::load).
+    pub(super) async fn load_with_object(
+        files: &dyn VersionedFiles,
+        (bucket, key): (&str, Option<&str>),
+        request: &Request<'_>,
+    ) -> S3Result<(Self, Option<FileReader>)> {
         let Request { requester, peer, headers, uri } = request;
-        let stored = stored_settings(files, bucket, requester.access_key.is_some()).await?;
+        let (stored, object) =
+            stored_settings(files, (bucket, key), requester.access_key.is_some()).await?;
         let exists = stored.is_some();
-        let encrypts = stored.as_ref().and_then(|all| all.last()).is_some_and(Option::is_some);
+        let mut are_set = stored.iter().flatten().rev().map(Option::is_some);
+        let (encrypts, has_lifecycle) =
+            (are_set.next() == Some(true), are_set.next() == Some(true));
         let (ownership, bucket) = read_rules(bucket, stored, requester.account.as_ref())?;
         let mut attributes = Attributes::new(peer.address, peer.is_encrypted, now().0 / 1000);
         // Only conditions of policies look at these.
@@ -127,7 +151,9 @@ impl Rights {
             attributes.query = pairs(uri);
         }
         let requester = requester.clone();
-        Ok(Self(Arc::new(Known { requester, attributes, exists, encrypts, ownership, bucket })))
+        let known =
+            Known { requester, attributes, exists, encrypts, has_lifecycle, ownership, bucket };
+        Ok((Self(Arc::new(known)), object))
     }
 
     /// Those that the checks behind the signature left with the request.
@@ -146,6 +172,16 @@ impl Rights {
     /// Whether the bucket encrypts by default.
     pub(crate) fn encrypts(&self) -> bool {
         self.0.encrypts
+    }
+
+    /// Whether there is such a bucket.
+    pub(crate) fn exists(&self) -> bool {
+        self.0.exists
+    }
+
+    /// Whether the bucket has lifecycle rules.
+    pub(crate) fn has_lifecycle(&self) -> bool {
+        self.0.has_lifecycle
     }
 
     /// Whether a bucket is in the requester's list of them.

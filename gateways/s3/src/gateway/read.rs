@@ -82,7 +82,7 @@ macro_rules! describe {
             output.checksum_type = checksum_type(info);
             set_checksum!(output, Some(checksum));
         }
-        if version.is_none() {
+        if version.is_none() && rights.has_lifecycle() {
             output.expiration = $gateway.expiration(&input.bucket, &input.key, info).await;
         }
         (reader, selection, output)

@@ -14,6 +14,7 @@ use super::Gateway;
 use super::encryption::{OF_OBJECT, encrypting, key_of, with_encryption_headers};
 use super::lock::RequestedLock;
 use super::versions::version_id;
+use crate::access::Rights;
 use crate::checksums::{Algorithm, Announced, FULL_OBJECT, TYPE_HEADER, content_md5};
 use crate::conditions::write_condition;
 use crate::convert::{etag, part_number, set_checksum};
@@ -24,6 +25,9 @@ use crate::{attributes, tags};
 
 /// Most bytes in one PutObject (S3's bound; larger objects take a multipart upload).
 const PUT_BYTES_MAX: u64 = 5 << 30;
+
+/// Asking beforehand whether a put would be refused costs more than so many bytes sent in vain.
+const SMALL_BYTES_MAX: u64 = 256 << 10;
 
 pub(super) async fn put_object(
     gateway: &Gateway,
@@ -48,7 +52,11 @@ pub(super) async fn put_object(
     let key = encryption_mode.apply(&mut attributes);
     let options = CreateOptions { attributes, condition: write_condition(&headers)? };
     let offset = write_offset(&headers)?;
+    let rights = Rights::of(&extensions)?;
     let writer = match offset {
+        None if ingest.length <= SMALL_BYTES_MAX && rights.exists() => {
+            gateway.files.create_small(&input.bucket, &input.key, options).await
+        }
         None => gateway.files.create(&input.bucket, &input.key, options).await,
         Some(_) if key.is_some() => Err(no_appends()),
         Some(offset) => {
@@ -77,7 +85,9 @@ pub(super) async fn put_object(
     let mut output =
         PutObjectOutput { e_tag: Some(etag(&info.etag)), ..PutObjectOutput::default() };
     output.version_id = version_id(&info);
-    output.expiration = gateway.expiration(&input.bucket, &input.key, &info).await;
+    if rights.has_lifecycle() {
+        output.expiration = gateway.expiration(&input.bucket, &input.key, &info).await;
+    }
     match offset {
         None => {
             output.checksum_type = Some(ChecksumType::from_static(ChecksumType::FULL_OBJECT));

@@ -23,7 +23,8 @@ impl Plan<'_> {
     /// Comes before any version is put.
     pub(crate) async fn numbers(&self, sink: &mut dyn Sink) -> Result<(), ImageError> {
         let last = self.source.manifest().last_number;
-        if self.target.manifest().last_number >= last {
+        // The target's manifest has the greatest number of its groups, which may not be the one that is loaded.
+        if self.source.manifest().buckets.is_empty() {
             return Ok(());
         }
         sink.push(Step::Files(vec![LoadStep::Numbers(last)])).await

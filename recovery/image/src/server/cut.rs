@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::methods::{Condition, Take, Taken};
+use crate::methods::{Condition, Holder, Take, Taken};
 use crate::{BucketImage, DEFAULT_KEYSPACE, FORMAT, KeyspaceImage, Manifest};
 use futures::StreamExt;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
 use onefold_admin::{KeyspaceState, group_name};
+use onefold_files::{GroupState, TransferId, finished, unfinished};
 use onefold_kv::StoreHead;
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
@@ -17,7 +18,7 @@ use onefold_types::{ClusterId, GroupId, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use super::{ImageServer, blocking, from_call, pins, read, unavailable};
+use super::{ImageServer, blocking, from_call, from_files, pins, read, unavailable};
 
 /// The longest that writes wait for one attempt.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -34,6 +35,10 @@ methods! {
     528 pub(super) PauseGroups "image.pause" (u64, BTreeSet<GroupId>) => Vec<GroupId>, Peer on Cluster;
     /// Ends the pauses, and holds a view of each of these groups.
     529 pub(super) Pin "image.pin" (u64, Vec<GroupId>) => Vec<(GroupId, Head)>, Peer on Cluster;
+    /// Finishes transfers in the view of their source, as of this time.
+    532 FinishTransfers "image.finish_transfers" (u64, GroupId, Vec<TransferId>, Timestamp) => Head, Peer on Cluster;
+    /// Tells the holder of the root's view who holds the buckets of the other groups: clients ask it for all.
+    533 Delegate "image.delegate" (u64, BTreeMap<String, Holder>) => (), Peer on Cluster;
 }
 
 /// The state of a group in a view. Nodes send it to each other, so it is a format.
@@ -41,7 +46,7 @@ methods! {
 pub enum Head {
     /// The system group, with the records of the catalog as JSON.
     System(Condition, Vec<bytes::Bytes>),
-    /// The namespace.
+    /// A group of the namespace.
     Files {
         /// Its buckets.
         buckets: Vec<BucketImage>,
@@ -54,6 +59,19 @@ pub enum Head {
     },
     /// A keyspace.
     Keyspace(StoreHead),
+    /// The head of a group of the namespace that has transfers under way, and those.
+    Transferring(Box<Head>, GroupState),
+}
+
+impl Head {
+    /// Keeps these of its buckets, if it has any.
+    pub fn retain_buckets(&mut self, is_kept: &dyn Fn(&str) -> bool) {
+        match self {
+            Self::Files { buckets, .. } => buckets.retain(|bucket| is_kept(&bucket.name)),
+            Self::Transferring(head, _) => head.retain_buckets(is_kept),
+            Self::System(..) | Self::Keyspace(_) => {}
+        }
+    }
 }
 
 pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
@@ -65,6 +83,16 @@ pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
         server.pins.begin(id, pauses).map(|()| paused)
     });
     router.answer_node(Pin, server, async |server, _, (id, groups)| pin(&server, id, groups).await);
+    router.answer_node(FinishTransfers, server, async |server, _, (id, group, ids, time)| {
+        let view = server.pins.view(id, group)?;
+        let view = blocking(move || finished(group, view, &ids, time).map_err(from_files)).await?;
+        server.pins.replace(id, group, view.clone());
+        blocking(move || read::head(group, &view, (0, 0))).await
+    });
+    router.answer_node(Delegate, server, async |server, _, (id, holders)| {
+        server.pins.delegate(id, holders);
+        Ok(())
+    });
 }
 
 async fn pin(
@@ -72,11 +100,13 @@ async fn pin(
     id: u64,
     groups: Vec<GroupId>,
 ) -> Result<Vec<(GroupId, Head)>, RemoteError> {
-    let (mut pauses, files) =
-        (server.pins.take_pauses(id), server.member.group(GroupId::NAMESPACE));
+    let mut pauses = server.pins.take_pauses(id);
+    let replicas =
+        groups.iter().filter(|it| it.is_namespace()).filter_map(|it| server.member.host.group(*it));
+    let namespaces: Vec<_> = replicas.collect();
     let wanted: Vec<_> = groups.into_iter().map(|group| (group, pauses.remove(&group))).collect();
     drop(pauses);
-    let applied = files.applied().get();
+    let applied: Vec<_> = namespaces.iter().map(|it| it.applied().get()).collect();
     let views = try_join_all(wanted.into_iter().map(async |(group, pause)| {
         let late = || {
             unavailable(format!("{} was too slow, or changed its leader", describe(server, group)))
@@ -85,10 +115,17 @@ async fn pin(
         Ok::<_, RemoteError>((group, view.ok_or_else(late)?))
     }));
     let views = views.await?;
-    let between = (applied, files.status().last.get());
+    let between = namespaces
+        .iter()
+        .zip(applied)
+        .map(|(it, applied)| (it.id(), (applied, it.status().last.get())));
+    let between: BTreeMap<_, _> = between.collect();
     server.pins.pin(id, views.iter().cloned().collect());
     blocking(move || {
-        views.iter().map(|(group, view)| Ok((*group, read::head(*group, view, between)?))).collect()
+        let head = |group: GroupId, view| {
+            read::head(group, view, between.get(&group).copied().unwrap_or_default())
+        };
+        views.iter().map(|(group, view)| Ok((*group, head(*group, view)?))).collect()
     })
     .await
 }
@@ -132,9 +169,30 @@ async fn attempt(server: &ImageServer, id: u64, nodes: &[NodeId]) -> Result<Take
     });
     let heads = try_join_all(pinning.collect::<Vec<_>>()).await.map_err(from_call)?;
     let taken = Timestamp(taken.as_millis() as u64);
-    let Contents { manifest, keyspaces, condition } =
-        contents(server.member.cluster, taken, heads.into_iter().flatten().collect())?;
+    let mut heads: BTreeMap<_, _> = heads.into_iter().flatten().collect();
+    let peers = &server.member.peers;
+    for (group, ids) in unfinished(&take_transfers(&mut heads)) {
+        let head = peers
+            .ask::<FinishTransfers>(leaders[&group], &(id, group, ids, taken), PIN_TIMEOUT)
+            .await;
+        let mut finished = BTreeMap::from([(group, head.map_err(from_call)?)]);
+        take_transfers(&mut finished);
+        if let (Some(Head::Files { buckets, .. }), Some(Head::Files { buckets: left, .. })) =
+            (heads.get_mut(&group), finished.remove(&group))
+        {
+            *buckets = left;
+        }
+    }
+    let Contents { manifest, keyspaces, buckets, condition } =
+        contents(server.member.cluster, taken, heads)?;
     let holder = |group: GroupId| (leaders[&group], group);
+    let elsewhere = buckets.into_iter().filter(|(_, group)| *group != GroupId::NAMESPACE);
+    let elsewhere: BTreeMap<_, _> =
+        elsewhere.map(|(bucket, group)| (bucket, holder(group))).collect();
+    if !elsewhere.is_empty() {
+        let root = leaders[&GroupId::NAMESPACE];
+        peers.ask::<Delegate>(root, &(id, elsewhere), PIN_TIMEOUT).await.map_err(from_call)?;
+    }
     Ok(Taken {
         id,
         manifest,
@@ -145,12 +203,27 @@ async fn attempt(server: &ImageServer, id: u64, nodes: &[NodeId]) -> Result<Take
     })
 }
 
+/// Leaves plain heads, and answers the transfers that they had.
+fn take_transfers(heads: &mut BTreeMap<GroupId, Head>) -> BTreeMap<GroupId, GroupState> {
+    let mut states = BTreeMap::new();
+    for (group, mut head) in std::mem::take(heads) {
+        if let Head::Transferring(plain, state) = head {
+            head = *plain;
+            states.insert(group, state);
+        }
+        heads.insert(group, head);
+    }
+    states
+}
+
 /// What an image has.
 pub struct Contents {
     /// Its keyspaces and buckets.
     pub manifest: Manifest,
     /// The group of each keyspace.
     pub keyspaces: BTreeMap<String, GroupId>,
+    /// The group of each bucket.
+    pub buckets: BTreeMap<String, GroupId>,
     /// Whether the cluster was a standby, closed, or half loaded.
     pub condition: Condition,
 }
@@ -164,13 +237,11 @@ pub fn contents(
     taken: Timestamp,
     mut heads: BTreeMap<GroupId, Head>,
 ) -> Result<Contents, RemoteError> {
-    let (
-        Some(Head::System(mut condition, catalog)),
-        Some(Head::Files { buckets, last_number, is_closed, between }),
-    ) = (heads.remove(&GroupId::SYSTEM), heads.remove(&GroupId::NAMESPACE))
-    else {
+    take_transfers(&mut heads);
+    let Some(Head::System(mut condition, catalog)) = heads.remove(&GroupId::SYSTEM) else {
         return Err(RemoteError::new(RemoteCode::Internal, "a node answered for another group"));
     };
+    let mut namespaces = vec![GroupId::NAMESPACE];
     let mut named = vec![(
         GroupId::KV,
         KeyspaceImage { name: DEFAULT_KEYSPACE.to_owned(), ..Default::default() },
@@ -178,7 +249,9 @@ pub fn contents(
     for record in catalog {
         let KeyspaceRecord { name, group, state, port, limits, .. } =
             serde_json::from_slice(&record).map_err(unavailable)?;
-        if state == KeyspaceState::Active {
+        if state == KeyspaceState::Active && group.is_namespace() {
+            namespaces.push(group);
+        } else if state == KeyspaceState::Active {
             named.push((group, KeyspaceImage { name, port, limits, head: StoreHead::default() }));
         }
     }
@@ -193,14 +266,26 @@ pub fn contents(
         groups.insert(keyspace.name.clone(), group);
         keyspaces.push(KeyspaceImage { head, ..keyspace });
     }
+    let (mut all, mut last_number) = (BTreeMap::new(), 0);
+    for group in namespaces {
+        let Some(Head::Files { buckets, last_number: last, is_closed, between }) =
+            heads.remove(&group)
+        else {
+            return Err(unavailable("the namespace got a group meanwhile"));
+        };
+        last_number = last.max(last_number);
+        // A group that was formed after the root closed gets no bucket until that opens.
+        condition.is_closed &= is_closed || group != GroupId::NAMESPACE && buckets.is_empty();
+        condition.files = (condition.files.0 + between.0, condition.files.1 + between.1);
+        all.extend(buckets.into_iter().map(|bucket| (bucket.name.clone(), (group, bucket))));
+    }
+    let (places, buckets) =
+        all.into_iter().map(|(name, (group, bucket))| ((name, group), bucket)).unzip();
     Ok(Contents {
         manifest: Manifest { format: FORMAT, cluster, taken, keyspaces, buckets, last_number },
         keyspaces: groups,
-        condition: Condition {
-            is_closed: condition.is_closed && is_closed,
-            files: between,
-            ..condition
-        },
+        buckets: places,
+        condition,
     })
 }
 
@@ -233,7 +318,7 @@ async fn pause(
 }
 
 fn describe(server: &ImageServer, group: GroupId) -> String {
-    match server.member.catalog.get().of_group(group) {
+    match server.member.catalog.get().of_group(group).filter(|_| group.is_keyspace()) {
         Some(record) => format!("the keyspace {}", record.name),
         None => format!("the group {}", group_name(group)),
     }
@@ -248,10 +333,14 @@ fn leaderless(server: &ImageServer, group: GroupId) -> RemoteError {
         return unavailable(format!("{} has no leader", describe(server, group)));
     };
     let nodes: Vec<_> = members.iter().map(ToString::to_string).collect();
+    let (command, lost) = match group.is_keyspace() {
+        true => (format!("kv keyspace delete {name} --force"), "it"),
+        false => (format!("fs groups --give-up {name}"), "its buckets"),
+    };
     let reason = format!(
-        "the keyspace {name} has no leader, since a majority of its nodes ({}) does not answer; start \
-         them, or, if they are gone for good, run `onefold kv keyspace delete {name} --force` and \
-         restore it from an earlier backup",
+        "{} has no leader, since a majority of its nodes ({}) does not answer; start them, or, if they \
+         are gone for good, run `onefold {command}` and restore {lost} from an earlier backup",
+        describe(server, group),
         nodes.join(", ")
     );
     RemoteError::new(RemoteCode::NotLeader, reason)

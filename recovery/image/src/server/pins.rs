@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::methods::Hold;
+use crate::methods::{Hold, Holder};
 use futures::future::join_all;
 use onefold_replica::Pause;
 use onefold_table::SpaceView;
@@ -35,6 +35,8 @@ pub(super) struct Pins(Mutex<BTreeMap<u64, Pinned>>);
 struct Pinned {
     pauses: BTreeMap<GroupId, Pause>,
     views: BTreeMap<GroupId, SpaceView>,
+    /// With the view of the root: who holds the buckets of the other groups.
+    delegates: BTreeMap<String, Holder>,
     until: Instant,
 }
 
@@ -58,7 +60,12 @@ impl Pins {
         if !pauses.is_empty() {
             all.insert(
                 id,
-                Pinned { pauses, views: BTreeMap::new(), until: Instant::now() + PAUSED_TIME },
+                Pinned {
+                    pauses,
+                    views: BTreeMap::new(),
+                    delegates: BTreeMap::new(),
+                    until: Instant::now() + PAUSED_TIME,
+                },
             );
         }
         Ok(())
@@ -72,6 +79,23 @@ impl Pins {
         if let Some(pinned) = self.all().get_mut(&id) {
             (pinned.views, pinned.until) = (views, Instant::now() + HOLD_TIME);
         }
+    }
+
+    pub(super) fn replace(&self, id: u64, group: GroupId, view: SpaceView) {
+        if let Some(pinned) = self.all().get_mut(&id) {
+            pinned.views.insert(group, view);
+        }
+    }
+
+    pub(super) fn delegate(&self, id: u64, holders: BTreeMap<String, Holder>) {
+        if let Some(pinned) = self.all().get_mut(&id) {
+            pinned.delegates = holders;
+        }
+    }
+
+    /// Who holds a bucket that is not in the root.
+    pub(super) fn delegate_of(&self, id: u64, bucket: &str) -> Option<Holder> {
+        self.all().get(&id)?.delegates.get(bucket).copied()
     }
 
     pub(super) fn view(&self, id: u64, group: GroupId) -> Result<SpaceView, RemoteError> {
@@ -90,6 +114,11 @@ pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
 
 /// Has nodes hold an image for another while, or let go of it. If one has not, the next read there fails.
 pub(super) async fn hold(server: &ImageServer, id: u64, mut nodes: Vec<NodeId>, is_needed: bool) {
+    if let Some(pinned) = server.pins.all().get(&id) {
+        nodes.extend(pinned.delegates.values().map(|(node, _)| *node));
+        nodes.sort_unstable();
+        nodes.dedup();
+    }
     if !is_needed {
         server.pins.all().remove(&id);
     } else if let Some(pinned) = server.pins.all().get_mut(&id) {

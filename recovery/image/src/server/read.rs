@@ -8,8 +8,8 @@ use crate::methods::{Condition, Cursor, Pages, Read, ReadRequest};
 use crate::pages::Pager;
 use crate::records::{CARRIED, HELD, ORDER, UNFINISHED, WORK, is_among};
 use bytes::Bytes;
-use onefold_files::Query;
 use onefold_files::image::BucketEntry;
+use onefold_files::{FilesError, Query};
 use onefold_kv::{KeySpan, KeyValue, KvError, StoreImage};
 use onefold_node_core::catalog::KeyspaceRecord;
 use onefold_node_core::records::Record;
@@ -25,7 +25,12 @@ use super::{ImageServer, blocking, from_call, from_files, from_kv};
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
-    router.answer(Read, server, async |server, request| {
+    router.answer(Read, server, async |server, mut request| {
+        if let Part::Bucket(bucket) = &request.part
+            && let Some(holder) = server.pins.delegate_of(request.id, bucket)
+        {
+            request.holder = holder;
+        }
         let (holder, group) = request.holder;
         if holder != server.member.id {
             let passed = server.member.peers.call::<Read>(
@@ -42,21 +47,25 @@ pub(super) fn register(server: &Arc<ImageServer>, router: &mut Router) {
     });
 }
 
-/// The head of a group in a view. `between` bounds the namespace's applied index when the view was pinned.
+/// The head of a group in a view. `between` bounds the applied index of a namespace's group when the view was pinned.
 ///
 /// # Errors
 /// When the table cannot be read.
 pub fn head(group: GroupId, view: &SpaceView, between: (u64, u64)) -> Result<Head, RemoteError> {
     match group {
         GroupId::SYSTEM => system(&StoreImage(view)).map_err(from_kv),
-        GroupId::NAMESPACE => Ok(Head::Files {
-            buckets: Query(view).bucket_images().map_err(from_files)?,
-            last_number: Query(view).counters().map_err(from_files)?.last_id,
-            is_closed: Query(view).check_open().is_err(),
-            between,
-        }),
+        _ if group.is_namespace() => files(&Query(view), between).map_err(from_files),
         _ => StoreImage(view).head().map(Head::Keyspace).map_err(from_kv),
     }
+}
+
+fn files(query: &Query<'_>, between: (u64, u64)) -> Result<Head, FilesError> {
+    let (buckets, last_number) = (query.bucket_images()?, query.counters()?.last_id);
+    let head =
+        Head::Files { buckets, last_number, is_closed: query.check_open().is_err(), between };
+    let state = query.group_state()?;
+    let has_transfers = !state.intents.is_empty() || !state.arrivals.is_empty();
+    Ok(if has_transfers { Head::Transferring(Box::new(head), state) } else { head })
 }
 
 fn system(store: &StoreImage<'_>) -> Result<Head, KvError> {
@@ -125,7 +134,7 @@ pub fn pages(
                 }
             }
         }
-        (Part::Bucket(bucket), GroupId::NAMESPACE, cursor) => {
+        (Part::Bucket(bucket), group, cursor) if group.is_namespace() => {
             let from = if let Some(Cursor::Bucket(place)) = &cursor { Some(place) } else { None };
             let visiting = Query(view).visit(&bucket, from, &mut |entry| {
                 let is_full = is_wanted(&entry) && !pager.push(&entry);

@@ -6,8 +6,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::{
-    BucketInfo, CopyOptions, FileInfo, FilePath, FileReader, FileSystem, FilesError, HeaderChanges,
-    RemoveTarget, Removed, Setting, Version, VersionPage, Versioning, VersionsRequest,
+    BucketInfo, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileSystem, FileWriter,
+    FilesError, HeaderChanges, RemoveTarget, Removed, Setting, Version, VersionPage, Versioning,
+    VersionsRequest,
 };
 
 /// A file system with versions.
@@ -130,6 +131,34 @@ pub trait VersionedFiles: FileSystem {
             found.push(self.setting(bucket, *setting).await?);
         }
         Ok(found)
+    }
+
+    /// Several settings as they are now, and perhaps the latest version of a file at the same moment: one call
+    /// where the bucket is on other nodes. Without a reader, the caller opens the file itself.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`.
+    async fn settings_and_file(
+        &self,
+        bucket: &str,
+        settings: &[Setting],
+        _key: &str,
+    ) -> Result<(Vec<Option<Bytes>>, Option<FileReader>), FilesError> {
+        Ok((self.settings(bucket, settings, None).await?, None))
+    }
+
+    /// [`FileSystem::create`] for a small file whose caller has just read the bucket's settings, and encrypts as
+    /// they say. All that depends on the bucket may be refused only when the writer finishes.
+    ///
+    /// # Errors
+    /// Those of `create`.
+    async fn create_small(
+        &self,
+        bucket: &str,
+        key: &str,
+        options: CreateOptions,
+    ) -> Result<Box<dyn FileWriter>, FilesError> {
+        self.create(bucket, key, options).await
     }
 
     /// All buckets, by ascending name, each with a setting of it.

@@ -1,14 +1,17 @@
 //! Compaction: reclaims the space of deleted files in chunks that they shared with live ones.
 //!
-//! When enough is to be gained, the leader's node looks through all files once, writes the bytes that
+//! When enough is to be gained, each group's leader looks through its files once, writes the bytes that
 //! lie in mostly empty chunks into others, and has the files refer to them there. The empty chunks are
 //! then collected like any others. Readers notice nothing: they keep the chunks that they opened.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
+use onefold_files_core::router::Groups;
+use onefold_replica::Group;
+use onefold_types::{ChunkId, GroupId};
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -17,6 +20,7 @@ use super::LocalFiles;
 use crate::api::FilesError;
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::content::pieces;
+use crate::groups::GroupAccess;
 use crate::namespace::{Command, Content, Extent, Query};
 use crate::write::PieceWriter;
 
@@ -60,7 +64,7 @@ impl LocalFiles {
     ) {
         let every = EVERY.min(Duration::from_secs(1 + dead_bytes_min));
         while shutdown.run_until_cancelled(tokio::time::sleep(every)).await.is_some() {
-            if !self.leads() {
+            if self.groups().led().is_empty() {
                 worker.recover();
                 continue;
             }
@@ -88,25 +92,71 @@ impl LocalFiles {
         }
     }
 
-    /// One pass, if it is worth it; says how many bytes it moved.
+    /// One pass over each group that this node leads, where it is worth it; says how many bytes they moved.
     async fn compact(&self, dead_bytes_min: u64) -> Result<Option<u64>, FilesError> {
-        let (sparse, live_bytes) = {
-            let view = self.commands.group().replica().view();
-            (Query(&view).sparse(CHUNKS_MAX)?, Query(&view).counters()?.live_bytes)
-        };
-        let worth = dead_bytes_min.max(live_bytes / LIVE_FOR_ONE_DEAD);
-        if sparse.chunks.is_empty() || sparse.dead_bytes < worth {
-            return Ok(None);
+        let mut moved = None;
+        for (group, replica) in self.groups().led() {
+            let worth = dead_bytes_min
+                .max(Query(&replica.view()).counters()?.live_bytes / LIVE_FOR_ONE_DEAD);
+            let sparse = self.sparse_chunks(&replica, worth).await?;
+            if !sparse.is_empty() {
+                *moved.get_or_insert(0) += self.empty(&group, &sparse).await?;
+            }
         }
+        Ok(moved)
+    }
+
+    /// Chunks that a group refers to and that are mostly empty, if they have so many dead bytes together. Those
+    /// whose other bytes belong to another group are not.
+    async fn sparse_chunks(
+        &self,
+        replica: &Group,
+        worth: u64,
+    ) -> Result<BTreeSet<ChunkId>, FilesError> {
+        let (mut sparse, mut after) = (BTreeMap::new(), None);
+        while sparse.len() < CHUNKS_MAX {
+            let page = Query(&replica.view()).sparse(after, CHUNKS_MAX - sparse.len())?;
+            let Some(last) = page.last() else { break };
+            after = Some(*last);
+            sparse.append(&mut self.dead_bytes(replica, &page).await?);
+        }
+        let is_worth = sparse.values().sum::<u64>() >= worth;
+        Ok(sparse.into_keys().filter(|_| is_worth).collect())
+    }
+
+    async fn dead_bytes(
+        &self,
+        replica: &Group,
+        chunks: &[ChunkId],
+    ) -> Result<BTreeMap<ChunkId, u64>, FilesError> {
+        if self.groups().has_several() {
+            return self.commands.router().sparse_among(chunks).await;
+        }
+        let (view, mut dead) = (replica.view(), BTreeMap::new());
+        for &chunk in chunks {
+            let record = Query(&view).chunk(chunk)?;
+            dead.extend(record.map(|it| (chunk, it.length.saturating_sub(it.referenced_bytes))));
+        }
+        Ok(dead)
+    }
+
+    /// Moves a group's files out of some chunks; says how many bytes those were.
+    async fn empty(
+        &self,
+        group: &GroupAccess,
+        sparse: &BTreeSet<ChunkId>,
+    ) -> Result<u64, FilesError> {
         let (began, moved) = (Instant::now(), Moved::default());
         let (mut after, mut bytes) = (None, 0);
         loop {
-            let view = self.commands.reads().own_view().await?;
-            let users = Query(&view).users_of(&sparse.chunks, after, PAGE)?;
+            let view = group.own_view().await?;
+            let users = Query(&view).users_of(sparse, after, PAGE)?;
             drop(view);
             after = users.next;
-            let moving =
-                users.rows.into_iter().map(|(row, extents)| self.relocate(row, extents, &moved));
+            let moving = users
+                .rows
+                .into_iter()
+                .map(|(row, extents)| self.relocate(group.id(), row, extents, &moved));
             let mut done = futures::stream::iter(moving).buffer_unordered(FILES_AT_ONCE);
             while let Some(of_file) = done.next().await {
                 match of_file {
@@ -116,14 +166,15 @@ impl LocalFiles {
             }
             let due = began + Duration::from_secs(bytes / BYTES_PER_SECOND_MAX);
             tokio::time::sleep(due.saturating_duration_since(Instant::now())).await;
-            if after.is_none() || !self.leads() {
-                return Ok(Some(bytes));
+            if after.is_none() || group.led().is_none() {
+                return Ok(bytes);
             }
         }
     }
 
     async fn relocate(
         &self,
+        group: GroupId,
         row: Bytes,
         extents: Vec<Extent>,
         moved: &Moved,
@@ -131,7 +182,7 @@ impl LocalFiles {
         let mut bytes = 0;
         for extents in extents.chunks(MOVES_MAX) {
             // Holds the new chunks until the file refers to them.
-            let mut writer = PieceWriter::new(self.pool.clone(), &self.held);
+            let mut writer = PieceWriter::new(self.pools.of_group(group), &self.held);
             let mut moves = Vec::with_capacity(extents.len());
             for extent in extents {
                 let known = moved.lock().get(extent).cloned();
@@ -149,7 +200,10 @@ impl LocalFiles {
                 moves.push((*extent, elsewhere));
             }
             writer.confirm(moves.iter().flat_map(|(_, to)| to)).await?;
-            self.commands.run(&Command::Relocate { row: row.clone(), moves }).await?;
+            self.commands
+                .router()
+                .run_in(group, &Command::Relocate { row: row.clone(), moves }, None)
+                .await?;
         }
         Ok(bytes)
     }

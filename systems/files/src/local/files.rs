@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_files_core::host::Host;
+use onefold_files_core::router::Groups;
 use onefold_replica::Consistency;
 use onefold_transport::Peers;
 use onefold_types::{NodeId, Timestamp};
@@ -20,15 +21,15 @@ use crate::commands::Commands;
 use crate::content::class;
 use crate::durations::FilesDurations;
 use crate::encryption::{FileKey, WHOLE, no_appends};
+use crate::groups::NamespaceGroups;
 use crate::host::NodeHost;
-use crate::lookup::{Found, Lookup};
 use crate::master::Leader;
-use crate::namespace::{Command, Content, FileRecord, Query, Reply, Work};
+use crate::namespace::{Command, Content, FileRecord, Found, Lookup, Query, Reply, Work};
 use crate::read::{ChunkReader, Counts, LocalSource, OpenFiles};
 use crate::remote::methods::{Append, AppendCall};
 use crate::sessions::Once;
 use crate::versioned::{Hosted, RECENT};
-use crate::write::{Appender, Appenders, ChunkPool, HeldChunks, LocalWriter, check_append};
+use crate::write::{Appender, Appenders, HeldChunks, LocalWriter, Pools, check_append};
 
 /// The longest that a client waits for a change with one call: less than it waits for an answer.
 const WAIT_MAX: Duration = Duration::from_secs(20);
@@ -40,7 +41,7 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Clone)]
 pub struct LocalFiles {
     pub(super) commands: Commands,
-    pub(super) pool: ChunkPool,
+    pub(super) pools: Pools,
     pub(super) held: HeldChunks,
     pub(super) open: OpenFiles,
     pub(super) reader: ChunkReader,
@@ -85,9 +86,19 @@ impl LocalFiles {
         self.host().term().is_some()
     }
 
+    /// Whether a client would save a hop by asking another node. With several groups no node is best.
+    pub(crate) fn is_best_for_clients(&self) -> bool {
+        self.leads() || self.groups().has_several()
+    }
+
     /// Whether it [leads](Self::leads), and the namespace takes writes.
     pub fn leads_open_namespace(&self) -> bool {
         self.leads() && Query(&self.host().view()).check_open().is_ok()
+    }
+
+    /// The groups of the namespace on this node.
+    pub fn groups(&self) -> &Arc<NamespaceGroups> {
+        self.commands.groups()
     }
 
     /// Numbers of this node.
@@ -152,13 +163,20 @@ impl LocalFiles {
             }
             _ => None,
         };
-        let mut writer =
-            LocalWriter::new(self.commands.clone(), self.pool.clone(), &self.held, target);
+        let mut writer = self.new_writer(target);
         if key.is_some() {
             // The caller sees the plaintext, and supplies the ETag.
             writer.skip_md5();
         }
         Ok((writer, key))
+    }
+
+    fn new_writer(&self, target: WriteTarget) -> LocalWriter {
+        let (WriteTarget::File { bucket, .. }
+        | WriteTarget::Part { bucket, .. }
+        | WriteTarget::Record { bucket, .. }) = &target;
+        let pool = self.pools.of_bucket(bucket);
+        LocalWriter::new(self.commands.clone(), pool, &self.held, target)
     }
 
     /// This node, to the core.
@@ -225,14 +243,24 @@ impl FileSystem for LocalFiles {
         if let Request::CompleteUpload { bucket, key, upload, parts, .. } = &request {
             self.confirm_parts((bucket, key, upload), parts).await?;
         }
+        match request {
+            Request::ListBuckets => {
+                let buckets = self.commands.router().buckets(None).await?;
+                return Ok(Response::Buckets(buckets.into_iter().map(|(info, _)| info).collect()));
+            }
+            Request::Splits(request) => {
+                return self.commands.router().splits(request).await.map(Response::Splits);
+            }
+            _ => {}
+        }
         match request.clone().into() {
             Work::Change(command) => self.commands.run(&command).await?.into_response(),
             Work::Question(_) => {
                 self.commands.look_up(Lookup::Request(request), Consistency::Linearizable).await
             }
             Work::Wait { file, etag, timeout } => {
-                let changed = self.commands.reads().await_change(file, etag, timeout.min(WAIT_MAX));
-                changed.await.map(Response::File)
+                let change = Lookup::Change(file, etag, timeout.min(WAIT_MAX));
+                self.commands.look_up(change, Consistency::Linearizable).await
             }
             Work::Usage => self.leader.usage().await.map(Response::Usage),
         }
@@ -258,11 +286,24 @@ impl FileSystem for LocalFiles {
 }
 
 impl Hosted for LocalFiles {
+    async fn unchecked_writer(
+        &self,
+        target: WriteTarget,
+    ) -> Result<Box<dyn FileWriter>, FilesError> {
+        target.validate()?;
+        Ok(Box::new(self.new_writer(target)))
+    }
+
     async fn run(&self, command: Command) -> Result<Reply, FilesError> {
         self.commands.run(&command).await
     }
 
     async fn look_up(&self, lookup: Lookup, consistency: Consistency) -> Result<Found, FilesError> {
-        self.commands.reads().look_up(lookup, consistency).await
+        match lookup {
+            Lookup::Buckets(setting) => {
+                self.commands.router().buckets(setting).await.map(Found::Buckets)
+            }
+            lookup => self.commands.find(lookup, consistency).await,
+        }
     }
 }

@@ -10,8 +10,7 @@ use super::LocalFiles;
 use crate::api::FilesError;
 use crate::content::Extent;
 use crate::image::Load;
-use crate::lookup::Lookup;
-use crate::namespace::{COMMAND_CHUNKS_MAX, Command, Query};
+use crate::namespace::{COMMAND_CHUNKS_MAX, Command, Lookup, Query};
 
 impl LocalFiles {
     /// Takes steps of a load, once for this tag.
@@ -33,13 +32,13 @@ impl LocalFiles {
         Ok(())
     }
 
-    /// Keeps every chunk that an earlier view of the namespace refers to.
+    /// Keeps every chunk that an earlier view of the root refers to, or has pinned for another group.
     ///
     /// # Errors
     /// When the namespace does not answer.
     pub async fn keep_all_of(&self, earlier: SpaceView) -> Result<(), FilesError> {
-        if self.commands.group().is_local() {
-            let now = self.commands.reads().own_view().await?;
+        if self.commands.root().is_local() {
+            let now = self.commands.root_view().await?;
             let needed = blocking(move || Query(&now).garbage_needed_by(&Query(&earlier))).await?;
             return self.keep(&needed).await;
         }

@@ -28,7 +28,7 @@ impl LocalFiles {
             let FileRecord { info, content, .. } = self.find(path.bucket(), path.key()).await?;
             let end = offset as usize + bytes.len();
             let behind = content.inline.get(end..).unwrap_or_default();
-            let extents = self.store([bytes, behind].concat().into()).await?;
+            let extents = self.store_for(path.bucket(), [bytes, behind].concat().into()).await?;
             let (bucket, key) = (path.bucket().to_owned(), path.key().to_owned());
             let etag = Some(info.etag);
             // Under the client's name for it, another attempt would bring back the first refusal.
@@ -49,7 +49,11 @@ impl LocalFiles {
     /// # Errors
     /// When too few nodes take them.
     pub async fn store(&self, bytes: Bytes) -> Result<Vec<Extent>, FilesError> {
-        let mut pieces = PieceWriter::new(self.pool.clone(), &self.held);
+        self.store_for("", bytes).await
+    }
+
+    async fn store_for(&self, bucket: &str, bytes: Bytes) -> Result<Vec<Extent>, FilesError> {
+        let mut pieces = PieceWriter::new(self.pools.of_bucket(bucket), &self.held);
         pieces.submit_all(bytes).await?;
         Ok(pieces.settle().await?.extents)
     }
@@ -71,7 +75,7 @@ impl NativeFiles for LocalFiles {
         if offset < inline {
             return self.write_over_inline(file, offset, &bytes).await;
         }
-        let extents = self.store(bytes.clone()).await?;
+        let extents = self.store_for(file.bucket(), bytes.clone()).await?;
         let (bucket, key) = (file.bucket().to_owned(), file.key().to_owned());
         match self.change(Command::WriteAt { bucket, key, offset, extents, etag: None }).await {
             // It was replaced meanwhile by a file that is in its record.

@@ -8,6 +8,7 @@ use onefold_cipher::Vault;
 use onefold_files_core::host::Host;
 use onefold_files_core::master::{Master, MasterConfig};
 use onefold_files_core::read::keep_chunks;
+use onefold_files_core::router::Graces;
 use onefold_replica::{Group, RoutedGroup};
 use onefold_transport::{Peers, Router};
 use onefold_types::{ClusterId, Locations, NodeId, Timestamp};
@@ -19,13 +20,24 @@ use super::LocalFiles;
 use super::service::RemoteService;
 use crate::chunk::{ChunkServer, ChunkStore, Scrubber, StoreError};
 use crate::commands::{Commands, IsUpgraded};
+use crate::groups::{NamespaceGroups, work};
 use crate::host::NodeHost;
 use crate::master::Leader;
 use crate::read::{ChunkReader, OpenFiles};
-use crate::write::{Appender, ChunkPool, HeldChunks};
+use crate::write::{Appender, HeldChunks, Pools};
 
 /// How often within the grace period the namespace hears which chunks writers and readers still need.
 const TOUCHES_PER_GRACE: u32 = 10;
+
+const WORKERS: [&str; 7] = [
+    "chunk-repair",
+    "chunk-scrub",
+    "chunk-compaction",
+    "transfer-recovery",
+    "namespace-cleanup",
+    "bucket-balancer",
+    "pin-audit",
+];
 
 /// Settings of a node's files.
 #[derive(Clone, Debug)]
@@ -77,7 +89,7 @@ pub struct FilesNode {
     host: NodeHost,
     scrubber: Scrubber,
     remote: RemoteService,
-    workers: [Worker; 3],
+    workers: [Worker; 7],
     tasks: TaskTracker,
     shutdown: CancellationToken,
 }
@@ -121,22 +133,26 @@ impl FilesNode {
             Err(StoreError::Io { path, source: std::io::Error::other(error) })
         })?;
         let chunks = ChunkServer::new(store, peers.clone(), copy_bytes_per_second);
-        let commands = Commands::new(group, peers.clone(), is_upgraded);
+        let commands = Commands::new(NamespaceGroups::new(node, group, peers.clone(), is_upgraded));
         let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
         let host = NodeHost::new(commands.clone(), chunks, tasks.clone(), shutdown.clone());
         let master = Master::new(host.clone(), MasterConfig { garbage_grace, undelete_grace });
         let leader =
             Leader { master, host: host.clone(), scrubber: scrubber.clone(), peers: peers.clone() };
-        let (pool, reader) = (ChunkPool::new(leader.clone()), ChunkReader::new(host.clone()));
-        let workers = ["chunk-repair", "chunk-scrub", "chunk-compaction"].map(Worker::new);
-        let [repair, scrub, compaction] = workers.clone();
+        let (pools, reader) = (Pools::new(leader.clone()), ChunkReader::new(host.clone()));
+        let workers = WORKERS.map(Worker::new);
+        let [repair, scrub, compaction, transfers, tidying, balancer, audit] = workers.clone();
         host.spawn(run_master(leader.master.clone(), repair));
-        host.spawn(leader.clone().heartbeats(pool.clone()));
+        let writers = pools.clone();
+        host.spawn(leader.clone().heartbeats(move || writers.writing()));
+        let graces = Graces { undelete: undelete_grace, pin: garbage_grace / TOUCHES_PER_GRACE };
+        let of_groups = work::Workers { transfers, tidying, balancer, audit };
+        host.spawn(work::run(commands.groups().clone(), graces, of_groups));
         let held = HeldChunks::default();
-        let appender = Appender::new(commands.clone(), pool.clone(), held.clone(), reader.clone());
+        let appender = Appender::new(commands.clone(), pools.clone(), held.clone(), reader.clone());
         let files = LocalFiles {
             commands,
-            pool,
+            pools,
             held,
             open: OpenFiles::default(),
             reader,
@@ -163,7 +179,7 @@ impl FilesNode {
         self.host.0.chunks.register(router);
         self.scrubber.register(router);
         self.files.leader.register(router);
-        self.files.commands.reads().register(router);
+        self.files.commands.groups().register(router);
         self.remote.register(router);
     }
 
@@ -215,6 +231,7 @@ async fn touch(files: LocalFiles, grace: Duration, shutdown: CancellationToken) 
     let round = || async {
         tokio::time::sleep(pause).await;
         files.appender.forget_idle();
+        files.pools.forget_idle();
         files.held.touch(&files.leader.host).await;
         if let Err(error) = keep_chunks(&files.leader.host, files.open.chunks()).await {
             tracing::warn!(%error, "chunks of open files were not touched");

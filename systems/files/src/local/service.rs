@@ -23,8 +23,8 @@ use crate::hasher::Hasher;
 use crate::namespace::{Content, Extent};
 use crate::remote::methods::{
     AbortWriter, Advance, Answer, Append, CALL_EXTENTS_MAX, Call, Checkpoint, FinishWriter,
-    KeepExtents, OpenWriter, Piece, ReadExtents, ResumeCall, ResumeWriter, Resumed, Settle,
-    StorePiece, TRANSFER_BYTES_MAX, WriteAt, WriteAtCall, WritePiece,
+    KeepExtents, ListGroups, MoveBucket, OpenWriter, Piece, ReadExtents, ResumeCall, ResumeWriter,
+    Resumed, Settle, StorePiece, TRANSFER_BYTES_MAX, WriteAt, WriteAtCall, WritePiece,
 };
 use crate::sessions::Once;
 use crate::write::LocalWriter;
@@ -223,7 +223,17 @@ impl RemoteService {
     pub(crate) fn register(&self, router: &mut Router) {
         router.answer(Call, self, |service, (request, once)| async move {
             let files = service.0.files.named(once);
-            Ok(Answer { answer: files.call(request).await, is_leader: files.leads() })
+            Ok(Answer { answer: files.call(request).await, is_leader: files.is_best_for_clients() })
+        });
+        router.answer(ListGroups, self, async |service, ()| {
+            Ok(service.0.files.leader.groups().await)
+        });
+        router.answer(MoveBucket, self, async |service, (bucket, group)| {
+            // It goes on if the caller stops waiting.
+            let moving =
+                async move { service.0.files.commands.router().move_bucket(&bucket, group).await };
+            let moved = tokio::spawn(moving).await;
+            Ok(moved.unwrap_or_else(|error| Err(FilesError::Unknown { reason: error.to_string() })))
         });
         router.answer(Settle, self, |service, once| async move {
             Ok(service.0.files.settle(once).await)

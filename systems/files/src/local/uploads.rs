@@ -7,8 +7,7 @@ use onefold_replica::Consistency;
 
 use super::LocalFiles;
 use crate::api::FilesError;
-use crate::lookup::Lookup;
-use crate::namespace::{Content, Extent};
+use crate::namespace::{Content, Extent, Lookup};
 
 impl LocalFiles {
     /// Makes sure that running nodes have the bytes of the chosen parts. The upload stays open after a

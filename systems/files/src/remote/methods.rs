@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use onefold_transport::methods;
+use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{
-    AppendRequest, Appended, FileInfo, FilePath, FilesError, FinishOptions, Request, Response,
-    WriteTarget,
+    AppendRequest, Appended, FileInfo, FilePath, FilesError, FinishOptions, NamespaceGroupInfo,
+    Request, Response, WriteTarget,
 };
 use crate::content::{Content, Extent};
 use crate::sessions::Once;
@@ -128,4 +129,8 @@ methods! {
     170 pub StorePiece "files.store" Piece => Result<Option<Advance>, FilesError>, Write on Files;
     /// A reader still needs the chunks of these extents; the body vouches for them.
     171 pub KeepExtents "files.keep" Vec<Extent> => Result<(), FilesError>, Read on Files;
+    /// The groups of the namespace, with their buckets.
+    172 pub ListGroups "files.list_groups" () => Result<Vec<NamespaceGroupInfo>, FilesError>, Administer on Cluster;
+    /// Moves a bucket to a group of the namespace, and answers when it is there.
+    173 pub MoveBucket "files.move_bucket" (String, GroupId) => Result<(), FilesError>, Administer on Cluster;
 }

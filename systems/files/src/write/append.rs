@@ -15,13 +15,12 @@ use onefold_replica::Consistency;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::{ChunkPool, HeldChunks, OwnedChunk, PieceWriter};
+use super::{HeldChunks, OwnedChunk, PieceWriter, Pools};
 use crate::api::limits::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use crate::api::{AppendRequest, Appended, FilesError, validate_key};
 use crate::commands::Commands;
 use crate::durations::Timer;
-use crate::lookup::Lookup;
-use crate::namespace::{Command, Extent, FileRecord, Reply};
+use crate::namespace::{Command, Extent, FileRecord, Lookup, Reply};
 use crate::read::ChunkReader;
 use crate::sessions::Once;
 
@@ -46,7 +45,7 @@ pub(crate) struct Appender(Arc<Inner>);
 
 struct Inner {
     commands: Commands,
-    pool: ChunkPool,
+    pools: Pools,
     held: HeldChunks,
     reader: ChunkReader,
     tails: Mutex<BTreeMap<(String, String), Tail>>,
@@ -92,11 +91,11 @@ pub(crate) fn check(request: &AppendRequest, bytes: &Bytes) -> Result<(), FilesE
 impl Appender {
     pub(crate) fn new(
         commands: Commands,
-        pool: ChunkPool,
+        pools: Pools,
         held: HeldChunks,
         reader: ChunkReader,
     ) -> Self {
-        Self(Arc::new(Inner { commands, pool, held, reader, tails: Mutex::default() }))
+        Self(Arc::new(Inner { commands, pools, held, reader, tails: Mutex::default() }))
     }
 
     fn tail(&self, request: &AppendRequest) -> Arc<tokio::sync::Mutex<State>> {
@@ -128,7 +127,7 @@ impl Appender {
     ) -> Result<Appended, FilesError> {
         let _timer = Timer::start(&self.0.commands.histograms().appends);
         let tail = self.tail(&request);
-        let mut pieces = PieceWriter::new(self.0.pool.clone(), &self.0.held);
+        let mut pieces = PieceWriter::new(self.0.pools.of_bucket(&request.bucket), &self.0.held);
         let (before, on_its_way) = {
             let mut state = tail.lock().await;
             if std::mem::replace(&mut state.is_busy, true) {
@@ -184,7 +183,7 @@ impl Appender {
         if short.len() <= SHORT_EXTENTS_MAX {
             return Ok(());
         }
-        let mut pieces = PieceWriter::new(self.0.pool.clone(), &self.0.held);
+        let mut pieces = PieceWriter::new(self.0.pools.of_bucket(bucket), &self.0.held);
         pieces.go_on(None).await?;
         let mut moves = Vec::new();
         for extent in short {
@@ -192,7 +191,9 @@ impl Appender {
             moves.push((extent, pieces.settle().await?.extents));
         }
         pieces.confirm(moves.iter().flat_map(|(_, to)| to)).await?;
-        self.0.commands.run(&Command::Relocate { row, moves }).await?;
+        // In another group the row has no such extents, or the same bytes.
+        let router = self.0.commands.router();
+        router.run_in(router.group_of(bucket), &Command::Relocate { row, moves }, None).await?;
         Ok(())
     }
 }

@@ -10,11 +10,13 @@
 
 mod append;
 mod appenders;
+mod pools;
 mod writer;
 
 use onefold_files_core::write;
 
 pub(crate) use self::append::{Appender, check as check_append};
+pub(crate) use self::pools::Pools;
 pub(crate) use self::writer::LocalWriter;
 use crate::master::Leader;
 pub(crate) use appenders::Appenders;

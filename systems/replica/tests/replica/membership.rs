@@ -157,6 +157,9 @@ async fn a_removed_node_starts_again_on_its_log_and_stays_passive() {
     let removed = cluster.follower().await;
     let others: Vec<_> = (1..=3).map(NodeId).filter(|node| *node != removed).collect();
     let group = cluster.group(others[0]);
+    // A leader tells a member of its removal only once, so one that it is still probing may never hear of it.
+    let read = cluster.group(removed).read(Consistency::Linearizable, LONG).await;
+    read.expect("a majority runs");
     group.change_membership(remove([removed.get()]), LONG).await.expect("a majority runs");
     eventually("the removed replica knows", || async {
         cluster.group(removed).status().is_removed.then_some(())

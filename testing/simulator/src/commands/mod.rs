@@ -11,7 +11,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use onefold_simulator::{cluster, files, services};
+use onefold_simulator::{buckets, cluster, files, services};
 
 /// Time between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -23,6 +23,7 @@ pub(crate) fn find_bugs(seeds: u64, only: Option<&str>) -> ExitCode {
         seeds::find_bugs(&cluster::SCENARIOS, seeds, only),
         seeds::find_bugs(&cluster::moves::SIMULATION, seeds, only),
         seeds::find_bugs(&files::SIMULATION, seeds, only),
+        seeds::find_bugs(&buckets::SIMULATION, seeds, only),
         seeds::find_bugs(&services::SIMULATION, seeds, only),
     ];
     if found.iter().all(|(wanted, _)| *wanted == 0) {
@@ -31,6 +32,7 @@ pub(crate) fn find_bugs(seeds: u64, only: Option<&str>) -> ExitCode {
             seeds::names(&cluster::SCENARIOS),
             seeds::names(&cluster::moves::SIMULATION),
             seeds::names(&files::SIMULATION),
+            seeds::names(&buckets::SIMULATION),
             seeds::names(&services::SIMULATION),
         ];
         say(format_args!("there is no such bug; these are known: {}", known.concat().join(", ")));

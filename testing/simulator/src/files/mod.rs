@@ -38,10 +38,9 @@ mod plan;
 mod recovery;
 mod run;
 mod sabotage;
-mod tasks;
 mod world;
 
-use crate::{counted, network};
+use crate::{counted, network, tasks};
 
 pub use coverage::{Branch, Coverage, FaultKind, Faults};
 pub use run::{SIMULATION, Totals, run, run_twice};

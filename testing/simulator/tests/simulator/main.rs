@@ -1,6 +1,7 @@
 //! Quick seeds of every world. The worlds are tested too: bugs put in on purpose must be found, and
 //! `onefold-sim bugs` prints how many seeds each needs.
 
+mod buckets;
 mod check;
 mod cluster;
 mod files;

@@ -29,6 +29,8 @@ use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::run::{Round, Run};
 use crate::system::System;
 
+const MOVE_DELAY_MS_MAX: u64 = 5_000;
+
 /// The clients of one system, through all rounds of a run.
 #[async_trait]
 pub trait Workload: Send + Sync {
@@ -72,6 +74,17 @@ async fn create_bucket(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {
         }
     };
     retry_for(TIMEOUT, create).await
+}
+
+/// Moves a bucket to another group of the namespace at some moment of a round, if there is one that takes it. Faults
+/// may make that fail; the bucket's clients must not be able to tell either way.
+fn move_bucket_soon(run: &Run, bucket: &'static str) {
+    let client = run.cluster.client.clone();
+    tokio::spawn(async move {
+        tokio::time::sleep(Duration::from_millis(rand::random_range(0..MOVE_DELAY_MS_MAX))).await;
+        let Ok(Ok(groups)) = client.namespace_groups().await else { return };
+        let _ = client.move_bucket(bucket, groups[rand::random_range(0..groups.len())].group).await;
+    });
 }
 
 /// What one client of files or jobs has: any node, a clock, chance, and an end.

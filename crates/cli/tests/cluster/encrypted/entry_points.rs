@@ -52,6 +52,7 @@ const TABLE: &[(&str, &str)] = &[
     ("peer console", "AORCMG---"),
     ("peer node list", "AOR------"),
     ("peer fs scrub", "AO-------"),
+    ("peer fs groups", "A--------"),
     ("peer status --events", "AOR------"),
     ("peer node maintenance 1 --end", "AO-------"),
     ("peer node invite", "A--------"),

@@ -12,13 +12,13 @@ use onefold_types::NodeId;
 use parking_lot::Mutex;
 
 /// Numbers the lives of a node: what was begun in an earlier one has no effect in the next.
-pub(super) type Incarnation = u32;
+pub(crate) type Incarnation = u32;
 
 /// The process that a task belongs to, and ends with.
-pub(super) type Owner = (NodeId, Incarnation);
+pub(crate) type Owner = (NodeId, Incarnation);
 
 /// What a task does.
-pub(super) type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub(crate) type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 struct Task {
     owner: Owner,
@@ -28,7 +28,7 @@ struct Task {
 
 /// All tasks of the world.
 #[derive(Default)]
-pub(super) struct Tasks {
+pub(crate) struct Tasks {
     tasks: BTreeMap<u64, Task>,
     begun: u64,
     woken: Arc<Woken>,
@@ -56,7 +56,7 @@ impl Wake for Alarm {
 
 impl Tasks {
     /// Begins a task.
-    pub(super) fn begin(&mut self, owner: Owner, work: Work) {
+    pub(crate) fn begin(&mut self, owner: Owner, work: Work) {
         self.begun += 1;
         let alarm = Arc::new(Alarm { task: self.begun, woken: self.woken.clone() });
         let waker = Waker::from(alarm);
@@ -65,7 +65,7 @@ impl Tasks {
     }
 
     /// Lets the next task that was woken go on; says whether there was one.
-    pub(super) fn go_on(&mut self) -> bool {
+    pub(crate) fn go_on(&mut self) -> bool {
         let Some(id) = self.woken.next() else { return false };
         // It may have ended, and been woken all the same.
         let Some(task) = self.tasks.get_mut(&id) else { return true };
@@ -77,7 +77,7 @@ impl Tasks {
     }
 
     /// A process ends, and all that it was doing.
-    pub(super) fn end(&mut self, owner: Owner) {
+    pub(crate) fn end(&mut self, owner: Owner) {
         self.tasks.retain(|_, task| task.owner != owner);
     }
 }

@@ -1,0 +1,37 @@
+//! The groups of the namespace, as operators see them.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use onefold_types::{GroupId, NodeId};
+use serde::{Deserialize, Serialize};
+
+/// A Raft group that holds the names and small files of some buckets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NamespaceGroupInfo {
+    /// Which; it is displayed as `files` or `files/INDEX`.
+    pub group: GroupId,
+    /// The nodes that hold it.
+    pub nodes: Vec<NodeId>,
+    /// Whether it gets buckets. One that does not gives its own away.
+    pub is_wanted: bool,
+    /// By name.
+    pub buckets: Vec<PlacedBucket>,
+    /// Why its buckets are not known, if they are not.
+    pub problem: Option<String>,
+}
+
+/// A bucket in its group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PlacedBucket {
+    /// Its name.
+    pub name: String,
+    /// Its files, with all their versions.
+    pub files: u64,
+    /// Commands and reads of the namespace, averaged over about half a minute.
+    pub requests_per_second: u64,
+    /// The group that it is moving to.
+    pub moving_to: Option<GroupId>,
+}

@@ -1,0 +1,53 @@
+//! Work that a group's leader has done in the background, a bounded step at a time.
+
+use core::time::Duration;
+
+use onefold_types::Timestamp;
+
+use super::{COMMAND_CHUNKS_MAX, Command, GroupCommand, Query};
+use crate::api::FilesError;
+
+/// What one command does at most.
+const STEP: u32 = COMMAND_CHUNKS_MAX as u32;
+
+/// A kind of such work. Each leaves work for those after it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Chore {
+    /// Gives up what was removed longer ago than this.
+    Purge(Duration),
+    Sweep,
+    Reclaim,
+    Merge,
+    /// Forgets chunks that nothing has referred to for so long.
+    Collect(Duration),
+}
+
+impl Chore {
+    /// All that are repeated while they answer [`Reply::Progress`](super::Reply::Progress).
+    pub(crate) fn on_rows(undelete_grace: Duration) -> [Self; 4] {
+        [Self::Purge(undelete_grace), Self::Sweep, Self::Reclaim, Self::Merge]
+    }
+
+    /// Its next step, if there is anything to do: a group in which nothing happens gets no commands.
+    pub(crate) fn step(
+        self,
+        query: &Query<'_>,
+        now: Timestamp,
+    ) -> Result<Option<Command>, FilesError> {
+        let grace_ms = match self {
+            Self::Purge(grace) | Self::Collect(grace) => {
+                u64::try_from(grace.as_millis()).unwrap_or(u64::MAX)
+            }
+            _ => 0,
+        };
+        let (before, limit) = (Timestamp(now.0.saturating_sub(grace_ms)), STEP);
+        let (is_due, command) = match self {
+            Self::Purge(_) => (query.has_removed(before)?, Command::Purge { grace_ms, limit }),
+            Self::Sweep => (query.has_discarded()?, GroupCommand::Sweep { limit }.into()),
+            Self::Reclaim => (query.has_ownerless()?, Command::Reclaim { limit }),
+            Self::Merge => (query.has_merges()?, Command::Merge { limit }),
+            Self::Collect(_) => (query.has_garbage(before)?, Command::Collect { grace_ms, limit }),
+        };
+        Ok(is_due.then_some(command))
+    }
+}

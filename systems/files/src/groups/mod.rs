@@ -1,0 +1,279 @@
+//! The groups of the namespace as this node reaches them: the exits of the core's
+//! [`Router`](onefold_files_core::router::Router).
+//!
+//! ```text
+//! group   commands and reads of one group, here or at a holder
+//! load    how many requests each bucket gets
+//! work    what this node does for the groups that it leads
+//! ```
+
+mod group;
+mod load;
+pub(crate) mod work;
+
+use std::collections::BTreeMap;
+use std::fmt::Arguments;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use onefold_files_core::router::{Groups, Router};
+use onefold_replica::{AnswerSize, Consistency, Group, Route, RoutedGroup};
+use onefold_transport::{Peers, Sessions};
+use onefold_types::{GroupId, NodeId, SessionTag, Timestamp};
+use parking_lot::RwLock;
+use quick_cache::sync::Cache;
+use tokio::sync::watch;
+
+pub(crate) use self::group::GroupAccess;
+use self::group::{LookUp, Propose, not_here};
+pub(crate) use self::load::Load;
+use crate::api::FilesError;
+use crate::chunk::wall_time;
+use crate::commands::{DEADLINE, IsUpgraded};
+use crate::namespace::{Command, Found, Located, Lookup, ROOT, Reply, decode_answer};
+use crate::sessions::{Once, sessions};
+
+/// Routes that a node remembers: more than there may be buckets.
+const ROUTES_CACHED_MAX: usize = 16 << 10;
+
+/// Where a group beside the root is, as the cluster's records say.
+#[derive(Clone)]
+pub struct GroupPlace {
+    /// The group.
+    pub group: GroupId,
+    /// The nodes that shall hold it.
+    pub holders: Vec<NodeId>,
+    /// This node's replica, if it has one.
+    pub replica: Option<Group>,
+    /// Whether requests are served from that replica.
+    pub is_served_here: bool,
+    /// Whether it gets buckets; nothing while it is being formed.
+    pub is_wanted: Option<bool>,
+}
+
+/// A group beside the root, and what tells it its route.
+type Other = (Arc<GroupAccess>, watch::Sender<Route>);
+
+/// The groups of the namespace on one node.
+pub struct NamespaceGroups {
+    node: NodeId,
+    peers: Peers,
+    pub(crate) routed: RoutedGroup,
+    pub(crate) root: Arc<GroupAccess>,
+    others: RwLock<BTreeMap<GroupId, Other>>,
+    /// The groups that exist, and the number that the catalog gives next.
+    places: RwLock<(Vec<GroupPlace>, u64)>,
+    has_several: AtomicBool,
+    routes: Cache<String, (Located, Duration)>,
+    pub(crate) sessions: Sessions,
+    is_upgraded: IsUpgraded,
+    pub(crate) load: Load,
+    began: Instant,
+}
+
+impl NamespaceGroups {
+    pub(crate) fn new(
+        node: NodeId,
+        routed: RoutedGroup,
+        peers: Peers,
+        is_upgraded: IsUpgraded,
+    ) -> Self {
+        Self {
+            node,
+            root: Arc::new(GroupAccess::root(routed.clone(), peers.clone())),
+            peers,
+            routed,
+            others: RwLock::default(),
+            places: RwLock::default(),
+            has_several: false.into(),
+            routes: Cache::new(ROUTES_CACHED_MAX),
+            sessions: sessions(),
+            is_upgraded,
+            load: Load::default(),
+            began: Instant::now(),
+        }
+    }
+
+    pub(crate) fn router(&self) -> Router<'_> {
+        Router(self)
+    }
+
+    /// Tells where all groups beside the root are. One that is not among them is lost for good if the catalog gave
+    /// it a number below `next_number`. Every node has to be told.
+    pub fn place(&self, places: Vec<GroupPlace>, next_number: u64) {
+        for place in &places {
+            let access = self.access(place.group);
+            if let Some(replica) = &place.replica {
+                access.replica.get_or_init(|| replica.clone());
+            }
+        }
+        for (group, (_, route)) in &*self.others.read() {
+            let now = match places.iter().find(|place| place.group == *group) {
+                Some(place) if place.is_served_here => Route::Local,
+                place => Route::Remote(self.in_turn(place.map_or(&[], |it| &it.holders))),
+            };
+            route.send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
+        }
+        *self.places.write() = (places, next_number);
+    }
+
+    /// The other holders; each node begins with another one.
+    fn in_turn(&self, holders: &[NodeId]) -> Arc<[NodeId]> {
+        let mut others: Vec<_> = holders.iter().copied().filter(|it| *it != self.node).collect();
+        let first = self.node.get() as usize % others.len().max(1);
+        others.rotate_left(first);
+        others.into()
+    }
+
+    /// Waits until no request is served from this node's replica of a group.
+    pub async fn until_released(&self, group: GroupId) {
+        if let Some(access) = self.known(group) {
+            access.until_released().await;
+        }
+    }
+
+    /// The nodes that hold a group, as far as this one knows.
+    pub(crate) fn holders(&self, group: GroupId) -> Vec<NodeId> {
+        if group == ROOT {
+            let mut holders = self.routed.holders();
+            holders.extend(self.routed.is_local().then_some(self.node));
+            holders.sort_unstable();
+            return holders;
+        }
+        let places = self.places.read();
+        places
+            .0
+            .iter()
+            .find(|it| it.group == group)
+            .map(|it| it.holders.clone())
+            .unwrap_or_default()
+    }
+
+    fn known(&self, group: GroupId) -> Option<Arc<GroupAccess>> {
+        match group {
+            ROOT => Some(self.root.clone()),
+            _ => self.others.read().get(&group).map(|(access, _)| access.clone()),
+        }
+    }
+
+    /// A route may name a group before the catalog has reached this node: its calls wait for that.
+    pub(crate) fn access(&self, group: GroupId) -> Arc<GroupAccess> {
+        self.known(group).unwrap_or_else(|| {
+            self.has_several.store(true, Ordering::Relaxed);
+            let fresh = || {
+                let (sender, route) = watch::channel(Route::Remote([].into()));
+                (Arc::new(GroupAccess::new(group, self.peers.clone(), route)), sender)
+            };
+            self.others.write().entry(group).or_insert_with(fresh).0.clone()
+        })
+    }
+
+    /// The groups that this node leads, each with its replica.
+    pub(crate) fn led(&self) -> Vec<(Arc<GroupAccess>, Group)> {
+        let others = self.others.read();
+        let all = [&self.root].into_iter().chain(others.values().map(|(access, _)| access));
+        all.filter_map(|access| Some((access.clone(), access.led()?.clone()))).collect()
+    }
+
+    /// Answers the nodes without a replica.
+    pub(crate) fn register(self: &Arc<Self>, router: &mut onefold_transport::Router) {
+        router.answer_node(LookUp, self, async |groups, _, (group, lookup, consistency, seen)| {
+            let access = groups.known(group).ok_or_else(|| not_here(group))?;
+            access.serve_lookup(&lookup, consistency, seen).await
+        });
+        let groups = self.clone();
+        router.node_call::<Propose, _, _>(move |_, (group, tag, is_small), command| {
+            let (access, size) = (groups.known(group), answer_size(is_small));
+            async move {
+                access.ok_or_else(|| not_here(group))?.serve_proposal(command, tag, size).await
+            }
+        });
+        load::register(self, router);
+    }
+
+    /// A command in a form that every node knows.
+    async fn encode(&self, command: &Command) -> Result<Bytes, FilesError> {
+        if *self.is_upgraded.borrow() == Some(true) {
+            return Ok(command.encode());
+        }
+        let mut is_upgraded = self.is_upgraded.clone();
+        let known = async { *is_upgraded.wait_for(Option::is_some).await.ok()? };
+        match tokio::time::timeout(DEADLINE, known).await {
+            Ok(Some(true)) => Ok(command.encode()),
+            Ok(Some(false)) => Ok(command.clone().into_former()?.encode()),
+            _ => Err(FilesError::Unavailable {
+                reason: "the group system has had no leader since this node started".to_owned(),
+            }),
+        }
+    }
+}
+
+fn answer_size(is_small: bool) -> AnswerSize {
+    if is_small { AnswerSize::Small } else { AnswerSize::Any }
+}
+
+impl Groups for NamespaceGroups {
+    fn propose<'a>(
+        &'a self,
+        group: GroupId,
+        command: &'a Command,
+        tag: Option<SessionTag>,
+    ) -> BoxFuture<'a, Result<Reply, FilesError>> {
+        Box::pin(async move {
+            let mut turn = None;
+            let tag = tag.unwrap_or_else(|| Once::from(&*turn.insert(self.sessions.turn())).tag());
+            let (bytes, size) =
+                (self.encode(command).await?, answer_size(command.has_small_answer()));
+            decode_answer(&self.access(group).propose(bytes, tag, size).await?)
+        })
+    }
+
+    fn look_up<'a>(
+        &'a self,
+        group: GroupId,
+        lookup: &'a Arc<Lookup>,
+        consistency: Consistency,
+    ) -> BoxFuture<'a, Result<Found, FilesError>> {
+        Box::pin(async move { self.access(group).look_up(lookup, consistency).await })
+    }
+
+    fn has_several(&self) -> bool {
+        self.has_several.load(Ordering::Relaxed)
+    }
+
+    fn cached_route(&self, bucket: &str) -> Option<(Located, Duration)> {
+        self.has_several().then(|| self.routes.get(bucket)).flatten()
+    }
+
+    fn cache_route(&self, bucket: &str, located: Located, at: Duration) {
+        // Reading and writing are one step, or a reply that is late could put an older route back.
+        let _one_at_a_time = self.places.write();
+        if self.routes.get(bucket).is_none_or(|(known, _)| known.as_of <= located.as_of) {
+            self.has_several.fetch_or(located.route.group != ROOT, Ordering::Relaxed);
+            self.routes.insert(bucket.to_owned(), (located, at));
+        }
+    }
+
+    fn now(&self) -> Duration {
+        self.began.elapsed()
+    }
+
+    fn wall_time(&self) -> Timestamp {
+        wall_time()
+    }
+
+    fn sleep(&self, time: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(tokio::time::sleep(time))
+    }
+
+    fn random(&self) -> u64 {
+        rand::random()
+    }
+
+    fn info(&self, message: Arguments<'_>) {
+        tracing::info!("{message}");
+    }
+}

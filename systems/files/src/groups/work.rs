@@ -1,0 +1,113 @@
+//! What a node does for the groups that it leads. With one group, none of it sends anything.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use onefold_files_core::router::{Auditor, Balancer, Graces, Groups, Upkeep};
+use onefold_types::GroupId;
+use onefold_worker::Worker;
+use tokio::time::sleep;
+
+use super::{NamespaceGroups, load};
+use crate::api::FilesError;
+use crate::namespace::{Query, ROOT};
+
+/// Time between two looks for space to give back.
+const TIDY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Time between two looks for new groups, and between two rounds of the balancer while buckets move.
+const BUSY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The workers, as `onefold status --workers` shows them.
+pub(crate) struct Workers {
+    pub(crate) transfers: Worker,
+    pub(crate) tidying: Worker,
+    pub(crate) balancer: Worker,
+    pub(crate) audit: Worker,
+}
+
+/// Never ends.
+pub(crate) async fn run(groups: Arc<NamespaceGroups>, graces: Graces, workers: Workers) {
+    tokio::join!(
+        end_transfers(&groups, &workers.transfers),
+        tidy(&groups, graces, &workers.tidying),
+        balance(&groups, &workers.balancer),
+        audit(&groups, &workers.audit),
+        load::report(&groups),
+    );
+}
+
+async fn end_transfers(groups: &NamespaceGroups, worker: &Worker) {
+    let mut upkeeps = BTreeMap::<GroupId, Upkeep>::new();
+    loop {
+        sleep(if groups.has_several() { Upkeep::INTERVAL } else { TIDY_INTERVAL }).await;
+        let rounds = groups.led().into_iter().map(|(access, replica)| {
+            let group = access.id();
+            let mut upkeep = upkeeps.remove(&group).unwrap_or_else(|| Upkeep::new(group));
+            let state = Query(&replica.view()).group_state();
+            async move {
+                let ended = async { upkeep.end_stalled(groups.router(), state?).await }.await;
+                ((group, upkeep), ended)
+            }
+        });
+        let outcomes: Vec<_>;
+        (upkeeps, outcomes) = join_all(Vec::from_iter(rounds)).await.into_iter().unzip();
+        worker.record(&outcomes.into_iter().collect::<Result<(), FilesError>>());
+    }
+}
+
+async fn tidy(groups: &NamespaceGroups, graces: Graces, worker: &Worker) {
+    loop {
+        sleep(TIDY_INTERVAL).await;
+        let mut outcome = Ok(());
+        for (access, replica) in groups.led().into_iter().filter(|(it, _)| it.id() != ROOT) {
+            let view = || replica.view();
+            outcome = outcome.and(Upkeep::tidy(groups.router(), access.id(), &view, graces).await);
+        }
+        worker.record(&outcome);
+    }
+}
+
+async fn balance(groups: &NamespaceGroups, worker: &Worker) {
+    let (mut balancer, mut pause) = (Balancer::default(), Balancer::INTERVAL);
+    loop {
+        sleep(std::mem::replace(&mut pause, Balancer::INTERVAL)).await;
+        let Some(root) = groups.root.led().filter(|_| groups.has_several()) else {
+            worker.recover();
+            continue;
+        };
+        let _busy = worker.busy();
+        let outcome = balancer.round(groups.router(), root.view(), &groups.load.rates()).await;
+        if matches!(outcome, Ok((1.., _))) {
+            pause = BUSY_INTERVAL;
+        }
+        worker.record(&outcome.and_then(|(_, failure)| failure.map_or(Ok(()), Err)));
+    }
+}
+
+async fn audit(groups: &NamespaceGroups, worker: &Worker) {
+    let (mut auditor, mut next_round) = (Auditor::default(), Duration::ZERO);
+    loop {
+        sleep(BUSY_INTERVAL).await;
+        let Some(root) = groups.root.led() else {
+            worker.recover();
+            continue;
+        };
+        let (places, next_number) = groups.places.read().clone();
+        let formed: Vec<_> =
+            places.iter().filter_map(|it| Some((it.group, it.is_wanted?))).collect();
+        let is_lost = |group: GroupId| {
+            group.catalog_number() < next_number && places.iter().all(|it| it.group != group)
+        };
+        let mut outcome = Balancer::enroll(groups.router(), root.view(), &formed, &is_lost).await;
+        if groups.now() >= next_round {
+            next_round = groups.now() + Auditor::INTERVAL;
+            outcome = outcome.and(auditor.round(groups.router(), root.view()).await);
+            worker.record(&outcome);
+        } else if let Err(error) = outcome {
+            worker.fail(&error);
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! A namespace of several groups: files and buckets go from one to another while nodes die at any step.
+//!
+//! ```text
+//! clients, movers, leaders' work ──▶ router::Router, on nodes ──▶ namespace::NamespaceGroup, each behind a log
+//! ```
+//!
+//! Router, state machines and sessions are the code that serves users. Modelled are Raft (which [`crate::cluster`]
+//! runs), the network, and chunkservers (which [`crate::files`] runs).
+//!
+//! | part | what it may do |
+//! | --- | --- |
+//! | network | delay a command, deliver it twice, lose its answer |
+//! | group | be unavailable for seconds; show a stale state to a reader who accepts one |
+//! | node | die with all that it drives, and forget its routes |
+//! | seal | end a chunk as early as the groups allow |
+//!
+//! | promise | checked by |
+//! | --- | --- |
+//! | puts, reads and renames across groups are linearizable | [`tokens`] |
+//! | every command does what it does in a namespace of one group, and a move loses nothing | [`script`] |
+//! | a command is carried out once; no chunk is collected or cut that a group refers to; an image shows no half of a transfer | [`checker`] |
+//! | in the end no pin, chunk, intent or hidden bucket is left | [`run`] |
+
+mod checker;
+mod client;
+mod coverage;
+mod node;
+mod run;
+mod sabotage;
+mod script;
+mod tokens;
+mod world;
+
+pub use coverage::{Branch, Coverage, FaultKind, Faults};
+pub use run::{SIMULATION, Spread, Totals, spread};
+pub use sabotage::Sabotage;
