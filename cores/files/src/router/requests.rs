@@ -59,6 +59,16 @@ impl Router<'_> {
         Ok(())
     }
 
+    /// A group that does not answer cannot say that a bucket has left it. The next request finds that out.
+    async fn suspect(self, bucket: &str, route: &Route, error: FilesError) -> FilesError {
+        if route.group != ROOT
+            && matches!(error, FilesError::Unavailable { .. } | FilesError::Unknown { .. })
+        {
+            let _ = Box::pin(self.glance(ROOT, self.locate(bucket))).await;
+        }
+        error
+    }
+
     /// Answers a lookup from its bucket's group, or else from the root.
     ///
     /// # Errors
@@ -75,9 +85,10 @@ impl Router<'_> {
         let mut patience = None;
         loop {
             let route = self.cached(bucket);
-            let why = match self.0.look_up(route.group, &lookup, consistency).await? {
-                Found::Declined(why) => why,
-                found => return Ok(found),
+            let why = match self.0.look_up(route.group, &lookup, consistency).await {
+                Ok(Found::Declined(why)) => why,
+                Ok(found) => return Ok(found),
+                Err(error) => return Err(self.suspect(bucket, &route, error).await),
             };
             // A replica that lags may lack a bucket that its group has.
             if core::mem::replace(&mut consistency, Consistency::Linearizable)
@@ -163,8 +174,10 @@ impl Router<'_> {
                     }
                     return Ok(reply);
                 }
-                Err(Setback::Failed(error)) if is_in_doubt => return Err(in_doubt(error)),
-                Err(Setback::Failed(error)) => return Err(error),
+                Err(Setback::Failed(error)) => {
+                    let error = self.suspect(bucket, &route, error).await;
+                    return Err(if is_in_doubt { in_doubt(error) } else { error });
+                }
                 Err(Setback::Declined(why)) => why,
             };
             is_in_doubt |= !matches!(why, Declined::Missing(_));

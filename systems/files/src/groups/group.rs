@@ -85,6 +85,11 @@ impl GroupAccess {
         self.replica.get().filter(|replica| replica.is_leader())
     }
 
+    /// Whether any node is known to hold it.
+    pub(super) fn has_holders(&self) -> bool {
+        !matches!(&*self.route.borrow(), Route::Remote(holders) if holders.is_empty())
+    }
+
     /// Waits until nothing is served from this node's replica.
     pub(super) async fn until_released(&self) {
         let _ = self.route.clone().wait_for(|route| *route != Route::Local).await;

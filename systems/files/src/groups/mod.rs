@@ -33,7 +33,7 @@ pub(crate) use self::load::Load;
 use crate::api::FilesError;
 use crate::chunk::wall_time;
 use crate::commands::{DEADLINE, IsUpgraded};
-use crate::namespace::{Command, Found, Located, Lookup, ROOT, Reply, decode_answer};
+use crate::namespace::{Command, Declined, Found, Located, Lookup, ROOT, Reply, decode_answer};
 use crate::sessions::{Once, sessions};
 
 /// Routes that a node remembers: more than there may be buckets.
@@ -135,6 +135,29 @@ impl NamespaceGroups {
         }
     }
 
+    /// Whether a group was given up. Routes that were cached before still name it.
+    fn is_lost(&self, group: GroupId) -> bool {
+        let (places, next_number) = &*self.places.read();
+        group != ROOT
+            && group.catalog_number() < *next_number
+            && places.iter().all(|it| it.group != group)
+    }
+
+    /// What a request is told for a group that was given up.
+    fn declined_if_lost<'a>(
+        &self,
+        access: &GroupAccess,
+        bucket: impl FnOnce() -> Option<&'a str>,
+    ) -> Result<Option<Declined>, FilesError> {
+        if access.has_holders() || !self.is_lost(access.id()) {
+            return Ok(None);
+        }
+        let lost = || FilesError::Unavailable {
+            reason: format!("the group {} was given up", access.id()),
+        };
+        bucket().map(|bucket| Some(Declined::Missing(bucket.to_owned()))).ok_or_else(lost)
+    }
+
     /// The nodes that hold a group, as far as this one knows.
     pub(crate) fn holders(&self, group: GroupId) -> Vec<NodeId> {
         if group == ROOT {
@@ -223,11 +246,15 @@ impl Groups for NamespaceGroups {
         tag: Option<SessionTag>,
     ) -> BoxFuture<'a, Result<Reply, FilesError>> {
         Box::pin(async move {
+            let access = self.access(group);
+            if let Some(why) = self.declined_if_lost(&access, || command.bucket())? {
+                return Ok(Reply::Declined(why));
+            }
             let mut turn = None;
             let tag = tag.unwrap_or_else(|| Once::from(&*turn.insert(self.sessions.turn())).tag());
             let (bytes, size) =
                 (self.encode(command).await?, answer_size(command.has_small_answer()));
-            decode_answer(&self.access(group).propose(bytes, tag, size).await?)
+            decode_answer(&access.propose(bytes, tag, size).await?)
         })
     }
 
@@ -237,7 +264,13 @@ impl Groups for NamespaceGroups {
         lookup: &'a Arc<Lookup>,
         consistency: Consistency,
     ) -> BoxFuture<'a, Result<Found, FilesError>> {
-        Box::pin(async move { self.access(group).look_up(lookup, consistency).await })
+        Box::pin(async move {
+            let access = self.access(group);
+            match self.declined_if_lost(&access, || lookup.bucket())? {
+                Some(why) => Ok(Found::Declined(why)),
+                None => access.look_up(lookup, consistency).await,
+            }
+        })
     }
 
     fn has_several(&self) -> bool {

@@ -95,12 +95,10 @@ async fn audit(groups: &NamespaceGroups, worker: &Worker) {
             worker.recover();
             continue;
         };
-        let (places, next_number) = groups.places.read().clone();
+        let places = groups.places.read().0.clone();
         let formed: Vec<_> =
             places.iter().filter_map(|it| Some((it.group, it.is_wanted?))).collect();
-        let is_lost = |group: GroupId| {
-            group.catalog_number() < next_number && places.iter().all(|it| it.group != group)
-        };
+        let is_lost = |group| groups.is_lost(group);
         let mut outcome = Balancer::enroll(groups.router(), root.view(), &formed, &is_lost).await;
         if groups.now() >= next_round {
             next_round = groups.now() + Auditor::INTERVAL;
