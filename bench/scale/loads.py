@@ -18,8 +18,8 @@ from nodes import Cluster, CpuMeter, Node, idle_cores, wait_until
 KIB, MIB = 1 << 10, 1 << 20
 LARGE_BYTES = 4 * MIB
 
-# Requests in flight are many, and the same for each Raft group at any size. With few, one would
-# measure how well a busy machine happens to batch them.
+# Requests in flight: puts for each keyspace, small objects for the whole cluster. They are many;
+# with few, one would measure how well a busy machine happens to batch them.
 PUTS_IN_FLIGHT = 768
 SMALL_OBJECTS_IN_FLIGHT = {KIB: 384, 64 * KIB: 96}
 LARGE_OBJECTS_IN_FLIGHT_PER_NODE = 2
@@ -58,9 +58,9 @@ class Bench:
         self.stored: dict[int, list[str]] = {}
         self.numbers = itertools.count()
         # Buckets that are older than the groups of the namespace would move during the loads.
+        further = len(cluster.nodes) // 3 if len(cluster.nodes) >= 6 else 0
         wait_until(
-            "the namespace has its groups",
-            lambda: len(cluster.ask("fs", "groups")) > len(cluster.nodes) // 3 - 1,
+            "the namespace has its groups", lambda: len(cluster.ask("fs", "groups")) > further
         )
         cluster.settle()
         cluster.run("fs", "mkdir", *(f"/{bucket}" for bucket in self.buckets))
