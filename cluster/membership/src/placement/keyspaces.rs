@@ -53,7 +53,7 @@ pub async fn create(placement: &Placement, new: NewKeyspace) -> Result<KeyspaceI
     }
     let offset_max = placement.addresses.port_offset_max(&placement.member.registry.get());
     let created = placement.member.catalog.change(|catalog| {
-        let founders = founders(&new.name, catalog, &world.registry, &world.up);
+        let founders = founders(&new.name, catalog, &world);
         change::create(catalog, &new, &founders, offset_max)
     });
     let group = created.await?;

@@ -22,11 +22,7 @@ pub(super) async fn grow(member: &Membership, world: &World, fixed: Option<u8>) 
     }
     for _ in member.catalog.get().namespace_groups().count()..wanted {
         let add = |catalog: &Catalog| {
-            change::add_namespace_group(
-                catalog,
-                wanted,
-                &namespace_founders(catalog, &world.registry, &world.up),
-            )
+            change::add_namespace_group(catalog, wanted, &namespace_founders(catalog, world))
         };
         let Some(group) = member.catalog.change(add).await? else { break };
         tracing::info!("the namespace gets the group {group}");

@@ -7,9 +7,9 @@ use alloc::vec::Vec;
 use onefold_types::{GroupId, NodeId};
 
 use crate::api::{KeyspaceState, NodeState};
-use crate::catalog::{Catalog, REPLICAS, replicas};
+use crate::catalog::{Catalog, KeyspaceRecord, REPLICAS, replicas};
 use crate::placement::World;
-use crate::registry::Registry;
+use crate::placement::assignments::OWN_GROUPS;
 
 /// Rounds of the controller after which a keyspace that still has no leader is given up.
 const CREATION_ROUNDS_MAX: u32 = 30;
@@ -63,61 +63,57 @@ impl KeyspacePlanner {
     }
 }
 
-/// How many replicas each node holds or shall hold.
-fn loads(catalog: &Catalog) -> BTreeMap<NodeId, usize> {
+/// How many of these groups each node holds or shall hold.
+fn loads<'a>(records: impl Iterator<Item = &'a KeyspaceRecord>) -> BTreeMap<NodeId, usize> {
     let mut loads = BTreeMap::new();
-    for node in catalog.all.values().flat_map(|record| &record.members) {
+    for node in records.flat_map(|record| &record.members) {
         *loads.entry(*node).or_default() += 1;
     }
     loads
 }
 
 /// The nodes with which a new group of the namespace begins: those that hold the fewest such groups.
-pub fn namespace_founders(
-    catalog: &Catalog,
-    registry: &Registry,
-    up: &BTreeSet<NodeId>,
-) -> BTreeSet<NodeId> {
-    let mut loads = loads(catalog);
-    for node in catalog.namespace_groups().flat_map(|record| &record.members) {
-        *loads.entry(*node).or_default() += catalog.all.len();
-    }
-    let nodes = emptiest(registry, up, &loads, catalog.next_group());
-    registry.locations().choose(&[], &nodes, REPLICAS).into_iter().collect()
+pub fn namespace_founders(catalog: &Catalog, world: &World) -> BTreeSet<NodeId> {
+    let alike = loads(catalog.namespace_groups());
+    emptiest(catalog, world, REPLICAS, &|node, all| (count(&alike, node), all))
 }
 
-/// The nodes with which a new keyspace begins.
-pub fn founders(
-    name: &str,
-    catalog: &Catalog,
-    registry: &Registry,
-    up: &BTreeSet<NodeId>,
-) -> BTreeSet<NodeId> {
-    let loads = loads(catalog);
-    let nodes = emptiest(registry, up, &loads, catalog.next_group());
-    registry.locations().choose(&[], &nodes, replicas(name)).into_iter().collect()
+/// The nodes with which a new keyspace begins: those that hold the fewest groups, and of those the fewest keyspaces.
+pub fn founders(name: &str, catalog: &Catalog, world: &World) -> BTreeSet<NodeId> {
+    let (listed, others) = (loads(catalog.all.values()), loads(catalog.namespace_groups()));
+    let rank = |node, all| (all, count(&listed, node) - count(&others, node));
+    emptiest(catalog, world, replicas(name), &rank)
 }
 
-/// Active nodes that answer and may vote, those with the fewest replicas first. Among equals the order of each
-/// group begins with another node.
+fn count(loads: &BTreeMap<NodeId, usize>, node: NodeId) -> usize {
+    loads.get(&node).copied().unwrap_or_default()
+}
+
+/// So many active nodes that answer and may vote, by their `rank`, which is given the number of a node's replicas.
+/// Among equals the order of each group begins with another node.
+///
+/// The cluster's own groups count as the planner of replicas counts them, or it would move the new group at once.
 fn emptiest(
-    registry: &Registry,
-    up: &BTreeSet<NodeId>,
-    loads: &BTreeMap<NodeId, usize>,
-    group: GroupId,
-) -> Vec<NodeId> {
-    let nodes: Vec<NodeId> = registry
-        .having(|state| state == NodeState::Active)
-        .filter(|record| record.may_get_vote())
-        .map(|record| record.id)
-        .filter(|node| up.contains(node))
+    catalog: &Catalog,
+    world: &World,
+    wanted: usize,
+    rank: &dyn Fn(NodeId, usize) -> (usize, usize),
+) -> BTreeSet<NodeId> {
+    let mut all = loads(catalog.all.values());
+    let voters = world.group(OWN_GROUPS).map(|view| &view.members.voters);
+    for node in world.placed.get(&OWN_GROUPS).or(voters).into_iter().flatten() {
+        *all.entry(*node).or_default() += 1;
+    }
+    let active = world.registry.having(|state| state == NodeState::Active);
+    let mut nodes: Vec<NodeId> = active
+        .filter(|it| it.may_get_vote() && world.up.contains(&it.id))
+        .map(|it| it.id)
         .collect();
-    let first = (group.get() % nodes.len().max(1) as u64) as usize;
-    let turned = nodes.iter().cycle().skip(first).take(nodes.len());
-    let mut turned: Vec<NodeId> = turned.copied().collect();
+    let first = (catalog.next_group().get() % nodes.len().max(1) as u64) as usize;
+    nodes.rotate_left(first);
     // Stable: the turn decides among equals.
-    turned.sort_by_key(|node| loads.get(node).copied().unwrap_or_default());
-    turned
+    nodes.sort_by_key(|node| rank(*node, count(&all, *node)));
+    world.registry.locations().choose(&[], &nodes, wanted).into_iter().collect()
 }
 
 #[cfg(test)]
@@ -135,7 +131,7 @@ mod tests {
     }
 
     fn create(catalog: &mut Catalog, world: &World, name: &str) -> GroupId {
-        let founders = founders(name, catalog, &world.registry, &world.up);
+        let founders = founders(name, catalog, world);
         let new =
             NewKeyspace { name: name.to_owned(), port: None, limits: KeyspaceLimits::default() };
         let change = change::create(catalog, &new, &founders, 0);
@@ -168,8 +164,22 @@ mod tests {
             });
             *preferred.entry(first.unwrap()).or_default() += 1;
         }
-        assert!(loads(&catalog).values().all(|load| *load == 30), "{:?}", loads(&catalog));
+        let loads = loads(catalog.all.values());
+        assert!(loads.values().all(|load| *load == 30), "{loads:?}");
         assert!(preferred.values().all(|load| (5..=15).contains(load)), "{preferred:?}");
+    }
+
+    #[test]
+    fn keyspaces_share_no_node_while_one_has_none_and_reach_those_of_the_own_groups_last() {
+        let (mut world, mut catalog) = (world(24), Catalog::default());
+        let own = set(&[1, 2, 3, 4, 5]);
+        world.placed.insert(OWN_GROUPS, own.clone());
+        for number in 0..8 {
+            let name = format!("k{number}");
+            create(&mut catalog, &world, &name);
+            assert_eq!(catalog.all[&name].founders.is_disjoint(&own), number < 6);
+        }
+        assert_eq!(loads(catalog.all.values()).len(), 24);
     }
 
     #[test]
