@@ -129,6 +129,12 @@ pub fn print_loads(status: &PlacementStatus, shows_all: bool) -> anyhow::Result<
         },
     )?;
     print_rest(status.groups.len() - groups.len(), "groups");
+    let shown = if shows_all { usize::MAX } else { LOADS_SHOWN_MAX };
+    for group in status.leaderless.iter().take(shown) {
+        let nodes: Vec<_> = group.nodes.iter().map(ToString::to_string).collect();
+        println!("{} has no leader; it is on nodes {}", plain(group.name.clone()), nodes.join(" "));
+    }
+    print_rest(status.leaderless.len().saturating_sub(shown), "groups without a leader");
     Ok(())
 }
 

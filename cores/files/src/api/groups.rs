@@ -18,12 +18,12 @@ pub struct NamespaceGroupInfo {
     pub is_wanted: bool,
     /// By name.
     pub buckets: Vec<PlacedBucket>,
-    /// Why its buckets are not known, if they are not.
+    /// Why it did not answer, if so. Only the names of its buckets are known then.
     pub problem: Option<String>,
 }
 
 /// A bucket in its group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PlacedBucket {
     /// Its name.

@@ -14,7 +14,9 @@ use onefold_types::GroupId;
 
 use super::{Router, SERVICES_BUCKET};
 use crate::api::{FilesError, NamespaceGroupInfo, PlacedBucket};
-use crate::namespace::{BucketSummary, Enrolled, GroupCommand, GroupState, Lookup, Query, ROOT};
+use crate::namespace::{
+    BucketSummary, Directory, Enrolled, GroupCommand, GroupState, Lookup, Query, ROOT,
+};
 
 /// Groups are uneven when one has so many requests a second more than another, or so many files.
 const UNEVEN_REQUESTS: u64 = 200;
@@ -270,7 +272,13 @@ impl Router<'_> {
     /// # Errors
     /// When the root does not answer.
     pub async fn describe(self, rates: &Rates) -> Result<Vec<NamespaceGroupInfo>, FilesError> {
-        let enrolled: Vec<Enrolled> = self.read(ROOT, Lookup::Groups).await?;
+        let Directory { groups, routes, .. } = &self.read(ROOT, Lookup::Directory(None)).await?;
+        let named = |group| {
+            let routed = routes.iter().filter(|(_, route)| route.group == group);
+            routed
+                .map(|(name, _)| PlacedBucket { name: name.clone(), ..Default::default() })
+                .collect()
+        };
         let describe = |(group, is_wanted)| async move {
             let buckets = self.glance(group, self.placed_buckets(group, rates)).await;
             let problem = buckets.as_ref().err().map(ToString::to_string);
@@ -278,11 +286,11 @@ impl Router<'_> {
                 group,
                 nodes: Vec::new(),
                 is_wanted,
-                buckets: buckets.unwrap_or_default(),
+                buckets: buckets.unwrap_or_else(|_| named(group)),
                 problem,
             }
         };
-        Ok(join_all(with_root(&enrolled).map(describe)).await)
+        Ok(join_all(with_root(groups).map(describe)).await)
     }
 
     async fn placed_buckets(

@@ -13,6 +13,7 @@ pub use nodes::{
     GroupSeat, Invitation, Members, NewNode, NodeDrain, NodeInfo, NodeRemoval, NodeState, Seat,
 };
 pub use placement::{
-    AbsentNode, ClusterEvent, GroupLoad, Maintenance, NodeLoad, PlacementStatus, ReplicaMove,
+    AbsentNode, ClusterEvent, GroupLoad, LeaderlessGroup, Maintenance, NodeLoad, PlacementStatus,
+    ReplicaMove,
 };
 pub use status::{ClientPort, GroupMembers, GroupReport, NodeStatus, Role, group_name};

@@ -13,8 +13,10 @@ use serde::{Deserialize, Serialize};
 pub struct PlacementStatus {
     /// Whether replicas move by themselves. They do not before `onefold upgrade finish`.
     pub is_automatic: bool,
-    /// The groups.
+    /// The groups that have a leader.
     pub groups: Vec<GroupLoad>,
+    /// Those that have none.
+    pub leaderless: Vec<LeaderlessGroup>,
     /// The nodes.
     pub nodes: Vec<NodeLoad>,
     /// Replicas that are on their way.
@@ -41,6 +43,18 @@ pub struct GroupLoad {
     pub bytes: u64,
     /// Entries committed in a second, on average over about a minute.
     pub writes_per_second: u64,
+}
+
+/// A group of which no node that answers is the leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LeaderlessGroup {
+    /// The group.
+    pub group: GroupId,
+    /// What it is called.
+    pub name: String,
+    /// The nodes that shall hold it.
+    pub nodes: BTreeSet<NodeId>,
 }
 
 /// What a node's replicas add up to.

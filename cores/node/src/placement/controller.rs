@@ -17,8 +17,8 @@ use super::replicas::{Conditions, ReplicaPlanner};
 use super::world::moved_with;
 use super::{KeyspaceStep, Place, Planner, Step, World};
 use crate::api::{
-    AbsentNode, ClusterEvent, GroupLoad, KeyspaceState, NodeLoad, PlacementStatus, ReplicaMove,
-    group_name,
+    AbsentNode, ClusterEvent, GroupLoad, KeyspaceState, LeaderlessGroup, NodeLoad, PlacementStatus,
+    ReplicaMove, group_name,
 };
 use crate::catalog::Catalog;
 
@@ -159,7 +159,15 @@ impl Controller {
             elapsed_s: now.saturating_sub(incoming.since).as_secs(),
         });
         let (nodes, moves) = (nodes.into_values().collect(), moves.collect());
-        PlacementStatus { is_automatic: world.may_move, groups, nodes, moves, absent }
+        let leaderless = world.placed.iter().filter(|(group, _)| world.group(**group).is_none());
+        let leaderless = leaderless
+            .map(|(&group, nodes)| LeaderlessGroup {
+                group,
+                name: name(group),
+                nodes: nodes.clone(),
+            })
+            .collect();
+        PlacementStatus { is_automatic: world.may_move, groups, leaderless, nodes, moves, absent }
     }
 }
 

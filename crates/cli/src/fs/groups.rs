@@ -4,7 +4,6 @@ use anyhow::{Context, bail, ensure};
 use clap::Args;
 use onefold_client::Client;
 use onefold_files::{FilePath, NamespaceGroupInfo};
-use onefold_types::GroupId;
 use serde_json::json;
 
 use crate::output::{Format, plain, print_json, print_rows};
@@ -37,18 +36,21 @@ pub(super) async fn run(
     let (text, object) = match arguments {
         GroupsArgs { bucket: Some(path), to: Some(to), .. } => {
             ensure!(path.is_bucket(), "only whole buckets move; give /{}", path.bucket());
-            client.move_bucket(path.bucket(), named(&groups, &to)?).await??;
+            client.move_bucket(path.bucket(), named(&groups, &to)?.group).await??;
             (
                 format!("/{} is in {to}", path.bucket()),
                 json!({ "bucket": path.bucket(), "group": to }),
             )
         }
         GroupsArgs { give_up: Some(name), .. } => {
-            client.give_up_namespace_group(named(&groups, &name)?).await?;
-            let text = format!(
+            let lost = named(&groups, &name)?;
+            client.give_up_namespace_group(lost.group).await?;
+            let buckets = Vec::from_iter(lost.buckets.iter().map(|it| &it.name));
+            let mut text = format!(
                 "{name} is given up; `onefold backup restore --path /BUCKET` brings a bucket back"
             );
-            (text, json!({ "group": name, "state": "deleting" }))
+            text.extend(buckets.iter().map(|bucket| format!("\ndeleted /{bucket}")));
+            (text, json!({ "group": name, "state": "deleting", "buckets": buckets }))
         }
         GroupsArgs { buckets: true, .. } => return print_buckets(&groups, format),
         _ => return print_groups(&groups, format),
@@ -62,8 +64,11 @@ pub(super) async fn run(
     }
 }
 
-fn named(groups: &[NamespaceGroupInfo], name: &str) -> anyhow::Result<GroupId> {
-    let group = groups.iter().map(|it| it.group).find(|group| group.to_string() == name);
+fn named<'a>(
+    groups: &'a [NamespaceGroupInfo],
+    name: &str,
+) -> anyhow::Result<&'a NamespaceGroupInfo> {
+    let group = groups.iter().find(|it| it.group.to_string() == name);
     group.with_context(|| format!("there is no group {name:?}; `onefold fs groups` shows them"))
 }
 
@@ -86,7 +91,7 @@ fn print_groups(groups: &[NamespaceGroupInfo], format: Format) -> anyhow::Result
         vec![
             group.group.to_string(),
             Vec::from_iter(group.nodes.iter().map(ToString::to_string)).join(" "),
-            known(buckets.len() as u64),
+            buckets.len().to_string(),
             known(buckets.iter().map(|it| it.files).sum()),
             known(buckets.iter().map(|it| it.requests_per_second).sum()),
             plain(group.problem.clone().unwrap_or_else(|| Vec::from_iter(busiest).join(" "))),
@@ -102,23 +107,25 @@ fn print_groups(groups: &[NamespaceGroupInfo], format: Format) -> anyhow::Result
 
 fn print_buckets(groups: &[NamespaceGroupInfo], format: Format) -> anyhow::Result<()> {
     let mut rows = Vec::new();
-    for NamespaceGroupInfo { group, buckets, .. } in groups {
+    for NamespaceGroupInfo { group, buckets, problem, .. } in groups {
+        let known = |number: u64| problem.is_none().then_some(number);
         rows.extend(buckets.iter().map(|it| {
             let moving_to = it.moving_to.map(|it| it.to_string());
             json!({
-                "bucket": it.name, "group": group.to_string(), "files": it.files,
-                "requests_per_second": it.requests_per_second, "moving_to": moving_to,
+                "bucket": it.name, "group": group.to_string(), "files": known(it.files),
+                "requests_per_second": known(it.requests_per_second), "moving_to": moving_to,
             })
         }));
     }
     rows.sort_by(|a, b| a["bucket"].as_str().cmp(&b["bucket"].as_str()));
     print_rows(format, &["bucket", "group", "files", "requests/s", "moving to"], &rows, |row| {
         let text = |field: &str| row[field].as_str().unwrap_or_default().to_owned();
-        let (files, requests) = (row["files"].to_string(), row["requests_per_second"].to_string());
+        let number = |field: &str| row[field].as_u64().map_or("?".to_owned(), |it| it.to_string());
+        let (files, requests) = (number("files"), number("requests_per_second"));
         vec![text("bucket"), text("group"), files, requests, text("moving_to")]
     })?;
     match groups.iter().find_map(|it| it.problem.as_ref()) {
-        Some(problem) => bail!("buckets are missing from this list: {problem}"),
+        Some(problem) => bail!("figures are missing from this list: {problem}"),
         None => Ok(()),
     }
 }

@@ -111,8 +111,13 @@ async fn buckets_spread_as_the_cluster_grows_and_a_lost_group_is_restored() {
         let status = cluster.run(&["status", "--output", "json"]).stdout;
         serde_json::from_slice::<Value>(&status).is_ok_and(|it| it["files"].is_object())
     });
+    cluster.wait_for("the group to be shown without a leader", |cluster| {
+        let said = cluster.run(&["status", "--placement"]).stdout;
+        String::from_utf8_lossy(&said).contains(&format!("{lost} has no leader; it is on nodes"))
+    });
     cluster.wait_for("the group to be given up", |cluster| {
-        cluster.run(&["fs", "groups", "--give-up", &lost]).status.success()
+        let said = cluster.run(&["fs", "groups", "--give-up", &lost]).stdout;
+        String::from_utf8_lossy(&said).contains("deleted /logs")
     });
     cluster.wait_for("its buckets to be gone", |cluster| {
         let listing = cluster.run(&["fs", "ls"]);
