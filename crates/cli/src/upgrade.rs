@@ -40,7 +40,7 @@ pub async fn run(command: UpgradeCommand, client: &Client, format: Format) -> an
     };
     if answer.as_ref().is_err_and(is_older) {
         anyhow::bail!(
-            "the node that was asked runs an older release; upgrade it, or name another with --endpoint"
+            "the node that was asked runs an older release, or is no member of a cluster yet; upgrade it, or name another with --endpoint"
         );
     }
     let upgrade = answer?;

@@ -181,8 +181,8 @@ impl Session<'_> {
         let Some(handler) = handler else {
             self.reader.skip(&header).await?;
             let message = format!(
-                "the node does not know method {}; it is no member of a cluster yet, or of an older \
-                 version",
+                "the node is no member of a cluster yet, or runs an older release: it does not know \
+                 method {}",
                 header.method
             );
             let error = RemoteError::new(RemoteCode::Unsupported, message);
