@@ -27,8 +27,11 @@ use crate::{
     WatchPoll, WatchRequest, Watcher,
 };
 
-/// Commands of one client under way at once. A group remembers more answers of a session than that.
+/// Commands of one client under way at once.
 const COMMANDS_MAX: usize = 256;
+
+/// Those of one session. Each replica rewrites the list of a session's answers with every command.
+const SESSION_COMMANDS_MAX: usize = 16;
 
 /// How long one node may take for one attempt: a node that does not answer is worth another one's
 /// try within the request's time.
@@ -67,7 +70,8 @@ impl RemoteKv {
         answer_bytes_max: usize,
     ) -> Self {
         let nodes = AnyNode::new(peers, addresses);
-        let (sessions, commands) = (Sessions::new(COMMANDS_MAX), Semaphore::new(COMMANDS_MAX));
+        let (sessions, commands) =
+            (Sessions::new(SESSION_COMMANDS_MAX), Semaphore::new(COMMANDS_MAX));
         let inner = Arc::new(Inner { nodes, group, sessions, commands, answer_bytes_max });
         Self { inner, caller: Caller::Trusted }
     }
