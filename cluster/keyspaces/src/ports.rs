@@ -7,6 +7,7 @@ use onefold_admin::ClientPort;
 use onefold_etcd::{EmptyDirectory, Keyspace};
 use onefold_tls::{Acceptor, Listener};
 use onefold_types::GroupId;
+use onefold_worker::spawn;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -143,7 +144,7 @@ where
 {
     let stop = CancellationToken::new();
     let served = serve(stop.clone());
-    let serving = tokio::spawn(async move {
+    let serving = spawn(async move {
         if let Err(error) = served.await {
             tracing::warn!(%group, "the port of a keyspace ended: {error}");
         }

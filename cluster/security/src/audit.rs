@@ -13,6 +13,7 @@ use onefold_authz::{AuditEvent, AuditLog, Outcome};
 use onefold_console::ReadAudit;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::Seldom;
+use onefold_worker::spawn;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -130,7 +131,7 @@ impl Lines {
     fn start(path: PathBuf) -> Self {
         let (sender, mut receiver) = mpsc::channel::<String>(WAITING_MAX);
         let queue = Self { sender, path: path.clone() };
-        tokio::spawn(async move {
+        spawn(async move {
             let mut lines = Vec::new();
             while receiver.recv_many(&mut lines, WAITING_MAX).await > 0 {
                 let (path, text) = (path.clone(), std::mem::take(&mut lines).concat());

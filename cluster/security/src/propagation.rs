@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
+use onefold_worker::spawn;
 
 use crate::AccessControl;
 use crate::PEER_TIMEOUT;
@@ -20,7 +21,7 @@ methods! {
 pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
     router.answer_node(CatchUp, control, async |control, _, ()| {
         // It goes on when the caller has stopped waiting, as it does while this node turns to another holder.
-        let loading = tokio::spawn(async move { catch_up(&control).await });
+        let loading = spawn(async move { catch_up(&control).await });
         loading.await.map_err(|error| RemoteError::new(RemoteCode::Internal, error.to_string()))?
     });
 }

@@ -8,6 +8,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, ready};
 use onefold_local::{Action, ClusterOptions, Control, LocalCluster, S3_ACCESS_KEY, S3_SECRET_KEY};
 use onefold_local::{StopSignals, founders_among};
+use onefold_worker::spawn;
 
 use crate::etcd_options::EtcdArgs;
 use crate::output::{Format, print_rows};
@@ -158,7 +159,7 @@ async fn run_cluster(arguments: DevArgs, format: Format) -> anyhow::Result<()> {
                     () = signals.received() => break,
                 };
                 // A node may be ready only once others run, so the next action does not wait for it.
-                tokio::spawn(async move {
+                spawn(async move {
                     let outcome = async { begun?.await }.await;
                     if done.send(outcome.map_err(|error| format!("{error:#}"))).is_err() {
                         tracing::debug!("the caller did not wait for the outcome");

@@ -15,6 +15,7 @@ use onefold_node::{
     SecurityConfig, TrustedProxies,
 };
 use onefold_types::{LOCATION_NAME_CHARACTERS_MAX, Location};
+use onefold_worker::spawn;
 use tokio::io::AsyncReadExt;
 use tokio_util::sync::CancellationToken;
 
@@ -415,7 +416,7 @@ fn stop_on_signals(
     with_stdin: bool,
 ) -> anyhow::Result<()> {
     let mut signals = StopSignals::listen()?;
-    tokio::spawn(async move {
+    spawn(async move {
         tokio::select! {
             () = signals.received() => {}
             () = stdin_closed(), if with_stdin => {}

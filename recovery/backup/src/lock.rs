@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use onefold_worker::spawn;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -62,7 +63,7 @@ impl Lock {
             repository.locks.subscribe(),
             keep(repository.clone(), object, renewed.clone(), stopped),
         );
-        let keeper = tokio::spawn(async move {
+        let keeper = spawn(async move {
             keeping.await;
             drop(present);
         });

@@ -1,6 +1,7 @@
 //! Gathering pieces into packs, and writing those while the next one fills.
 
 use bytes::Bytes;
+use onefold_worker::boxed;
 use tokio::task::JoinSet;
 
 use crate::index::{Number, Pieces};
@@ -71,7 +72,7 @@ impl Packer {
         self.wait_until(WRITES_AT_ONCE - 1).await?;
         let (repository, pack) = (self.repository.clone(), std::mem::take(&mut self.pack));
         let object = std::mem::replace(&mut self.id, PackId::random()).object();
-        self.writes.spawn(async move { repository.put(&object, pack.into()).await });
+        self.writes.spawn(boxed(async move { repository.put(&object, pack.into()).await }));
         Ok(())
     }
 

@@ -11,6 +11,7 @@ use futures::{StreamExt, TryStreamExt};
 use onefold_files::image::HIDDEN;
 use onefold_transport::Class;
 use onefold_types::{NodeId, Revision};
+use onefold_worker::spawn;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -75,7 +76,7 @@ impl Image {
         let nodes: BTreeSet<NodeId> = holders.map(|(node, _)| *node).collect();
         let (id, nodes, over) = (taken.id, Vec::from_iter(nodes), CancellationToken::new());
         let (needed, asked) = (over.clone().drop_guard(), cluster.clone());
-        let holding = tokio::spawn(async move {
+        let holding = spawn(async move {
             let renewing = async {
                 loop {
                     sleep(HOLD_INTERVAL).await;

@@ -9,6 +9,7 @@ use onefold_replica::{Consistency, RoutedGroup};
 use onefold_table::SpaceView;
 use onefold_transport::Sessions;
 use onefold_types::{ChunkId, SessionTag};
+use onefold_worker::spawn;
 use quick_cache::sync::Cache;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -99,7 +100,7 @@ impl Commands {
             }
             // A transfer that its caller drops would hold its files until its lease ends.
             let (own, command) = (self.clone(), command.clone());
-            let ran = tokio::spawn(async move { own.run_here(&command).await }).await;
+            let ran = spawn(async move { own.run_here(&command).await }).await;
             ran.unwrap_or_else(|error| Err(FilesError::Unknown { reason: error.to_string() }))
         })
     }

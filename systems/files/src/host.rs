@@ -13,6 +13,7 @@ use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_transport::Turn;
 use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
+use onefold_worker::boxed;
 use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -80,7 +81,7 @@ impl Host for NodeHost {
     }
 
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
-        self.0.tasks.spawn(self.0.shutdown.clone().run_until_cancelled_owned(work));
+        self.0.tasks.spawn(boxed(self.0.shutdown.clone().run_until_cancelled_owned(work)));
     }
 
     fn warn(&self, message: Arguments<'_>) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 pub(crate) use onefold_files_core::read::Counts;
+use onefold_worker::spawn;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::FilesError;
@@ -33,7 +34,7 @@ impl RangeSource for LocalSource {
                     return reader.read(piece).await;
                 }
                 // A task, since a read that a slow consumer leaves unpolled would keep its turn at the disk.
-                let ahead = tokio::spawn(async move { reader.read(piece).await });
+                let ahead = spawn(async move { reader.read(piece).await });
                 let read = AbortOnDropHandle::new(ahead).await;
                 read.map_err(|error| FilesError::Unavailable { reason: error.to_string() })?
             }

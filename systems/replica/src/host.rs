@@ -11,6 +11,7 @@ use onefold_log::{Log, Recovered};
 use onefold_table::Table;
 use onefold_transport::{Peers, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
+use onefold_worker::boxed;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -235,7 +236,7 @@ impl Host {
         for cell in self.shared.groups.all() {
             let Some(to) = successor(&cell.status()) else { continue };
             let group = Group::new(self.shared.clone(), cell, self.life.clone());
-            transfers.spawn(async move { group.transfer_leadership(to, deadline).await });
+            transfers.spawn(boxed(async move { group.transfer_leadership(to, deadline).await }));
         }
         while let Some(transfer) = transfers.join_next().await {
             if let Ok(Err(error)) = transfer {

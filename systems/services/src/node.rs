@@ -12,7 +12,7 @@ use onefold_pair::{Inbound, Mode};
 use onefold_replica::LivenessWatch;
 use onefold_transport::{Class, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::{DurationCounts, NodeId};
-use onefold_worker::Worker;
+use onefold_worker::{Worker, boxed};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -114,18 +114,18 @@ impl ServicesNode {
         let workers = ["service-snapshots", "service-watch"].map(Worker::new);
         let [snapshots, watcher] = workers.clone();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        tasks.spawn(Arc::clone(&supervisor).run(wished, lives, stop.clone()));
+        tasks.spawn(boxed(Arc::clone(&supervisor).run(wished, lives, stop.clone())));
         let (upkeeping, token) =
             (maintenance::run(Arc::clone(&supervisor), snapshots), stop.clone());
-        tasks.spawn(async move { token.run_until_cancelled(upkeeping).await });
+        tasks.spawn(boxed(async move { token.run_until_cancelled(upkeeping).await }));
         let (prefetching, token) = (maintenance::prefetch(Arc::clone(&supervisor)), stop.clone());
-        tasks.spawn(async move { token.run_until_cancelled(prefetching).await });
+        tasks.spawn(boxed(async move { token.run_until_cancelled(prefetching).await }));
         let (prober, token) = (Arc::clone(&supervisor), stop.clone());
-        tasks.spawn(async move { token.run_until_cancelled(prober.probe()).await });
+        tasks.spawn(boxed(async move { token.run_until_cancelled(prober.probe()).await }));
         let (catalog, token) = (supervisor.catalog.clone(), stop.clone());
-        tasks.spawn(
-            async move { token.run_until_cancelled(catalog.follow(&store, &watcher)).await },
-        );
+        tasks.spawn(boxed(async move {
+            token.run_until_cancelled(catalog.follow(&store, &watcher)).await
+        }));
         Self { supervisor, transfers: Arc::default(), ports: Arc::default(), workers, tasks, stop }
     }
 

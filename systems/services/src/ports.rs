@@ -6,6 +6,7 @@ use std::sync::Arc;
 use onefold_admin::ServiceEndpoint;
 use onefold_tls::{Acceptor, Listener};
 use onefold_types::{DurationCounts, DurationHistogram, NodeId};
+use onefold_worker::spawn;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -140,12 +141,7 @@ impl Ports {
         let (stop, protocol) = (CancellationToken::new(), known.deployment.protocol);
         let listener = Listener::new(listener, self.listening.acceptor.clone());
         let serving = self.front.clone().serve(listener, Arc::new(router), protocol, stop.clone());
-        Port::Open {
-            token: known.deployment.token,
-            stop,
-            serving: tokio::spawn(serving),
-            durations,
-        }
+        Port::Open { token: known.deployment.token, stop, serving: spawn(serving), durations }
     }
 
     fn close_unless(&self, services: &Services) {

@@ -1,9 +1,11 @@
-//! The name and state of a background worker, for `onefold status --workers` and `onefold doctor`.
+//! Background work: spawning tasks, and the name and state of a worker for `onefold status --workers` and `onefold doctor`.
 //!
 //! A long-lived loop holds a [`Worker`] and reports to it when it has work and how each attempt ended. The
 //! handle only records: it never starts, stops or delays the loop.
 //!
 //! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+
+mod task;
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -12,6 +14,8 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use onefold_types::Timestamp;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+
+pub use self::task::{boxed, spawn};
 
 /// Characters of an error message that are kept.
 const MESSAGE_CHARS_MAX: usize = 400;

@@ -11,6 +11,7 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::http::request::Builder;
 use hyper_util::rt::TokioIo;
 use onefold_tls::{Connector, Stream};
+use onefold_worker::spawn;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tonic::transport::Channel;
@@ -73,7 +74,7 @@ impl Connection {
                 _ => {
                     let (sender, connection) = handshake(to.clone().dial().await?).await?;
                     // It ends with its sender.
-                    tokio::spawn(connection);
+                    spawn(connection);
                     sender
                 }
             };

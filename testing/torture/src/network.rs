@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use bytes::BytesMut;
+use onefold_worker::boxed;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -85,7 +86,7 @@ impl Network {
             routes.entry(from).or_default().push(Route { known: addresses[&to].clone(), dialled });
             let link = Link::default();
             let (there, back) = (link.there.subscribe(), link.back.subscribe());
-            relays.spawn(relay(listener, target, there, back, cuts.subscribe()));
+            relays.spawn(boxed(relay(listener, target, there, back, cuts.subscribe())));
             links.insert((from, to), link);
         }
         Ok(Self { links, cuts, routes, _relays: relays })
@@ -141,12 +142,12 @@ async fn relay(
                 let mut cuts = cuts.clone();
                 cuts.mark_unchanged();
                 let connection = connect(dialler, target, there.clone(), back.clone());
-                connections.spawn(async move {
+                connections.spawn(boxed(async move {
                     tokio::select! {
                         () = connection => {}
                         _ = cuts.changed() => {}
                     }
-                });
+                }));
             }
             Some(_) = connections.join_next() => {}
         }

@@ -4,6 +4,7 @@ use std::future::Future;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use onefold_worker::spawn;
 use rand::Rng;
 use serde::Serialize;
 
@@ -62,7 +63,7 @@ where
         ensure!((1..=CLIENTS_MAX).contains(&clients), "there can be 1 to 10,000 clients");
         let began = Instant::now();
         let until = began + Duration::from_secs(load.seconds);
-        let tasks = (0..clients).map(|client| tokio::spawn(call(client, until, work.clone())));
+        let tasks = (0..clients).map(|client| spawn(call(client, until, work.clone())));
         let sums = futures::future::try_join_all(tasks).await?;
         let seconds = began.elapsed().as_secs_f64();
         let mut sum = Sum::default();

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use onefold_kv::{Kv, PutRequest, RangeRequest};
+use onefold_worker::spawn;
 use tokio_util::sync::CancellationToken;
 
 const PAUSE: Duration = Duration::from_millis(5);
@@ -31,7 +32,7 @@ impl Probe {
     /// Starts writing.
     pub fn start(kv: Arc<dyn Kv>) -> Self {
         let stop = CancellationToken::new();
-        let task = tokio::spawn(write(kv, stop.clone()));
+        let task = spawn(write(kv, stop.clone()));
         Self { stop, task }
     }
 

@@ -8,6 +8,7 @@ use bytes::{Bytes, BytesMut};
 use futures::TryStreamExt;
 use onefold_files::limits::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use onefold_files::{AppendRequest, Appended, Condition, CreateOptions, FilePath, FilesError};
+use onefold_worker::spawn;
 use serde::Serialize;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::mpsc;
@@ -70,7 +71,7 @@ pub(super) async fn append(
     let mut done = Totals::default();
     if lines {
         let (sender, mut lines) = mpsc::channel(LINES_WAITING);
-        let reading = tokio::spawn(read_lines(BufReader::new(open(source).await?), sender));
+        let reading = spawn(read_lines(BufReader::new(open(source).await?), sender));
         while let Some(first) = lines.recv().await {
             let (mut lengths, mut bytes) = (vec![first.len() as u64], BytesMut::from(first));
             // Whatever was read meanwhile goes along: the fuller the appends, the fewer.

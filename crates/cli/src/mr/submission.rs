@@ -8,6 +8,7 @@ use anyhow::{Context, bail, ensure};
 use onefold_files::{FilePath, FileSystem};
 use onefold_local::interrupted;
 use onefold_mapreduce::{JobId, JobSpec, JobStatus, LocalOptions, MapReduce, MapReduceError};
+use onefold_worker::spawn;
 
 use super::RunArgs;
 use super::properties::Properties;
@@ -194,8 +195,7 @@ fn explain(error: MapReduceError, spec: &JobSpec) -> anyhow::Error {
 async fn run_local(spec: JobSpec, observer: Observer<'_>) -> anyhow::Result<JobStatus> {
     let options = LocalOptions::default();
     let cancel = Arc::clone(&options.cancel);
-    let signal =
-        tokio::spawn(async move { cancel.store(interrupted().await.is_ok(), Ordering::Relaxed) });
+    let signal = spawn(async move { cancel.store(interrupted().await.is_ok(), Ordering::Relaxed) });
     let ended = tokio::task::block_in_place(|| {
         onefold_mapreduce::run_local(spec.clone(), &options, observer)
     });

@@ -15,6 +15,7 @@ use onefold_files_core::chunk::{
 use onefold_transport::{CallError, Method, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, NodeId};
+use onefold_worker::spawn;
 use parking_lot::Mutex;
 
 use super::methods::{Append, Copy, Create, Delete, Fence, Read, Seal, Stat, Write};
@@ -111,10 +112,10 @@ impl ChunkServer {
                 // Once ordered, a piece must get to every replica even if its writer goes away: the
                 // next pieces lie behind it.
                 Output::Forward { to, request, bytes } => {
-                    drop(tokio::spawn(async move { server.forward(&to, &request, &bytes).await }));
+                    drop(spawn(async move { server.forward(&to, &request, &bytes).await }));
                 }
                 Output::Copy(request) => {
-                    drop(tokio::spawn(async move {
+                    drop(spawn(async move {
                         let (chunk, result) = (request.at.chunk, server.make_copy(&request).await);
                         server.step(Input::Copied { chunk, result });
                     }));

@@ -11,6 +11,7 @@ use onefold_files_core::chunk::{
     Answer, ChunkError, Input, Operation, Output, ReplicaReport, Replicas,
 };
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
+use onefold_worker::spawn;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -113,7 +114,7 @@ impl ChunkStore {
             Ok(permit) => drop(tokio::task::spawn_blocking(move || {
                 store.work(permit, chunk, operation);
             })),
-            Err(_) => drop(tokio::spawn(async move {
+            Err(_) => drop(spawn(async move {
                 let permit = store.0.disk.clone().acquire_owned().await;
                 let permit = permit.expect("the semaphore is never closed");
                 drop(tokio::task::spawn_blocking(move || store.work(permit, chunk, operation)));

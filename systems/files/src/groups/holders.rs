@@ -11,6 +11,7 @@ use bytes::Bytes;
 use onefold_replica::{Consistency, Route};
 use onefold_transport::{CallError, Class, Method, Peers, RemoteCode, methods};
 use onefold_types::{GroupId, LogIndex, NodeId, SessionTag};
+use onefold_worker::spawn;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::yield_now;
@@ -90,7 +91,7 @@ impl Holders {
         until: Instant,
     ) -> Outcome<Option<Answer>> {
         if consistency == Consistency::Linearizable && is_point_read(lookup) {
-            let start = || drop(tokio::spawn(self.clone().send_lookups()));
+            let start = || drop(spawn(self.clone().send_lookups()));
             match timeout_at(until, self.lookups.push(lookup.clone(), 0, until, start)?).await {
                 Ok(Ok(answer)) => return answer.map(Some),
                 // The shared call had no answer for it.
@@ -125,7 +126,7 @@ impl Holders {
         let failed = |error| Forwarded { outcome: Some(Err(error)), doubt: None };
         let bytes = proposal.command.len();
         let forwarded = if proposal.is_small && class(bytes) == Class::Call {
-            let start = || drop(tokio::spawn(self.clone().send_proposals()));
+            let start = || drop(spawn(self.clone().send_proposals()));
             match self.proposals.push(proposal, bytes, until, start) {
                 Ok(reply) => timeout_at(until, reply).await.ok().and_then(Result::ok),
                 Err(error) => return failed(error),

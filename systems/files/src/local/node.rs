@@ -12,7 +12,7 @@ use onefold_files_core::router::Graces;
 use onefold_replica::{Group, RoutedGroup};
 use onefold_transport::{Peers, Router};
 use onefold_types::{ClusterId, Locations, NodeId, Timestamp};
-use onefold_worker::Worker;
+use onefold_worker::{Worker, boxed};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -164,13 +164,17 @@ impl FilesNode {
         };
         let remote = RemoteService::new(files.clone());
         let started = Self { files, host, scrubber, remote, workers, tasks, shutdown };
-        started.tasks.spawn(started.scrubber.clone().run(scrub, started.shutdown.clone()));
-        started.tasks.spawn(touch(started.files.clone(), garbage_grace, started.shutdown.clone()));
+        started.tasks.spawn(boxed(started.scrubber.clone().run(scrub, started.shutdown.clone())));
+        started.tasks.spawn(boxed(touch(
+            started.files.clone(),
+            garbage_grace,
+            started.shutdown.clone(),
+        )));
         let compacting = started.files.clone();
         let compacting =
             compacting.compact_until(compact_bytes_min, compaction, started.shutdown.clone());
-        started.tasks.spawn(compacting);
-        started.tasks.spawn(started.remote.clone().expire(started.shutdown.clone()));
+        started.tasks.spawn(boxed(compacting));
+        started.tasks.spawn(boxed(started.remote.clone().expire(started.shutdown.clone())));
         Ok(started)
     }
 

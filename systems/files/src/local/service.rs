@@ -10,6 +10,7 @@ use onefold_files_core::read::keep_chunks;
 use onefold_files_core::write::Unconfirmed;
 use onefold_transport::Router;
 use onefold_types::limits::CHUNK_BYTES_MAX;
+use onefold_worker::spawn;
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -232,7 +233,7 @@ impl RemoteService {
             // It goes on if the caller stops waiting.
             let moving =
                 async move { service.0.files.commands.router().move_bucket(&bucket, group).await };
-            let moved = tokio::spawn(moving).await;
+            let moved = spawn(moving).await;
             Ok(moved.unwrap_or_else(|error| Err(FilesError::Unknown { reason: error.to_string() })))
         });
         router.answer(Settle, self, |service, once| async move {

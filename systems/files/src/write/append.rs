@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_replica::Consistency;
+use onefold_worker::spawn;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -157,7 +158,7 @@ impl Appender {
             Reply::Appended(appended) => {
                 if appended.first.is_multiple_of(JOIN_EVERY) {
                     let (appender, path) = (self.clone(), path);
-                    tokio::spawn(async move { appender.join(path).await });
+                    spawn(async move { appender.join(path).await });
                 }
                 Ok(appended)
             }

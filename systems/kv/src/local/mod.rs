@@ -33,7 +33,7 @@ use onefold_kv_core::store::{Answer, Question};
 use onefold_replica::{Group, Leadership};
 use onefold_transport::Peers;
 use onefold_types::{GroupId, Revision, SessionTag};
-use onefold_worker::Worker;
+use onefold_worker::{Worker, spawn};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{AbortHandle, JoinHandle, spawn_blocking};
 
@@ -111,11 +111,10 @@ impl LocalKv {
         let (limits, chosen) = watch::channel(None);
         let workers = ["lease-expiry", "history-compaction", "keyspace-limits"].map(Worker::new);
         let [expiry, compaction, keeping_limits] = workers.clone();
-        let lessor =
-            tokio::spawn(lessor::run(group.clone(), shared.clone(), note_interval, expiry));
-        let sweeper = tokio::spawn(sweeper::run(group.clone(), shared.clone(), compaction));
+        let lessor = spawn(lessor::run(group.clone(), shared.clone(), note_interval, expiry));
+        let sweeper = spawn(sweeper::run(group.clone(), shared.clone(), compaction));
         let maintenance =
-            tokio::spawn(maintenance::run(group.clone(), shared.clone(), chosen, keeping_limits));
+            spawn(maintenance::run(group.clone(), shared.clone(), chosen, keeping_limits));
         let tasks = [&lessor, &sweeper, &maintenance].map(JoinHandle::abort_handle).into();
         let inner = Inner {
             leadership: group.leadership(),

@@ -1,6 +1,7 @@
 //! Keep-alives: all that come while some are under way share the next call to the leader, and its confirmation.
 
 use futures::future::try_join_all;
+use onefold_worker::spawn;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -50,7 +51,7 @@ impl LocalKv {
         let (reply, answer) = oneshot::channel();
         let is_first = self.inner.renewals.add(id, reply)?;
         if is_first {
-            tokio::spawn(self.for_caller(Caller::Trusted, None).renew_waiting());
+            spawn(self.for_caller(Caller::Trusted, None).renew_waiting());
         }
         match timeout(REQUEST_TIMEOUT, answer).await {
             Ok(Ok(answer)) => answer,

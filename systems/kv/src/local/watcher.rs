@@ -9,6 +9,7 @@ use onefold_kv_core::store::question::{History, Question};
 use onefold_kv_core::watch::{WatchCursor, WatchUpdate};
 use onefold_replica::{Consistency, Group, Leadership, ReadError};
 use onefold_types::{Revision, Term};
+use onefold_worker::boxed;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
@@ -76,7 +77,7 @@ impl LocalWatcher {
         let (turns, group) = (self.history_looks.clone(), self.group.clone());
         // In a task, which ends with this future: a caller that stops polling must not keep a turn from others.
         let mut task = JoinSet::new();
-        task.spawn(async move {
+        task.spawn(boxed(async move {
             let turn = turns.acquire_owned().await.expect("the semaphore is never closed");
             let view = group.read(Consistency::Local, REQUEST_TIMEOUT).await.map_err(from_read)?;
             blocking(move || {
@@ -84,7 +85,7 @@ impl LocalWatcher {
                 query.ask(&view)
             })
             .await
-        });
+        }));
         let found = task.join_next().await.expect("there is one").map_err(unfinished)?;
         self.watching.history_read(found)
     }

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use onefold_table::{KeyRange, Order, Scan, SpaceView, TableError, View};
 use onefold_transport::{Class, Peers, RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, NodeId, Term};
+use onefold_worker::{boxed, spawn};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
@@ -83,7 +84,7 @@ fn open(views: &Arc<Views>, view: SpaceView) -> Result<u64, KvError> {
     }
     let number = rand::random();
     open.insert(number, (view, Instant::now()));
-    tokio::spawn(close_when_idle(Arc::downgrade(views), number));
+    spawn(close_when_idle(Arc::downgrade(views), number));
     Ok(number)
 }
 
@@ -202,7 +203,8 @@ impl Drop for RemoteView {
     fn drop(&mut self) {
         let (peers, node, number) = (self.peers.clone(), self.node, self.number);
         // If this is lost, the view is closed as idle.
-        self.runtime
-            .spawn(async move { peers.ask::<CloseView>(node, &number, REQUEST_TIMEOUT).await });
+        self.runtime.spawn(boxed(async move {
+            peers.ask::<CloseView>(node, &number, REQUEST_TIMEOUT).await
+        }));
     }
 }

@@ -11,6 +11,7 @@ use onefold_files::{
     CreateOptions, ErrorKind, FilePath, FileReader, FileSystem, FileWriter, FilesError,
     FinishOptions,
 };
+use onefold_worker::boxed;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -213,7 +214,7 @@ impl InputFile for ClusterFile {
     {
         let (pieces, receiver) = mpsc::channel(PIECES_AHEAD);
         let left_bytes = range.end.min(self.size()).saturating_sub(range.start);
-        self.runtime.spawn(pump(self.source.clone(), self.reader.clone(), range, pieces));
+        self.runtime.spawn(boxed(pump(self.source.clone(), self.reader.clone(), range, pieces)));
         Box::new(Pumped { receiver, left_bytes })
     }
 }

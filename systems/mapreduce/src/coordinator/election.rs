@@ -11,7 +11,7 @@ use onefold_kv::{
 };
 use onefold_transport::Peers;
 use onefold_types::NodeId;
-use onefold_worker::Worker;
+use onefold_worker::{Worker, boxed};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -58,11 +58,11 @@ impl Coordinator {
         let (sender, observed) = watch::channel(Observed::Unknown);
         let (kv, timing) = (context.store.kv().clone(), context.timing);
         let observer = Observer { kv, timing, observed: sender };
-        tasks.spawn(stop.clone().run_until_cancelled_owned(observer.run()));
+        tasks.spawn(boxed(stop.clone().run_until_cancelled_owned(observer.run())));
         let (calls_sender, calls) = watch::channel(None);
         let worker = Worker::new("job-coordinator");
         let candidate = Candidate { context, calls: calls_sender, worker: worker.clone(), stop };
-        tasks.spawn(candidate.run(observed.clone()));
+        tasks.spawn(boxed(candidate.run(observed.clone())));
         Self { observed, calls, worker }
     }
 

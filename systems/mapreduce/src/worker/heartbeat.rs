@@ -15,6 +15,7 @@ use onefold_files::FileSystem;
 use onefold_sandbox::Sandbox;
 use onefold_transport::{CallError, Peers, RemoteCode, RemoteError};
 use onefold_types::NodeId;
+use onefold_worker::boxed;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -108,7 +109,7 @@ impl Worker {
             over: BTreeMap::new(),
             attempts: JoinSet::new(),
         };
-        tasks.spawn(lanes.run(stop));
+        tasks.spawn(boxed(lanes.run(stop)));
         Ok(Self { me, folder, timeline, live })
     }
 
@@ -354,6 +355,6 @@ impl Loop {
         self.timeline.begin(name, self.executor.me.node, wall_clock());
         self.running.insert(name, Running::new(attempt.clone()));
         let executor = self.executor.clone();
-        self.attempts.spawn(async move { (name, executor.run(name, attempt, input).await) });
+        self.attempts.spawn(boxed(async move { (name, executor.run(name, attempt, input).await) }));
     }
 }

@@ -9,6 +9,7 @@ use onefold_raft::{Entry, Persist, PersistSequence, SnapshotMark};
 use onefold_replica_core::consensus::{GroupChange, Notice, Outputs, Report};
 use onefold_replica_core::frames::FrameKind;
 use onefold_types::{GroupId, LogIndex, NodeId};
+use onefold_worker::boxed;
 use tokio::sync::Semaphore;
 
 use super::notices::Notices;
@@ -162,7 +163,7 @@ impl Outputs for Wiring {
 
     fn send_snapshot(&mut self, cell: &Arc<GroupCell>, to: NodeId) {
         let sent = snapshot::send(self.shared.clone(), cell.clone(), to, self.sending.clone());
-        self.shared.runtime.spawn(sent);
+        self.shared.runtime.spawn(boxed(sent));
     }
 
     fn sync_table(&mut self) {

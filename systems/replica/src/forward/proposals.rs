@@ -10,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use onefold_replica_core::metrics::Counter;
 use onefold_transport::{CallError, Class};
 use onefold_types::{GroupId, Leadership, NodeId};
+use onefold_worker::boxed;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -64,7 +65,7 @@ pub(crate) async fn forward(
         state.waiting.push(Item { command, session, leader, until, is_sharing, reply });
         if state.calls < CALLS_MAX {
             state.calls += 1;
-            shared.runtime.spawn(run(shared.clone(), cell.clone()));
+            shared.runtime.spawn(boxed(run(shared.clone(), cell.clone())));
         }
     }
     match timeout_at(until, answer).await {
@@ -111,7 +112,7 @@ async fn run(shared: Arc<Shared>, cell: Arc<GroupCell>) {
                 for item in unsent {
                     let _ = item.reply.send(Err(ProposeError::NotLeader { group: cell.id, leader: None }));
                 }
-                shared.runtime.spawn(await_deposed_leader(shared.clone(), cell.id, leader, call));
+                shared.runtime.spawn(boxed(await_deposed_leader(shared.clone(), cell.id, leader, call)));
             }
         }
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_transport::{CallError, Class};
 use onefold_types::{LogIndex, NodeId};
+use onefold_worker::boxed;
 
 use crate::ReadError;
 use crate::shared::cell::GroupCell;
@@ -35,7 +36,7 @@ pub(crate) fn forward(
     }
     state.waiting.push(read);
     if !std::mem::replace(&mut state.is_asking, true) {
-        shared.runtime.spawn(run(shared.clone(), cell.clone()));
+        shared.runtime.spawn(boxed(run(shared.clone(), cell.clone())));
     }
     Ok(())
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, Leadership, LogIndex, NodeId, SessionTag};
+use onefold_worker::boxed;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -81,9 +82,9 @@ impl RoutedGroup {
         });
         state.update();
         let (mut task, own) = (JoinSet::new(), state.clone());
-        task.spawn(async move {
+        task.spawn(boxed(async move {
             tokio::join!(own.locate(), own.follow());
-        });
+        }));
         Self { state, _task: Arc::new(task) }
     }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
+use onefold_worker::boxed;
 
 use super::GIVEN_UP_AFTER;
 use crate::HostError;
@@ -48,7 +49,7 @@ pub(crate) fn resume(shared: &Arc<Shared>) -> Result<(), HostError> {
         }
         by_group.extend(kept.map(|kept| (group, kept)));
     }
-    shared.runtime.spawn(sweep(Arc::downgrade(shared)));
+    shared.runtime.spawn(boxed(sweep(Arc::downgrade(shared))));
     Ok(())
 }
 

@@ -26,6 +26,7 @@ use async_trait::async_trait;
 use onefold_pair::{ChannelId, ChannelKind, Inbound, Reply};
 use onefold_tls::{Listener, Stream as Connection};
 use onefold_types::share::{Pool, Share};
+use onefold_worker::boxed;
 use rustix::net::sockopt;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
@@ -110,10 +111,10 @@ impl Front {
                 },
             };
             let (port, shutdown) = (Arc::clone(&port), shutdown.clone());
-            connections.spawn(async move {
+            connections.spawn(boxed(async move {
                 port.connection(&*upstream, client, &shutdown).await;
                 drop(place);
-            });
+            }));
         }
         drop(listener);
         let ended = async { while connections.join_next().await.is_some() {} };

@@ -11,6 +11,7 @@ use onefold_pair::{
     Orders, Position, Primary, ReplicaId, Service, View,
 };
 use onefold_types::{NodeId, Timestamp};
+use onefold_worker::boxed;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
@@ -198,9 +199,9 @@ impl Member {
         let name = format!("service-{}", member.deployment.name);
         let runner = Runner::new(Arc::clone(&member), service);
         std::thread::Builder::new().name(name).spawn(move || runner.run(is_begun_anew))?;
-        member.context.runtime.spawn(orders::execute(Arc::clone(&member)));
+        member.context.runtime.spawn(boxed(orders::execute(Arc::clone(&member))));
         if let Some(journal) = member.journal.clone() {
-            member.context.runtime.spawn(writer::write(Arc::clone(&member), journal));
+            member.context.runtime.spawn(boxed(writer::write(Arc::clone(&member), journal)));
         }
         member.step(|_, _| {});
         Ok(member)

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use onefold_pair::{BackupOutput, Message, Mode, Position, Primary, PrimaryOutput, View};
 use onefold_transport::Class;
 use onefold_types::NodeId;
+use onefold_worker::boxed;
 
 use super::envelope::{Envelope, MESSAGES};
 use super::member::{Core, Member, MemberEnd, Role, SupervisorRequest};
@@ -164,7 +165,7 @@ impl Member {
         asking: impl Future<Output = Option<Option<View>>> + Send + 'static,
     ) {
         let member = Arc::clone(self);
-        self.context.runtime.spawn(async move {
+        self.context.runtime.spawn(boxed(async move {
             let asked_at = member.context.now();
             match member.unless_ended(asking).await.flatten() {
                 Some(Some(view)) => member.step(|role, _| match role {
@@ -175,6 +176,6 @@ impl Member {
                 Some(None) => member.finish(MemberEnd::Replaced),
                 None => {}
             }
-        });
+        }));
     }
 }

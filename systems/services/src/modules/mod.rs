@@ -22,6 +22,7 @@ use onefold_files::{FileSystem, FilesError};
 use onefold_pair::{Fault, ModuleId, Modules, Program};
 use onefold_transport::Peers;
 use onefold_types::NodeId;
+use onefold_worker::spawn;
 use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::Handle;
@@ -181,7 +182,7 @@ impl ModuleStore {
         let slot = slots.entry(id).or_insert_with(|| {
             let (modules, module_bytes) = (Arc::clone(self), module.len() as u64);
             let (sender, phase) = watch::channel(Phase::Looking);
-            tokio::spawn(async move {
+            spawn(async move {
                 let outcome = modules.obtain(id, module, &sender).await;
                 modules.note_use(id);
                 sender.send_replace(Phase::Done(outcome));

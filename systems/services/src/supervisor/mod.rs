@@ -15,6 +15,7 @@ use futures::future::join_all;
 use onefold_pair::{Base, Installed, Log, Mode, View};
 use onefold_replica::{LivenessMap, LivenessWatch};
 use onefold_types::NodeId;
+use onefold_worker::spawn;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -183,7 +184,7 @@ impl Supervisor {
                 Some((service, request)) = requests.recv() => {
                     if let (SupervisorRequest::Count, Some(known)) = (request, self.catalog.get().get(&service)) {
                         let (store, count) = (self.context.store.clone(), known.fail_overs + 1);
-                        tokio::spawn(async move {
+                        spawn(async move {
                             if let Err(error) = store.count(&service, count).await {
                                 tracing::debug!(service, "a fail-over is not counted: {error}");
                             }
@@ -205,7 +206,7 @@ impl Supervisor {
             if self.watched.contains(*node) {
                 // This node's watch of the views may be waiting at that node, or at one that died with it.
                 let store = self.context.store.clone();
-                tokio::spawn(async move { store.find_holder().await });
+                spawn(async move { store.find_holder().await });
             }
         }
     }
@@ -308,7 +309,7 @@ impl Supervisor {
         if !self.busy.lock().insert(key.clone()) {
             return;
         }
-        tokio::spawn(async move {
+        spawn(async move {
             work.await;
             supervisor.busy.lock().remove(&key);
         });

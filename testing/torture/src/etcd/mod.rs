@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use onefold_checker::history::{Accounts, Span};
 use onefold_types::Revision;
+use onefold_worker::boxed;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use tokio::sync::watch;
@@ -106,29 +107,29 @@ impl Clients {
         for _ in 0..REGISTER_CLIENTS {
             let (prefix, count) = (keys.registers(), count.clone());
             let client = RegisterClient { session: session(), prefix, begin, count };
-            workload.clients.spawn(client.run(stop()));
+            workload.clients.spawn(boxed(client.run(stop())));
         }
         for _ in 0..TRANSFER_CLIENTS {
             let client = TransferClient { session: session(), prefix: keys.folder('a') };
-            workload.clients.spawn(client.run(stop()));
+            workload.clients.spawn(boxed(client.run(stop())));
         }
         for _ in 0..LEASE_CLIENTS {
             let client = LeaseClient { session: session(), prefix: keys.folder('l') };
-            workload.clients.spawn(client.run(stop()));
+            workload.clients.spawn(boxed(client.run(stop())));
         }
         let bulk = BulkClient { session: session(), prefix: keys.folder('m') };
-        workload.clients.spawn(bulk.run(stop()));
+        workload.clients.spawn(boxed(bulk.run(stop())));
         for _ in 0..VANISHING_CLIENTS {
             let client = VanishingClient { session: session(), prefix: keys.folder('v') };
-            workload.clients.spawn(client.run(stop()));
+            workload.clients.spawn(boxed(client.run(stop())));
         }
         for _ in 0..SILENT_WATCHERS {
             let watcher = SilentWatcher { session: session(), begin };
-            workload.clients.spawn(watcher.run(stop()));
+            workload.clients.spawn(boxed(watcher.run(stop())));
         }
         let addresses = addresses.clone();
         let compactor = Compactor { session: session(), addresses, read: begin };
-        workload.clients.spawn(compactor.run(stop()));
+        workload.clients.spawn(boxed(compactor.run(stop())));
         let ending =
             Ending { until: workload.until.subscribe(), give_up: workload.give_up.clone() };
         let spans = [
@@ -140,7 +141,7 @@ impl Clients {
         ];
         for (span, previous) in spans {
             let client = WatchingClient::new(session(), span, previous, ending.clone());
-            workload.watchers.spawn(client.run());
+            workload.watchers.spawn(boxed(client.run()));
         }
         workload
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use onefold_checker::history::Nanos;
+use onefold_worker::boxed;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -63,7 +64,7 @@ impl Clients {
                 give_up: give_up.clone(),
                 seen: Seen::default(),
             };
-            tasks.spawn(client.run(stop.clone()));
+            tasks.spawn(boxed(client.run(stop.clone())));
         }
         Self { tasks, stop, give_up }
     }

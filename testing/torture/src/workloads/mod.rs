@@ -17,6 +17,7 @@ use onefold_admin::Mode;
 use onefold_checker::history::Nanos;
 use onefold_files::FilesError;
 use onefold_local::retry_for;
+use onefold_worker::{boxed, spawn};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use tokio::task::JoinSet;
@@ -80,7 +81,7 @@ async fn create_bucket(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {
 /// may make that fail; the bucket's clients must not be able to tell either way.
 fn move_bucket_soon(run: &Run, bucket: &'static str) {
     let client = run.cluster.client.clone();
-    tokio::spawn(async move {
+    spawn(async move {
         tokio::time::sleep(Duration::from_millis(rand::random_range(0..MOVE_DELAY_MS_MAX))).await;
         let Ok(Ok(groups)) = client.namespace_groups().await else { return };
         let _ = client.move_bucket(bucket, groups[rand::random_range(0..groups.len())].group).await;
@@ -129,7 +130,7 @@ impl<T: Send + 'static> Callers<T> {
     {
         let random = SmallRng::seed_from_u64(round.seed ^ self.tasks.len() as u64);
         let (nodes, epoch) = (run.cluster.nodes.clone(), run.cluster.epoch);
-        self.tasks.spawn(client(Caller { nodes, epoch, random, stop: self.stop.clone() }));
+        self.tasks.spawn(boxed(client(Caller { nodes, epoch, random, stop: self.stop.clone() })));
     }
 
     /// Stops them after their last request, and gives all that they saw.

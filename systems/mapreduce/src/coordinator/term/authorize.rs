@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use onefold_authz::{Agent, Denial, Request, Resource};
 use onefold_files::FilePath;
+use onefold_worker::boxed;
 
 use super::{Done, RETRY_PAUSE, Term};
 use crate::api::{JobId, JobSpec};
@@ -55,10 +56,10 @@ impl Term {
             (Some(reason), Some(job)) => job.abort(reason),
             (None, _) if self.context.authorizer.is_some() => {
                 let (context, spec) = (self.context.clone(), job.spec.clone());
-                self.background.spawn(async move {
+                self.background.spawn(boxed(async move {
                     tokio::time::sleep(CHECK_INTERVAL).await;
                     Done::Authorized(id, context.denial(id, &spec).await)
-                });
+                }));
             }
             _ => {}
         }

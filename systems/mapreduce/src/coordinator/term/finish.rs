@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use onefold_worker::boxed;
+
 use super::{Done, RETRY_PAUSE, Term};
 use crate::api::{JobId, JobStatus, Phase, update_status};
 use crate::coordinator::output::remove_side_files;
@@ -23,7 +25,7 @@ impl Term {
         let (output, succeeded) = (job.output.clone(), *outcome == Outcome::Succeeded);
         let (files, spec) = (self.context.files.clone(), job.spec.clone());
         let context = self.context.clone();
-        self.background.spawn(async move {
+        self.background.spawn(boxed(async move {
             if succeeded {
                 if let Some(reason) = context.denial(id, &spec).await {
                     return Done::Withheld(id, reason);
@@ -38,7 +40,7 @@ impl Term {
             }
             remove_side_files(files.as_ref(), &spec).await;
             Done::OutputEnded(id)
-        });
+        }));
     }
 
     /// The status of a job as it is now.
@@ -77,7 +79,7 @@ impl Term {
         let (store, epoch) = (self.context.store.clone(), self.epoch);
         let files = self.context.files.clone();
         self.ended.insert(id);
-        self.background.spawn(async move {
+        self.background.spawn(boxed(async move {
             if let Ok(record) = store.spec(id).await {
                 remove_side_files(files.as_ref(), &record.spec).await;
             }
@@ -96,7 +98,7 @@ impl Term {
                     Err(FencedError::Unavailable(_)) => tokio::time::sleep(RETRY_PAUSE).await,
                 }
             }
-        });
+        }));
     }
 
     /// The end of a job is on record.
@@ -111,7 +113,7 @@ impl Term {
     /// Deletes records that are not needed any more, in the background.
     pub(super) fn collect_garbage(&mut self) {
         let (store, epoch) = (self.context.store.clone(), self.epoch);
-        self.background.spawn(async move {
+        self.background.spawn(boxed(async move {
             match store.collect_garbage(epoch).await {
                 Err(FencedError::Deposed) => return Done::Deposed,
                 Err(FencedError::Unavailable(error) | FencedError::Refused(error)) => {
@@ -120,6 +122,6 @@ impl Term {
                 Ok(()) => {}
             }
             Done::Nothing
-        });
+        }));
     }
 }

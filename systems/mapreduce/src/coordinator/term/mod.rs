@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use onefold_kv::{KvError, WatchPoll, WatchRequest};
 use onefold_types::NodeId;
+use onefold_worker::boxed;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -248,7 +249,7 @@ impl Term {
     /// Looks for active jobs; after the first time, once something about them has changed.
     fn watch_active(&mut self, after: Option<u64>) {
         let store = self.context.store.clone();
-        self.background.spawn(async move {
+        self.background.spawn(boxed(async move {
             if let Some(revision) = after {
                 let mut watch = WatchRequest::prefix(ACTIVE);
                 watch.from_revision = onefold_types::Revision(revision + 1);
@@ -266,7 +267,7 @@ impl Term {
                     }
                 }
             }
-        });
+        }));
     }
 
     fn take_active(&mut self, found: Result<(Vec<(JobId, bool)>, u64), KvError>) {
@@ -363,11 +364,11 @@ impl Term {
         job.committing += 1;
         let (output, commits) = (job.output.clone(), self.commits.clone());
         let name = final_name(&job.spec, task);
-        self.background.spawn(async move {
+        self.background.spawn(boxed(async move {
             let _permit = commits.acquire().await;
             let committed = output.commit(task, attempt, &name).await;
             Done::Committed { job: id, task, attempt, committed }
-        });
+        }));
     }
 
     fn take_committed(
@@ -414,6 +415,6 @@ impl Term {
         let slots = nodes * self.slots as usize;
         let (context, epoch) = (self.context.clone(), self.epoch);
         let prepare = Prepare { context, epoch, job, may_plan: is_ready, others, nodes, slots };
-        self.background.spawn(prepare.run());
+        self.background.spawn(boxed(prepare.run()));
     }
 }

@@ -4,6 +4,7 @@
 //! until the record is durable. So these records are written together with the jobs' progress.
 
 use onefold_kv::Operation;
+use onefold_worker::boxed;
 use tokio::time::Instant;
 
 use super::{Done, RETRY_PAUSE, Term};
@@ -121,7 +122,7 @@ impl Term {
         }
         self.writes.is_writing = true;
         let (store, epoch) = (self.context.store.clone(), self.epoch);
-        self.background.spawn(async move {
+        self.background.spawn(boxed(async move {
             loop {
                 match store.fenced(epoch, operations.clone()).await {
                     Ok(_) => return Done::Written(notes),
@@ -136,7 +137,7 @@ impl Term {
                     }
                 }
             }
-        });
+        }));
     }
 
     pub(super) fn take_notes(&mut self, notes: Vec<Note>) {
