@@ -26,7 +26,7 @@ OBJECTS_IN_FLIGHT = {KIB: 128, 64 * KIB: 128, LARGE_BYTES: 2}
 REQUESTS_MIN = 4
 # The part of a load's time for which it runs before, unmeasured.
 WARMING = 0.5
-TEXTS_PER_NODE = 4
+TEXTS_PER_NODE = 16
 # For repair. Written side by side, each has a chunk of its own.
 CHUNKS_PER_NODE, CHUNK_BYTES = 32, 2 * MIB
 # Stands in for each machine's network and disk.
@@ -59,7 +59,7 @@ def object_clients(
 class Bench:
     """Runs loads on a cluster, each for at least `seconds`, with `quota` cores for each node.
 
-    Loads of objects also run on several equal clusters at once, which count as one.
+    Most loads also run on several equal clusters at once, which count as one.
     """
 
     def __init__(self, clusters: list[Cluster], seconds: float, quota: Optional[float]) -> None:
@@ -105,27 +105,30 @@ class Bench:
             count = REQUESTS_MIN * len(clients)
             return self.measure(lambda: drive(clients, seconds, count))
 
-    def put_keys(self, holders: dict[str, list[Node]]) -> Sample:
+    def put_keys(self, holders: list[tuple[str, list[Node]]]) -> Sample:
         return self.measure_clients(
             [
                 Putter(node.etcd, keyspace, PUTS_IN_FLIGHT // len(nodes))
-                for keyspace, nodes in holders.items()
+                for keyspace, nodes in holders
                 for node in nodes
             ]
         )
 
     def default_keyspace(self) -> Sample:
-        return self.put_keys({"default": self.cluster.nodes})
+        return self.put_keys([("default", self.cluster.nodes)])
 
     def keyspaces(self) -> Sample:
-        cluster = self.cluster
-        names = [f"space-{number}" for number in range(len(cluster.nodes) // 3)]
-        with ThreadPoolExecutor(4) as pool:
-            list(pool.map(partial(cluster.run, "kv", "keyspace", "create"), names))
-        cluster.settle()
-        listed = {it["name"]: it["members"] for it in cluster.ask("kv", "keyspace", "list")}
+        names = [f"space-{number}" for number in range(len(self.cluster.nodes) // 3)]
+        for cluster, name in itertools.product(self.clusters, names):
+            cluster.run("kv", "keyspace", "create", name)
+        self.cluster.settle()
         return self.put_keys(
-            {name: [it for it in cluster.nodes if it.id in listed[name]] for name in names}
+            [
+                (it["name"], [node for node in cluster.nodes if node.id in it["members"]])
+                for cluster in self.clusters
+                for it in cluster.ask("kv", "keyspace", "list")
+                if it["name"] in names
+            ]
         )
 
     def new_path(self, size: int) -> str:
@@ -162,16 +165,20 @@ class Bench:
                 raise SystemExit(f"objects could not be put into {folder}: {tally}")
 
     def word_count(self) -> Sample:
-        nodes, draw, folder = self.cluster.nodes, random.Random(1), f"/{self.buckets[0]}/words"
+        nodes, draw, folder = self.nodes(), random.Random(1), f"/{self.buckets[0]}/words"
         lines = [" ".join(f"w{draw.randrange(5000):06}" for _ in range(8)) for _ in range(4096)]
         block = "\n".join([*lines, ""]).encode()
         for _ in range(TEXTS_PER_NODE):
             self.store(nodes, f"{folder}/in", block * (LARGE_BYTES // len(block)))
 
         def count() -> Tally:
-            self.cluster.run("mr", "run", "wordcount", f"{folder}/in/", f"{folder}/out")
+            job = ["mr", "run", "wordcount", f"{folder}/in/", f"{folder}/{next(self.numbers)}"]
+            with ThreadPoolExecutor(len(self.clusters)) as pool:
+                list(pool.map(lambda it: it.run(*job), self.clusters))
             return Tally(done=len(nodes) * TEXTS_PER_NODE * LARGE_BYTES // MIB)
 
+        # The first job opens connections, and touches new memory.
+        count()
         return self.measure(count)
 
     def repair(self) -> Sample:
@@ -217,7 +224,7 @@ class Load:
     fetched_bytes: int = 0
 
 
-# In the order in which they run. Keyspaces come last: they add to what an idle node takes.
+# In the order in which they run.
 LOADS = {
     "default-keyspace": Load("puts into the default keyspace", Bench.default_keyspace),
     "put-1k": Load("S3 puts of 1 KiB, N buckets", lambda it: it.put_objects(KIB)),

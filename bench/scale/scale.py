@@ -28,6 +28,12 @@ NODES_MIN, NODES_MAX = 3, 100
 PORTS_PER_NODE = 10
 # The default keyspace has all its replicas from this size on, and is compared with it.
 DEFAULT_KEYSPACE_REPLICAS = 5
+# A table is flushed long after it was written, which would be charged to a later load.
+SHARING_A_CLUSTER = [
+    ["default-keyspace"],
+    ["put-1k", "get-1k", "put-64k", "get-64k", "put-4m", "get-4m"],
+    ["words", "keyspaces"],
+]
 
 
 def sizes_of(load: str, sizes: list[int]) -> list[int]:
@@ -53,8 +59,9 @@ def measure_loads(setup: Setup, given: argparse.Namespace) -> dict[str, list[Sam
 
     for size in sorted({size for name in given.loads for size in sizes_of(name, given.nodes)}):
         names = [name for name in given.loads if size in sizes_of(name, given.nodes)]
-        if others := [name for name in names if name != "repair"]:
-            run(others, size)
+        for some in SHARING_A_CLUSTER:
+            if chosen := [name for name in some if name in names]:
+                run(chosen, size)
         if "repair" in names:
             # With one node more, so that as many repair as serve the other loads.
             run(["repair"], size + 1, ONEFOLD_COPY_BYTES_PER_SECOND=str(COPY_BYTES_PER_SECOND))
@@ -158,7 +165,7 @@ def arguments() -> argparse.Namespace:
     given.nodes = given.nodes or sizes
     given.seconds = seconds if given.seconds is None else given.seconds
     is_separate = given.method == "separate"
-    known = [name for name in LOADS if not is_separate or name.startswith(("put-", "get-"))]
+    known = [name for name in LOADS if not (is_separate and name in ("default-keyspace", "repair"))]
     asked = given.loads.split(",") if given.loads else known
     given.loads = [name for name in known if name in asked]
     if unknown := set(asked) - set(known):
