@@ -43,7 +43,7 @@ pub struct PieceWriter<A: Allocator> {
     appends: FuturesOrdered<Append>,
     content: Content,
     holder: Holder<Lock<A>>,
-    /// When the last append began, for each chunk in which none failed.
+    /// When the last append began (that of a small file: ended), for each chunk in which none failed.
     appended_at: BTreeMap<ChunkId, Duration>,
     /// Pieces that lie behind a later one in their chunk.
     overtaken: usize,
@@ -116,9 +116,9 @@ impl<A: Allocator> PieceWriter<A> {
 
     /// Appends the only piece of a small file to whichever shared chunk is free.
     pub async fn submit_small(&mut self, piece: Bytes) -> Result<(), FilesError> {
-        let began = self.pool.host().now();
         let extent = self.pool.append_shared(piece).await?;
-        self.appended_at.insert(extent.chunk, began);
+        // The answer has only just come, so asking again would tell no more, and add to the load that delayed it.
+        self.appended_at.insert(extent.chunk, self.pool.host().now());
         self.add(extent);
         Ok(())
     }

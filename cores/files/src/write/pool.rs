@@ -46,8 +46,16 @@ struct State {
     shared: Vec<Shared>,
     /// Chunks that writers have for themselves.
     owned: BTreeSet<ChunkId>,
+    /// Further pools of this node.
+    others: usize,
     /// While a shared chunk is allocated: who waits for that, until these are dropped.
     allocating: Option<Vec<oneshot::Sender<()>>>,
+}
+
+impl State {
+    fn has_its_share(&self) -> bool {
+        self.shared.len() * (1 + self.others) >= SHARED_MAX
+    }
 }
 
 struct Shared {
@@ -108,6 +116,12 @@ impl<A: Allocator> ChunkPool<A> {
         });
     }
 
+    /// Tells it that its node has so many further pools. Together they open about as many chunks for small files
+    /// as one would, since only appends to the same chunk share a sync.
+    pub fn share_node_with(&self, others: usize) {
+        self.state().others = others;
+    }
+
     /// Whether no writer has this pool.
     pub fn is_unused(&self) -> bool {
         Arc::strong_count(&self.0) == 1
@@ -163,7 +177,7 @@ impl<A: Allocator> ChunkPool<A> {
         if let Some(grant) = self.try_shared(bytes, APPENDS_MAX) {
             return Ok(grant);
         }
-        if self.state().shared.len() >= SHARED_MAX
+        if self.state().has_its_share()
             && let Some(grant) = self.try_shared(bytes, usize::MAX)
         {
             return Ok(grant);

@@ -28,6 +28,8 @@ struct State {
     allocated: u64,
     /// Chunks up to this one have a replica on a silent node.
     silent_up_to: u64,
+    /// No append is answered.
+    is_stalled: bool,
     timeouts: usize,
     appends: u64,
     sealed: BTreeSet<ChunkId>,
@@ -59,6 +61,9 @@ impl Host for Cluster {
 
     async fn ask(&self, _: NodeId, request: Request) -> Result<Answer, ChunkError> {
         let Request::Append(At { chunk, .. }, _) = request else { unreachable!() };
+        if self.0.lock().is_stalled {
+            return core::future::pending().await;
+        }
         let mut state = self.0.lock();
         if chunk.0 > state.silent_up_to {
             state.appends += 1;
@@ -158,4 +163,18 @@ fn pieces_go_one_at_a_time_to_a_remote_primary_once_too_many_were_overtaken() {
     };
     assert_eq!(under_way_after(100), 4);
     assert_eq!(under_way_after(2 * OVERTAKEN_MAX), 1);
+}
+
+#[test]
+fn the_pools_of_a_node_divide_the_shared_chunks_among_them() {
+    for (others, chunks) in [(0, 4), (1, 2), (7, 1)] {
+        let cluster = Cluster::default();
+        cluster.0.lock().is_stalled = true;
+        let pool = ChunkPool::new(cluster);
+        pool.share_node_with(others);
+        let mut appends =
+            Vec::from_iter((0..200).map(|_| pool.append_shared("small".into()).boxed()));
+        assert!(appends.iter_mut().all(|append| append.now_or_never().is_none()));
+        assert_eq!(pool.writing().len(), chunks);
+    }
 }

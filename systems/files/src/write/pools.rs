@@ -29,7 +29,9 @@ impl Pools {
         let (pool, is_used) =
             pools.entry(group).or_insert_with(|| (ChunkPool::new(self.leader.clone()), true));
         *is_used = true;
-        pool.clone()
+        let pool = pool.clone();
+        pool.share_node_with(pools.len() - 1);
+        pool
     }
 
     /// That of the group in which a bucket was seen last. Any other one would do.
