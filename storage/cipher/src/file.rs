@@ -2,14 +2,14 @@
 
 use std::fmt;
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, IoSliceMut, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 
 use aes::Aes256Enc;
 use ctr::Ctr128BE;
 use ctr::cipher::{KeyIvInit, StreamCipher, StreamCipherSeek};
 use rustix::buffer::spare_capacity;
-use rustix::io::{pread, retry_on_intr};
+use rustix::io::{ReadWriteFlags, pread, preadv2, retry_on_intr};
 
 use crate::Vault;
 use crate::key::SALT_BYTES;
@@ -91,6 +91,21 @@ impl VaultFile {
             apply_keystream(key, offset, &mut bytes);
         }
         Ok(bytes)
+    }
+
+    /// The same bytes if all are in the page cache, without waiting for the disk. Nothing on a file system that
+    /// cannot tell.
+    pub fn read_cached_at(&self, offset: u64, length: usize) -> Option<Vec<u8>> {
+        let (mut bytes, at) = (vec![0; length], self.raw_offset(offset));
+        let count =
+            preadv2(&self.file, &mut [IoSliceMut::new(&mut bytes)], at, ReadWriteFlags::NOWAIT);
+        if count != Ok(length) {
+            return None;
+        }
+        if let Some(key) = &self.key {
+            apply_keystream(key, offset, &mut bytes);
+        }
+        Some(bytes)
     }
 
     /// Cuts it to so many bytes.

@@ -42,6 +42,9 @@ fn a_file_is_written_and_read_anywhere() {
     assert_eq!(STANDARD.encode(read), "IVhGm4X6CM603bygtV4YUPoKqsVp9Zo=");
     assert_eq!(file.read_at(&mut read, 17).unwrap(), 6);
     assert_eq!(&read[..6], b"length");
+    // Not every file system offers it.
+    assert!(file.read_cached_at(17, 6).is_none_or(|read| read == b"length"));
+    assert_eq!(file.read_cached_at(17, 7), None);
 }
 
 #[test]

@@ -16,9 +16,9 @@ use onefold_files_core::chunk::{
 use onefold_types::{ChunkId, ChunkVersion, DurationHistogram, NodeId};
 use parking_lot::Mutex;
 use rustix::fs::{Advice, fadvise};
+use rustix::io::Errno;
 
 use crate::durations::Timer;
-use rustix::io::Errno;
 
 /// An open chunk file.
 pub(super) struct ChunkFile {
@@ -79,14 +79,19 @@ impl ChunkFile {
         let file = VaultFile::resume(vault, file).map_err(failed)?;
         let file_bytes = file.size().map_err(failed)?;
         let image = Image::open(
-            &mut OnDisk { identity, path, file: &file, is_read_only: false },
+            &mut OnDisk { identity, path, file: &file, access: Access::Durable },
             file_bytes,
         )?;
         Ok(Self::new(identity, path, file, image))
     }
 
     fn medium(&self) -> OnDisk<'_> {
-        OnDisk { identity: self.identity, path: &self.path, file: &self.file, is_read_only: false }
+        OnDisk {
+            identity: self.identity,
+            path: &self.path,
+            file: &self.file,
+            access: Access::Durable,
+        }
     }
 
     pub(super) fn image(&self) -> Arc<Image> {
@@ -147,6 +152,11 @@ impl ChunkFile {
         self.image().read(&self.medium(), offset, length)
     }
 
+    /// As [`read`](Self::read), if that succeeds without waiting for the disk.
+    pub(super) fn read_cached(&self, offset: u64, length: usize) -> Option<Bytes> {
+        self.image().read(&OnDisk { access: Access::Cached, ..self.medium() }, offset, length).ok()
+    }
+
     /// Has every write fail from now on, or none.
     #[cfg(test)]
     pub(super) fn set_failing(&mut self, is_failing: bool) {
@@ -166,8 +176,17 @@ pub(super) struct OnDisk<'a> {
     pub(super) identity: Identity,
     pub(super) path: &'a Path,
     pub(super) file: &'a VaultFile,
+    pub(super) access: Access,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    /// That of the chunkserver, which vouches for what is on the disk.
+    Durable,
     /// Its reader promises nobody that the bytes are durable, so the page cache is as good as the disk.
-    pub(super) is_read_only: bool,
+    ReadOnly,
+    /// Reads fail rather than wait for the disk.
+    Cached,
 }
 
 impl Medium for OnDisk<'_> {
@@ -182,7 +201,13 @@ impl Medium for OnDisk<'_> {
     }
 
     fn read(&self, at: u64, length: usize) -> Result<Vec<u8>, ChunkError> {
-        self.file.read_vec_at(at, length).map_err(|error| match error.kind() {
+        let read = match self.access {
+            Access::Cached => {
+                self.file.read_cached_at(at, length).ok_or(io::ErrorKind::WouldBlock.into())
+            }
+            Access::Durable | Access::ReadOnly => self.file.read_vec_at(at, length),
+        };
+        read.map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => self.corrupt("the file is shorter than its data"),
             // The disk knows by itself that it has lost a sector.
             _ if at >= DATA_AT && Errno::from_io_error(&error) == Some(Errno::IO) => {
@@ -193,13 +218,13 @@ impl Medium for OnDisk<'_> {
     }
 
     fn flush(&mut self) {
-        if !self.is_read_only {
+        if self.access == Access::Durable {
             let _ = onefold_disk::sync_data(self.file.raw(), self.path);
         }
     }
 
     fn forget(&mut self, at: u64, length: u64) {
-        if self.is_read_only {
+        if self.access != Access::Durable {
             return;
         }
         let _ = fadvise(

@@ -211,6 +211,19 @@ impl Files {
         file.read(offset, length)
     }
 
+    /// As [`read`](Self::read), if that succeeds without waiting for the disk. Does not block.
+    pub(super) fn read_cached(
+        &self,
+        chunk: ChunkId,
+        version: ChunkVersion,
+        offset: u64,
+        length: usize,
+    ) -> Option<Bytes> {
+        let file = self.open.try_lock()?.find(chunk)?;
+        file.image().check_version(self.identity(chunk), version).ok()?;
+        file.read_cached(offset, length)
+    }
+
     /// Verifies a part of a replica as the disk has it, not as the system remembers it.
     pub(super) fn verify(
         &self,

@@ -23,6 +23,9 @@ use crate::durations::DiskHistograms;
 /// Most disk operations of the store at once; each occupies a thread.
 const DISK_OPERATIONS_MAX: usize = 64;
 
+/// Up to this size, a read from the page cache costs less than handing it to another thread and back.
+const CACHED_READ_BYTES_MAX: usize = 128 << 10;
+
 /// How long a replica that is being removed may still be known without its file.
 const REMOVAL_TIME: Duration = Duration::from_secs(1);
 
@@ -184,6 +187,12 @@ impl ChunkStore {
             return Err(ChunkError::NotFound { chunk, node: self.node() });
         }
         let began = Instant::now();
+        if length <= CACHED_READ_BYTES_MAX
+            && let Some(bytes) = self.0.files.read_cached(chunk, version, offset, length)
+        {
+            self.0.files.histograms.reads.add(began.elapsed());
+            return Ok(bytes);
+        }
         let read = self.run(move |files| {
             let read = files.read(chunk, version, offset, length);
             // On the disk's thread: a reader polls for read-ahead only when it needs the bytes.

@@ -8,7 +8,7 @@ use onefold_cipher::Vault;
 use onefold_files_core::chunk::{ChunkError, Identity, Image};
 use onefold_types::{ChunkId, ClusterId, NodeId};
 
-use super::file::{OnDisk, io_error};
+use super::file::{Access, OnDisk, io_error};
 use super::files::path_of;
 use crate::content::Extent;
 
@@ -59,7 +59,7 @@ impl StoredChunks {
         let file = self.vault.open_file(&path).map_err(failed)?;
         let file_bytes = file.size().map_err(failed)?;
         let identity = Identity { chunk, cluster: self.cluster, node: self.node };
-        let mut medium = OnDisk { identity, path: &path, file: &file, is_read_only: true };
+        let mut medium = OnDisk { identity, path: &path, file: &file, access: Access::ReadOnly };
         let image = Image::open(&mut medium, file_bytes)?;
         read(&medium, image)
     }
