@@ -26,6 +26,7 @@ OBJECTS_IN_FLIGHT = {KIB: 128, 64 * KIB: 128, LARGE_BYTES: 2}
 REQUESTS_MIN = 4
 # The part of a load's time for which it runs before, unmeasured.
 WARMING = 0.5
+DEFAULT_KEYSPACE_PUTS = 60_000
 TEXTS_PER_NODE = 16
 # For repair. Written side by side, each has a chunk of its own.
 CHUNKS_PER_NODE, CHUNK_BYTES = 32, 2 * MIB
@@ -54,6 +55,10 @@ def object_clients(
 ) -> list[ObjectClient]:
     nodes, content = cluster.nodes * OBJECTS_IN_FLIGHT[size], os.urandom(size)
     return [ObjectClient(node.s3, method, path, content) for node in nodes]
+
+
+def putters(keyspace: str, nodes: list[Node]) -> list[Putter]:
+    return [Putter(node.etcd, keyspace, PUTS_IN_FLIGHT // len(nodes)) for node in nodes]
 
 
 class Bench:
@@ -105,31 +110,23 @@ class Bench:
             count = REQUESTS_MIN * len(clients)
             return self.measure(lambda: drive(clients, seconds, count))
 
-    def put_keys(self, holders: list[tuple[str, list[Node]]]) -> Sample:
-        return self.measure_clients(
-            [
-                Putter(node.etcd, keyspace, PUTS_IN_FLIGHT // len(nodes))
-                for keyspace, nodes in holders
-                for node in nodes
-            ]
-        )
-
     def default_keyspace(self) -> Sample:
-        return self.put_keys([("default", self.cluster.nodes)])
+        """As many puts at every size, since their cost grows with the keyspace."""
+        with closed_after(putters("default", self.cluster.nodes)) as clients:
+            drive(clients, count=round(WARMING * DEFAULT_KEYSPACE_PUTS))
+            return self.measure(lambda: drive(clients, count=DEFAULT_KEYSPACE_PUTS))
 
     def keyspaces(self) -> Sample:
         names = [f"space-{number}" for number in range(len(self.cluster.nodes) // 3)]
         for cluster, name in itertools.product(self.clusters, names):
             cluster.run("kv", "keyspace", "create", name)
         self.cluster.settle()
-        return self.put_keys(
-            [
-                (it["name"], [node for node in cluster.nodes if node.id in it["members"]])
-                for cluster in self.clusters
-                for it in cluster.ask("kv", "keyspace", "list")
-                if it["name"] in names
-            ]
-        )
+        clients = []
+        for cluster in self.clusters:
+            listed = {it["name"]: it["members"] for it in cluster.ask("kv", "keyspace", "list")}
+            for name in names:
+                clients += putters(name, [it for it in cluster.nodes if it.id in listed[name]])
+        return self.measure_clients(clients)
 
     def new_path(self, size: int) -> str:
         """Large objects all lie in one bucket."""
