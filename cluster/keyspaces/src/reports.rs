@@ -33,10 +33,6 @@ impl Reports {
         self.0.lock().latest.get(&group)?.leader
     }
 
-    pub(crate) fn is_used(&self, group: GroupId) -> bool {
-        self.0.lock().used.contains(&group)
-    }
-
     pub(crate) fn take_used(&self) -> BTreeSet<GroupId> {
         std::mem::take(&mut self.0.lock().used)
     }

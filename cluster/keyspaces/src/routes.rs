@@ -76,7 +76,6 @@ impl Routes {
     /// Asks how those of the groups are that this node lacks and that clients have used since the last time: the
     /// leader of each, and all its holders if that is in doubt.
     pub(crate) async fn ask_holders(&mut self, frontend: &EtcdFrontend) {
-        let is_default_idle = !frontend.reports.is_used(GroupId::KV);
         let due = self.due(frontend);
         let leaders = due.iter().filter_map(|group| frontend.reports.leader(*group)).collect();
         let mut latest = BTreeMap::new();
@@ -89,28 +88,6 @@ impl Routes {
         ask(frontend, &(&holders - &leaders), &mut latest).await;
         latest.retain(|group, report| due.contains(group) || report.role == Role::Leader);
         frontend.reports.update(&due, latest, |group| self.remote.contains_key(&group));
-        if is_default_idle {
-            self.relieve_leader(frontend).await;
-        }
-    }
-
-    /// Turns to a follower of the default keyspace if this node asks its leader, which is what bounds the writes.
-    /// Followers pass them on in batches. Only between clients: a weak read could else miss its client's write.
-    async fn relieve_leader(&self, frontend: &EtcdFrontend) {
-        let (group, own) = (GroupId::KV, frontend.placement.member.id);
-        let holders = frontend.stores.holders(group);
-        let [first, followers @ ..] = &holders[..] else { return };
-        if followers.is_empty() || frontend.reports.leader(group) != Some(*first) {
-            return;
-        }
-        let follower = followers[(own.get() as usize + self.rounds) % followers.len()];
-        let mut said = BTreeMap::new();
-        ask(frontend, &[follower].into(), &mut said).await;
-        let follows =
-            |it: &GroupReport| it.leader == Some(*first) && it.members.voters.contains(&follower);
-        if said.get(&group).is_some_and(follows) && !frontend.reports.is_used(group) {
-            frontend.stores.prefer(group, follower);
-        }
     }
 
     /// The groups to ask about in this round. An idle node asks about the default keyspace, and now and then
