@@ -121,7 +121,13 @@ pub(crate) fn check(bytes: &[u8], known: &Signatures) -> Result<Types, ModuleErr
                 // Imported functions come first among all functions, in this order.
                 for import in imports.into_imports() {
                     let import = import.map_err(ModuleError::new)?;
-                    let is_function = matches!(import.ty, TypeRef::Func(_) | TypeRef::FuncExact(_));
+                    // The validator lets this pass although its proposal is switched off.
+                    if matches!(import.ty, TypeRef::FuncExact(_)) {
+                        return Err(ModuleError::new(
+                            "it imports a function of an exact type; build it without custom descriptors",
+                        ));
+                    }
+                    let is_function = matches!(import.ty, TypeRef::Func(_));
                     let found = is_function.then(|| function(&types, functions));
                     functions += u32::from(is_function);
                     check_import(import.module, import.name, found, known)?;
