@@ -293,8 +293,9 @@ fn buckets_with(
 
 fn request_access(request: &Request) -> Option<Access<'_>> {
     Some(match request {
-        Request::HeadBucket { bucket }
-        | Request::ListParts { bucket, .. }
+        // Its totals count every file, also one that has been renamed into another group.
+        Request::HeadBucket { bucket } => Access::prefix(bucket, ""),
+        Request::ListParts { bucket, .. }
         | Request::ListUploads { bucket, .. }
         | Request::ListRemoved { bucket, .. } => Access::settings(bucket),
         Request::Open { bucket, key } | Request::Stat { bucket, key } => Access::key(bucket, key),

@@ -12,7 +12,7 @@ use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
 use onefold_types::{GroupId, Term, Timestamp};
 
 use super::command::{Command, DECLINED, Reply, encode_answer};
-use super::groups::{Declined, GroupState, ROOT, is_internal};
+use super::groups::{Access, Declined, GroupState, ROOT, is_internal};
 use super::keys;
 use super::load::Fence;
 use super::records::{BucketRecord, Counters, corrupt, decode, encode};
@@ -150,6 +150,8 @@ impl Change<'_> {
                     .map(|most| format!("{} files of {most}", used.files)),
             };
             if let Some(reason) = broken.filter(|_| !self.is_loading && !is_internal(&name)) {
+                // Files that have been renamed into another group may still be counted here.
+                Access::prefix(&name, "").check((self.group, &self.state), &self.table)?;
                 return Err(FilesError::QuotaExceeded { bucket: name, reason }.into());
             }
             self.counters.used = self.counters.used + used - before;

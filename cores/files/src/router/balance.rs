@@ -15,7 +15,7 @@ use onefold_types::GroupId;
 use super::{Router, SERVICES_BUCKET};
 use crate::api::{FilesError, NamespaceGroupInfo, PlacedBucket};
 use crate::namespace::{
-    BucketSummary, Directory, Enrolled, GroupCommand, GroupState, Lookup, Query, ROOT,
+    BucketSummary, Directory, Enrolled, GroupCommand, GroupState, Lookup, Query, ROOT, Route,
 };
 
 /// Groups are uneven when one has so many requests a second more than another, or so many files.
@@ -215,7 +215,9 @@ impl Balancer {
             Some((id, is_wanted, Vec::<BucketSummary>::try_from(found.ok()?).ok()?))
         };
         let answers = join_all(with_root(&enrolled).map(survey)).await.into_iter().flatten();
-        let groups = answers.map(|(id, is_wanted, summaries)| {
+        let answers = Vec::from_iter(answers);
+        drop_dead_routes(router, &routes, &answers).await;
+        let groups = answers.into_iter().map(|(id, is_wanted, summaries)| {
             let bucket = |summary: BucketSummary| {
                 let (name, route) = (&summary.name, routes.get(&summary.name));
                 // A bucket may leave a group that is not wanted at once, but not for one that it has just left.
@@ -257,6 +259,24 @@ impl Balancer {
             }
         }
         Ok((moved, failure))
+    }
+}
+
+/// A process may die between deleting a bucket and dropping its route, which counts towards the limit of buckets.
+async fn drop_dead_routes(
+    router: Router<'_>,
+    routes: &BTreeMap<String, Route>,
+    surveyed: &[(GroupId, bool, Vec<BucketSummary>)],
+) {
+    let held = BTreeMap::from_iter(surveyed.iter().map(|(group, _, buckets)| (*group, buckets)));
+    let suspects = routes.iter().filter(|(name, route)| {
+        let buckets = held.get(&route.group).filter(|_| route.group != ROOT);
+        buckets.is_some_and(|all| all.binary_search_by(|it| it.name.cmp(name)).is_err())
+    });
+    for (name, route) in Vec::from_iter(suspects.take(ROUND_MOVES_MAX)) {
+        if router.glance(route.group, router.is_name_free(name)).await.is_err() {
+            return;
+        }
     }
 }
 

@@ -23,6 +23,7 @@ mod requests;
 mod transfer;
 mod upkeep;
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -53,12 +54,15 @@ const GLANCE: Duration = Duration::from_secs(3);
 
 /// The groups of the namespace, as a process reaches them.
 pub trait Groups: Send + Sync {
-    /// Carries out a command in a group, once under this name or else under a fresh one.
+    /// A name for a new command, and a guard that is dropped when the command is no longer repeated.
+    fn fresh_tag(&self) -> (SessionTag, Box<dyn Send>);
+
+    /// Carries out a command in a group, once under this name.
     fn propose<'a>(
         &'a self,
         group: GroupId,
         command: &'a Command,
-        tag: Option<SessionTag>,
+        tag: SessionTag,
     ) -> BoxFuture<'a, Result<Reply, FilesError>>;
 
     /// Answers a lookup from a state of a group that is as fresh as asked for.

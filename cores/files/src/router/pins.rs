@@ -28,6 +28,9 @@ impl Router<'_> {
         command: &Command,
         tag: Option<SessionTag>,
     ) -> Step<Reply> {
+        // All attempts have one name. A group does not remember what it has declined, so a delayed copy of an
+        // attempt with a name of its own would be carried out as well, behind later commands.
+        let (tag, _guard) = tag.map_or_else(|| self.0.fresh_tag(), |tag| (tag, Box::new(())));
         for attempt in 0..PINS_MAX {
             let answer = self.0.propose(group, command, tag).await;
             match answer.map_err(|error| if attempt > 0 { in_doubt(error) } else { error })? {
@@ -51,13 +54,17 @@ impl Router<'_> {
         group: GroupId,
         chunks: Vec<(ChunkId, u64)>,
     ) -> Result<(), FilesError> {
+        let propose = |group, command: GroupCommand| async move {
+            let (tag, _guard) = self.0.fresh_tag();
+            self.0.propose(group, &command.into(), tag).await
+        };
         for chunks in chunks.chunks(COMMAND_CHUNKS_MAX) {
-            let pin = GroupCommand::Pin { group, chunks: chunks.to_vec() }.into();
-            let pins = match self.0.propose(ROOT, &pin, None).await? {
+            let pin = GroupCommand::Pin { group, chunks: chunks.to_vec() };
+            let pins = match propose(ROOT, pin).await? {
                 Reply::Pinned(pins) => pins,
                 other => return Err(other.unexpected()),
             };
-            self.0.propose(group, &GroupCommand::EnterPins(pins).into(), None).await?;
+            propose(group, GroupCommand::EnterPins(pins)).await?;
         }
         Ok(())
     }

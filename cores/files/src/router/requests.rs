@@ -169,8 +169,8 @@ impl Router<'_> {
             let why = match attempt.await {
                 Ok(reply) => {
                     if route.group != ROOT && deletes_bucket(command) {
-                        // If this fails, the next one who asks for the bucket does it.
-                        let _ = Box::pin(self.follow(bucket, &route)).await;
+                        // This drops the route. If it fails, that is left to the balancer or the next request.
+                        let _ = Box::pin(self.is_name_free(bucket)).await;
                     }
                     return Ok(reply);
                 }
@@ -206,7 +206,7 @@ impl Router<'_> {
     /// What a group that the bucket has left answered to the command of this name.
     async fn earlier_answer(self, route: &Route, tag: SessionTag) -> Step<Option<Reply>> {
         for (group, _) in &route.former {
-            match self.0.propose(*group, &GroupCommand::Probe.into(), Some(tag)).await? {
+            match self.0.propose(*group, &GroupCommand::Probe.into(), tag).await? {
                 Reply::Declined(_) => {}
                 reply => return Ok(Some(reply)),
             }

@@ -239,19 +239,22 @@ impl NamespaceGroups {
 }
 
 impl Groups for NamespaceGroups {
+    fn fresh_tag(&self) -> (SessionTag, Box<dyn Send>) {
+        let turn = self.sessions.turn();
+        (Once::from(&turn).tag(), Box::new(turn))
+    }
+
     fn propose<'a>(
         &'a self,
         group: GroupId,
         command: &'a Command,
-        tag: Option<SessionTag>,
+        tag: SessionTag,
     ) -> BoxFuture<'a, Result<Reply, FilesError>> {
         Box::pin(async move {
             let access = self.access(group);
             if let Some(why) = self.declined_if_lost(&access, || command.bucket())? {
                 return Ok(Reply::Declined(why));
             }
-            let mut turn = None;
-            let tag = tag.unwrap_or_else(|| Once::from(&*turn.insert(self.sessions.turn())).tag());
             let (bytes, size) =
                 (self.encode(command).await?, answer_size(command.has_small_answer()));
             decode_answer(&access.propose(bytes, tag, size).await?)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use onefold_files_core::api::FilesError;
-use onefold_files_core::namespace::{Command, Found, Located, Lookup, Query, Reply};
+use onefold_files_core::namespace::{Command, Found, GroupCommand, Located, Lookup, Query, Reply};
 use onefold_files_core::router::{Groups, Router};
 use onefold_replica_core::Consistency;
 use onefold_table_core::Overlay;
@@ -63,11 +63,15 @@ impl Node {
 }
 
 impl Groups for Node {
+    fn fresh_tag(&self) -> (SessionTag, Box<dyn Send>) {
+        (self.shared.lock().fresh_tag(), Box::new(()))
+    }
+
     fn propose<'a>(
         &'a self,
         group: GroupId,
         command: &'a Command,
-        tag: Option<SessionTag>,
+        tag: SessionTag,
     ) -> BoxFuture<'a, Result<Reply, FilesError>> {
         Box::pin(async move {
             let answer = {
@@ -75,7 +79,9 @@ impl Groups for Node {
                 if let Some(reply) = world.sabotage.and_then(|bug| bug.answer(command)) {
                     return Ok(reply);
                 }
-                let tag = tag.unwrap_or_else(|| world.fresh_tag());
+                let is_renamed = world.sabotage == Some(Sabotage::RetryUnderNewName)
+                    && matches!(command, Command::Group(GroupCommand::Import { .. }));
+                let tag = if is_renamed { world.fresh_tag() } else { tag };
                 world.send(group, command, tag)
             };
             let answer = answer.await;

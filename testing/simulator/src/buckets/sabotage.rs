@@ -18,6 +18,8 @@ crate::counted::listed! {
         RetryAcrossMove,
         /// A move does not copy what has changed meanwhile.
         JournalIgnored,
+        /// An import that was declined is sent again under another name.
+        RetryUnderNewName,
     }
 }
 

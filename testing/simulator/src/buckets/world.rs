@@ -169,9 +169,14 @@ impl World {
         }
         let at = self.now + self.latency(group);
         let mut copies = vec![(at, reply)];
-        if self.has_faults && self.random.chance(20) {
+        // A copy of an import matters only within the few milliseconds that its transfer lasts.
+        let (chance, delay_max) = match command {
+            Command::Group(GroupCommand::Import { .. }) => (200, 40 * MILLISECOND),
+            _ => (20, SECOND),
+        };
+        if self.has_faults && self.random.chance(chance) {
             self.faults.hit(FaultKind::Duplicate);
-            copies.push((at + self.random.within(0..=SECOND), None));
+            copies.push((at + self.random.within(0..=delay_max), None));
         }
         for (at, reply) in copies {
             let last = self.arrivals.entry((tag.session, tag.sequence)).or_default();
