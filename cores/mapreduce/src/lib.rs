@@ -10,3 +10,4 @@ extern crate alloc;
 
 pub mod api;
 pub mod job;
+pub mod module;

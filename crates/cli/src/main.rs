@@ -237,6 +237,12 @@ fn main() -> ExitCode {
     {
         return fail(&anyhow::anyhow!("--output is table or json, not {path:?}"), 2);
     }
+    if let Command::Mr(mr::MrCommand::Run(arguments)) = &cli.command
+        && let Some(conflict) = arguments.conflict()
+    {
+        return fail(&anyhow::anyhow!(conflict), 2);
+    }
+    onefold_mapreduce::install_module_engine(&onefold_machine::JobEngine);
     let log = match start_logging(matches!(cli.command, Command::Start(_))) {
         Ok(log) => log,
         Err(error) => return fail(&anyhow::Error::new(error), 1),

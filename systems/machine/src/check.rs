@@ -105,45 +105,99 @@ pub(crate) fn read(bytes: &[u8]) -> Result<Cow<'_, [u8]>, ModuleError> {
     binary.map_err(|error| ModuleError::new(format_args!("its text does not parse: {error}")))
 }
 
-/// Checks a module in binary form.
-pub(crate) fn check(bytes: &[u8], known: &Signatures) -> Result<Types, ModuleError> {
-    if Parser::is_component(bytes) {
-        return Err(ModuleError::new(
-            "it is a component, and services are core modules; build it without a component adapter \
+/// What is checked of a valid module beyond its imports.
+pub(crate) struct Outline<'a> {
+    types: Types,
+    imported_functions: u32,
+    exports: Vec<(&'a str, ExternalKind, u32)>,
+    bodies: Vec<FunctionBody<'a>>,
+}
+
+/// Says what to do about an unknown import from this module.
+type Advice = fn(&str) -> String;
+
+impl<'a> Outline<'a> {
+    /// Validates a module in binary form, and checks its imports.
+    pub(crate) fn of(
+        bytes: &'a [u8],
+        known: &Signatures,
+        advice: Advice,
+    ) -> Result<Self, ModuleError> {
+        if Parser::is_component(bytes) {
+            return Err(ModuleError::new(
+                "it is a component, and only core modules run here; build it without a component adapter \
              (for instance for wasm32-wasip1 instead of wasm32-wasip2)",
-        ));
-    }
-    let types = validate(bytes)?;
-    let (mut functions, mut found, mut bodies) = (0, Vec::new(), Vec::new());
-    for payload in Parser::new(0).parse_all(bytes) {
-        match payload.map_err(ModuleError::new)? {
-            Payload::ImportSection(imports) => {
-                // Imported functions come first among all functions, in this order.
-                for import in imports.into_imports() {
-                    let import = import.map_err(ModuleError::new)?;
-                    // The validator lets this pass although its proposal is switched off.
-                    if matches!(import.ty, TypeRef::FuncExact(_)) {
-                        return Err(ModuleError::new(
-                            "it imports a function of an exact type; build it without custom descriptors",
-                        ));
-                    }
-                    let is_function = matches!(import.ty, TypeRef::Func(_));
-                    let found = is_function.then(|| function(&types, functions));
-                    functions += u32::from(is_function);
-                    check_import(import.module, import.name, found, known)?;
-                }
-            }
-            Payload::ExportSection(exports) => {
-                for export in exports {
-                    let export = export.map_err(ModuleError::new)?;
-                    found.push((export.name, export.kind, export.index));
-                }
-            }
-            Payload::CodeSectionEntry(body) => bodies.push(body),
-            _ => {}
+            ));
         }
+        let types = validate(bytes)?;
+        let (mut functions, mut found, mut bodies) = (0, Vec::new(), Vec::new());
+        for payload in Parser::new(0).parse_all(bytes) {
+            match payload.map_err(ModuleError::new)? {
+                Payload::ImportSection(imports) => {
+                    // Imported functions come first among all functions, in this order.
+                    for import in imports.into_imports() {
+                        let import = import.map_err(ModuleError::new)?;
+                        // The validator lets this pass although its proposal is switched off.
+                        if matches!(import.ty, TypeRef::FuncExact(_)) {
+                            return Err(ModuleError::new(
+                                "it imports a function of an exact type; build it without custom descriptors",
+                            ));
+                        }
+                        let is_function = matches!(import.ty, TypeRef::Func(_));
+                        let found = is_function.then(|| function(&types, functions));
+                        functions += u32::from(is_function);
+                        check_import(import.module, import.name, found, known, advice)?;
+                    }
+                }
+                Payload::ExportSection(exports) => {
+                    for export in exports {
+                        let export = export.map_err(ModuleError::new)?;
+                        found.push((export.name, export.kind, export.index));
+                    }
+                }
+                Payload::CodeSectionEntry(body) => bodies.push(body),
+                _ => {}
+            }
+        }
+        Ok(Self { types, imported_functions: functions, exports: found, bodies })
     }
-    check_exports(&found, &types)?;
+
+    pub(crate) fn exports(&self, name: &str) -> bool {
+        self.exports.iter().any(|(it, ..)| *it == name)
+    }
+
+    /// Checks that the memory is exported, and the types of those functions that are.
+    pub(crate) fn check_exports(&self, functions: &[(&str, &str)]) -> Result<(), ModuleError> {
+        let Self { exports: found, types, .. } = self;
+        for &(name, expected) in functions {
+            let Some((_, kind, index)) = found.iter().find(|(it, ..)| *it == name) else {
+                continue;
+            };
+            let actual = match kind {
+                ExternalKind::Func | ExternalKind::FuncExact => function(types, *index),
+                _ => "no function".to_string(),
+            };
+            if actual != expected {
+                return Err(ModuleError::new(format_args!(
+                    "it exports `{name}` as {actual}, but that has to be {expected}; correct its declaration"
+                )));
+            }
+        }
+        if !found.iter().any(|(name, kind, _)| *name == "memory" && *kind == ExternalKind::Memory) {
+            return Err(ModuleError::new(
+                "it does not export its memory; link it with --export-memory, so that it exports `memory`",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Checks a service's module in binary form.
+pub(crate) fn check(bytes: &[u8], known: &Signatures) -> Result<Types, ModuleError> {
+    let outline = Outline::of(bytes, known, unknown_import)?;
+    outline.check_exports(&EXPORTS)?;
+    check_entry_points(&outline)?;
+    let Outline { types, imported_functions: functions, exports: found, bodies } = outline;
     let handle = found.iter().find(|(name, ..)| *name == "handle").map(|(.., index)| *index);
     let handle = handle.and_then(|it| bodies.get(it.checked_sub(functions)? as usize));
     if handle
@@ -180,15 +234,12 @@ fn check_import(
     name: &str,
     found: Option<String>,
     known: &Signatures,
+    advice: Advice,
 ) -> Result<(), ModuleError> {
     let Some(expected) = known.get(module, name) else {
-        let advice = if module == "env" {
-            "define it, or link the library that does"
-        } else {
-            "remove what needs it"
-        };
         return Err(ModuleError::new(format_args!(
-            "it imports {module}.{name}, which services do not have; {advice}"
+            "it imports {module}.{name}, {}",
+            advice(module)
         )));
     };
     let found = found.unwrap_or_else(|| "no function".to_string());
@@ -200,25 +251,17 @@ fn check_import(
     )))
 }
 
-fn check_exports(found: &[(&str, ExternalKind, u32)], types: &Types) -> Result<(), ModuleError> {
-    let has = |name: &str| found.iter().any(|(it, ..)| *it == name);
-    for (name, expected) in EXPORTS {
-        let Some((_, kind, index)) = found.iter().find(|(it, ..)| *it == name) else { continue };
-        let actual = match kind {
-            ExternalKind::Func | ExternalKind::FuncExact => function(types, *index),
-            _ => "no function".to_string(),
-        };
-        if actual != expected {
-            return Err(ModuleError::new(format_args!(
-                "it exports `{name}` as {actual}, but that has to be {expected}; correct its declaration"
-            )));
-        }
-    }
-    if !found.iter().any(|(name, kind, _)| *name == "memory" && *kind == ExternalKind::Memory) {
-        return Err(ModuleError::new(
-            "it does not export its memory; link it with --export-memory, so that it exports `memory`",
-        ));
-    }
+fn unknown_import(module: &str) -> String {
+    let advice = match module {
+        "env" => "define it, or link the library that does",
+        _ if module.starts_with("onefold_job") => "run it with `onefold mr run`",
+        _ => "remove what needs it",
+    };
+    format!("which services do not have; {advice}")
+}
+
+fn check_entry_points(outline: &Outline<'_>) -> Result<(), ModuleError> {
+    let has = |name| outline.exports(name);
     if has("_start") && !has("_initialize") {
         return Err(ModuleError::new(
             "it is a command, which ends when its `main` returns; build it as a reactor, which stays \

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use onefold_pair::{Fault, ModuleId, Program};
 use sha2::{Digest, Sha256};
-use wasmtime::{Config, InstancePre, Linker, OperatorCost};
+use wasmtime::{Config, InstancePre, Linker, OperatorCost, Store};
 
 use crate::check::{ModuleError, check, read};
 use crate::compiled::compile;
@@ -44,7 +44,7 @@ impl Engine {
         let engine = wasmtime::Engine::new(&config)?;
         let mut linker = Linker::new(&engine);
         imports::define(&mut linker)?;
-        let signatures = Signatures::of(&linker, &engine);
+        let signatures = Signatures::of(&linker, Store::new(&engine, Data::new(0)));
         Ok(Self(Arc::new(Shared { engine, linker, signatures, memories, limits })))
     }
 

@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use bytes::Bytes;
 use onefold_pair::{Fault, Number, Order, Question};
-use wasmtime::{Caller, Engine, Extern, Linker, Store, Trap};
+use wasmtime::{Caller, Extern, Linker, Store, Trap};
 
 use crate::event::EventContext;
 use crate::limits::{FUEL_PER_CALL, FUEL_PER_QUESTION};
@@ -20,8 +20,7 @@ impl Signatures {
     }
 
     /// The signatures of the functions that a linker defines.
-    pub(crate) fn of(linker: &Linker<Data>, engine: &Engine) -> Self {
-        let mut store = Store::new(engine, Data::new(0));
+    pub(crate) fn of<T: 'static>(linker: &Linker<T>, mut store: Store<T>) -> Self {
         let functions: Vec<_> = linker.iter(&mut store).collect();
         let functions = functions.into_iter().filter_map(|(module, name, it)| {
             let Extern::Func(function) = it else { return None };
@@ -49,7 +48,7 @@ pub(crate) fn signature(
 }
 
 /// A program's memory.
-pub(crate) struct Memory<'a>(&'a mut [u8]);
+pub(crate) struct Memory<'a>(pub(crate) &'a mut [u8]);
 
 impl Memory<'_> {
     /// Bytes that a program named.

@@ -1,5 +1,6 @@
 //! The machine: WebAssembly programs that run alike everywhere, and whose whole state can be taken and given
-//! back. It is what a replicated service runs ([`onefold_pair::Program`]).
+//! back. It is what a replicated service runs ([`onefold_pair::Program`]). [`JobEngine`] runs the modules of
+//! MapReduce jobs with the same checks and compiler; of the rules below they need only the third.
 //!
 //! ```text
 //!  module ──▶ check ──▶ rewrite ──▶ compiled ──▶ program ◀──▶ imports, wasi ◀──▶ the host of an event
@@ -36,6 +37,7 @@ mod compiled;
 mod engine;
 mod event;
 mod imports;
+mod job;
 pub mod limits;
 mod program;
 mod rewrite;
@@ -48,4 +50,5 @@ mod wasi;
 
 pub use check::ModuleError;
 pub use engine::{Engine, Module};
+pub use job::JobEngine;
 pub use limits::Limits;

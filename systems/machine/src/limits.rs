@@ -1,5 +1,7 @@
 //! Every bound of a program, in one place.
 
+pub use onefold_mapreduce_core::module::JOB_MODULE_BYTES_MAX;
+
 /// Largest module in bytes.
 pub const MODULE_BYTES_MAX: usize = 256 << 20;
 
@@ -18,6 +20,12 @@ pub const STACK_BYTES: usize = 1 << 20;
 
 /// Bytes of stack of a thread that runs programs: theirs, and what the machine itself needs.
 pub const THREAD_STACK_BYTES: usize = 2 << 20;
+
+/// Bytes of stack of a job's module. Its task sorts and writes files on top of them.
+pub(crate) const JOB_STACK_BYTES: usize = 512 << 10;
+
+/// Bytes of jobs' modules whose machine code a process keeps.
+pub(crate) const JOB_CACHE_BYTES_MAX: usize = 128 << 20;
 
 /// Most entries of all tables of functions of a program.
 pub const TABLE_ELEMENTS_MAX: usize = 1_000_000;

@@ -12,11 +12,11 @@ use crate::engine::Compiled;
 use crate::event::EventContext;
 use crate::limits::{FRAMES_MAX, Limits, MEMORY_BYTES_MAX, TABLE_ELEMENTS_MAX, UPGRADE_FACTOR};
 use crate::state::State;
-use crate::trusted::loan::{Borrower, Loan, lend};
+use crate::trusted::loan::{Borrower, Lent, Loan, lend};
 
 /// What belongs to a program on the machine's side.
 pub(crate) struct Data {
-    pub(crate) loan: Loan,
+    pub(crate) loan: Loan<Self>,
     memory: Option<Memory>,
     memory_bytes_max: usize,
     /// The memory was allowed to grow, and it is not known yet whether the machine had as much.
@@ -44,8 +44,12 @@ impl Data {
     }
 }
 
-impl Borrower for Store<Data> {
-    fn loan(&mut self) -> &mut Loan {
+impl Lent for Data {
+    type Context<'a> = EventContext<'a>;
+}
+
+impl Borrower<Data> for Store<Data> {
+    fn loan(&mut self) -> &mut Loan<Data> {
         &mut self.data_mut().loan
     }
 }
@@ -268,19 +272,21 @@ fn fault(error: &wasmtime::Error, last_line: &str, data: &Data) -> Fault {
         Some(trap) => trap.to_string(),
         None => error.root_cause().to_string(),
     };
-    let frames = error.downcast_ref::<WasmBacktrace>().map(WasmBacktrace::frames);
-    let names = frames.unwrap_or_default().iter().filter_map(|frame| frame.func_name());
-    let names: Vec<_> = names.take(FRAMES_MAX).collect();
     // Whoever says why was called only to give up.
-    let place = if names.is_empty() || has_said_why {
-        String::new()
-    } else {
-        format!(", in {}", names.join(" < "))
-    };
+    let place = if has_said_why { String::new() } else { call_stack(error) };
     let memory = data.refused_at.map_or_else(String::new, |bytes| {
         format!("; its memory may not grow beyond {} MiB", bytes >> 20)
     });
     Fault::new(format_args!("{reason}{place}{memory}"))
+}
+
+/// The innermost functions at a trap, to append to its reason; empty if they have no names.
+pub(crate) fn call_stack(error: &wasmtime::Error) -> String {
+    let frames = error.downcast_ref::<WasmBacktrace>().map(WasmBacktrace::frames);
+    let names = frames.unwrap_or_default().iter().filter_map(|frame| frame.func_name());
+    let names = names.map(|name| format!("{:#}", rustc_demangle::demangle(name)));
+    let names: Vec<_> = names.take(FRAMES_MAX).collect();
+    if names.is_empty() { String::new() } else { format!(", in {}", names.join(" < ")) }
 }
 
 /// The length of something that a program is told of.

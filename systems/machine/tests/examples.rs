@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod jobs;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -31,12 +33,12 @@ fn run(command: &mut Command) {
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Builds all examples in Rust, and says where they are.
-fn build() -> PathBuf {
+/// Builds the examples of a crate, and says where they are.
+fn build(package: &str) -> PathBuf {
     let test = env::current_exe().unwrap();
     let target = test.ancestors().nth(3).expect("tests lie in TARGET/PROFILE/deps");
     run(Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
-        .args(["build", "--release", "--locked", "-p", "onefold-service", "--examples"])
+        .args(["build", "--release", "--locked", "-p", package, "--examples"])
         .args(["--target", TARGET, "--target-dir"])
         .arg(target)
         .current_dir(sources()));
@@ -46,8 +48,10 @@ fn build() -> PathBuf {
 /// The module of an example in Rust.
 fn example(name: &str) -> Option<Vec<u8>> {
     static FOLDER: OnceLock<PathBuf> = OnceLock::new();
-    onefold_untested::rust_target(TARGET)
-        .then(|| fs::read(FOLDER.get_or_init(build).join(format!("{name}.wasm"))).unwrap())
+    onefold_untested::rust_target(TARGET).then(|| {
+        fs::read(FOLDER.get_or_init(|| build("onefold-service")).join(format!("{name}.wasm")))
+            .unwrap()
+    })
 }
 
 /// Modules by their hash.

@@ -49,5 +49,6 @@ pub use input::pattern::leads_through_hidden;
 pub use local::{LocalOptions, local_etag, run_local};
 pub use onefold_sandbox::Demands;
 pub use program::streaming::file_socket::{TASK_SOCKET, open_in_task};
+pub use program::wasm::install_module_engine;
 pub use service::{MapReduceNode, RemoteMapReduce, methods};
 pub use worker::Protection;

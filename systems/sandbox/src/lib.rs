@@ -98,6 +98,11 @@ impl Sandbox {
         Self { mode: config.mode.unwrap_or(usual), config, lack: OnceLock::new() }
     }
 
+    /// The most that a job may ask for.
+    pub fn limits(&self) -> Limits {
+        self.config.limits
+    }
+
     /// What starts the job, and what has to be kept until it has ended.
     ///
     /// # Errors

@@ -28,6 +28,31 @@ pub struct Limits {
     pub seconds: u64,
 }
 
+impl Limits {
+    /// What a job gets of them.
+    ///
+    /// # Errors
+    /// When it asks for more.
+    pub fn grant(self, asked: Demands) -> Result<Self, String> {
+        let within = |asked: Option<u64>, most, unit, flag| match asked.unwrap_or(most) {
+            amount if (1..=most).contains(&amount) => Ok(amount),
+            amount => Err(format!(
+                "it asks for {amount} {unit}, and this node gives 1 to {most} ({flag})"
+            )),
+        };
+        Ok(Self {
+            memory_bytes: within(
+                asked.memory_bytes,
+                self.memory_bytes,
+                "bytes of memory",
+                "--job-memory",
+            )?,
+            processes: within(asked.processes, self.processes, "processes", "--job-processes")?,
+            seconds: within(asked.seconds, self.seconds, "seconds", "--job-time-limit")?,
+        })
+    }
+}
+
 /// What a job asks for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Demands {
@@ -65,13 +90,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn new(config: &Config, mode: Mode, job: &Job<'_>) -> Result<Self, String> {
-        let (asked, most) = (job.demands, config.limits);
-        let within = |asked: Option<u64>, most, unit, flag| match asked.unwrap_or(most) {
-            amount if (1..=most).contains(&amount) => Ok(amount),
-            amount => Err(format!(
-                "it asks for {amount} {unit}, and this node gives 1 to {most} ({flag})"
-            )),
-        };
+        let asked = job.demands;
         let neighbours = config.neighbours.iter().flat_map(|(parent, mark)| {
             let entries = parent.read_dir().into_iter().flatten().flatten();
             entries.map(|it| it.path()).filter(move |it| it.join(mark).exists())
@@ -84,16 +103,7 @@ impl Plan {
             shared: job.shared.to_owned(),
             shown: config.shown.iter().cloned().chain([crate::program()]).collect(),
             hidden: hidden.filter_map(|it| it.canonicalize().ok()).collect(),
-            limits: Limits {
-                memory_bytes: within(
-                    asked.memory_bytes,
-                    most.memory_bytes,
-                    "bytes of memory",
-                    "--job-memory",
-                )?,
-                processes: within(asked.processes, most.processes, "processes", "--job-processes")?,
-                seconds: within(asked.seconds, most.seconds, "seconds", "--job-time-limit")?,
-            },
+            limits: config.limits.grant(asked)?,
             cgroups: Vec::new(),
         })
     }

@@ -8,15 +8,16 @@ use clap::{Args, ValueEnum};
 
 use crate::security::jobs::DemandArgs;
 
-/// Run a job: a built-in one (`wordcount`, `grep`, `sort`, `index`), or commands that read and write lines.
+/// Run a job: a built-in one (`wordcount`, `grep`, `sort`, `index`), a WebAssembly module, or commands that read and write lines.
 ///
 ///   onefold mr run wordcount --input /texts/in/ --output /texts/counts
+///   onefold mr run job.wasm --input /texts/in/ --output /texts/out
 ///   onefold mr run --mapper ./map.py --reducer ./reduce.py --file map.py --file reduce.py \
 ///       --input /logs/ --output /results/1
 #[derive(Args)]
 #[command(verbatim_doc_comment)]
 pub struct RunArgs {
-    /// The built-in job (wordcount, grep, sort or index), then inputs and the output unless --input and
+    /// The built-in job (wordcount, grep, sort or index) or a .wasm file, then inputs and the output unless --input and
     /// --output name them.
     #[arg(value_name = "JOB INPUT… OUTPUT")]
     pub(super) arguments: Vec<String>,
@@ -130,7 +131,7 @@ pub struct RunArgs {
     #[arg(long)]
     pub(super) resumable: bool,
 
-    /// A variable for the commands' environment.
+    /// A variable for the commands' environment, or a parameter for a module.
     #[arg(long, alias = "cmdenv", value_name = "NAME=VALUE")]
     pub(super) env: Vec<String>,
 

@@ -2,6 +2,7 @@
 
 mod classes;
 mod flags;
+mod module;
 mod properties;
 mod side_files;
 mod spec;

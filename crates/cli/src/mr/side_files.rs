@@ -107,7 +107,12 @@ impl SideFiles {
         let python = arguments.python_env.iter().map(|it| {
             Ok(SideFile { name: PYTHON_ENVIRONMENT.to_owned(), ..SideFile::parse(it, true)? })
         });
-        let mut all = files.chain(archives).chain(python).collect::<anyhow::Result<Vec<_>>>()?;
+        let module = arguments.module().map(|it| SideFile::parse(it, false));
+        let mut all = files
+            .chain(module)
+            .chain(archives)
+            .chain(python)
+            .collect::<anyhow::Result<Vec<_>>>()?;
         // One script may be given for the mapper and again for the reducer.
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all.dedup_by(|a, b| (&a.name, &a.path, a.is_archive) == (&b.name, &b.path, b.is_archive));

@@ -10,7 +10,7 @@ use onefold_mapreduce::{InputFormat, JobSpec, Program, Setting, Words};
 use super::flags::{FormatName, RunArgs, WordsName};
 use super::properties::Properties;
 use super::side_files::SideFiles;
-use super::{classes, warn};
+use super::{classes, module, warn};
 
 /// Defaults come first, then properties, then flags.
 pub(super) fn spec(
@@ -26,9 +26,12 @@ pub(super) fn spec(
         None => {
             ensure!(
                 !words.is_empty(),
-                "which job? Give wordcount, grep, sort, index or --mapper COMMAND"
+                "which job? Give wordcount, grep, sort, index, MODULE.wasm or --mapper COMMAND"
             );
-            builtin(&words.remove(0), arguments.pattern.clone())?
+            match words.remove(0) {
+                job if module::is_module(&job) => module::spec(&job)?,
+                job => builtin(&job, arguments.pattern.clone())?,
+            }
         }
     };
     spec.output = match output {
@@ -100,7 +103,7 @@ fn builtin(job: &str, pattern: Option<String>) -> anyhow::Result<JobSpec> {
         },
         other => bail!(
             "there is no built-in job {other:?}; there are wordcount, grep, sort and index, and \
-             commands of your own with --mapper"
+             code of your own as MODULE.wasm or with --mapper"
         ),
     };
     let mut spec = JobSpec { name: job.to_owned(), ..JobSpec::new(program, Vec::new(), "") };
@@ -131,8 +134,9 @@ fn apply_flags(spec: &mut JobSpec, arguments: &RunArgs) -> anyhow::Result<()> {
     if arguments.pattern.is_some() && !matches!(spec.program, Program::Grep { .. }) {
         warn("--pattern has no effect, since only the job grep takes one".to_owned());
     }
-    let has_words =
-        spec.program == Program::WordCount && spec.setting(Setting::Builtin) != Some("sort");
+    let has_words = spec.program == Program::WordCount
+        && spec.setting(Setting::Builtin) != Some("sort")
+        && spec.setting(Setting::Module).is_none();
     match arguments.words {
         WordsName::Unicode => {}
         WordsName::Ascii if has_words => spec.set_words(Words::Ascii),

@@ -19,7 +19,7 @@ pub struct SandboxArgs {
     /// Further files and folders that commands may read in a strict sandbox.
     #[arg(long, env = "ONEFOLD_JOB_PATH", value_name = "PATH,…", value_delimiter = ',', value_parser = existing)]
     job_path: Vec<PathBuf>,
-    /// Most memory of a command [default: half of the machine's].
+    /// Most memory of a command, and of all modules of jobs together [default: half of the machine's].
     #[arg(long, env = "ONEFOLD_JOB_MEMORY", value_name = "SIZE", value_parser = parse_bytes)]
     job_memory: Option<u64>,
     /// Most processes and threads of a command.
@@ -74,19 +74,18 @@ fn existing(text: &str) -> std::io::Result<PathBuf> {
 
 /// The flags of a job.
 #[derive(Args)]
-#[group(multiple = true, conflicts_with = "local")]
 pub struct DemandArgs {
     /// Let the commands use the nodes' network.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "local")]
     network: bool,
     /// Run them in a strict sandbox, or not at all.
-    #[arg(long)]
+    #[arg(long, conflicts_with = "local")]
     strict: bool,
-    /// Most memory of each command [default: what the node allows].
+    /// Most memory of each command or module [default: what the node allows; 1 GiB for a module].
     #[arg(long, value_name = "SIZE", value_parser = parse_bytes)]
     memory: Option<u64>,
     /// Most processes and threads of each.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", conflicts_with = "local")]
     processes: Option<u64>,
     /// Longest time of each, such as 10m.
     #[arg(long, value_name = "TIME", value_parser = time)]

@@ -6,7 +6,7 @@ use std::fmt::Write;
 use crate::local_cluster::LocalCluster;
 
 /// Text with a known, uneven distribution of words, in lines of uneven length.
-fn text(lines: usize) -> String {
+pub fn text(lines: usize) -> String {
     let mut text = String::new();
     let mut state = 7u64;
     for line in 0..lines {
@@ -20,7 +20,7 @@ fn text(lines: usize) -> String {
     text
 }
 
-fn count(text: &str) -> BTreeMap<String, u64> {
+pub fn count(text: &str) -> BTreeMap<String, u64> {
     let mut counts = BTreeMap::new();
     for word in text.split_whitespace() {
         *counts.entry(word.to_owned()).or_default() += 1;
@@ -28,7 +28,7 @@ fn count(text: &str) -> BTreeMap<String, u64> {
     counts
 }
 
-fn output(cluster: &LocalCluster, folder: &str) -> BTreeMap<String, u64> {
+pub fn output(cluster: &LocalCluster, folder: &str) -> BTreeMap<String, u64> {
     let listing = cluster.must(&["fs", "ls", folder, "--output", "json"]);
     let listing: serde_json::Value = serde_json::from_str(&listing).expect("JSON");
     let paths: Vec<&str> =

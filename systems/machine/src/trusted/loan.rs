@@ -1,51 +1,60 @@
-//! Lends a program the context of one event, although the program outlives it.
+//! Lends a program the context of one event or task, although the program outlives it.
 
+use std::marker::PhantomData;
 use std::ptr::NonNull;
 
-use crate::event::EventContext;
+/// Names what is lent, for any lifetime.
+pub(crate) trait Lent {
+    type Context<'a>;
+}
 
 /// The place in a program's store where the context of the current event is, if there is one.
-#[derive(Default)]
-pub(crate) struct Loan(Option<NonNull<EventContext<'static>>>);
+pub(crate) struct Loan<L: Lent>(Option<NonNull<L::Context<'static>>>);
+
+impl<L: Lent> Default for Loan<L> {
+    fn default() -> Self {
+        Self(None)
+    }
+}
 
 // SAFETY: it points at something only during `lend`, which does not return before it is empty again, and
 // nothing else reads it meanwhile.
-unsafe impl Send for Loan {}
+unsafe impl<L: Lent> Send for Loan<L> {}
 // SAFETY: a shared reference to it gives no access to what it points at.
-unsafe impl Sync for Loan {}
+unsafe impl<L: Lent> Sync for Loan<L> {}
 
 /// What has a place for a loan.
-pub(crate) trait Borrower {
+pub(crate) trait Borrower<L: Lent> {
     /// The place.
-    fn loan(&mut self) -> &mut Loan;
+    fn loan(&mut self) -> &mut Loan<L>;
 }
 
 /// Takes the loan back, also when the program's call panics.
-struct Return<'a, B: Borrower>(&'a mut B);
+struct Return<'a, L: Lent, B: Borrower<L>>(&'a mut B, PhantomData<L>);
 
-impl<B: Borrower> Drop for Return<'_, B> {
+impl<L: Lent, B: Borrower<L>> Drop for Return<'_, L, B> {
     fn drop(&mut self) {
         self.0.loan().0 = None;
     }
 }
 
 /// Lends a context for the time of `run`.
-pub(crate) fn lend<B: Borrower, R>(
+pub(crate) fn lend<L: Lent, B: Borrower<L>, R>(
     borrower: &mut B,
-    context: &mut EventContext<'_>,
+    context: &mut L::Context<'_>,
     run: impl FnOnce(&mut B) -> R,
 ) -> R {
     borrower.loan().0 = Some(NonNull::from(context).cast());
-    let back = Return(borrower);
+    let back = Return(borrower, PhantomData);
     run(back.0)
 }
 
-impl Loan {
+impl<L: Lent> Loan<L> {
     /// Uses what is lent.
     ///
     /// # Panics
     /// When nothing is: programs only run while they handle an event.
-    pub(crate) fn with<R>(&mut self, act: impl for<'a> FnOnce(&mut EventContext<'a>) -> R) -> R {
+    pub(crate) fn with<R>(&mut self, act: impl for<'a> FnOnce(&mut L::Context<'a>) -> R) -> R {
         let mut context = self.0.take().expect("programs run during an event");
         // SAFETY: `lend` has the only reference to it and does not use that before it returns, and the loan
         // is empty while `act` runs, so there is no second one. `act` takes any lifetime, so that nothing

@@ -34,6 +34,9 @@ enum Scope {
     All,
     Commands,
     CommandsAndSort,
+    Modules,
+    UserCode,
+    UserCodeAndSort,
 }
 
 macro_rules! settings {
@@ -57,6 +60,10 @@ macro_rules! settings {
 settings! {
     /// `sort` or `index`, to run in the place of [`Program::WordCount`].
     Builtin: OneOf(&["sort", "index"]), All, "onefold.builtin";
+    /// The side file that is a WebAssembly module, to run in that place: see [`JobSpec::of_module`].
+    Module: Text, All, "onefold.module";
+    /// Most bytes that a module may emit or write between two batches of its input; 1 GiB by default.
+    ModuleOutputBytes: Number(1, usize::MAX), Modules, "onefold.module.output.bytes";
     /// About how many map tasks to make.
     Maps: Number(1, MAP_TASKS_MAX), All, "onefold.maps";
     /// Lines of input for each map task.
@@ -70,7 +77,7 @@ settings! {
     /// What such a record ends with.
     RecordEnd: Separator, All, "stream.recordreader.end";
     /// The size of records that have no delimiter.
-    RecordBytes: Number(1, RECORD_BYTES_MAX), CommandsAndSort, "onefold.input.record.bytes";
+    RecordBytes: Number(1, RECORD_BYTES_MAX), UserCodeAndSort, "onefold.input.record.bytes";
     /// `csv` or `tsv`: records are rows, whose quoted fields may have line ends.
     Table: OneOf(&["csv", "tsv"]), All, "onefold.input.table";
     /// Whether to `keep` a table's header for each run of a mapper, to `skip` it, or whether there is `none`.
@@ -120,7 +127,7 @@ settings! {
     /// Whether an exit code other than 0 fails an attempt, as it does by default.
     ExitCodeFails: Flag, Commands, "stream.non.zero.exit.is.failure";
     /// How many records on which the mapper fails each map task may leave out.
-    SkipBadRecords: Number(0, SKIPPED_RECORDS_MAX), Commands, "onefold.skip.bad.records";
+    SkipBadRecords: Number(0, SKIPPED_RECORDS_MAX), UserCode, "onefold.skip.bad.records";
     /// Whether finished map tasks are stored until the job succeeds, for another run of it.
     Resumable: Flag, All, "onefold.resumable";
     /// Failures of a map task that fail the job.
@@ -134,7 +141,7 @@ settings! {
     ReduceSpeculative: Flag, All,
         "mapreduce.reduce.speculative" "mapred.reduce.tasks.speculative.execution";
     /// The names of the side files that are unpacked into folders, a line for each.
-    Archives: Text, Commands, "onefold.archives";
+    Archives: Text, UserCode, "onefold.archives";
     /// The one of these that is the commands' Python environment.
     PythonEnvironment: Text, Commands, "onefold.python.environment";
 }
@@ -274,9 +281,13 @@ impl JobSpec {
                 Scope::All => true,
                 Scope::Commands => self.has_commands(),
                 Scope::CommandsAndSort => self.has_commands() || self.is_sort(),
+                Scope::Modules => self.is_module(),
+                Scope::UserCode => self.has_user_code(),
+                Scope::UserCodeAndSort => self.has_user_code() || self.is_sort(),
             };
             if !applies {
-                return Some(format!("{} does not apply to this built-in job", names[0]));
+                let kind = if self.has_user_code() { "kind of" } else { "built-in" };
+                return Some(format!("{} does not apply to this {kind} job", names[0]));
             }
         }
         if self.is_on(Setting::Compress) && self.codec().is_none() {

@@ -19,6 +19,7 @@ pub struct JobDescription {
 impl JobSpec {
     pub(crate) fn description(&self) -> JobDescription {
         let commands = match &self.program {
+            _ if self.is_module() => vec![("module", self.setting(Setting::Module))],
             Program::WordCount => {
                 vec![("program", self.setting(Setting::Builtin).or(Some("wordcount")))]
             }

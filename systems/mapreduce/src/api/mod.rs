@@ -5,6 +5,7 @@ mod configuration;
 mod description;
 mod key_options;
 mod keys;
+mod module;
 mod notes;
 mod owner;
 mod range;

@@ -90,7 +90,7 @@ impl JobSpec {
 
     /// Whether a mapper wants each file as a whole.
     pub(crate) fn wants_whole_files(&self) -> bool {
-        self.input_format() == Some(InputFormat::Raw) && self.has_commands()
+        self.input_format() == Some(InputFormat::Raw) && self.has_user_code()
     }
 
     /// Has each file named `*.csv` or `*.tsv` read by one run of the mapper, which may then rely on its header and

@@ -157,13 +157,14 @@ impl JobSpec {
         }
         self.broken_environment()
             .or_else(|| self.broken_setting())
+            .or_else(|| self.broken_module())
             .or_else(|| self.broken_configuration())
             .or_else(|| self.broken_files())
             .or_else(|| self.broken_program())
     }
 
     fn broken_program(&self) -> Option<String> {
-        if !self.has_commands() && self.reducers == Some(0) {
+        if !self.has_user_code() && self.reducers == Some(0) {
             return Some("the built-in jobs need at least one reducer".to_owned());
         }
         match &self.program {

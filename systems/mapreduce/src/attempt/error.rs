@@ -54,6 +54,12 @@ pub(crate) enum TaskError {
         /// How, with the last lines of its standard error.
         reason: String,
     },
+    /// The modules that run on the node have used up their memory together.
+    #[error("the modules on this node need more than {} MiB together; raise its --job-memory", bytes_max >> 20)]
+    NodeMemory {
+        /// The bound.
+        bytes_max: u64,
+    },
     /// The file system refused.
     #[error(transparent)]
     Files(#[from] FilesError),

@@ -1,4 +1,4 @@
-//! The user's code: the built-in jobs and executables.
+//! The user's code: the built-in jobs, executables and WebAssembly modules.
 //!
 //! What this module must never do: trust user code. What a command writes is bytes of any kind and
 //! length, and it may end, or not end, in any way.
@@ -9,6 +9,7 @@ pub(crate) mod grep;
 pub(crate) mod index;
 pub(crate) mod sort;
 pub(crate) mod streaming;
+pub(crate) mod wasm;
 pub(crate) mod wordcount;
 
 use crate::attempt::TaskError;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use onefold_cipher::{Vault, VaultFile};
 
-use crate::api::SKIPPED_RECORDS;
+use crate::api::{FileRange, SKIPPED_RECORDS};
 use crate::attempt::{Attempt, OutputFile, SKIPPED_PREFIX, TaskError, quoted};
 use crate::input::{RecordReader, RecordSource};
 use crate::program::streaming::{self, Command, LineSink};
@@ -75,7 +75,7 @@ impl<'a> Trials<'a> {
                     "{place} is one more than --skip-bad-records allows: {failure}"
                 ))
             })?;
-            self.keep(skipped, &place, record)?;
+            skipped.keep(self.attempt, self.source, &place, record)?;
         }
         Ok(())
     }
@@ -114,11 +114,8 @@ impl<'a> Trials<'a> {
     fn record(&self, index: u64) -> Result<(String, Vec<u8>), TaskError> {
         let mut record = Vec::new();
         let offset = self.skip(index)?.0.next_record(&mut record)?.unwrap_or(0);
-        let text = quoted(record.strip_suffix(b"\n").unwrap_or(&record));
-        let place = match self.source.range.offset {
-            0 => format!("record {} (byte {offset}, {text})", index + 1),
-            _ => format!("the record at byte {offset} ({text})"),
-        };
+        let place =
+            place(self.source.range, index, offset, record.strip_suffix(b"\n").unwrap_or(&record));
         Ok((place, record))
     }
 
@@ -178,19 +175,23 @@ impl<'a> Trials<'a> {
             self.attempt.stop.proceed()
         })
     }
+}
 
-    fn keep(
-        &self,
-        skipped: &mut Skipped<'a>,
+impl<'a> Skipped<'a> {
+    /// Counts, logs and stores a record.
+    pub(super) fn keep(
+        &mut self,
+        attempt: &Attempt,
+        source: RecordSource<'a>,
         place: &str,
         record: Vec<u8>,
     ) -> Result<(), TaskError> {
-        let (attempt, RecordSource { files, range, .. }) = (self.attempt, self.source);
+        let RecordSource { files, range, .. } = source;
         attempt.count(SKIPPED_RECORDS, 1);
         attempt
             .lock_log()
             .append(format!("[skipped {place} of {}]\n", range.shown_name()).as_bytes());
-        let file = match &mut skipped.file {
+        let file = match &mut self.file {
             Some(file) => file,
             // Every attempt at the task finds the same, so they share a name.
             none => none.insert(
@@ -198,6 +199,15 @@ impl<'a> Trials<'a> {
             ),
         };
         file.write(record.into())
+    }
+}
+
+/// A record of a range as messages name it.
+pub(super) fn place(range: &FileRange, index: u64, offset: u64, record: &[u8]) -> String {
+    let text = quoted(record);
+    match range.offset {
+        0 => format!("record {} (byte {offset}, {text})", index + 1),
+        _ => format!("the record at byte {offset} ({text})"),
     }
 }
 

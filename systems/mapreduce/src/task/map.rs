@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use super::bad_records::{Skipped, Trials};
 use super::checkpoint::Checkpoint;
+use super::module::map_by_module;
 use crate::api::limits::ATTEMPTS_FAILED_MAX;
 use crate::api::{BYTES_NOT_UTF8, FileRange, KeyEnd, Note, Program, Setting};
 use crate::attempt::{Attempt, Part, TaskError, TaskFiles};
@@ -13,6 +14,7 @@ use crate::program::aggregate::Aggregator;
 use crate::program::grep::MatchCounter;
 use crate::program::sort::Sorter;
 use crate::program::streaming::{self, CommandCombiner, LineSink, MapLines, Records};
+use crate::program::wasm::Sink;
 use crate::program::wordcount::WordCounter;
 use crate::program::{LineMapper, index};
 use crate::shuffle::{Collector, CollectorLimits, Combiner, SumCombiner};
@@ -51,7 +53,7 @@ fn map_for_reducers(
     output: &Path,
 ) -> Result<(), TaskError> {
     let combiner: Option<Box<dyn Combiner + '_>> = match &attempt.spec.program {
-        _ if attempt.spec.is_sort() => None,
+        _ if attempt.spec.is_sort() || attempt.spec.is_module() => None,
         _ if attempt.spec.is_on(Setting::Aggregate) => Some(Box::new(Aggregator(attempt))),
         Program::WordCount | Program::Grep { .. } => Some(Box::new(SumCombiner)),
         Program::Streaming { combiner: Some(command), .. } => {
@@ -63,6 +65,9 @@ fn map_for_reducers(
     let stop = attempt.stop.clone();
     let mut collector = Collector::new(attempt.reduces, combiner, &attempt.scratch, limits, stop);
     match &attempt.spec.program {
+        _ if attempt.spec.is_module() => {
+            map_by_module(attempt, input, files, Sink::Pairs(&mut collector))?
+        }
         _ if attempt.spec.is_sort() => map_for_sort(attempt, input, files, &mut collector)?,
         Program::WordCount => {
             let words = attempt.spec.words();
@@ -94,13 +99,16 @@ fn run_map_only(
     input: &MapInput,
     files: &dyn TaskFiles,
 ) -> Result<(), TaskError> {
-    let Program::Streaming { mapper, .. } = &attempt.spec.program else {
-        unreachable!("a valid job without reducers runs commands");
-    };
     let mut part = Part::create(attempt, files)?;
     let mut sink =
         streaming::PartLines::new(&mut part, &attempt.spec, KeyEnd::of_mapper(&attempt.spec));
-    map_by_command(attempt, input, files, mapper, &mut sink)?;
+    match &attempt.spec.program {
+        Program::Streaming { mapper, .. } => {
+            map_by_command(attempt, input, files, mapper, &mut sink)?
+        }
+        // Built-in jobs have reducers.
+        _ => map_by_module(attempt, input, files, Sink::Lines(&mut sink))?,
+    }
     attempt.count("map_output_records", sink.lines());
     let bytes = part.finish()?;
     attempt.count("output_bytes", bytes);
@@ -221,7 +229,7 @@ fn run_mapper(
     ran
 }
 
-fn source<'a>(
+pub(super) fn source<'a>(
     attempt: &'a Attempt,
     files: &'a dyn TaskFiles,
     range: &'a FileRange,
@@ -235,7 +243,7 @@ fn source<'a>(
 }
 
 /// Opens a range, and notes what its user should know about the file.
-fn open<'a>(
+pub(super) fn open<'a>(
     attempt: &Attempt,
     source: RecordSource<'a>,
     how: fn(RecordSource<'a>) -> Result<RecordReader<'a>, TaskError>,
@@ -271,7 +279,7 @@ fn name_input(error: TaskError, range: &FileRange, is_decoded: bool) -> TaskErro
 }
 
 /// How much of a split has been read.
-struct Progress<'a> {
+pub(super) struct Progress<'a> {
     attempt: &'a Attempt,
     total: u64,
     /// Bytes of the ranges before the present one.
@@ -279,11 +287,11 @@ struct Progress<'a> {
 }
 
 impl<'a> Progress<'a> {
-    fn new(attempt: &'a Attempt, input: &MapInput) -> Self {
+    pub(super) fn new(attempt: &'a Attempt, input: &MapInput) -> Self {
         Self { attempt, total: input.bytes(), before: 0 }
     }
 
-    fn note(
+    pub(super) fn note(
         &self,
         range: &FileRange,
         reader: &RecordReader<'_>,
@@ -299,7 +307,7 @@ impl<'a> Progress<'a> {
     }
 
     /// A range is read; its last line may have had no end.
-    fn end(&mut self, range: &FileRange, is_open: bool) {
+    pub(super) fn end(&mut self, range: &FileRange, is_open: bool) {
         self.attempt.count("map_input_records", u64::from(is_open));
         self.before += range.length;
         self.attempt.note_progress(self.before, self.total);

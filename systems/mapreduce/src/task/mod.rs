@@ -10,6 +10,7 @@
 mod bad_records;
 mod checkpoint;
 mod map;
+mod module;
 mod outcome;
 mod reduce;
 mod setup;

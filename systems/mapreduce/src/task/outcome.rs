@@ -79,7 +79,9 @@ pub(crate) fn report_of(error: TaskError, sources: &[MapSource]) -> Report {
             }
             false
         }
-        TaskError::Corrupt { origin: None, .. } | TaskError::Disk { .. } => false,
+        TaskError::Corrupt { origin: None, .. }
+        | TaskError::Disk { .. }
+        | TaskError::NodeMemory { .. } => false,
         TaskError::Files(error) => !error.is_retryable(),
         TaskError::TimedOut { .. }
         | TaskError::RecordTooLong { .. }

@@ -4,7 +4,7 @@ use crate::api::{Counters, KeyEnd, Program, Setting};
 use crate::attempt::{Attempt, Part, TaskError, TaskFiles, quoted};
 use crate::program::aggregate::Aggregator;
 use crate::program::streaming::{self, Layout};
-use crate::program::{index, sort};
+use crate::program::{index, sort, wasm};
 use crate::shuffle::{Merge, Sorted, SortedRecord, Source, decode_count, merge_passes};
 
 /// Records between two notes of progress.
@@ -42,6 +42,7 @@ pub(crate) fn run_reduce(
     };
     let mut part = Part::create(attempt, files)?;
     match &attempt.spec.program {
+        _ if attempt.spec.is_module() => wasm::reduce(attempt, &mut input, &mut part)?,
         _ if attempt.spec.is_sort() => copy_keys(&mut input, &mut part)?,
         _ if attempt.spec.is_index() => {
             attempt.count("output_records", index::reduce(&mut input, &mut part)?)

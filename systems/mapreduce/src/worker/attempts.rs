@@ -81,8 +81,8 @@ impl Executor {
         let output = self.folder.map_output(attempt.job, index, attempt.attempt);
         let made = match input {
             WorkOrderInput::Map(split) => {
-                // A command may take any time over a file, and the chunks of the next may move meanwhile.
-                if !attempt.spec.has_commands() {
+                // A user's code may take any time over a file, and the chunks of the next may move meanwhile.
+                if !attempt.spec.has_user_code() {
                     files.expect(&split.ranges);
                 }
                 tokio::task::spawn_blocking(move || {

@@ -223,3 +223,21 @@ fn what_was_revoked_at_the_second_site_stays_so_after_the_way_home() {
     first.must("onefold --login late kv put a 1; onefold --login link kv put a 2");
     copies(&first, "home");
 }
+
+#[test]
+fn members_run_modules_within_the_bounds_of_a_node_without_a_sandbox() {
+    let site = one_node("--tls --job-sandbox off --job-memory 64MiB");
+    add_user(&site, "bob", "member");
+    let page = include_str!("../../../../../docs/formats/job.md");
+    let module = page.split("```").find_map(|it| it.strip_prefix("wat\n")).expect("it has one");
+    site.must(&format!(
+        "echo '{module}' >job.wat; onefold fs mkdir /data; onefold fs mkdir /other
+         seq 3 | onefold fs put - /data/in; onefold fs put job.wat /other/job.wat
+         onefold user grant bob read:bucket/data write:bucket/data
+         onefold --login bob mr run job.wat /data/in /data/out --reducers 0
+         onefold fs cat /data/out/part-m-00000 | grep -x 'a batch'
+         fails onefold --login bob mr run /other/job.wat /data/in /data/no --reducers 0
+         fails onefold --login bob mr run job.wat /data/in /data/no --memory 65MiB 2>said
+         grep -e --job-memory said"
+    ));
+}

@@ -55,7 +55,7 @@ pub(crate) fn fresh_working_folder(attempt: &Attempt) -> Result<PathBuf, TaskErr
 }
 
 /// Where the attempts of a job on this node share its side files.
-pub(super) fn shared_folder(attempt: &Attempt) -> PathBuf {
+pub(crate) fn shared_folder(attempt: &Attempt) -> PathBuf {
     attempt.scratch.with_file_name("files")
 }
 

@@ -16,6 +16,6 @@ mod reporter;
 
 pub(crate) use combiner::CommandCombiner;
 pub(crate) use command::Command;
-pub(crate) use folder::{fetch_side_files, fresh_working_folder, working_folder};
+pub(crate) use folder::{fetch_side_files, fresh_working_folder, shared_folder, working_folder};
 pub(crate) use output::{LineSink, MapLines, PartLines, follow};
 pub(crate) use records::{Layout, Order, Records};
