@@ -135,10 +135,15 @@ impl<M: Mapper> Emitter<M> {
             self.owned_bytes += size_of::<M::Value>() + value.encoded(&mut self.buffer).len();
         }
         let key = key.encoded(&mut self.buffer);
-        match self.table.get_mut(key) {
-            Some(total) if !owns_memory => return combiner.combine(total, value),
-            Some(total) => combiner.combine(total, value),
-            None => self.table.insert(key, value),
+        if self.table.add(key, value, &**combiner) || owns_memory {
+            self.settle();
+        }
+    }
+
+    /// Combines the pairs that wait in the table, and passes all on if it is full.
+    fn settle(&mut self) {
+        if let Some(combiner) = &self.combiner {
+            self.table.settle(&**combiner);
         }
         if self.table.bytes() + self.owned_bytes > self.bytes_max {
             self.drain();
@@ -166,11 +171,14 @@ impl<M: Mapper> Emitter<M> {
                 position += 1;
                 host.replace_position(position);
                 mapper.map(Record { bytes: take(&mut rest, length), file, offset }, &mut self)?;
+                // A combiner that panics does so at its record.
+                self.settle();
             }
             host.replace_position(0);
             host.read(&mut batch);
         }
         mapper.finish(&mut self)?;
+        self.settle();
         self.drain();
         self.sink.flush();
         Ok(())

@@ -28,13 +28,13 @@ fn the_page_quotes_the_examples() {
 
 fn status(cluster: &LocalCluster, job: &str) -> Value {
     let said = cluster.run(&["mr", "status", job.trim(), "--output", "json"]);
-    serde_json::from_slice(&said.stdout).unwrap_or_default()
+    serde_json::from_slice::<Value>(&said.stdout).unwrap_or_default()["summary"].take()
 }
 
 /// The node whose log is the last to say that it coordinates.
 fn coordinator(cluster: &LocalCluster) -> u64 {
     let since = |id: &u64| {
-        let log = cluster.data_dir().join(format!("node{id}.log"));
+        let log = cluster.nodes[*id as usize - 1].data_dir.with_extension("log");
         let log = std::fs::read_to_string(log).expect("it has a log");
         log.lines().rfind(|line| line.contains("coordinates the jobs now")).map(str::to_owned)
     };

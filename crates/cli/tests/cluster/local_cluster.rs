@@ -13,6 +13,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(120);
 pub struct Node {
     pub id: u64,
     pub pid: u32,
+    pub data_dir: PathBuf,
     pub etcd: String,
     pub s3: String,
     pub http: String,
