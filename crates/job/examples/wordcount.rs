@@ -9,7 +9,7 @@ impl Mapper for Words {
     type Value = u64;
 
     fn map(&mut self, record: Record, out: &mut Emitter<Self>) -> Result {
-        record.text()?.split_ascii_whitespace().for_each(|word| out.emit(word, 1));
+        record.words()?.for_each(|word| out.emit(word, 1));
         Ok(())
     }
 }

@@ -11,7 +11,7 @@
 //!     type Value = u64;
 //!
 //!     fn map(&mut self, record: Record, out: &mut Emitter<Self>) -> Result {
-//!         record.text()?.split_whitespace().for_each(|word| out.emit(word, 1));
+//!         record.words()?.for_each(|word| out.emit(word, 1));
 //!         Ok(())
 //!     }
 //! }
@@ -42,6 +42,7 @@ mod reduce;
 mod shuffle;
 mod table;
 mod testing;
+mod words;
 
 pub use context::Context;
 pub use data::{Data, Decoder, Encode};

@@ -61,6 +61,15 @@ impl<'a> Record<'a> {
         })
     }
 
+    /// Its words between ASCII white space. In a module this is faster than `split_ascii_whitespace`.
+    ///
+    /// # Errors
+    /// When it is not UTF-8.
+    #[inline]
+    pub fn words(self) -> Result<impl Iterator<Item = &'a str>> {
+        self.text().map(crate::words::split)
+    }
+
     /// Its text between tabs, which is how `--columns` delivers the rows of a table.
     ///
     /// # Errors
