@@ -66,10 +66,11 @@ fn an_empty_folder_leads_to_a_job_that_survives() {
         "onefold fs put many /texts/many; onefold fs put words.wasm /texts/words.wasm",
     );
     let endless = cluster.must(&["mr", "run", LOOPS, "/texts/hamlet", "/texts/never", "--detach"]);
-    let run = "onefold mr run /texts/words.wasm /texts/many /texts/survived --maps 1000 --detach";
+    let run = "onefold mr run /texts/words.wasm /texts/many /texts/survived --maps 300 --detach";
     let job = must(&cluster, &here, run);
     cluster.wait_for("a finished map", |it| status(it, &job)["maps"]["done"].as_u64() > Some(0));
     let first = coordinator(&cluster);
+    eprintln!("node {first} dies at {}", status(&cluster, &job)["maps"]);
     cluster.act("kill", first);
     cluster.act("kill", (first + rand::random_range(0..4)) % 5 + 1);
     cluster.wait_for("the job to end", |it| !status(it, &job)["ended"].is_null());

@@ -88,7 +88,7 @@ struct Batches<'a> {
     bad: VecDeque<RecordId>,
     /// Whether each file is one record.
     is_raw: bool,
-    /// What the reader appends to a record.
+    /// What follows each record in a file of them.
     end: &'static [u8],
     /// The current range, its reader, and how many records that has read.
     range: usize,
@@ -133,6 +133,7 @@ impl<'a> Batches<'a> {
             none => none.insert(how(source)?),
         };
         let (batch, first, mut bytes) = (&mut self.batch, self.read, 0);
+        let size = source.spec.number(Setting::RecordBytes);
         while batch.len() < BATCH_BYTES {
             let start = batch.len();
             batch.extend_from_slice(&[0; HEADER_BYTES]);
@@ -152,7 +153,7 @@ impl<'a> Batches<'a> {
                 batch.truncate(start);
                 continue;
             }
-            let end = batch.len() - self.end.len();
+            let end = size.map_or(batch.len() - self.end.len(), |size| start + HEADER_BYTES + size);
             batch.truncate(end);
             let length = (end - start - HEADER_BYTES) as u32;
             batch[start..][..8].copy_from_slice(&offset.to_le_bytes());

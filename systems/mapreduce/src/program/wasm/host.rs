@@ -116,7 +116,7 @@ impl Host for TaskHost<'_, '_, '_> {
         self.or_abort(|host| {
             host.note_output(pairs)?;
             match &mut host.sink {
-                Sink::Pairs(collector) => collect(pairs, host.attempt.reduces, collector),
+                Sink::Pairs(collector) => collect(pairs, host.attempt, collector),
                 Sink::Lines(_) => {
                     Err(TaskError::user("called `emit` in a task that has to `write`"))
                 }
@@ -190,9 +190,14 @@ impl Host for TaskHost<'_, '_, '_> {
     }
 }
 
-fn collect(mut pairs: &[u8], partitions: u32, out: &mut Collector<'_>) -> Result<(), TaskError> {
+fn collect(mut pairs: &[u8], attempt: &Attempt, out: &mut Collector<'_>) -> Result<(), TaskError> {
+    let (partitions, bytes_max) = (attempt.reduces, attempt.limits.record_bytes);
     while !pairs.is_empty() {
         match take_pair(&mut pairs) {
+            Some((_, key, value)) if key.len().max(value.len()) > bytes_max => {
+                let most = bytes_max >> 20;
+                return Err(TaskError::user(format!("emitted a key or value of over {most} MiB")));
+            }
             Some((BY_HASH, key, value)) => out.emit(key, value)?,
             Some((partition, key, value)) if partition < partitions => {
                 out.emit_to(partition, key, value)?
