@@ -4,13 +4,14 @@ use std::rc::Rc;
 
 use crate::host::Host;
 use crate::reduce::{self, WritePairs};
+use crate::table::TableCombiner;
 use crate::{Combiner, Emitter, Mapper, Partitioner, Reducer, Result};
 
 /// A mapper, and what becomes of its pairs.
 #[must_use]
 pub struct Job<M: Mapper> {
     mapper: M,
-    combiner: Option<Box<dyn Combiner<M::Value>>>,
+    combiner: Option<Box<dyn TableCombiner<M::Value>>>,
     partitioner: Option<Box<dyn Partitioner<M::Key>>>,
     reducer: Option<Box<dyn Reducer<M::Key, M::Value>>>,
 }

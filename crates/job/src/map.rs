@@ -5,8 +5,8 @@ use std::rc::Rc;
 
 use crate::data::decode;
 use crate::host::{BATCH_BYTES, BY_HASH, Host, take, take_u32, take_u64};
-use crate::table::Table;
-use crate::{Combiner, Context, Data, Encode, Output, Partitioner, Result};
+use crate::table::{Table, TableCombiner};
+use crate::{Context, Data, Encode, Output, Partitioner, Result};
 
 /// Most bytes of combined pairs that a task holds back.
 const COMBINED_BYTES_MAX: u64 = 64 << 20;
@@ -101,7 +101,7 @@ impl<'a> Record<'a> {
 
 /// Takes a mapper's pairs.
 pub struct Emitter<M: Mapper> {
-    combiner: Option<Box<dyn Combiner<M::Value>>>,
+    combiner: Option<Box<dyn TableCombiner<M::Value>>>,
     table: Table<M::Value>,
     /// An estimate of what the table's values own.
     owned_bytes: usize,
@@ -113,7 +113,7 @@ pub struct Emitter<M: Mapper> {
 impl<M: Mapper> Emitter<M> {
     pub(crate) fn new(
         host: Rc<dyn Host>,
-        combiner: Option<Box<dyn Combiner<M::Value>>>,
+        combiner: Option<Box<dyn TableCombiner<M::Value>>>,
         partitioner: Option<Box<dyn Partitioner<M::Key>>>,
     ) -> Self {
         let out = Output::new(host);
@@ -152,7 +152,7 @@ impl<M: Mapper> Emitter<M> {
     /// Combines the pairs that wait in the table, and passes all on if it is full.
     fn settle(&mut self) {
         if let Some(combiner) = &self.combiner {
-            self.table.settle(&**combiner);
+            combiner.settle(&mut self.table);
         }
         if self.table.bytes() + self.owned_bytes > self.bytes_max {
             self.drain();

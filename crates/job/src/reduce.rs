@@ -4,7 +4,8 @@ use std::rc::Rc;
 
 use crate::data::decode;
 use crate::host::{Host, SAME_KEY, take, take_u32};
-use crate::{Combiner, Context, Data, Output, Result};
+use crate::table::TableCombiner;
+use crate::{Context, Data, Output, Result};
 
 /// Turns the values of each key into lines of output. Each reduce task has a reducer of its own, which gets
 /// its keys in ascending order.
@@ -95,7 +96,7 @@ pub(crate) fn run<K: Data, V: Data>(host: Rc<dyn Host>, reducer: &mut dyn Reduce
 }
 
 /// The reducer of a job that names none.
-pub(crate) struct WritePairs<V>(pub(crate) Option<Box<dyn Combiner<V>>>);
+pub(crate) struct WritePairs<V>(pub(crate) Option<Box<dyn TableCombiner<V>>>);
 
 impl<K: Data, V: Data> Reducer<K, V> for WritePairs<V> {
     fn reduce(&mut self, key: K, mut values: Values<'_, V>, out: &mut Output) -> Result {

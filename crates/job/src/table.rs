@@ -17,6 +17,17 @@ const SHORT_BYTES_MAX: usize = 16;
 /// Pairs that are looked up together.
 const WAITING_MAX: usize = 32;
 
+/// A combiner with the table's loop compiled for it, which saves an indirect call for each pair.
+pub(crate) trait TableCombiner<V>: Combiner<V> {
+    fn settle(&self, table: &mut Table<V>);
+}
+
+impl<V, C: Combiner<V>> TableCombiner<V> for C {
+    fn settle(&self, table: &mut Table<V>) {
+        table.settle(self);
+    }
+}
+
 /// Open addressing with linear probing, at most half full.
 pub(crate) struct Table<V> {
     slots: Vec<Option<Slot<V>>>,
@@ -48,7 +59,7 @@ impl<V> Table<V> {
 
     /// Takes a pair, and says whether it is time to [`settle`](Self::settle) and to check the size.
     #[inline]
-    pub(crate) fn add(&mut self, key: &[u8], value: V, combiner: &dyn Combiner<V>) -> bool {
+    pub(crate) fn add(&mut self, key: &[u8], value: V, combiner: &dyn TableCombiner<V>) -> bool {
         if key.len() > SHORT_BYTES_MAX {
             self.add_long(key, value, combiner);
             return true;
@@ -59,7 +70,7 @@ impl<V> Table<V> {
     }
 
     /// Combines the pairs that wait.
-    pub(crate) fn settle(&mut self, combiner: &dyn Combiner<V>) {
+    fn settle(&mut self, combiner: &impl Combiner<V>) {
         let mut waiting = std::mem::take(&mut self.waiting);
         // WebAssembly has no prefetch, but loads on which no branch depends serve as one.
         black_box(waiting.iter().filter(|new| self.slots[self.home(new.hash)].is_some()).count());
@@ -86,7 +97,7 @@ impl<V> Table<V> {
         self.entries = 0;
     }
 
-    fn add_long(&mut self, key: &[u8], value: V, combiner: &dyn Combiner<V>) {
+    fn add_long(&mut self, key: &[u8], value: V, combiner: &dyn TableCombiner<V>) {
         let (words, length) = (key[8..].as_chunks().0.iter().copied(), key.len() as u32);
         let hash = hash(words.map(u64::from_le_bytes).fold(length.into(), mix), ends(key));
         let at = self.find(hash, |slot| {
