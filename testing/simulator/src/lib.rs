@@ -9,7 +9,8 @@
 //! whose histories [`onefold_checker`] judges; [`raft`] is that world with one bare group. [`files`] runs
 //! what writes files: chunkservers, writers, and the work of the namespace's leader. [`buckets`] runs a
 //! namespace of several groups, between which files and buckets move. [`services`] runs
-//! a service on a pair of nodes. [`check`] leaves nothing to chance: it looks at every interleaving of a
+//! a service on a pair of nodes, and [`jobs`] the scheduler of MapReduce.
+//! [`check`] leaves nothing to chance: it looks at every interleaving of a
 //! small group, to a stated depth.
 //!
 //! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
@@ -30,6 +31,7 @@ pub mod buckets;
 pub mod check;
 pub mod cluster;
 pub mod files;
+pub mod jobs;
 pub mod raft;
 pub mod services;
 

@@ -10,7 +10,7 @@ use commands::{
     raft::RaftArgs,
     seeds::{self, SeedArgs},
 };
-use onefold_simulator::{buckets, cluster, files, services};
+use onefold_simulator::{buckets, cluster, files, jobs, services};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -76,6 +76,8 @@ enum World {
     ///     cargo run --release --bin onefold-sim -- services --simulated-seconds 5000000
     #[command(verbatim_doc_comment)]
     Services(SeedArgs),
+    /// MapReduce: jobs, workers and coordinators; attempts, fetches and commits.
+    Jobs(SeedArgs),
     /// Puts each known bug into its world and prints how many seeds it took to find it.
     Bugs {
         /// How many seeds to try for each
@@ -97,6 +99,7 @@ fn main() -> ExitCode {
         World::Files(args) => seeds::run(&files::SIMULATION, &args, 200_000),
         World::Buckets(args) => seeds::run(&buckets::SIMULATION, &args, u64::MAX),
         World::Services(args) => seeds::run(&services::SIMULATION, &args, 200_000),
+        World::Jobs(args) => seeds::run(&jobs::SIMULATION, &args, 100_000),
         World::Bugs { seeds, only } => commands::find_bugs(seeds, only.as_deref()),
     }
 }

@@ -21,8 +21,6 @@ mod workers;
 
 #[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod world;
 
 pub use names::{AttemptId, WorkerId};
 pub use policy::Policy;

@@ -44,6 +44,8 @@ pub(super) struct Done {
 #[derive(Debug, Default)]
 pub(super) struct Task {
     pub(super) done: Option<Done>,
+    /// The counters of its last result that was lost.
+    pub(super) lost_counters: Counters,
     pub(super) running: BTreeMap<AttemptId, Running>,
     /// Attempts that are over, so that a report that comes twice counts once.
     pub(super) ended: BTreeSet<AttemptId>,

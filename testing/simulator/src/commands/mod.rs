@@ -11,7 +11,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use onefold_simulator::{buckets, cluster, files, services};
+use onefold_simulator::{buckets, cluster, files, jobs, services};
 
 /// Time between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -25,6 +25,7 @@ pub(crate) fn find_bugs(seeds: u64, only: Option<&str>) -> ExitCode {
         seeds::find_bugs(&files::SIMULATION, seeds, only),
         seeds::find_bugs(&buckets::SIMULATION, seeds, only),
         seeds::find_bugs(&services::SIMULATION, seeds, only),
+        seeds::find_bugs(&jobs::SIMULATION, seeds, only),
     ];
     if found.iter().all(|(wanted, _)| *wanted == 0) {
         let known = [
@@ -34,6 +35,7 @@ pub(crate) fn find_bugs(seeds: u64, only: Option<&str>) -> ExitCode {
             seeds::names(&files::SIMULATION),
             seeds::names(&buckets::SIMULATION),
             seeds::names(&services::SIMULATION),
+            seeds::names(&jobs::SIMULATION),
         ];
         say(format_args!("there is no such bug; these are known: {}", known.concat().join(", ")));
         return ExitCode::from(2);

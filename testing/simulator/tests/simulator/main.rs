@@ -5,6 +5,7 @@ mod buckets;
 mod check;
 mod cluster;
 mod files;
+mod jobs;
 mod moves;
 mod raft;
 mod seeds;

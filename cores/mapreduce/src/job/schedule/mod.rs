@@ -509,6 +509,7 @@ impl Job {
         let Some(done) = state.done.take() else { return };
         state.ended.insert(done.attempt);
         self.counters.subtract(&done.counters);
+        self.task_mut(task).lost_counters = done.counters;
         self.maps_done -= u32::from(task.kind == TaskKind::Map);
         self.reduces_done -= u32::from(task.kind == TaskKind::Reduce);
         self.make_pending_if_idle(task);
@@ -524,9 +525,18 @@ impl Job {
         }
     }
 
-    fn end_if_complete(&mut self) {
+    /// Whether all output has its final name.
+    fn is_complete(&self) -> bool {
         let outputs = if self.reduces.is_empty() { self.maps.len() } else { self.reduces.len() };
-        if self.outputs_committed as usize == outputs {
+        self.outputs_committed as usize == outputs
+    }
+
+    fn end_if_complete(&mut self) {
+        if self.is_complete() {
+            // Map output that was lost after all reducers had fetched it is in the result.
+            for map in self.maps.iter().filter(|map| map.done.is_none()) {
+                self.counters.merge(&map.lost_counters);
+            }
             self.end(Outcome::Succeeded);
         }
     }

@@ -30,6 +30,9 @@ impl Job {
             TaskKind::Reduce => &self.reduces,
         };
         let total = tasks.len() as u32;
+        if self.is_complete() {
+            return TaskCounts { total, done: total, running: 0, permille: 1000 };
+        }
         let sum: u64 = tasks.iter().map(|task| u64::from(task.permille())).sum();
         let is_running = |task: &&Task| task.done.is_none() && !task.running.is_empty();
         TaskCounts {
@@ -41,7 +44,7 @@ impl Job {
     }
 
     /// Sums over the tasks that are done.
-    pub(crate) fn counters(&self) -> &Counters {
+    pub fn counters(&self) -> &Counters {
         &self.counters
     }
 
