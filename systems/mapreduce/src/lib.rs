@@ -7,8 +7,8 @@
 //!              … by the pure scheduler of onefold-mapreduce-core
 //! worker       who works: slots, attempts, map output for others
 //!   task       … one attempt at a time: split → lines → mapper → runs; runs → reducer → part file
-//!   input · program · shuffle
-//!   attempt    … what those three know of the attempt that they work for
+//!   input · program · shuffle · output
+//!   attempt    … what those four know of the attempt that they work for
 //!   shell      … parses users' command lines
 //! local        the same job in one process, without a cluster
 //! ```
@@ -26,8 +26,10 @@
 mod api;
 mod attempt;
 mod coordinator;
+mod hive;
 mod input;
 mod local;
+mod output;
 mod program;
 mod service;
 mod shell;

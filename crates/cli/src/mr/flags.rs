@@ -99,7 +99,7 @@ pub struct RunArgs {
     #[arg(long, value_parser = ["keep", "skip", "none"])]
     pub(super) header: Option<String>,
 
-    /// For csv and tsv: read only these columns, as one line for each row with tabs between them.
+    /// For tables: read only these columns, as one line for each row with tabs between them.
     #[arg(long, value_name = "NAME|NUMBER,…")]
     pub(super) columns: Option<String>,
 
@@ -114,6 +114,19 @@ pub struct RunArgs {
     /// What separates those fields [default: a tab].
     #[arg(short = 't', long, value_name = "TEXT")]
     pub(super) field_separator: Option<String>,
+
+    /// Store output lines as they are, or as rows with the columns of --output-columns [default: text].
+    #[arg(long, value_name = "FORMAT", value_parser = ["text", "parquet"])]
+    pub(super) output_format: Option<String>,
+
+    /// The tab-separated fields of output lines. Types: string, boolean, int, bigint, float, double,
+    /// decimal(P,S), date, timestamp, json, binary.
+    #[arg(long, value_name = "NAME[:TYPE],…")]
+    pub(super) output_columns: Option<String>,
+
+    /// Write into folders NAME=VALUE/, by these of --output-columns, or else by the first fields.
+    #[arg(long, value_name = "NAME,…")]
+    pub(super) partition_by: Option<String>,
 
     /// Compress the output: gzip, bzip2, zstd, deflate, snappy or lz4.
     #[arg(long, value_name = "CODEC")]
@@ -228,6 +241,16 @@ pub(super) enum FormatName {
     Raw,
     Csv,
     Tsv,
+    Jsonl,
+    Parquet,
+}
+
+impl FormatName {
+    /// Its name as a setting, if its records are rows.
+    pub(super) fn table(self) -> Option<String> {
+        let value = self.to_possible_value().filter(|_| !matches!(self, Self::Text | Self::Raw))?;
+        Some(value.get_name().to_owned())
+    }
 }
 
 /// A value of `--words`.

@@ -86,7 +86,6 @@ impl Submission {
         }
         if self.makes_bucket
             && let Ok(output) = spec.output.parse::<FilePath>()
-            && !output.is_bucket()
         {
             ensure_bucket(&*files, output.bucket()).await?;
         }

@@ -51,4 +51,5 @@ mod services_liveness;
 mod services_page;
 mod standby;
 mod surface;
+mod tables;
 mod torture;

@@ -8,7 +8,7 @@ use std::process::Command;
 use crate::local_cluster::LocalCluster;
 
 /// Runs a client that must succeed, and returns what it printed.
-fn must(mut command: Command) -> String {
+pub fn must(mut command: Command) -> String {
     let output = command.output().expect("the client starts");
     assert!(
         output.status.success(),

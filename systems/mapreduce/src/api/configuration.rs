@@ -36,7 +36,6 @@ enum Scope {
     CommandsAndSort,
     Modules,
     UserCode,
-    UserCodeAndSort,
 }
 
 macro_rules! settings {
@@ -77,9 +76,9 @@ settings! {
     /// What such a record ends with.
     RecordEnd: Separator, All, "stream.recordreader.end";
     /// The size of records that have no delimiter.
-    RecordBytes: Number(1, RECORD_BYTES_MAX), UserCodeAndSort, "onefold.input.record.bytes";
-    /// `csv` or `tsv`: records are rows, whose quoted fields may have line ends.
-    Table: OneOf(&["csv", "tsv"]), All, "onefold.input.table";
+    RecordBytes: Number(1, RECORD_BYTES_MAX), All, "onefold.input.record.bytes";
+    /// `csv`, `tsv`, `jsonl` or `parquet`: records are rows.
+    Table: OneOf(&["csv", "tsv", "jsonl", "parquet"]), All, "onefold.input.table";
     /// Whether to `keep` a table's header for each run of a mapper, to `skip` it, or whether there is `none`.
     Header: OneOf(&["keep", "skip", "none"]), All, "onefold.input.header";
     /// The columns of a table to read: names, or numbers from 1, with commas between.
@@ -115,6 +114,12 @@ settings! {
     /// What stands between key and value in the output.
     OutputSeparator: Text, Commands,
         "mapreduce.output.textoutputformat.separator" "mapred.textoutputformat.separator";
+    /// `parquet`: output lines are stored as its rows.
+    OutputFormat: OneOf(&["parquet"]), All, "onefold.output.format";
+    /// The fields of output lines, as in `word:string,count:bigint`.
+    OutputColumns: Text, All, "onefold.output.columns";
+    /// Those that name folders, as in `dt,country`; without `OutputColumns`, names for the first fields.
+    OutputFolders: Text, All, "onefold.output.partition.by";
     /// Whether the output is compressed.
     Compress: Flag, All, "mapreduce.output.fileoutputformat.compress" "mapred.output.compress";
     /// With what: `deflate` by default, `gzip`, `bzip2`, `zstd`, `snappy`, `lz4`, or Hadoop's class for one.
@@ -283,7 +288,6 @@ impl JobSpec {
                 Scope::CommandsAndSort => self.has_commands() || self.is_sort(),
                 Scope::Modules => self.is_module(),
                 Scope::UserCode => self.has_user_code(),
-                Scope::UserCodeAndSort => self.has_user_code() || self.is_sort(),
             };
             if !applies {
                 let kind = if self.has_user_code() { "kind of" } else { "built-in" };
@@ -296,7 +300,7 @@ impl JobSpec {
                 "the codec {codec} is not supported; take gzip, bzip2, zstd, deflate, snappy or lz4"
             ));
         }
-        self.contradiction().map(str::to_owned)
+        self.contradiction().map(str::to_owned).or_else(|| self.output_table().err())
     }
 
     fn contradiction(&self) -> Option<&'static str> {
@@ -326,9 +330,14 @@ impl JobSpec {
                 "a record reader needs both begin and end",
             ),
             (
-                count(&[Header, Columns]) > 0 && !self.has(Table),
-                "--header and --columns need --input-format csv or tsv",
+                self.has(Header) && !matches!(self.setting(Table), Some("csv" | "tsv")),
+                "--header needs --input-format csv or tsv",
             ),
+            (
+                self.has(Columns) && !self.has(Table),
+                "--columns needs --input-format csv, tsv, jsonl or parquet",
+            ),
+            (self.reads_parquet() && self.encoding().is_some(), "Parquet has no --encoding"),
             (
                 self.setting(Header) == Some("keep") && !self.has_commands(),
                 "a built-in job cannot keep the header",

@@ -12,6 +12,7 @@ mod range;
 mod settings;
 mod spec;
 mod system;
+mod table;
 mod timeline;
 mod warnings;
 
@@ -27,6 +28,7 @@ pub use settings::{InputFormat, Words};
 pub use spec::{JobSpec, Program, ShippedFile};
 pub(crate) use spec::{RESERVED_NAME, compile_pattern};
 pub use system::{JobPage, LogRequest, MapReduce, wait};
+pub(crate) use table::{Column, ColumnType, OutputTable};
 pub use timeline::{AttemptOutcome, AttemptSpan, JobTimeline};
 pub use warnings::warnings;
 pub(crate) use warnings::{

@@ -96,7 +96,7 @@ impl ClusterFiles {
 }
 
 impl TaskFiles for ClusterFiles {
-    fn open(&self, range: &FileRange) -> Result<Box<dyn InputFile + '_>, TaskError> {
+    fn open(&self, range: &FileRange) -> Result<Box<dyn InputFile>, TaskError> {
         let path: FilePath = range.file.parse()?;
         let open_now = || self.runtime.block_on(open(&self.files, &path, &range.etag));
         let reader = match self.open_ahead(range).map_or_else(open_now, Ok) {

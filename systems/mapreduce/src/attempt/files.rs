@@ -10,7 +10,7 @@ use crate::api::FileRange;
 /// Where a task reads its input and writes its output.
 pub(crate) trait TaskFiles: Send + Sync {
     /// Opens the file of a range, which must still have the range's ETag.
-    fn open(&self, range: &FileRange) -> Result<Box<dyn InputFile + '_>, TaskError>;
+    fn open(&self, range: &FileRange) -> Result<Box<dyn InputFile>, TaskError>;
 
     /// Opens a file as it is now, if it exists. Nobody's rights are checked.
     fn open_path(&self, path: &str) -> Result<Option<Box<dyn InputFile + '_>>, TaskError>;
@@ -28,7 +28,7 @@ pub(crate) trait TaskFiles: Send + Sync {
 }
 
 /// A file to read.
-pub(crate) trait InputFile: Send {
+pub(crate) trait InputFile: Send + Sync {
     /// Bytes.
     fn size(&self) -> u64;
 

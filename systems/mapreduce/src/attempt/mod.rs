@@ -2,7 +2,6 @@
 //! cancellation.
 
 mod cluster_files;
-mod encode;
 mod error;
 mod files;
 mod log;

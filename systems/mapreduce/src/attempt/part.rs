@@ -1,13 +1,11 @@
 //! An output file while it is written.
 
-use bytes::Bytes;
-
 use super::Attempt;
-use super::encode::Encoder;
 use super::error::TaskError;
-use super::files::{OutputFile, TaskFiles};
+use super::files::TaskFiles;
 use crate::api::{Codec, JobSpec, Setting, TaskName};
 use crate::job::AttemptId;
+use crate::output::{self, Writer};
 
 /// Bytes gathered before they go to the file system.
 const WRITE_BYTES: usize = 1 << 20;
@@ -17,12 +15,9 @@ pub(crate) const SKIPPED_PREFIX: &str = "_skipped-";
 
 /// Writes an output file in large pieces.
 pub(crate) struct Part<'a> {
-    file: Box<dyn OutputFile + 'a>,
+    writer: Box<dyn Writer + 'a>,
     buffer: Vec<u8>,
     attempt: &'a Attempt,
-    encoder: Encoder,
-    is_empty: bool,
-    bytes: u64,
 }
 
 impl<'a> Part<'a> {
@@ -31,17 +26,9 @@ impl<'a> Part<'a> {
         attempt: &'a Attempt,
         files: &'a dyn TaskFiles,
     ) -> Result<Self, TaskError> {
-        let file =
-            files.create(&files.temporary(&temporary_name(attempt.task, attempt.attempt)))?;
-        let encoder = Encoder::new(attempt.spec.codec()).map_err(not_compressed)?;
-        Ok(Self {
-            file,
-            buffer: Vec::with_capacity(WRITE_BYTES),
-            attempt,
-            encoder,
-            is_empty: true,
-            bytes: 0,
-        })
+        let writer =
+            output::create(attempt, files, &temporary_name(attempt.task, attempt.attempt))?;
+        Ok(Self { writer, buffer: Vec::with_capacity(WRITE_BYTES), attempt })
     }
 
     /// The buffer to append to; [`Self::flush_if_full`] is to be called every few kilobytes.
@@ -57,13 +44,7 @@ impl<'a> Part<'a> {
     /// Completes the file; its bytes.
     pub(crate) fn finish(mut self) -> Result<u64, TaskError> {
         self.flush()?;
-        // A part that is to be dropped is recognised by having no byte.
-        if !(self.is_empty && self.attempt.spec.drops_empty_parts()) {
-            let rest = std::mem::replace(&mut self.encoder, Encoder::Plain).finish();
-            self.store(rest.map_err(not_compressed)?)?;
-        }
-        self.file.finish()?;
-        Ok(self.bytes)
+        self.writer.finish()
     }
 
     fn flush(&mut self) -> Result<(), TaskError> {
@@ -72,20 +53,8 @@ impl<'a> Part<'a> {
             self.buffer.clear();
             return Ok(());
         }
-        self.is_empty = false;
-        let full = std::mem::replace(&mut self.buffer, Vec::with_capacity(WRITE_BYTES));
-        let encoded = self.encoder.encode(full).map_err(not_compressed)?;
-        self.store(encoded)
+        self.writer.write(std::mem::replace(&mut self.buffer, Vec::with_capacity(WRITE_BYTES)))
     }
-
-    fn store(&mut self, bytes: Vec<u8>) -> Result<(), TaskError> {
-        self.bytes += bytes.len() as u64;
-        if bytes.is_empty() { Ok(()) } else { self.file.write(Bytes::from(bytes)) }
-    }
-}
-
-fn not_compressed(error: std::io::Error) -> TaskError {
-    TaskError::user(format!("the output cannot be compressed: {error}"))
 }
 
 /// The name that an attempt's output has until it is committed.
@@ -95,7 +64,8 @@ pub(crate) fn temporary_name(task: TaskName, attempt: AttemptId) -> String {
 
 /// The name of a task's output file.
 pub(crate) fn final_name(spec: &JobSpec, task: TaskName) -> String {
-    let suffix = spec.codec().map_or("", Codec::suffix);
+    let suffix =
+        if spec.writes_parquet() { ".parquet" } else { spec.codec().map_or("", Codec::suffix) };
     if spec.is_on(Setting::ShortPartNames) {
         format!("part-{:05}{suffix}", task.index)
     } else {

@@ -15,7 +15,7 @@ pub(crate) struct TextFile {
 }
 
 impl TaskFiles for TextFile {
-    fn open(&self, _: &FileRange) -> Result<Box<dyn InputFile + '_>, TaskError> {
+    fn open(&self, _: &FileRange) -> Result<Box<dyn InputFile>, TaskError> {
         Ok(Box::new(Text { text: self.text.clone(), piece_bytes: self.piece_bytes }))
     }
 

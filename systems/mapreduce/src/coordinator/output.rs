@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{StreamExt, TryStreamExt};
 use onefold_files::limits::REMOVE_KEYS_MAX;
 use onefold_files::{
     Condition, CopyOptions, CreateOptions, ErrorKind, FilePath, FileSystem, FilesError,
@@ -20,12 +21,16 @@ use onefold_files::{
 };
 
 use crate::api::{COPY, JobId, JobSpec, MapReduceError, Setting, TaskName};
-use crate::attempt::{SKIPPED_PREFIX, temporary_name};
+use crate::attempt::{SKIPPED_PREFIX, final_name, temporary_name};
 use crate::input::ResultNames;
 use crate::job::AttemptId;
+use crate::output::{MANIFEST_BYTES_MAX, renames};
 
 /// Pause before something is tried again that the file system could not do.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// Files of one task that are renamed at once.
+const RENAMES: usize = 16;
 
 /// Names in one look at a folder.
 const PAGE_NAMES: usize = 1000;
@@ -46,7 +51,7 @@ pub(super) async fn remove_side_files(files: &dyn FileSystem, spec: &JobSpec) {
 pub(crate) struct OutputFolder {
     files: Arc<dyn FileSystem>,
     bucket: String,
-    /// Ends in `/`.
+    /// Ends in `/`; empty for a whole bucket.
     folder: String,
     job: JobId,
     /// Where the result is gathered if it is to replace another one; ends in `/`.
@@ -60,6 +65,8 @@ pub(super) enum Committed {
     Yes,
     /// Neither it nor the attempt's file exists.
     Lost,
+    /// Some of its files are lost. Another attempt might put the rows of the others into other folders.
+    Partly,
 }
 
 impl OutputFolder {
@@ -71,12 +78,7 @@ impl OutputFolder {
     ) -> Result<Self, MapReduceError> {
         let path: FilePath = output.parse()?;
         let folder = path.key().trim_end_matches('/');
-        if folder.is_empty() {
-            return Err(MapReduceError::invalid(format!(
-                "the output {output} is a bucket; name a folder in it, as in {output}/counts"
-            )));
-        }
-        let folder = format!("{folder}/");
+        let folder = if folder.is_empty() { String::new() } else { format!("{folder}/") };
         Ok(Self { files, bucket: path.bucket().to_owned(), folder, job, gathering: None })
     }
 
@@ -94,14 +96,13 @@ impl OutputFolder {
     }
 
     /// Whether anything is stored at the output path, other than by this job itself.
-    pub(crate) async fn exists(&self) -> Result<bool, MapReduceError> {
-        match self.files.stat(&self.bucket, self.folder.trim_end_matches('/')).await {
-            Ok(_) => return Ok(true),
-            Err(error) if error.kind() == ErrorKind::NoSuchKey => {}
-            Err(error) => return Err(error.into()),
+    pub(crate) async fn exists(&self) -> Result<bool, FilesError> {
+        if self.has_file(self.folder.trim_end_matches('/')).await? {
+            return Ok(true);
         }
         // The first key, and the first behind those of this job's.
-        let own = self.temporary();
+        // In a bucket, the files that go along with it are among them.
+        let own = if self.folder.is_empty() { "_temporary/".to_owned() } else { self.temporary() };
         for start_after in [None, Some(format!("{own}{}", char::MAX))] {
             let request = ListRequest {
                 bucket: self.bucket.clone(),
@@ -128,10 +129,14 @@ impl OutputFolder {
                 self.folder.trim_end_matches('/')
             )))
         };
-        match self.files.stat(&self.bucket, self.folder.trim_end_matches('/')).await {
-            Ok(_) => return refuse("is a file".to_owned()),
-            Err(error) if error.kind() == ErrorKind::NoSuchKey => {}
-            Err(error) => return Err(error.into()),
+        if self.has_file(self.folder.trim_end_matches('/')).await? {
+            return refuse("is a file".to_owned());
+        }
+        if self.folder.is_empty() && self.exists().await? {
+            return Err(MapReduceError::invalid(format!(
+                "its output /{} is a bucket with files, which cannot be replaced in one step; empty it, or name a folder",
+                self.bucket
+            )));
         }
         let mut request = ListRequest {
             bucket: self.bucket.clone(),
@@ -198,9 +203,28 @@ impl OutputFolder {
         if self.gathering.is_some() {
             return Ok(());
         }
+        if self.folder.is_empty() {
+            return self.remove_from_bucket().await;
+        }
         self.files.remove(&self.bucket, self.folder.trim_end_matches('/')).await?;
         let removed = self.files.remove_tree(&self.bucket, &self.folder, Removal::Undoable);
         removed.await.map(|_| ())
+    }
+
+    /// Removes only what is named like the job's files: others may have begun to use the bucket.
+    async fn remove_from_bucket(&self) -> Result<(), FilesError> {
+        let is_own = |key: &String| {
+            let mut names = key.rsplit('/');
+            names.next().is_some_and(|it| it.starts_with("part-"))
+                && names.all(|it| it.contains('='))
+        };
+        let keys = Vec::from_iter(
+            self.list(String::new()).await?.into_iter().map(|it| it.0).filter(is_own),
+        );
+        for keys in keys.chunks(REMOVE_KEYS_MAX) {
+            self.files.remove_many(&self.bucket, keys, Removal::Undoable).await?;
+        }
+        Ok(())
     }
 
     /// The path of the folder of the attempts' files; ends in `/`.
@@ -215,9 +239,20 @@ impl OutputFolder {
 
     /// Gives an attempt's file its final name, and takes the time that this needs. It may have been
     /// done before.
-    pub(super) async fn commit(&self, task: TaskName, attempt: AttemptId, name: &str) -> Committed {
+    pub(super) async fn commit(
+        &self,
+        spec: &JobSpec,
+        task: TaskName,
+        attempt: AttemptId,
+    ) -> Committed {
+        let (temporary, name) = (temporary_name(task, attempt), final_name(spec, task));
         loop {
-            match self.try_commit(&temporary_name(task, attempt), name).await {
+            let committed = if spec.has(Setting::OutputFolders) {
+                self.try_commit_folders(&temporary, &name).await
+            } else {
+                self.try_commit(&temporary, &name).await
+            };
+            match committed {
                 Ok(committed) => return committed,
                 Err(error) => {
                     tracing::warn!(job = %self.job, %task, %error, "an output file is not committed");
@@ -238,13 +273,60 @@ impl OutputFolder {
         match self.files.rename(&from, &to, Condition::Always).await {
             Ok(()) => Ok(Committed::Yes),
             Err(error) if error.kind() == ErrorKind::NoSuchKey => {
-                match self.files.stat(&self.bucket, to.key()).await {
-                    Ok(_) => Ok(Committed::Yes),
-                    Err(error) if error.kind() == ErrorKind::NoSuchKey => Ok(Committed::Lost),
-                    Err(error) => Err(error),
-                }
+                Ok(if self.has_file(to.key()).await? { Committed::Yes } else { Committed::Lost })
             }
             Err(error) => Err(error),
+        }
+    }
+
+    /// Commits the files in an attempt's manifest, which stays until the job has succeeded.
+    async fn try_commit_folders(
+        &self,
+        temporary: &str,
+        name: &str,
+    ) -> Result<Committed, FilesError> {
+        let manifest = match self.files.open(&self.bucket, &(self.temporary() + temporary)).await {
+            Err(error) if error.kind() == ErrorKind::NoSuchKey => {
+                return self.without_manifest(name).await;
+            }
+            opened => opened?,
+        };
+        let pieces: Vec<_> =
+            manifest.read(0..manifest.info().size.min(MANIFEST_BYTES_MAX)).try_collect().await?;
+        let mut commits = futures::stream::iter(renames(&pieces.concat(), temporary, name))
+            .map(|(from, to)| async move {
+                // The job's user can write the manifest.
+                match FilePath::new(&self.bucket, &format!("{}{to}", self.result())) {
+                    Ok(_) => self.try_commit(&from, &to).await,
+                    Err(_) => Ok(Committed::Lost),
+                }
+            })
+            .buffer_unordered(RENAMES);
+        let mut is_whole = true;
+        while let Some(committed) = commits.try_next().await? {
+            is_whole &= committed == Committed::Yes;
+        }
+        Ok(if is_whole { Committed::Yes } else { Committed::Partly })
+    }
+
+    /// What has become of a task's files when their manifest is gone.
+    async fn without_manifest(&self, name: &str) -> Result<Committed, FilesError> {
+        if self.gathering.is_none() && self.has_file(&format!("{}_SUCCESS", self.folder)).await? {
+            return Ok(Committed::Yes);
+        }
+        let has_any =
+            self.list(self.result().to_owned()).await?.iter().any(|(key, _)| key.ends_with(name));
+        Ok(if has_any { Committed::Partly } else { Committed::Lost })
+    }
+
+    async fn has_file(&self, key: &str) -> Result<bool, FilesError> {
+        // The output may be a whole bucket.
+        if key.is_empty() {
+            return Ok(false);
+        }
+        match self.files.stat(&self.bucket, key).await {
+            Err(error) if error.kind() == ErrorKind::NoSuchKey => Ok(false),
+            found => found.map(|_| true),
         }
     }
 
@@ -299,7 +381,10 @@ impl OutputFolder {
             self.mark(&self.folder).await?;
             return self.remove_for_good(&temporary).await;
         };
-        self.remove_for_good(&temporary).await?;
+        // A successor needs the manifests until the result is in place; they go with what it replaces.
+        if !spec.has(Setting::OutputFolders) {
+            self.remove_for_good(&temporary).await?;
+        }
         let from = FilePath::new(&self.bucket, gathering)?;
         let to = FilePath::new(&self.bucket, &self.folder)?;
         match self.files.replace(&from, &to).await {
@@ -308,7 +393,12 @@ impl OutputFolder {
             // The cluster still has the commands of the former release.
             Err(FilesError::Invalid { .. }) => self.replace_in_steps(gathering).await,
             result => result,
+        }?;
+        // If a coordinator dies here, its successor makes the result again, in a folder that nobody has marked.
+        if !self.has_file(&format!("{}_SUCCESS", self.folder)).await? && self.exists().await? {
+            self.mark(&self.folder).await?;
         }
+        Ok(())
     }
 
     /// Puts a gathered result in its place file by file. It stays whole until the end, so that this can be repeated.

@@ -62,7 +62,7 @@ enum State {
 
 /// Reads the lines that a range of a file owns.
 pub(crate) struct LineBlocks<'a> {
-    file: Box<dyn InputFile + 'a>,
+    file: Arc<dyn InputFile>,
     name: &'a str,
     reading: Reading,
     /// See [`Metered`].
@@ -133,22 +133,41 @@ impl<'a> LineBlocks<'a> {
             _ => form.decode(pieces, name, reading)?,
         };
         Ok(Self {
+            ends: form.line_end(),
+            is_decoded,
+            position,
+            mark: if span.start == 0 { form.mark() } else { 0 },
+            state,
+            carry_offset: position,
+            ..Self::of_decoded(file.into(), name, pieces, consumed, reading)
+        })
+    }
+
+    /// All lines of `pieces`, which were decoded from a file.
+    pub(super) fn of_decoded(
+        file: Arc<dyn InputFile>,
+        name: &'a str,
+        pieces: Box<dyn Pieces + 'a>,
+        consumed: Arc<AtomicU64>,
+        reading: &Reading,
+    ) -> Self {
+        Self {
             file,
             name,
             reading: *reading,
             consumed,
-            ends: form.line_end(),
-            is_decoded,
+            ends: Some(LineEnd::Feed),
+            is_decoded: true,
             pieces,
-            position,
-            mark: if span.start == 0 { form.mark() } else { 0 },
-            state,
+            position: 0,
+            mark: 0,
+            state: State::Within,
             carry: Vec::new(),
-            carry_offset: position,
+            carry_offset: 0,
             is_open: false,
             has_return: false,
             ready: VecDeque::new(),
-        })
+        }
     }
 
     /// Whether what is read differs from the bytes of the file by more than line ends.

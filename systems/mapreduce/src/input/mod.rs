@@ -6,9 +6,11 @@
 mod balance_tests;
 mod blocks;
 mod decode;
+mod json;
 mod lines;
 #[cfg(test)]
 mod lines_tests;
+mod parquet;
 pub(crate) mod pattern;
 mod records;
 #[cfg(test)]
@@ -21,6 +23,7 @@ mod text;
 
 pub use decode::decompress;
 pub(crate) use lines::LineBlock;
+pub(crate) use parquet::{EPOCH, expect_columns};
 pub(crate) use records::{RecordReader, RecordSource};
 pub(crate) use result::ResultNames;
 pub(crate) use split::{MapInput, SplitPlanner, check_splits, is_read_whole};

@@ -6,14 +6,16 @@ use std::ops::Range;
 use memchr::{memchr, memmem};
 
 use super::decode::is_splittable;
+use super::json::JsonLines;
 use super::lines::{LineBlock, LineBlocks};
+use super::parquet;
 use super::table::{ROW_BYTES_MAX, Table};
 use super::text::Reading;
 use crate::api::{FileRange, JobSpec, Setting};
 use crate::attempt::{TaskError, TaskFiles};
 
 /// Bytes of records that are gathered into a block.
-const BLOCK_BYTES: usize = 64 << 10;
+pub(super) const BLOCK_BYTES: usize = 64 << 10;
 
 /// How records are found.
 enum Framing<'a> {
@@ -21,7 +23,9 @@ enum Framing<'a> {
     Delimited(&'a [u8]),
     /// From a beginning to an end, both included.
     Between(&'a [u8], &'a [u8]),
-    Fixed(usize),
+    /// Of this size, and what a mapper reads behind each.
+    Fixed(usize, &'static [u8]),
+    Json(JsonLines<'a>),
     Rows(Box<Table>),
 }
 
@@ -83,7 +87,14 @@ impl<'a> RecordSource<'a> {
 
     /// The lines that start within some bytes of the file, with their ends as they are.
     pub(super) fn unframed(self, span: Range<u64>) -> Result<LineBlocks<'a>, TaskError> {
-        LineBlocks::open(self.files, self.range, span, &self.reading().unframed())
+        self.lines(span, &self.reading().unframed())
+    }
+
+    fn lines(self, span: Range<u64>, reading: &Reading) -> Result<LineBlocks<'a>, TaskError> {
+        if self.spec.reads_parquet() {
+            return parquet::lines(self, reading);
+        }
+        LineBlocks::open(self.files, self.range, span, reading)
     }
 
     pub(crate) fn reading(self) -> Reading {
@@ -91,10 +102,12 @@ impl<'a> RecordSource<'a> {
     }
 
     fn open(self, by_record: bool) -> Result<RecordReader<'a>, TaskError> {
-        let Self { files, spec, range, record_bytes_max: mut bytes_max } = self;
+        let Self { spec, range, record_bytes_max: mut bytes_max, .. } = self;
         let bytes = |setting| spec.setting(setting).map(str::as_bytes);
         let mut span = range.span();
-        let framing = if spec.has(Setting::Table) {
+        let framing = if spec.setting(Setting::Table) == Some("jsonl") {
+            Framing::Json(JsonLines::new(range.shown_name(), spec.setting(Setting::Columns)))
+        } else if matches!(spec.setting(Setting::Table), Some("csv" | "tsv")) {
             bytes_max = bytes_max.min(ROW_BYTES_MAX);
             Framing::Rows(Box::new(Table::open(self, &mut span)?))
         } else if let Some(size) = spec.number(Setting::RecordBytes) {
@@ -105,7 +118,8 @@ impl<'a> RecordSource<'a> {
                 )));
             }
             span = span.start.next_multiple_of(size as u64)..span.end.next_multiple_of(size as u64);
-            Framing::Fixed(size)
+            // No word or match of a built-in job spans two records.
+            Framing::Fixed(size, if spec.has_user_code() || spec.is_sort() { b"" } else { b"\n" })
         } else if let Some((begin, end)) =
             bytes(Setting::RecordBegin).zip(bytes(Setting::RecordEnd))
         {
@@ -119,11 +133,8 @@ impl<'a> RecordSource<'a> {
         let keys = Keys { end: bytes(Setting::InputKeyEnd), separator };
         let is_framed =
             by_record || !matches!(framing, Framing::Lines) || keys.end.or(separator).is_some();
-        let lines = if is_framed {
-            self.unframed(span)?
-        } else {
-            LineBlocks::open(files, range, span, &self.reading())?
-        };
+        let lines =
+            if is_framed { self.unframed(span)? } else { self.lines(span, &self.reading())? };
         let (name, buffer) = (range.shown_name(), Vec::new());
         Ok(RecordReader {
             lines,
@@ -215,14 +226,15 @@ impl RecordReader<'_> {
     fn frame(&mut self, out: &mut Vec<u8>) -> Result<Frame, String> {
         let (rest, is_last) = (&self.buffer[self.start..], self.is_last);
         let (end, end_bytes) = match &mut self.framing {
-            Framing::Lines => (memchr(self.lines.end_byte(), rest), 1),
+            Framing::Lines | Framing::Json(_) => (memchr(self.lines.end_byte(), rest), 1),
             Framing::Delimited(delimiter) => (memmem::find(rest, delimiter), delimiter.len()),
             Framing::Between(begin, end) => return between(rest, begin, end, is_last, out),
             Framing::Rows(table) => return table.frame(rest, self.offset, is_last, out),
-            Framing::Fixed(size) => {
+            Framing::Fixed(size, end) => {
                 return match rest.get(..*size) {
                     Some(record) => {
                         out.extend_from_slice(record);
+                        out.extend_from_slice(end);
                         Ok(Frame::Record(*size))
                     }
                     None if is_last => Err(format!("has only {} of {size} bytes", rest.len())),
@@ -237,8 +249,13 @@ impl RecordReader<'_> {
         if matches!(self.framing, Framing::Lines) && self.lines.is_text() && end.is_some() {
             line = line.strip_suffix(b"\r").unwrap_or(line);
         }
-        self.keys.append_line(self.offset, line, out);
-        Ok(Frame::Record(end.map_or(rest.len(), |end| end + end_bytes)))
+        let bytes = end.map_or(rest.len(), |end| end + end_bytes);
+        match &self.framing {
+            Framing::Json(_) if line.trim_ascii().is_empty() => return Ok(Frame::Gap(bytes)),
+            Framing::Json(json) => json.append(line.trim_ascii(), out)?,
+            _ => self.keys.append_line(self.offset, line, out),
+        }
+        Ok(Frame::Record(bytes))
     }
 
     /// Doubles what is unread, so that a long record is not searched again for each piece.

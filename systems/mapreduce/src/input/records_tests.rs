@@ -1,6 +1,8 @@
 //! Each input format gives the same records, wherever a file is cut.
 
 use bytes::Bytes;
+use parquet::data_type::Int32Type;
+use parquet::file::writer::SerializedFileWriter;
 
 use super::RecordSource;
 use crate::api::Setting::{self, *};
@@ -93,6 +95,78 @@ fn each_run_reads_the_header_or_only_chosen_columns() {
 }
 
 #[test]
+fn json_lines_keep_their_numbers_and_give_nested_columns() {
+    let (first, second) =
+        (r#"{"n":12345678901234567890.10,"o":{"s":"\u00e9\t"}}"#, r#"{"o":[1],"n":null}"#);
+    let text = format!("\u{feff}{first}\r\n \r\n{second}");
+    reads_at_any_cut(text.as_bytes(), &[(Table, "jsonl")], &format!("{first}\n{second}\n"));
+    let chosen = [(Table, "jsonl"), (Columns, "o.s,n")];
+    reads_at_any_cut(text.as_bytes(), &chosen, "é\\t\t12345678901234567890.10\n\\N\t\\N\n");
+    onefold_fuzz::Target::new("json-lines", [text])
+        .cases(200)
+        .run(|it| read("f", it, &chosen, usize::MAX));
+}
+
+#[test]
+fn folders_give_the_columns_that_a_file_lacks() {
+    let read =
+        |text: &str, settings| read("t/k=a%2Fb/f", text.as_bytes(), settings, usize::MAX).unwrap();
+    assert_eq!(read("{ }\n{\"k\":1}", &[(Table, "jsonl")][..]), "{\"k\":\"a/b\"}\n{\"k\":1}\n");
+    assert_eq!(read("n\n1\n", &[(Table, "csv"), (Columns, "k,n")]), "a/b\t1\n");
+}
+
+/// One column `a` with a leaf of 32 bits, in each of two row groups.
+fn parquet_file(column: &str, values: &[i32], definitions: &[i16], repetitions: &[i16]) -> Vec<u8> {
+    let schema =
+        parquet::schema::parser::parse_message_type(&format!("message m {{ {column} }}")).unwrap();
+    let mut file =
+        SerializedFileWriter::new(Vec::new(), schema.into(), Default::default()).unwrap();
+    for _ in 0..2 {
+        let mut group = file.next_row_group().unwrap();
+        let mut leaf = group.next_column().unwrap().unwrap();
+        leaf.typed::<Int32Type>()
+            .write_batch(values, Some(definitions), Some(repetitions))
+            .unwrap();
+        leaf.close().unwrap();
+        group.close().unwrap();
+    }
+    file.into_inner().unwrap()
+}
+
+const PARQUET: [(Setting, &str); 2] = [(Table, "parquet"), (Columns, "a")];
+
+#[test]
+fn lists_of_older_writers_of_parquet_read_at_any_cut() {
+    for (column, list) in [
+        ("repeated int32 a;", "[1,2]"),
+        ("required group a (LIST) { repeated int32 array; }", "[1,2]"),
+        ("required group a (LIST) { repeated group bag { required int32 x; } }", "[1,2]"),
+        (
+            "required group a (LIST) { repeated group a_tuple { required int32 x; } }",
+            r#"[{"x":1},{"x":2}]"#,
+        ),
+    ] {
+        let file = parquet_file(column, &[1, 2], &[1, 1, 0], &[0, 1, 0]);
+        reads_at_any_cut(&file, &PARQUET, &format!("{list}\n[]\n").repeat(2));
+    }
+}
+
+/// Not a fuzz target, which would count the panics of the crate's decoders although they are caught.
+#[test]
+fn damage_to_any_byte_of_parquet_is_survived_and_errors_name_the_file() {
+    let file = parquet_file("repeated int32 a;", &[1, 2], &[1, 1, 0], &[0, 1, 0]);
+    let error = |file: &[u8]| read("f", file, &PARQUET, usize::MAX).err();
+    for at in 1..file.len() {
+        assert!(error(&file[..at]).is_some(), "cut at {at}");
+        for bits in [1, 2, 0x10, 0x80, 0xff] {
+            let mut damaged = file.clone();
+            damaged[at] ^= bits;
+            assert!(error(&damaged).is_none_or(|it| it.starts_with("f cannot be read as Parquet")));
+        }
+    }
+}
+
+#[test]
 fn broken_records_are_named() {
     for (text, settings, words) in [
         ("a,b\n1,\"x\n2,y\n", &ROWS[..], "byte 4 of f has a quote that never closes"),
@@ -100,6 +174,7 @@ fn broken_records_are_named() {
         ("a,b\n1,2\n3\n", &ROWS, "byte 8 of f has 1 fields"),
         ("a,b\n", &[(Table, "csv"), (Columns, "c")], "of f has no column \"c\""),
         ("abcd", &[(RecordBytes, "3")], "byte 3 of f has only 1"),
+        ("{}\n{\"a\":", &[(Table, "jsonl")], "byte 3 of f is no JSON"),
         ("<p>a", &XML, "of f never ends"),
     ] {
         let error = whole(text, settings).expect_err(words);

@@ -14,7 +14,8 @@ pub(crate) struct ResultNames {
 impl ResultNames {
     /// Looks at a name, a folder's with a slash at its end; gives it back if no job writes it.
     pub(crate) fn add<'a>(&mut self, name: &'a str) -> Result<(), &'a str> {
-        let is_part = name.starts_with("part-") && !name.ends_with('/');
+        let is_part =
+            if name.ends_with('/') { name.contains('=') } else { name.starts_with("part-") };
         self.has_any |= !name.is_empty();
         self.has_mark |= name == "_SUCCESS" || name == "_temporary/";
         if is_part || name.is_empty() || is_hidden(name) { Ok(()) } else { Err(name) }

@@ -5,6 +5,24 @@ use std::ops::Range;
 
 use memchr::{memchr, memchr2};
 
+use crate::hive;
+
+/// A column that `--columns` names.
+pub(super) enum Chosen<T> {
+    Stored(T),
+    /// The field that the name of a folder gives.
+    Constant(Vec<u8>),
+}
+
+impl<T> Chosen<T> {
+    /// The column that is `stored` in the file, else one of that name in its path.
+    pub(super) fn find(stored: Option<T>, path: &str, name: &str) -> Option<Self> {
+        stored
+            .map(Self::Stored)
+            .or_else(|| hive::FolderColumn::field(path, name).map(Self::Constant))
+    }
+}
+
 /// Finds the fields of rows.
 pub(super) struct RowParser {
     pub(super) delimiter: u8,
@@ -98,14 +116,12 @@ impl RowParser {
     }
 
     /// Appends some values of the last row as one line with tabs between them, for tools that know no quotes.
-    pub(super) fn append_values(&self, text: &[u8], columns: &[usize], out: &mut Vec<u8>) {
-        for (place, &column) in columns.iter().enumerate() {
+    pub(super) fn append_values(&self, text: &[u8], columns: &[Chosen<usize>], out: &mut Vec<u8>) {
+        for (place, column) in columns.iter().enumerate() {
             out.extend((place > 0).then_some(b'\t'));
-            for &byte in self.value(text, column).iter() {
-                match byte {
-                    b'\t' | b'\n' | b'\r' | b'\\' => out.extend(byte.escape_ascii()),
-                    _ => out.push(byte),
-                }
+            match column {
+                Chosen::Stored(column) => hive::append_field(&self.value(text, *column), out),
+                Chosen::Constant(field) => out.extend_from_slice(field),
             }
         }
         out.push(b'\n');

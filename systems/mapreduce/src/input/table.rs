@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use super::lines::LineBlocks;
 use super::records::{Frame, RecordSource};
-use super::row::RowParser;
+use super::row::{Chosen, RowParser};
 use crate::api::Setting;
 use crate::attempt::{TaskError, quoted};
 
@@ -30,7 +30,7 @@ pub(super) struct Table {
     body: u64,
     /// The delimiter that the mapper reads, unless columns are chosen.
     delimiter: u8,
-    columns: Option<Vec<usize>>,
+    columns: Option<Vec<Chosen<usize>>>,
     /// Whether another split follows.
     is_cut: bool,
     /// The header as the mapper reads it, if it does.
@@ -109,9 +109,9 @@ impl Table {
             let named = (0..width)
                 .find(|&it| header != "none" && *parser.value(text, it) == *name.as_bytes());
             let numbered = || name.parse::<usize>().ok()?.checked_sub(1).filter(|it| *it < width);
-            named.or_else(numbered).ok_or_else(|| {
-                format!("has no column {name:?}: it is {}", quoted(&text[..first_bytes]))
-            })
+            Chosen::find(named.or_else(numbered), source.range.shown_name(), name).ok_or_else(
+                || format!("has no column {name:?}: it is {}", quoted(&text[..first_bytes])),
+            )
         };
         let columns = chosen.map(|names| names.split(',').map(column).collect()).transpose()?;
         let before_body =

@@ -85,7 +85,7 @@ const UNREADABLE: [(&[u8], &str); 20] = [
     (b"\x1f\x9d", "compressed by `compress`"),
     (b"\x89LZO\0", "compressed by lzop"),
     (b"%PDF-", "a PDF document"),
-    (b"PAR1", "a Parquet file"),
+    (b"PAR1", "a Parquet file (see --input-format parquet)"),
     (b"PARE", "an encrypted Parquet file"),
     (b"ORC", "an ORC file"),
     (b"RCF\x01", "an RCFile of Hive"),

@@ -90,7 +90,7 @@ impl DiskFiles {
 }
 
 impl TaskFiles for DiskFiles {
-    fn open(&self, range: &FileRange) -> Result<Box<dyn InputFile + '_>, TaskError> {
+    fn open(&self, range: &FileRange) -> Result<Box<dyn InputFile>, TaskError> {
         let path = Path::new(&range.file);
         let disk = |source| TaskError::disk("open", path, source);
         let file = File::open(path).map_err(disk)?;

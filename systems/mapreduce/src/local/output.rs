@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use crate::api::{JobSpec, MapReduceError};
+use crate::api::{JobSpec, MapReduceError, Setting};
 use crate::attempt::SKIPPED_PREFIX;
 use crate::input::ResultNames;
+use crate::output::renames;
 
 /// The folder of an output in the making where attempts write.
 const TEMPORARY: &str = "_temporary";
@@ -100,8 +101,19 @@ impl Output {
         self.making.join(TEMPORARY)
     }
 
-    /// Gives an attempt's file its final name.
-    pub(super) fn commit(&self, temporary: &str, name: &str) -> io::Result<()> {
+    /// Gives an attempt's files their final names.
+    pub(super) fn commit(&self, spec: &JobSpec, temporary: &str, name: &str) -> io::Result<()> {
+        if !spec.has(Setting::OutputFolders) {
+            return self.rename(temporary, name);
+        }
+        for (from, to) in renames(&fs::read(self.temporary().join(temporary))?, temporary, name) {
+            fs::create_dir_all(self.making.join(&to).with_file_name(""))?;
+            self.rename(&from, &to)?;
+        }
+        Ok(())
+    }
+
+    fn rename(&self, temporary: &str, name: &str) -> io::Result<()> {
         fs::rename(self.temporary().join(temporary), self.making.join(name))
     }
 
@@ -111,14 +123,14 @@ impl Output {
             if let Some(name) =
                 entry?.file_name().to_str().filter(|it| it.starts_with(SKIPPED_PREFIX))
             {
-                self.commit(name, name)?;
+                self.rename(name, name)?;
             }
         }
         fs::remove_dir_all(self.temporary())?;
         if spec.drops_empty_parts() {
             for entry in fs::read_dir(&self.making)? {
                 let entry = entry?;
-                if entry.metadata()?.len() == 0 {
+                if entry.file_type()?.is_file() && entry.metadata()?.len() == 0 {
                     fs::remove_file(entry.path())?;
                 }
             }

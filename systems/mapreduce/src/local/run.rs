@@ -262,11 +262,12 @@ impl LocalRun {
                 Action::Record(record) => job.recorded(record.task, record.attempt),
                 Action::Commit { task, attempt } => {
                     let name = final_name(&self.spec, task);
-                    match self.output.commit(&temporary_name(task, attempt), &name) {
+                    match self.output.commit(&self.spec, &temporary_name(task, attempt), &name) {
                         Ok(()) => job.committed(task, attempt),
                         Err(error) => {
                             let reason = format!("{name} cannot be renamed: {error}");
-                            job.commit_failed(task, attempt, reason);
+                            // Some of its files may be in place, beside which another attempt must not write.
+                            job.abort(reason);
                         }
                     }
                 }

@@ -133,6 +133,28 @@ fn sort_has_one_order_over_even_parts() {
 }
 
 #[test]
+fn no_word_spans_two_records_of_a_fixed_size() {
+    assert_eq!(
+        run("abcab abc", Program::WordCount, 1, &[(RecordBytes, "3"), (Maps, "2")]),
+        ["ab\t1\nabc\t2\n"]
+    );
+}
+
+#[test]
+fn lines_keep_their_order_within_the_folder_of_their_first_field() {
+    let input: String = (0..300).map(|it| format!("{}\t{it}\tx\n", ["../a", ""][it % 2])).collect();
+    let place = Place::new(&[("a", input.as_bytes())]);
+    for (first, folder) in ["..%2Fa", "__HIVE_DEFAULT_PARTITION__"].into_iter().enumerate() {
+        place.succeed(job(&place, cat(), 0, &[(OutputFolders, "k")]));
+        let expected: String = (first..300).step_by(2).map(|it| format!("{it}\tx\n")).collect();
+        assert_eq!(
+            fs::read_to_string(place.path(&format!("out/k={folder}/part-m-00000"))).unwrap(),
+            expected
+        );
+    }
+}
+
+#[test]
 fn index_names_each_file_of_a_word_once() {
     let place = Place::new(&[("a", b"to be\nto\n"), ("b", b"bee to\n")]);
     place.succeed(job(&place, Program::WordCount, 1, &[(Builtin, "index"), (Maps, "5")]));

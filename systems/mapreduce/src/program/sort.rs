@@ -58,7 +58,8 @@ fn sample(
                 (
                     FileRange {
                         offset: range.offset + at,
-                        length: step.min(PLACE_BYTES),
+                        // A short range would own no row group.
+                        length: if spec.reads_parquet() { step } else { step.min(PLACE_BYTES) },
                         ..range.clone()
                     },
                     1,

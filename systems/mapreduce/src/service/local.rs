@@ -53,6 +53,13 @@ impl LocalMapReduce {
         }
         // The coordinator looks again; this look tells the user at once.
         let output = OutputFolder::new(self.files.clone(), &spec.output, JobId::default())?;
+        if spec.checkpoint_folder().is_some()
+            && spec.output.parse::<onefold_files::FilePath>()?.is_bucket()
+        {
+            return Err(MapReduceError::invalid(
+                "--resumable stores tasks beside the output; name a folder in the bucket",
+            ));
+        }
         for input in &spec.input {
             find_files(self.files.as_ref(), input, &output).await?;
         }

@@ -3,7 +3,7 @@
 use crate::api::limits::RECORD_BYTES_MAX;
 use crate::api::{FileRange, JobSpec, MapReduceError, Setting};
 use crate::attempt::{TaskError, TaskFiles};
-use crate::input::{MapInput, RecordSource, check_splits};
+use crate::input::{MapInput, RecordSource, check_splits, expect_columns};
 use crate::program::sort;
 
 /// Most bytes of input that are split by their lines. Other jobs are not planned meanwhile.
@@ -18,6 +18,9 @@ pub(crate) fn set_up(
 ) -> Result<Vec<MapInput>, MapReduceError> {
     if let Some(lines) = spec.number(Setting::LinesPerMap) {
         splits = split_by_lines(spec, &splits, lines, files)?;
+    }
+    if spec.reads_parquet() {
+        expect_columns(spec, &splits, files).map_err(refusal)?;
     }
     if spec.is_sort() {
         sort::choose_boundaries(spec, &splits, reduces, files).map_err(refusal)?;

@@ -87,3 +87,17 @@ fn the_examples_of_mrjob_give_what_its_local_runner_gives() {
            same text_classifier $(ls $examples/docs-to-classify/*.txt | sed 6q)"#
     ));
 }
+
+#[test]
+fn a_user_writes_replaces_and_reads_parquet_in_folders() {
+    let said = site().must(&format!(
+        "{AS_ANN} echo a b a | onefold fs put - /user/in
+         for by in word count; do
+             onefold mr run wordcount /user/in /user/table --overwrite --output-format parquet \
+                 --output-columns word,count:int --partition-by $by >&2
+         done
+         onefold mr run sort /user/table /user/rows --input-format parquet >&2
+         hadoop fs -cat '/user/rows/part-*'"
+    ));
+    assert_eq!(said, "{\"word\":\"a\",\"count\":\"2\"}\n{\"word\":\"b\",\"count\":\"1\"}\n");
+}

@@ -25,7 +25,6 @@ use super::election::Context;
 use super::output::{Committed, OutputFolder};
 use super::records::{ACTIVE, PlanRecord};
 use crate::api::{JobId, JobSpec, JobStatus, TaskName};
-use crate::attempt::final_name;
 use crate::input::MapInput;
 use crate::job::{Action, AttemptId, AttemptName, Job, MapSource, Outcome, Scheduler, WorkerId};
 pub(super) use heartbeats::Call;
@@ -363,10 +362,10 @@ impl Term {
         let Some(job) = self.jobs.get_mut(&id) else { return };
         job.committing += 1;
         let (output, commits) = (job.output.clone(), self.commits.clone());
-        let name = final_name(&job.spec, task);
+        let spec = job.spec.clone();
         self.background.spawn(boxed(async move {
             let _permit = commits.acquire().await;
-            let committed = output.commit(task, attempt, &name).await;
+            let committed = output.commit(&spec, task, attempt).await;
             Done::Committed { job: id, task, attempt, committed }
         }));
     }
@@ -381,6 +380,9 @@ impl Term {
         if let Some(job) = self.scheduler.job_mut(id) {
             match committed {
                 Committed::Yes => job.committed(task, attempt),
+                Committed::Partly => {
+                    job.abort(format!("output files of {task} were removed while the job ran"))
+                }
                 Committed::Lost => {
                     let reason = "its output file disappeared before it was committed".to_owned();
                     job.commit_failed(task, attempt, reason);

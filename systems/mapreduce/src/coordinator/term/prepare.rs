@@ -183,7 +183,7 @@ impl Prepare {
             let reason = format!("another job is writing to {}", spec.output);
             return Err(MapReduceError::Invalid { reason }.into());
         }
-        if !output.exists().await? {
+        if !output.exists().await.map_err(MapReduceError::from)? {
             return Ok(false);
         }
         if !spec.overwrite {

@@ -1,6 +1,6 @@
 //! Results that follow each other, and input that goes on changing.
 
-use onefold_files::{AppendRequest, FileSystem};
+use onefold_files::{AppendRequest, FileSystem, ListRequest};
 
 use super::fixture::{Cluster, spec, streaming};
 use crate::{JobSpec, MapReduce, MapReduceError, Phase, Program};
@@ -58,5 +58,31 @@ async fn a_result_is_replaced_by_a_whole_one_or_not_at_all() {
     cluster.put("out/notes", "mine").await;
     let error = client.submit(all).await.expect_err("a file would be removed").to_string();
     assert!(error.contains("contains notes, which no job wrote"), "{error}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_empty_bucket_takes_a_result_in_folders() {
+    let cluster = Cluster::start(1).await;
+    cluster.put("in/a", "x\t1\ny\t2\n").await;
+    cluster.files.create_bucket("result").await.expect("created");
+    let client = cluster.client();
+    let job = |mapper| {
+        let mut job = spec(streaming(mapper, None));
+        job.configure(crate::Setting::OutputFolders, "k");
+        client.submit(JobSpec {
+            output: "/result".to_owned(),
+            reducers: Some(0),
+            overwrite: true,
+            ..job
+        })
+    };
+    for (mapper, keys) in [("exit 3", ""), ("cat", "_SUCCESS k=x/part-m-00000 k=y/part-m-00000")] {
+        cluster.wait(job(mapper).await.expect("accepted")).await;
+        let all = ListRequest { bucket: "result".to_owned(), limit: 10, ..ListRequest::default() };
+        let entries = cluster.files.list(all).await.expect("listed").entries;
+        assert_eq!(Vec::from_iter(entries.into_iter().map(|it| it.key)).join(" "), keys);
+    }
+    assert!(job("cat").await.is_err_and(|it| it.to_string().contains("a bucket with files")));
     cluster.stop().await;
 }

@@ -1,0 +1,166 @@
+//! The columns of a job whose output is a table: in Parquet, or in folders by key.
+
+use super::{Codec, JobSpec, Setting};
+
+const COLUMNS_MAX: usize = 1000;
+
+/// The type of an output column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ColumnType {
+    String,
+    Json,
+    Binary,
+    Boolean,
+    Int32,
+    Int64,
+    Float,
+    Double,
+    Decimal { precision: u8, scale: u8 },
+    Date,
+    Timestamp,
+}
+
+impl ColumnType {
+    fn named(name: &str) -> Option<Self> {
+        Some(match name.to_ascii_lowercase().as_str() {
+            "string" => Self::String,
+            "json" => Self::Json,
+            "binary" => Self::Binary,
+            "boolean" | "bool" => Self::Boolean,
+            "int" | "int32" => Self::Int32,
+            "bigint" | "int64" | "long" => Self::Int64,
+            "float" => Self::Float,
+            "double" => Self::Double,
+            "date" => Self::Date,
+            "timestamp" => Self::Timestamp,
+            other => {
+                let (precision, scale) =
+                    other.strip_prefix("decimal(")?.strip_suffix(')')?.split_once(',')?;
+                let (precision, scale) =
+                    (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
+                ((1..=38).contains(&precision) && scale <= precision)
+                    .then_some(Self::Decimal { precision, scale })?
+            }
+        })
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Column<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) kind: ColumnType,
+    /// The type as its user wrote it.
+    pub(crate) type_name: &'a str,
+}
+
+impl<'a> Column<'a> {
+    fn parse(text: &'a str) -> Result<Self, String> {
+        let (name, type_name) = text.rsplit_once(':').unwrap_or((text, "string"));
+        let (name, type_name) = (name.trim(), type_name.trim());
+        let kind = ColumnType::named(type_name).filter(|_| !name.is_empty()).ok_or_else(|| {
+            format!(
+                "{text:?} is no column; write NAME:TYPE with string, boolean, int, bigint, float, double, \
+                 decimal(P,S), date, timestamp, json or binary"
+            )
+        })?;
+        Ok(Self { name, kind, type_name })
+    }
+}
+
+/// What the fields of a job's output lines are.
+#[derive(Debug)]
+pub(crate) struct OutputTable<'a> {
+    pub(crate) columns: Vec<Column<'a>>,
+    /// Whether unnamed fields may follow.
+    pub(crate) is_open: bool,
+    /// The columns that name folders, the outermost first.
+    pub(crate) folders: Vec<usize>,
+}
+
+impl JobSpec {
+    pub(crate) fn reads_parquet(&self) -> bool {
+        self.setting(Setting::Table) == Some("parquet")
+    }
+
+    pub(crate) fn writes_parquet(&self) -> bool {
+        self.setting(Setting::OutputFormat) == Some("parquet")
+    }
+
+    /// `None` if the output is plain lines; an error if the settings do not fit together.
+    pub(crate) fn output_table(&self) -> Result<Option<OutputTable<'_>>, String> {
+        if let Some(reason) = self.output_contradiction() {
+            return Err(reason.to_owned());
+        }
+        let (named, folders) =
+            (self.setting(Setting::OutputColumns), self.setting(Setting::OutputFolders));
+        let Some(list) = named.or(folders) else { return Ok(None) };
+        let mut is_in_type = false;
+        let ends_column = |character| {
+            is_in_type = character == '(' || (is_in_type && character != ')');
+            character == ',' && !is_in_type
+        };
+        let columns = list.split(ends_column).map(Column::parse).collect::<Result<Vec<_>, _>>()?;
+        if columns.len() > COLUMNS_MAX {
+            return Err(format!("its output has more than {COLUMNS_MAX} columns"));
+        }
+        for (at, Column { name, .. }) in columns.iter().enumerate() {
+            // Spark and DuckDB ignore the case of names.
+            if columns[..at].iter().any(|it| it.name.eq_ignore_ascii_case(name)) {
+                return Err(format!("its output has the column {name:?} twice"));
+            }
+        }
+        let mut table = OutputTable { columns, is_open: named.is_none(), folders: Vec::new() };
+        for name in folders.into_iter().flat_map(|it| it.split(',')).map(str::trim) {
+            if name.starts_with(['_', '.']) {
+                return Err(format!(
+                    "readers would leave out the folders of {name:?}, which begin with _ or ."
+                ));
+            }
+            let at = table
+                .columns
+                .iter()
+                .position(|it| it.name == name)
+                .filter(|at| !table.folders.contains(at));
+            table.folders.push(at.ok_or_else(|| {
+                format!("--partition-by has {name:?} twice, or --output-columns lacks it")
+            })?);
+        }
+        if !table.is_open && table.folders.len() == table.columns.len() {
+            return Err("--partition-by leaves no column for the files".to_owned());
+        }
+        Ok(Some(table))
+    }
+
+    fn output_contradiction(&self) -> Option<&'static str> {
+        use Setting::{OutputColumns, OutputFolders, OutputSeparator, RecordBytes, Resumable};
+        let is_table = self.writes_parquet() || self.has(OutputFolders);
+        let rules = [
+            (
+                self.writes_parquet() && !self.has(OutputColumns),
+                "Parquet needs --output-columns, as in word:string,count:bigint",
+            ),
+            (
+                self.has(OutputColumns) && !is_table,
+                "--output-columns needs --output-format parquet or --partition-by",
+            ),
+            (
+                self.writes_parquet()
+                    && matches!(self.codec(), Some(Codec::Deflate | Codec::Bzip2)),
+                "Parquet is compressed with snappy, zstd, gzip or lz4",
+            ),
+            (
+                is_table && self.separator(OutputSeparator) != b"\t",
+                "the columns of its output need tabs between them",
+            ),
+            (
+                is_table && self.is_sort() && self.has(RecordBytes),
+                "sorted records of a fixed size have no columns",
+            ),
+            (
+                self.has(OutputFolders) && self.is_on(Resumable) && self.reducers == Some(0),
+                "with --partition-by, --resumable needs reducers",
+            ),
+        ];
+        rules.into_iter().find_map(|(is_broken, reason)| is_broken.then_some(reason))
+    }
+}

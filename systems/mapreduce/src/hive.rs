@@ -1,0 +1,110 @@
+//! Hive's conventions for tables: fields of a line with tabs between them, and folders named `column=value`.
+
+use std::borrow::Cow;
+use std::fmt::Write;
+
+use percent_encoding::percent_decode_str;
+
+/// The field that stands for null.
+pub(crate) const NULL: &[u8] = br"\N";
+
+/// What stands for null, and for the empty string, in the name of a folder.
+const NULL_FOLDER: &str = "__HIVE_DEFAULT_PARTITION__";
+
+/// Appends a value as a field, which has neither tabs nor line ends.
+pub(crate) fn append_field(value: &[u8], out: &mut Vec<u8>) {
+    for &byte in value {
+        match byte {
+            b'\t' | b'\n' | b'\r' | b'\\' => out.extend(byte.escape_ascii()),
+            _ => out.push(byte),
+        }
+    }
+}
+
+/// The value of a field. A backslash that begins no escape stays.
+pub(crate) fn field_value(mut field: &[u8]) -> Option<Cow<'_, [u8]>> {
+    if field == NULL {
+        return None;
+    }
+    if !field.contains(&b'\\') {
+        return Some(Cow::Borrowed(field));
+    }
+    let mut value = Vec::with_capacity(field.len());
+    loop {
+        let (byte, rest) = match field {
+            [b'\\', b't', rest @ ..] => (b'\t', rest),
+            [b'\\', b'n', rest @ ..] => (b'\n', rest),
+            [b'\\', b'r', rest @ ..] => (b'\r', rest),
+            [b'\\', b'\\', rest @ ..] => (b'\\', rest),
+            [byte, rest @ ..] => (*byte, rest),
+            [] => return Some(Cow::Owned(value)),
+        };
+        value.push(byte);
+        field = rest;
+    }
+}
+
+/// Appends `column=value`, escaped.
+pub(crate) fn append_folder(column: &str, value: &str, out: &mut String) {
+    append_escaped(column, out);
+    out.push('=');
+    append_escaped(if value.is_empty() { NULL_FOLDER } else { value }, out);
+}
+
+fn append_escaped(text: &str, out: &mut String) {
+    for character in text.chars() {
+        if character.is_ascii_control() || "\"#%'*/:=?\\{[]^".contains(character) {
+            write!(out, "%{:02X}", character as u8).expect("a string takes everything");
+        } else {
+            out.push(character);
+        }
+    }
+}
+
+/// A column whose value is in the name of a folder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct FolderColumn {
+    pub(crate) name: String,
+    pub(crate) value: Option<String>,
+}
+
+impl FolderColumn {
+    /// Those in the path of a file. Of two with one name, the inner one counts.
+    pub(crate) fn of(path: &str) -> Vec<Self> {
+        let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let folders = path.rsplit_once('/').map_or("", |(folders, _)| folders).split('/');
+        let mut columns: Vec<Self> = Vec::new();
+        for (name, value) in folders.filter_map(|it| it.split_once('=')) {
+            let name = decode(name);
+            columns.retain(|it| it.name != name);
+            columns.push(Self { name, value: (value != NULL_FOLDER).then(|| decode(value)) });
+        }
+        columns
+    }
+
+    /// The field of one of them.
+    pub(crate) fn field(path: &str, name: &str) -> Option<Vec<u8>> {
+        let mut field = Vec::new();
+        match Self::of(path).into_iter().find(|it| it.name == name)?.value {
+            Some(value) => append_field(value.as_bytes(), &mut field),
+            None => field.extend_from_slice(NULL),
+        }
+        Some(field)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn any_value_comes_back_from_a_field_and_a_folder(value in "[\\\\\t\n\rNtn/=%2F.é ]{1,8}") {
+            let (mut field, mut folder) = (Vec::new(), String::new());
+            append_field(value.as_bytes(), &mut field);
+            assert_eq!(field_value(&field).as_deref(), Some(value.as_bytes()));
+            append_folder("a=b", &value, &mut folder);
+            assert_eq!(FolderColumn::field(&format!("/t/{folder}/c=d"), "a=b"), Some(field));
+        }
+    }
+}

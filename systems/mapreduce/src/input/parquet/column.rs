@@ -1,0 +1,142 @@
+//! The entries of a leaf column in a row group: levels, and a value where these say that there is one.
+
+use parquet::column::reader::{ColumnReader, ColumnReaderImpl, get_column_reader};
+use parquet::data_type::DataType;
+use parquet::errors::Result;
+use parquet::file::metadata::ColumnChunkMetaData;
+
+use super::fault;
+use super::pages::ParquetFile;
+use super::scalar::{Meaning, Physical, Text};
+
+/// About what is decoded at once. A value keeps its whole page in memory.
+const BATCH_VALUES: i64 = 256;
+const BATCH_BYTES: i64 = 256 << 10;
+
+pub(super) struct Column {
+    values: Box<dyn Values>,
+    meaning: Meaning,
+    batch_rows: usize,
+    /// The levels of the batch; empty where all are 0.
+    definitions: Vec<i16>,
+    repetitions: Vec<i16>,
+    entries: usize,
+    next_entry: usize,
+    next_value: usize,
+}
+
+impl Column {
+    pub(super) fn open(file: &ParquetFile, chunk: &ColumnChunkMetaData, rows: i64) -> Result<Self> {
+        use ColumnReader::*;
+        let values =
+            match get_column_reader(chunk.column_descr_ptr(), file.pages(chunk, rows.try_into()?)?)
+            {
+                BoolColumnReader(it) => batch(it, |it| Physical::Boolean(*it)),
+                Int32ColumnReader(it) => batch(it, |it| Physical::Integer((*it).into())),
+                Int64ColumnReader(it) => batch(it, |it| Physical::Integer(*it)),
+                Int96ColumnReader(it) => batch(it, |it| Physical::Int96(it.data())),
+                FloatColumnReader(it) => batch(it, |it| Physical::Float(*it)),
+                DoubleColumnReader(it) => batch(it, |it| Physical::Double(*it)),
+                ByteArrayColumnReader(it) => batch(it, |it| Physical::Bytes(it.data())),
+                FixedLenByteArrayColumnReader(it) => batch(it, |it| Physical::Bytes(it.data())),
+            };
+        let batches =
+            (chunk.num_values() / BATCH_VALUES).max(chunk.uncompressed_size() / BATCH_BYTES);
+        Ok(Self {
+            values,
+            meaning: Meaning::of(chunk.column_descr()),
+            batch_rows: (rows / batches.max(1)).clamp(1, BATCH_VALUES) as usize,
+            definitions: Vec::new(),
+            repetitions: Vec::new(),
+            entries: 0,
+            next_entry: 0,
+            next_value: 0,
+        })
+    }
+
+    pub(super) fn has_next(&mut self) -> Result<bool> {
+        if self.next_entry == self.entries {
+            self.definitions.clear();
+            self.repetitions.clear();
+            self.entries =
+                self.values.read(self.batch_rows, &mut self.definitions, &mut self.repetitions)?;
+            (self.next_entry, self.next_value) = (0, 0);
+        }
+        Ok(self.entries > 0)
+    }
+
+    /// The definition level of the next entry.
+    pub(super) fn definition(&mut self) -> Result<i16> {
+        if !self.has_next()? {
+            return Err(fault("a column has fewer rows than its row group"));
+        }
+        Ok(self.definitions.get(self.next_entry).copied().unwrap_or(0))
+    }
+
+    /// Its repetition level. A batch ends with a row, so behind it that is 0.
+    pub(super) fn repetition(&self) -> i16 {
+        self.repetitions.get(self.next_entry).copied().unwrap_or(0)
+    }
+
+    /// Passes an entry that has to be undefined at this level.
+    pub(super) fn skip(&mut self, level: i16) -> Result<()> {
+        if self.definition()? >= level {
+            return Err(fault("the parts of a nested column disagree"));
+        }
+        self.next_entry += 1;
+        Ok(())
+    }
+
+    /// Appends the text of the next entry, whose [level](Self::definition) says that it has a value.
+    pub(super) fn take(&mut self, out: &mut Vec<u8>) -> Result<Text> {
+        let value = self.values.get(self.next_value).ok_or_else(|| fault("a value is missing"))?;
+        self.next_entry += 1;
+        self.next_value += 1;
+        self.meaning.append(value, out)
+    }
+}
+
+/// A batch of any physical type.
+trait Values: Send {
+    /// Replaces it with the next rows, and answers the number of their entries.
+    fn read(
+        &mut self,
+        rows: usize,
+        definitions: &mut Vec<i16>,
+        repetitions: &mut Vec<i16>,
+    ) -> Result<usize>;
+
+    fn get(&self, index: usize) -> Option<Physical<'_>>;
+}
+
+struct Batch<T: DataType> {
+    reader: ColumnReaderImpl<T>,
+    values: Vec<T::T>,
+    view: fn(&T::T) -> Physical<'_>,
+}
+
+fn batch<T: DataType>(
+    reader: ColumnReaderImpl<T>,
+    view: fn(&T::T) -> Physical<'_>,
+) -> Box<dyn Values> {
+    Box::new(Batch { reader, values: Vec::new(), view })
+}
+
+impl<T: DataType> Values for Batch<T> {
+    fn read(
+        &mut self,
+        rows: usize,
+        definitions: &mut Vec<i16>,
+        repetitions: &mut Vec<i16>,
+    ) -> Result<usize> {
+        self.values.clear();
+        Ok(self
+            .reader
+            .read_records(rows, Some(definitions), Some(repetitions), &mut self.values)?
+            .2)
+    }
+
+    fn get(&self, index: usize) -> Option<Physical<'_>> {
+        self.values.get(index).map(self.view)
+    }
+}

@@ -1,0 +1,230 @@
+//! Parquet files as lines: a JSON object for each row, or its chosen columns with tabs between them.
+//!
+//! A split owns the row groups whose middle lies in it. It fetches only the chosen columns, a page at a time.
+
+mod column;
+mod field;
+mod pages;
+mod scalar;
+mod thrift;
+
+use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use parquet::errors::{ParquetError, Result};
+use parquet::file::metadata::RowGroupMetaData;
+
+use self::field::{Assembler, Field};
+use self::pages::ParquetFile;
+pub(crate) use self::scalar::EPOCH;
+use super::json::append_member;
+use super::lines::LineBlocks;
+use super::records::{BLOCK_BYTES, RecordSource};
+use super::row::Chosen;
+use super::split::MapInput;
+use super::text::Reading;
+use crate::api::{JobSpec, Setting};
+use crate::attempt::{Pieces, TaskError, TaskFiles};
+use crate::hive::FolderColumn;
+
+/// The file with the name and the columns of a job's first input file, among those of its attempts.
+const EXPECTED: &str = "_columns";
+const EXPECTED_BYTES_MAX: u64 = 16 << 20;
+
+/// Checks a job's first file, and stores its columns for the map tasks, unless the job chooses some.
+pub(crate) fn expect_columns(
+    spec: &JobSpec,
+    splits: &[MapInput],
+    files: &dyn TaskFiles,
+) -> Result<(), TaskError> {
+    let first = splits.iter().flat_map(|split| &split.ranges).min_by_key(|it| it.shown_name());
+    let Some(range) = first else { return Ok(()) };
+    let rows = Rows::open(RecordSource { files, spec, range, record_bytes_max: 0 })?;
+    let Some(names) = rows.layout.all_names() else { return Ok(()) };
+    let mut file = files.create(&files.temporary(EXPECTED))?;
+    file.write(postcard::to_allocvec(&(rows.name, names)).expect("plain data serializes").into())?;
+    file.finish()
+}
+
+/// The rows of a range.
+pub(super) fn lines<'a>(
+    source: RecordSource<'a>,
+    reading: &Reading,
+) -> Result<LineBlocks<'a>, TaskError> {
+    let rows = Rows::open(source)?;
+    rows.check_columns(source.files)?;
+    let (file, name, consumed) = (rows.file.stored.clone(), rows.name, rows.consumed.clone());
+    Ok(LineBlocks::of_decoded(file, name, Box::new(rows), consumed, reading))
+}
+
+/// What a line consists of.
+enum Layout {
+    Object(Vec<Field>, Vec<FolderColumn>),
+    Chosen(Vec<Chosen<Field>>),
+}
+
+impl Layout {
+    fn new(fields: Vec<Field>, path: &str, chosen: Option<&str>) -> Result<Self> {
+        let Some(chosen) = chosen else {
+            let mut folders = FolderColumn::of(path);
+            folders.retain(|folder| fields.iter().all(|it| it.name != folder.name));
+            return Ok(Self::Object(fields, folders));
+        };
+        let choose = |name: &str| {
+            let numbered = || fields.get(name.parse::<usize>().ok()?.checked_sub(1)?);
+            let stored = field::find(&fields, name).or_else(numbered).cloned();
+            Chosen::find(stored, path, name).ok_or_else(|| {
+                let names = Vec::from_iter(fields.iter().map(|it| it.name.as_str())).join(", ");
+                fault(format!("it has no column {name:?}, only {names}"))
+            })
+        };
+        chosen.split(',').map(choose).collect::<Result<_>>().map(Self::Chosen)
+    }
+
+    fn all_names(&self) -> Option<BTreeSet<&str>> {
+        let Self::Object(fields, folders) = self else { return None };
+        Some(fields.iter().map(|it| &*it.name).chain(folders.iter().map(|it| &*it.name)).collect())
+    }
+
+    fn stored(&self) -> Vec<&Field> {
+        match self {
+            Self::Object(fields, _) => fields.iter().collect(),
+            Self::Chosen(chosen) => chosen
+                .iter()
+                .filter_map(|it| if let Chosen::Stored(field) = it { Some(field) } else { None })
+                .collect(),
+        }
+    }
+
+    /// Appends the next row. There is an assembler for each [stored](Self::stored) field.
+    fn append_row(&self, assemblers: &mut [Assembler], out: &mut Vec<u8>) -> Result<()> {
+        let mut assemblers = assemblers.iter_mut();
+        match self {
+            Self::Object(fields, folders) => {
+                out.push(b'{');
+                for (field, assembler) in fields.iter().zip(assemblers) {
+                    assembler.append_member(field, out)?;
+                }
+                folders.iter().for_each(|column| append_member(column, out));
+                out.push(b'}');
+            }
+            Self::Chosen(chosen) => {
+                for (place, column) in chosen.iter().enumerate() {
+                    out.extend((place > 0).then_some(b'\t'));
+                    match column {
+                        Chosen::Stored(field) => {
+                            assemblers.next().expect("one for each").append_field(field, out)?
+                        }
+                        Chosen::Constant(field) => out.extend_from_slice(field),
+                    }
+                }
+            }
+        }
+        out.push(b'\n');
+        Ok(())
+    }
+}
+
+struct Rows<'a> {
+    name: &'a str,
+    file: ParquetFile,
+    layout: Layout,
+    /// The row groups that are still to be opened.
+    groups: std::vec::IntoIter<RowGroupMetaData>,
+    /// Of the open row group.
+    assemblers: Vec<Assembler>,
+    rows_left: i64,
+    /// The share of the range that each row stands for in the task's progress.
+    row_bytes: f64,
+    rows_read: u64,
+    consumed: Arc<AtomicU64>,
+}
+
+impl<'a> Rows<'a> {
+    fn open(RecordSource { files, spec, range, .. }: RecordSource<'a>) -> Result<Self, TaskError> {
+        let (name, stored) = (range.shown_name(), files.open(range)?);
+        naming(name, || {
+            let (file, metadata) = ParquetFile::open(stored.into())?;
+            let fields = field::of_schema(metadata.file_metadata().schema())?;
+            let layout = Layout::new(fields, name, spec.setting(Setting::Columns))?;
+            let mut groups = Vec::new();
+            for group in metadata.row_groups().iter().filter(|it| it.num_rows() != 0) {
+                groups.extend(range.span().contains(&file.middle(group)?).then(|| group.clone()));
+            }
+            let rows: f64 = groups.iter().map(|it| it.num_rows() as f64).sum();
+            Ok(Self {
+                name,
+                file,
+                layout,
+                groups: groups.into_iter(),
+                assemblers: Vec::new(),
+                rows_left: 0,
+                row_bytes: range.length as f64 / rows.max(1.0),
+                rows_read: 0,
+                consumed: Arc::default(),
+            })
+        })
+    }
+
+    fn check_columns(&self, files: &dyn TaskFiles) -> Result<(), TaskError> {
+        let Some(names) = self.layout.all_names() else { return Ok(()) };
+        let path = files.temporary(EXPECTED);
+        let lost = || TaskError::input(format!("{path} was removed or changed while the job ran"));
+        let stored = files.open_path(&path)?.ok_or_else(lost)?.read_all(0..EXPECTED_BYTES_MAX)?;
+        let (first, expected): (&str, BTreeSet<&str>) =
+            postcard::from_bytes(&stored).map_err(|_| lost())?;
+        let Some(odd) = names.symmetric_difference(&expected).next() else { return Ok(()) };
+        let (with, without) =
+            if names.contains(odd) { (self.name, first) } else { (first, self.name) };
+        Err(TaskError::input(format!(
+            "{with} has the column {odd:?}, and {without} has not; choose those that all files have with --columns"
+        )))
+    }
+
+    fn next_lines(&mut self) -> Result<Option<Bytes>> {
+        let mut lines = Vec::new();
+        while lines.len() < BLOCK_BYTES {
+            if self.rows_left == 0 {
+                self.assemblers.drain(..).try_for_each(Assembler::finish)?;
+                let Some(group) = self.groups.next() else { break };
+                for field in self.layout.stored() {
+                    self.assemblers.push(Assembler::open(field, &self.file, &group)?);
+                }
+                self.rows_left = group.num_rows();
+            }
+            self.layout.append_row(&mut self.assemblers, &mut lines)?;
+            self.rows_left -= 1;
+            self.rows_read += 1;
+        }
+        self.consumed.store((self.rows_read as f64 * self.row_bytes) as u64, Ordering::Relaxed);
+        Ok((!lines.is_empty()).then(|| lines.into()))
+    }
+}
+
+impl Pieces for Rows<'_> {
+    fn next(&mut self) -> Result<Option<Bytes>, TaskError> {
+        naming(self.name, || self.next_lines())
+    }
+}
+
+fn fault(what: impl Into<String>) -> ParquetError {
+    ParquetError::General(what.into())
+}
+
+/// Names the file in an error, unless the file system is to blame. The crate's decoders panic on some damage.
+fn naming<T>(name: &str, read: impl FnOnce() -> Result<T>) -> Result<T, TaskError> {
+    let reason = match catch_unwind(AssertUnwindSafe(read)) {
+        Ok(Ok(value)) => return Ok(value),
+        Ok(Err(ParquetError::External(error))) => match error.downcast::<TaskError>() {
+            Ok(error) => return Err(*error),
+            Err(error) => error.to_string(),
+        },
+        Ok(Err(ParquetError::General(reason))) => reason,
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "it is damaged".to_owned(),
+    };
+    Err(TaskError::input(format!("{name} cannot be read as Parquet: {reason}")))
+}

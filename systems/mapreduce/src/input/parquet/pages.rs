@@ -1,0 +1,202 @@
+//! Fetches the footer and the pages of a Parquet file, in bounded memory.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::{Buf, Bytes};
+use parking_lot::Mutex;
+use parquet::basic::Compression;
+use parquet::column::page::PageReader;
+use parquet::errors::{ParquetError, Result};
+use parquet::file::metadata::{
+    ColumnChunkMetaData, ParquetMetaData, ParquetMetaDataReader, RowGroupMetaData,
+};
+use parquet::file::reader::{ChunkReader, Length, SerializedPageReader};
+
+use super::{fault, thrift};
+use crate::attempt::InputFile;
+
+/// Bytes fetched at least at once. A smaller file takes one read.
+const WINDOW_BYTES: u64 = 256 << 10;
+
+const FOOTER_BYTES_MAX: u64 = 64 << 20;
+
+/// Most bytes of a page's header, which may quote its least and its greatest value.
+const HEADER_BYTES_MAX: u64 = 16 << 20;
+
+/// Most bytes that all open columns hold: a window, a dictionary and a page each. DuckDB's pages have up to 100 MB.
+const HELD_BYTES_MAX: u64 = 512 << 20;
+
+/// What a decoded value of a dictionary takes beside its bytes.
+const ENTRY_BYTES: u64 = 32;
+
+#[derive(Clone)]
+pub(super) struct ParquetFile {
+    pub(super) stored: Arc<dyn InputFile>,
+    /// The bytes that were fetched last, and their offset.
+    window: (u64, Bytes),
+    held_bytes: Arc<AtomicU64>,
+}
+
+impl ParquetFile {
+    pub(super) fn open(stored: Arc<dyn InputFile>) -> Result<(Self, ParquetMetaData)> {
+        let size = stored.size();
+        let mut file = Self { stored, window: Default::default(), held_bytes: Arc::default() };
+        let footer_bytes = match file.fetch(size.saturating_sub(WINDOW_BYTES)..size, size)?[..] {
+            [.., a, b, c, d, b'P', b'A', b'R', b'1'] => u64::from(u32::from_le_bytes([a, b, c, d])),
+            [.., b'P', b'A', b'R', b'E'] => return Err(fault("it is encrypted")),
+            _ if file.fetch(0..size.min(4), size)? == "PAR1" => {
+                return Err(fault("its end is missing; write or copy it again"));
+            }
+            _ => {
+                return Err(fault(
+                    "it has another format; leave it out, as with --input 'FOLDER/*.parquet'",
+                ));
+            }
+        };
+        let end = size - 8;
+        if footer_bytes > end.min(FOOTER_BYTES_MAX) {
+            return Err(fault(format!(
+                "its footer is damaged, or over {} MiB long",
+                FOOTER_BYTES_MAX >> 20
+            )));
+        }
+        let footer = file.clone().fetch(end - footer_bytes..end, end)?;
+        if !thrift::is_footer(&footer) {
+            return Err(fault("its footer is damaged, or its columns are nested too deeply"));
+        }
+        Ok((file, ParquetMetaDataReader::decode_metadata(&footer)?))
+    }
+
+    /// The middle of a row group that has rows. It lies within the file, and so within exactly one split.
+    pub(super) fn middle(&self, group: &RowGroupMetaData) -> Result<u64> {
+        match (group.columns().first(), group.columns().last()) {
+            (Some(first), Some(last)) if group.num_rows() > 0 => {
+                Ok(self.span(first)?.start.midpoint(self.span(last)?.end))
+            }
+            _ => Err(fault("a row group is damaged")),
+        }
+    }
+
+    fn span(&self, chunk: &ColumnChunkMetaData) -> Result<Range<u64>> {
+        let start =
+            u64::try_from(chunk.dictionary_page_offset().unwrap_or(chunk.data_page_offset()))?;
+        let end = start + u64::try_from(chunk.compressed_size())?;
+        if end >= self.stored.size() || chunk.file_path().is_some_and(|path| !path.is_empty()) {
+            return Err(fault(format!("the column {} lies outside the file", chunk.column_path())));
+        }
+        Ok(start..end)
+    }
+
+    pub(super) fn pages(
+        &self,
+        chunk: &ColumnChunkMetaData,
+        rows: usize,
+    ) -> Result<Box<dyn PageReader>> {
+        if matches!(chunk.compression(), Compression::BROTLI(_) | Compression::LZO) {
+            return Err(fault(
+                "Brotli and LZO are not supported; write it with snappy, zstd, gzip or lz4",
+            ));
+        }
+        let reader = Chunk {
+            file: self.clone(),
+            unread: self.span(chunk)?,
+            dictionary_bytes: 0,
+            page_bytes: 0,
+        };
+        Ok(Box::new(SerializedPageReader::new(
+            Arc::new(SharedChunk(Mutex::new(reader))),
+            chunk,
+            rows,
+            None,
+        )?))
+    }
+
+    /// The bytes of a span. Nothing behind `limit` is read ahead.
+    fn fetch(&mut self, span: Range<u64>, limit: u64) -> Result<Bytes> {
+        let (offset, window) = &mut self.window;
+        if span.start < *offset || span.end > *offset + window.len() as u64 {
+            let read = self.stored.read_all(span.start..limit.min(span.end + WINDOW_BYTES));
+            (*offset, *window) =
+                (span.start, read.map_err(|it| ParquetError::External(it.into()))?.into());
+        }
+        let wanted = window.get((span.start - *offset) as usize..(span.end - *offset) as usize);
+        wanted.map(|it| window.slice_ref(it)).ok_or_else(|| fault("a page lies outside its column"))
+    }
+}
+
+/// One column of one row group.
+struct Chunk {
+    file: ParquetFile,
+    /// From the header of the next page on.
+    unread: Range<u64>,
+    /// Its shares of what the file holds.
+    dictionary_bytes: u64,
+    page_bytes: u64,
+}
+
+impl Chunk {
+    /// The header of the next page, if there is room for that page.
+    fn next_header(&mut self) -> Result<Bytes> {
+        let Range { start, end } = self.unread;
+        let mut wanted = 1 << 10;
+        let (header, size) = loop {
+            let bytes = self.file.fetch(start..end.min(start + wanted), end)?;
+            match thrift::page_size(&bytes) {
+                Some(size) => break (bytes, size),
+                None if wanted < HEADER_BYTES_MAX => wanted *= 4,
+                None => return Err(fault(format!("the page at byte {start} is damaged"))),
+            }
+        };
+        self.unread.start += size.header_bytes as u64 + size.stored_bytes;
+        let (share, bytes) = match size.dictionary {
+            Some(values) => (
+                &mut self.dictionary_bytes,
+                ENTRY_BYTES * values + size.plain_bytes.max(size.stored_bytes),
+            ),
+            None => (
+                &mut self.page_bytes,
+                WINDOW_BYTES.min(end - start) + size.stored_bytes + size.plain_bytes,
+            ),
+        };
+        self.file.held_bytes.fetch_sub(std::mem::replace(share, bytes), Ordering::Relaxed);
+        if self.file.held_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes > HELD_BYTES_MAX {
+            return Err(fault(format!(
+                "a page of each column takes over {} MiB; choose fewer with --columns, or write smaller row groups",
+                HELD_BYTES_MAX >> 20
+            )));
+        }
+        Ok(header)
+    }
+}
+
+impl Drop for Chunk {
+    fn drop(&mut self) {
+        self.file.held_bytes.fetch_sub(self.dictionary_bytes + self.page_bytes, Ordering::Relaxed);
+    }
+}
+
+struct SharedChunk(Mutex<Chunk>);
+
+impl Length for SharedChunk {
+    fn len(&self) -> u64 {
+        self.0.lock().file.stored.size()
+    }
+}
+
+impl ChunkReader for SharedChunk {
+    type T = bytes::buf::Reader<Bytes>;
+
+    /// The crate reads only headers this way. After a peek at one it asks again, and reads nothing.
+    fn get_read(&self, start: u64) -> Result<Self::T> {
+        let mut chunk = self.0.lock();
+        let header = if start == chunk.unread.start { chunk.next_header()? } else { Bytes::new() };
+        Ok(header.reader())
+    }
+
+    fn get_bytes(&self, start: u64, length: usize) -> Result<Bytes> {
+        let chunk = &mut *self.0.lock();
+        chunk.file.fetch(start..start + length as u64, chunk.unread.end)
+    }
+}

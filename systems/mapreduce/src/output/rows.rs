@@ -1,0 +1,81 @@
+//! Output lines as the rows of a table.
+
+use std::borrow::Cow;
+
+use memchr::memchr_iter;
+
+use super::Writer;
+use crate::api::{JobSpec, Setting};
+use crate::attempt::{Attempt, TaskError, quoted};
+use crate::hive;
+
+/// A [`Writer`] of whole lines, without their ends.
+pub(super) trait RowWriter {
+    fn write(&mut self, line: &[u8]) -> Result<(), TaskError>;
+
+    fn finish(self) -> Result<u64, TaskError>;
+}
+
+/// Finds the lines for a [`RowWriter`].
+pub(super) struct Rows<W> {
+    writer: W,
+    line: Vec<u8>,
+    line_bytes_max: usize,
+}
+
+impl<W> Rows<W> {
+    pub(super) fn new(attempt: &Attempt, writer: W) -> Self {
+        Self { writer, line: Vec::new(), line_bytes_max: attempt.limits.record_bytes }
+    }
+}
+
+impl<W: RowWriter> Writer for Rows<W> {
+    fn write(&mut self, bytes: Vec<u8>) -> Result<(), TaskError> {
+        let mut start = 0;
+        for end in memchr_iter(b'\n', &bytes) {
+            self.line.extend_from_slice(&bytes[start..end]);
+            // Python's `csv` ends lines with both.
+            self.writer.write(self.line.strip_suffix(b"\r").unwrap_or(&self.line))?;
+            self.line.clear();
+            start = end + 1;
+        }
+        self.line.extend_from_slice(&bytes[start..]);
+        if self.line.len() > self.line_bytes_max {
+            return Err(TaskError::too_long("a row of the output", self.line_bytes_max));
+        }
+        Ok(())
+    }
+
+    fn finish(self: Box<Self>) -> Result<u64, TaskError> {
+        assert!(self.line.is_empty(), "every program ends its last line");
+        self.writer.finish()
+    }
+}
+
+/// The `count` fields of a line. If the table `is_open`, the rest of the line may follow as one more.
+pub(super) fn fields(line: &[u8], count: usize, is_open: bool) -> Result<Vec<&[u8]>, TaskError> {
+    let mut fields: Vec<_> = line.splitn(count + 1, |byte| *byte == b'\t').collect();
+    // The shuffle puts a tab behind a line that is all key.
+    if fields.get(count).is_some_and(|rest| rest.is_empty()) {
+        fields.pop();
+    }
+    if fields.len() == count || (is_open && fields.len() > count) {
+        return Ok(fields);
+    }
+    let (found, line) = (memchr_iter(b'\t', line).count() + 1, quoted(line));
+    Err(TaskError::input(format!(
+        "the output has {count} columns, and the line {line} has {found}; put a tab between values"
+    )))
+}
+
+/// Finds the value of a field; `None` is null.
+pub(super) type Unescape = fn(&[u8]) -> Option<Cow<'_, [u8]>>;
+
+/// Text that a built-in job has found in plain lines has no escapes.
+pub(super) fn unescape(spec: &JobSpec) -> Unescape {
+    if spec.has_user_code() || spec.has(Setting::Columns) {
+        hive::field_value
+    } else {
+        |field| Some(field.into())
+    }
+}
