@@ -76,7 +76,7 @@ pub use api::{
     RecordPage, Removal, RemoveCondition, RemoveTarget, Removed, RemovedInfo, Request, Response,
     Scrub, ServerUsage, Setting, Split, SplitPage, SplitRequest, Totals, UploadInfo, UploadPage,
     Usage, VERSION_HEADER, Version, VersionEntry, VersionPage, VersionedFiles, Versioning,
-    VersionsRequest, WriteTarget, image, limits, lock, validate_bucket_name, validate_key,
+    VersionsRequest, WriteTarget, image, import, limits, lock, validate_bucket_name, validate_key,
 };
 #[cfg(feature = "node")]
 pub use chunk::{ChunkError, StoreError, StoredChunks};

@@ -4,6 +4,7 @@ pub mod content;
 mod error;
 mod groups;
 pub mod image;
+pub mod import;
 mod info;
 pub mod limits;
 pub mod lock;

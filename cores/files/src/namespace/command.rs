@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::groups::{Arrived, Declined, GroupCommand, Pin};
 use super::records::{ChunkRecord, Content, Extent};
 use crate::api::image::Load;
+use crate::api::import::Import;
 use crate::api::{
     Appended, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FilesError, FinishOptions,
     HeaderChanges, Quota, Removal, RemoveTarget, Removed, Setting, Totals, Version, Versioning,
@@ -247,6 +248,8 @@ pub enum Command {
     },
     Load(Load),
     Group(GroupCommand),
+    /// Of format level 3.
+    Import(Import),
 }
 
 /// What a command answers when it was carried out.
@@ -288,6 +291,10 @@ pub enum Reply {
     Unpinned(Vec<(ChunkId, u64)>),
     /// What a transfer has committed; nothing if it is aborted.
     Resolved(Option<Arrived>),
+    /// The steps that were not taken, by their places.
+    Imported {
+        refused: Vec<(u32, FilesError)>,
+    },
 }
 
 /// How every [`Reply::Declined`] begins: the format, `Ok`, and the number of the variant.

@@ -32,6 +32,7 @@ mod files;
 mod former;
 mod groups;
 mod image;
+mod imported;
 mod invariants;
 mod keys;
 mod layers;

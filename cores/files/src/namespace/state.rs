@@ -241,6 +241,7 @@ impl Change<'_> {
                 let reason = "the leader that decided this was replaced".to_owned();
                 Err(FilesError::Unavailable { reason }.into())
             }
+            Command::Import(import) => self.import_versions(import),
             Command::Load(load) => self.load(load),
             Command::Group(command) => self.dispatch_group(command),
             Command::Settle => Ok(Reply::Done),

@@ -69,7 +69,7 @@ pub(super) fn versions_of(
 }
 
 /// The newest in the list of a key.
-fn newest(
+pub(super) fn newest(
     view: &dyn View,
     bucket: BucketId,
     key: &str,
@@ -226,7 +226,16 @@ impl Change<'_> {
     /// Leaves no file in the tree under the key, and says which version comes now, in a bucket that
     /// has any.
     fn make_room(&mut self, bucket: &str, key: &str) -> Applied<Option<Version>> {
-        match self.bucket(bucket)?.versioning {
+        self.make_room_as(self.bucket(bucket)?.versioning, bucket, key)
+    }
+
+    pub(super) fn make_room_as(
+        &mut self,
+        versioning: Versioning,
+        bucket: &str,
+        key: &str,
+    ) -> Applied<Option<Version>> {
+        match versioning {
             Versioning::Never => {
                 self.drop_replaced(bucket, key)?;
                 Ok(None)
@@ -250,7 +259,12 @@ impl Change<'_> {
     }
 
     /// Puts a version on top of the list. A null version gets a sequence above all before it.
-    fn enter_version(&mut self, bucket: &str, key: &str, record: &VersionRecord) -> Applied<()> {
+    pub(super) fn enter_version(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        record: &VersionRecord,
+    ) -> Applied<()> {
         let sequence = match record.version {
             Version::Number(number) => number,
             Version::Null => self.next_id(),
@@ -344,7 +358,12 @@ impl Change<'_> {
     }
 
     /// Removes a version for good. If it was the latest, the one before it takes its place.
-    fn remove_version(&mut self, bucket: &str, key: &str, version: Version) -> Applied<Removed> {
+    pub(super) fn remove_version(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        version: Version,
+    ) -> Applied<Removed> {
         let gone = |existed, is_marker| Removed { existed, version: Some(version), is_marker };
         let removed = match find_version(&self.table, &self.bucket(bucket)?, key, version)? {
             None => return Ok(gone(false, false)),

@@ -8,7 +8,7 @@ mod layout;
 mod reader;
 mod writer;
 
-use onefold_cipher::Key;
+use onefold_cipher::{Key, Sectors};
 use onefold_files_core::api::{Attributes, FilesError};
 
 use crate::streams::FileWriter;
@@ -71,6 +71,11 @@ impl FileKey {
     /// The key as text.
     pub(crate) fn reveal(&self) -> String {
         self.key.reveal()
+    }
+
+    /// The cipher of a file that is encrypted as a [`WHOLE`].
+    pub fn cipher(&self) -> Sectors {
+        Sectors::new(&self.key, WHOLE)
     }
 
     /// A writer of a part, or of the [`WHOLE`], that takes plain bytes.

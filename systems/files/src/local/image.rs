@@ -1,8 +1,9 @@
-//! The access to a node's files that taking and loading a cluster image need.
+//! The access to a node's files that cluster images and imports need.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use onefold_files_core::read::keep_chunks;
+use onefold_files_core::write::confirm;
 use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_types::{ChunkId, SessionTag};
@@ -11,7 +12,8 @@ use super::LocalFiles;
 use crate::api::FilesError;
 use crate::content::Extent;
 use crate::image::Load;
-use crate::namespace::{COMMAND_CHUNKS_MAX, Command, Lookup, Query};
+use crate::import::{Import, ImportStep};
+use crate::namespace::{COMMAND_CHUNKS_MAX, Command, Lookup, Query, Reply};
 
 impl LocalFiles {
     /// Takes steps of a load, once for this tag.
@@ -20,6 +22,30 @@ impl LocalFiles {
     /// When they are refused, or the namespace does not answer.
     pub async fn load(&self, load: Load, tag: SessionTag) -> Result<(), FilesError> {
         self.commands.run_tagged(&Command::Load(load), tag).await.map(drop)
+    }
+
+    /// Takes steps of an import, once for this tag; answers those that are refused. Needs format level 3.
+    ///
+    /// # Errors
+    /// When stored bytes were lost meanwhile, the bucket takes none of them, or the namespace does not answer.
+    pub fn import(
+        &self,
+        import: Import,
+        tag: SessionTag,
+    ) -> BoxFuture<'_, Result<Vec<(u32, FilesError)>, FilesError>> {
+        Box::pin(async move {
+            let mut extents = Vec::new();
+            for (_, step) in &import.steps {
+                if let ImportStep::Put { content, .. } = step {
+                    extents.extend_from_slice(&content.extents);
+                }
+            }
+            confirm(self.host(), &extents).await?;
+            match self.commands.run_tagged(&Command::Import(import), tag).await? {
+                Reply::Imported { refused } => Ok(refused),
+                other => Err(other.unexpected()),
+            }
+        })
     }
 
     /// Has the time of grace of these chunks begin anew.

@@ -53,7 +53,11 @@ impl LocalFiles {
         self.store_for("", bytes)
     }
 
-    fn store_for<'a>(
+    /// As [`store`](Self::store), in the chunks that this bucket's group uses.
+    ///
+    /// # Errors
+    /// When too few nodes take them.
+    pub fn store_for<'a>(
         &'a self,
         bucket: &'a str,
         bytes: Bytes,

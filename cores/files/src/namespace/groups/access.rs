@@ -17,6 +17,7 @@ use super::super::state::{Applied, Change};
 use super::routes::is_elsewhere;
 use super::{Declined, GroupCommand, GroupState, IntentKind, ROOT};
 use crate::api::FilePath;
+use crate::api::import::Import;
 
 /// Changes of a bucket that its journal takes. A move that lags by more is given up.
 pub(super) const JOURNAL_ENTRIES_MAX: u64 = 10_000_000;
@@ -193,6 +194,10 @@ impl Command {
             }
             Self::RemoveVersions { bucket, targets } => {
                 let keys = targets.iter().map(|it| Access::key(bucket, &it.key).write());
+                [Access::settings(bucket)].into_iter().chain(keys).collect()
+            }
+            Self::Import(Import { bucket, steps, .. }) => {
+                let keys = steps.iter().map(|(key, _)| Access::key(bucket, key).write());
                 [Access::settings(bucket)].into_iter().chain(keys).collect()
             }
             Self::RemovePrefix { bucket, prefix, .. } => {

@@ -30,6 +30,7 @@ use super::routes::enrolled;
 use super::{Declined, GroupCommand, Item, ROOT};
 use crate::api::FilesError;
 use crate::api::image::LoadStep;
+use crate::api::import::ImportStep;
 
 /// A group's right to refer to a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,6 +111,13 @@ impl Command {
             }
             Self::Append { extents, .. } | Self::WriteAt { extents, .. } => visit(extents),
             Self::Relocate { moves, .. } => moves.iter().for_each(|(_, to)| visit(to)),
+            Self::Import(import) => {
+                for (_, step) in &import.steps {
+                    if let ImportStep::Put { content, .. } = step {
+                        visit(&content.extents);
+                    }
+                }
+            }
             Self::Load(load) => {
                 for step in &load.steps {
                     if let LoadStep::Put(_, version) = step {

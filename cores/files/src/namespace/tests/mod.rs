@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod flat;
+mod imported;
 mod load;
 mod model;
 mod steps;

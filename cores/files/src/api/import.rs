@@ -1,0 +1,82 @@
+//! Versions that come from another S3 store, with the times and ETags that they have there.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use md5::{Digest, Md5};
+use onefold_types::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::content::Content;
+use super::{Attributes, FileInfo, Version};
+use crate::etag::hexadecimal;
+
+/// `SEAL ORIGIN` among the headers of an imported file. The seal is a digest of its key, time and ETag, so a file
+/// that is copied, renamed or written to no longer counts as imported.
+const ORIGIN_HEADER: &str = "x-onefold-origin";
+
+/// Changes of one bucket. Each is made or refused by itself, in this order.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Import {
+    /// The bucket.
+    pub bucket: String,
+    /// Whether new versions get the bucket's default retention: they do unless the source has object lock itself.
+    pub locks_by_default: bool,
+    /// Each with its key.
+    pub steps: Vec<(String, ImportStep)>,
+}
+
+/// What identifies a version in both stores.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Identity {
+    /// When it was made.
+    pub modified: Timestamp,
+    /// None for a delete marker.
+    pub etag: Option<String>,
+    /// Whether it is the null version.
+    pub is_null: bool,
+}
+
+/// One change of a key. The order of the variants is the format of the log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ImportStep {
+    /// Adds the latest version.
+    Put {
+        /// Only if this is the latest now.
+        after: Option<Identity>,
+        /// What it is.
+        identity: Identity,
+        /// Empty for a delete marker.
+        attributes: Attributes,
+        /// Where its bytes are.
+        content: Content,
+    },
+    /// Makes a version the latest again, under a new number, after an older one has arrived late.
+    Promote {
+        /// Only if this is the latest now.
+        after: Option<Identity>,
+        /// Which.
+        version: Version,
+    },
+    /// Sets headers of a version, or removes them.
+    Amend(Version, Identity, super::HeaderChanges),
+    /// Removes a version.
+    Remove(Version, Identity),
+}
+
+fn seal(key: &str, modified: Timestamp, etag: &str) -> String {
+    hexadecimal(&Md5::digest(format!("{} {etag} {key}", modified.0))[..6])
+}
+
+/// The header that marks a file as imported. `origin` is the importer's name for it.
+pub fn origin_header(key: &str, identity: &Identity, origin: &str) -> (String, String) {
+    let seal = seal(key, identity.modified, identity.etag.as_deref().unwrap_or_default());
+    (ORIGIN_HEADER.into(), format!("{seal} {origin}"))
+}
+
+/// Where a file was imported from; none for one that was written here.
+pub fn origin<'a>(key: &str, info: &'a FileInfo) -> Option<&'a str> {
+    let (found, origin) = info.attributes.headers.get(ORIGIN_HEADER)?.split_once(' ')?;
+    (found == seal(key, info.modified, &info.etag)).then_some(origin)
+}
