@@ -59,9 +59,10 @@ impl Leaf {
         Some(Self { normalized, normalized_tbs, signed_tbs })
     }
 
-    /// Whether it is a client's, valid now, and issued under one of the roots.
-    pub(crate) fn verify_client(
+    /// Whether it is for this usage, valid now, and issued under one of the roots.
+    pub(crate) fn verify(
         &self,
+        usage: KeyUsage,
         chain: &[CertificateDer<'_>],
         roots: &[TrustAnchor<'_>],
         now: UnixTime,
@@ -69,7 +70,7 @@ impl Leaf {
         let algorithms = PROVIDER.signature_verification_algorithms.all.iter();
         let algorithms: Vec<_> = algorithms.map(|it| OverOriginal(*it, self)).collect();
         let algorithms: Vec<_> = algorithms.iter().map(|it| it as _).collect();
-        let (leaf, usage) = (EndEntityCert::try_from(&self.normalized), KeyUsage::client_auth());
+        let leaf = EndEntityCert::try_from(&self.normalized);
         leaf.and_then(|it| {
             it.verify_for_usage(&algorithms, roots, chain, now, usage, None, None).map(drop)
         })

@@ -44,3 +44,4 @@ pub use stall::StallGuard;
 pub use stream::Stream;
 pub use subject::subject_of_pem;
 pub use token::Token;
+pub use verifiers::external_client;

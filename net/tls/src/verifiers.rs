@@ -1,17 +1,19 @@
-//! Two checks beyond the library's. Both leave chains and signatures to it.
+//! Checks beyond the library's. All leave chains and signatures to it.
 
 use std::sync::Arc;
 
-use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
-    SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, Error, OtherError,
+    RootCertStore, SignatureScheme,
 };
 use sha2::{Digest, Sha256};
+use webpki::KeyUsage;
 
 use crate::certificate::Certificate;
 use crate::keys::PROVIDER;
@@ -70,6 +72,38 @@ impl ServerCertVerifier for Pinned {
     signatures!(verify_tls12_signature, verify_tls13_signature);
 }
 
+/// The configuration of a client of servers outside the cluster. As with OpenSSL, one of the `roots` may be the
+/// server's own self-signed certificate, also if that is marked as an authority.
+pub fn external_client(roots: RootCertStore) -> ClientConfig {
+    ClientConfig::builder_with_provider(PROVIDER.clone())
+        .with_safe_default_protocol_versions()
+        .expect("the provider has cipher suites for each version")
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(External(roots)))
+        .with_no_client_auth()
+}
+
+#[derive(Debug)]
+struct External(RootCertStore);
+
+impl ServerCertVerifier for External {
+    fn verify_server_cert(
+        &self,
+        server: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let leaf = Leaf::parse(server)?;
+        leaf.verify(KeyUsage::server_auth(), chain, &self.0.roots, now)?;
+        verify_server_name(&ParsedCertificate::try_from(&leaf.normalized)?, name)?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    signatures!(verify_tls12_signature, verify_tls13_signature);
+}
+
 /// Asks the authenticator within the handshake, so that any client is told why it is refused.
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
@@ -101,7 +135,7 @@ impl ClientCertVerifier for ClientVerifier {
         {
             return Err(CertificateError::Other(OtherError(Arc::new(RsaKeySize(bits)))).into());
         }
-        Leaf::parse(client)?.verify_client(chain, &self.roots.roots, now)?;
+        Leaf::parse(client)?.verify(KeyUsage::client_auth(), chain, &self.roots.roots, now)?;
         let subject = subject_of(client).ok_or(CertificateError::BadEncoding)?;
         self.authenticator.authenticate(&subject).ok_or(CertificateError::Revoked)?;
         Ok(ClientCertVerified::assertion())
