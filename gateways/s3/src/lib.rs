@@ -41,6 +41,7 @@ mod forms;
 mod front;
 mod gateway;
 mod health;
+pub mod import;
 mod ingest;
 mod lifecycle;
 mod object_ownership;

@@ -26,6 +26,11 @@ const DAYS_MAX: u64 = 36_500;
 /// How often a change starts again because another one came between.
 const ATTEMPTS_MAX: usize = 4;
 
+pub(crate) fn bucket_lock(configuration: ObjectLockConfiguration) -> S3Result<BucketLock> {
+    let retention = configuration.rule.and_then(|rule| rule.default_retention);
+    Ok(BucketLock { default: retention.map(default_lock).transpose()? })
+}
+
 fn default_lock(retention: DefaultRetention) -> S3Result<DefaultLock> {
     let DefaultRetention { days, mode, years } = retention;
     let mode = mode.ok_or_else(|| s3_error!(MalformedXML, "DefaultRetention needs a Mode"))?;
@@ -239,9 +244,7 @@ pub(super) async fn put_object_lock_configuration(
             "versioning must be 'Enabled' on the bucket to apply an Object Lock configuration"
         ));
     }
-    let retention = asked.rule.and_then(|rule| rule.default_retention);
-    let default = retention.map(default_lock).transpose()?;
-    let setting = BucketLock { default };
+    let setting = bucket_lock(asked)?;
     settings::store(&*gateway.files, &input.bucket, Setting::ObjectLock, Some(&setting)).await?;
     Ok(S3Response::new(PutObjectLockConfigurationOutput::default()))
 }

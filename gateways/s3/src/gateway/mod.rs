@@ -33,6 +33,10 @@ use onefold_files::{Setting, VersionedFiles};
 use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result};
 
+pub(crate) use self::lock::bucket_lock;
+pub(crate) use self::policy::check_policy;
+pub(crate) use self::public_access::public_access;
+pub(crate) use self::tagging::bucket_tags;
 use crate::admission::Admission;
 use crate::credentials::AccessKeys;
 use crate::errors::from_files;

@@ -1,14 +1,14 @@
 //! The policy of a bucket: set and shown here, applied by [`crate::access`].
 
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
-use onefold_files::Setting;
+use onefold_files::{Setting, VersionedFiles};
 use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
 use super::Gateway;
 use crate::acl::{Account, PublicAccess};
 use crate::errors::from_files;
-use crate::{policy, settings};
+use crate::{AccessKeys, policy, settings};
 
 impl Gateway {
     /// The policy as it was given, and understood.
@@ -53,12 +53,25 @@ pub(super) async fn put_bucket_policy(
     request: S3Request<PutBucketPolicyInput>,
 ) -> S3Result<S3Response<PutBucketPolicyOutput>> {
     let PutBucketPolicyInput { bucket, policy: text, .. } = request.input;
-    let policy = policy::Policy::of_bucket(&text, &bucket)
+    check_policy(&*gateway.files, &*gateway.credentials, &bucket, &text).await?;
+    let set = gateway.files.set_setting(&bucket, Setting::Policy, Some(text.into())).await;
+    set.map_err(|error| from_files(&error))?;
+    Ok(S3Response::new(PutBucketPolicyOutput::default()))
+}
+
+/// Refuses a policy that the bucket cannot be given.
+pub(crate) async fn check_policy(
+    files: &dyn VersionedFiles,
+    credentials: &dyn AccessKeys,
+    bucket: &str,
+    text: &str,
+) -> S3Result<()> {
+    let policy = policy::Policy::of_bucket(text, bucket)
         .map_err(|error| S3Error::with_message(S3ErrorCode::MalformedPolicy, error.to_string()))?;
-    if policy.needs_level_3() && !gateway.credentials.is_at_level_3().await {
+    if policy.needs_level_3() && !credentials.is_at_level_3().await {
         return Err(s3_error!(MalformedPolicy, "{}", policy::Policy::NEEDS_LEVEL_3));
     }
-    let accounts = gateway.credentials.accounts().await;
+    let accounts = credentials.accounts().await;
     let accounts = accounts.map_err(|error| s3_error!(ServiceUnavailable, "{error}"))?;
     let first = Account::default();
     let is_known = |name: &str| {
@@ -72,15 +85,12 @@ pub(super) async fn put_bucket_policy(
              --account` makes one"
         ));
     }
-    let access: Option<PublicAccess> =
-        settings::load(&*gateway.files, &bucket, Setting::PublicAccess).await?;
+    let access: Option<PublicAccess> = settings::load(files, bucket, Setting::PublicAccess).await?;
     if policy.is_public() && access.is_some_and(|access| access.blocks_policies()) {
         return Err(s3_error!(
             AccessDenied,
             "the policy lets anybody in, which the bucket's public access block prevents"
         ));
     }
-    let set = gateway.files.set_setting(&bucket, Setting::Policy, Some(text.into())).await;
-    set.map_err(|error| from_files(&error))?;
-    Ok(S3Response::new(PutBucketPolicyOutput::default()))
+    Ok(())
 }

@@ -38,12 +38,16 @@ pub(super) async fn put_public_access_block(
 ) -> S3Result<S3Response<PutPublicAccessBlockOutput>> {
     let PutPublicAccessBlockInput { bucket, public_access_block_configuration: asked, .. } =
         request.input;
-    let access = PublicAccess {
+    let access = public_access(&asked);
+    settings::store(&*gateway.files, &bucket, Setting::PublicAccess, Some(&access)).await?;
+    Ok(S3Response::new(PutPublicAccessBlockOutput::default()))
+}
+
+pub(crate) fn public_access(asked: &PublicAccessBlockConfiguration) -> PublicAccess {
+    PublicAccess {
         block_acls: asked.block_public_acls.unwrap_or_default(),
         ignore_acls: asked.ignore_public_acls.unwrap_or_default(),
         block_policies: asked.block_public_policy.unwrap_or_default(),
         restrict_buckets: asked.restrict_public_buckets.unwrap_or_default(),
-    };
-    settings::store(&*gateway.files, &bucket, Setting::PublicAccess, Some(&access)).await?;
-    Ok(S3Response::new(PutPublicAccessBlockOutput::default()))
+    }
 }

@@ -98,7 +98,7 @@ pub(super) async fn get_bucket_tagging(
 ///
 /// # Errors
 /// `InvalidTag`, `MalformedXML`.
-pub(super) fn bucket_tags(set: Vec<Tag>) -> S3Result<Bytes> {
+pub(crate) fn bucket_tags(set: Vec<Tag>) -> S3Result<Bytes> {
     let tags = Tags::from_set(set, BUCKET_TAGS_MAX)?.0.into_iter();
     let lines: String = tags.map(|(key, value)| format!("{key}\t{value}\n")).collect();
     Ok(lines.into())
