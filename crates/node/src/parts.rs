@@ -141,6 +141,7 @@ impl Parts {
         recovery.images.register(&mut router);
         recovery.backups.register(&mut router);
         recovery.standby.register(&mut router);
+        onefold_import::server::register(systems.files.files(), self.access.for_s3(), &mut router);
 
         status::register(&monitoring.local, &self.placement, &mut router);
         monitoring.details.register(&mut router);

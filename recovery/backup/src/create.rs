@@ -12,7 +12,7 @@ use crate::lock::{Lock, Purpose};
 use crate::piece::{PackId, Piece};
 use crate::repository::{BACKUPS, DAMAGED, PACKS, UNFINISHED};
 use crate::writer::Writer;
-use crate::{Backup, BackupName, Error, Meter, Repository};
+use crate::{Backup, BackupName, Error, Meter, Repository, take_over};
 
 /// Checkpoints of earlier attempts that are looked at.
 const CHECKPOINTS_MAX: usize = 8;
@@ -119,7 +119,7 @@ impl Repository {
                 let name = BackupName::after(self.names(BACKUPS).await?.pop());
                 let known = match options.is_full {
                     true => Index::default(),
-                    false => self.known(image.cluster, &checkpoints).await?,
+                    false => self.known(source, &checkpoints).await?,
                 };
                 meter.begin(size(image));
                 let backup =
@@ -139,17 +139,26 @@ impl Repository {
     }
 
     /// What need not be stored again.
-    async fn known(&self, cluster: ClusterId, checkpoints: &[BackupName]) -> Result<Index, Error> {
+    async fn known(&self, source: &dyn Source, checkpoints: &[BackupName]) -> Result<Index, Error> {
         let mut earlier = Vec::from_iter(self.newest().await?);
         for name in &checkpoints[checkpoints.len().saturating_sub(CHECKPOINTS_MAX)..] {
             earlier.extend(self.head(UNFINISHED, *name).await.ok());
         }
         let mut known = Index::default();
-        for backup in &earlier {
+        for (at, backup) in earlier.iter().enumerate() {
             // Another cluster has other bytes under the same numbers of chunks.
-            match known.read(self, backup, backup.image.cluster == cluster).await {
+            let is_own = backup.image.cluster == source.manifest().cluster;
+            let is_taken_over = at == 0 && !is_own;
+            match known.read(self, backup, is_own || is_taken_over).await {
                 Err(error) if error.is_damage() => tracing::warn!("{error}; it is stored anew"),
                 read => read?,
+            }
+            if is_taken_over {
+                known.blobs =
+                    take_over::translate(self, &known, source).await.unwrap_or_else(|error| {
+                        tracing::warn!("{error}; file data is stored anew");
+                        BTreeMap::new()
+                    });
             }
         }
         let (packs, damaged) = (self.packs(PACKS).await?, self.packs(DAMAGED).await?);
@@ -157,8 +166,8 @@ impl Repository {
         // Packs are never rewritten. One that is mostly garbage goes when nothing refers to it any more.
         let is_given_up = |piece: &Piece| {
             packs.check(piece).is_err()
-                || damaged.0.contains_key(&piece.pack)
-                || used[&piece.pack] * 2 < packs.0[&piece.pack]
+                || damaged.sizes.contains_key(&piece.pack)
+                || used[&piece.pack] * 2 < packs.sizes[&piece.pack]
         };
         known.blobs.retain(|_, place| !is_given_up(&known.pieces.get(place.piece)));
         known.pieces.hide(is_given_up);

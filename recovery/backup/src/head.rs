@@ -7,7 +7,7 @@ use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::piece::{Digest, PIECE_BYTES_MAX, Piece, compute};
-use crate::repository::{BACKUPS, FORMAT};
+use crate::repository::{BACKUPS, FORMAT, SPLIT_BLOBS_FORMAT};
 use crate::{BackupName, Error, Repository};
 
 const MAGIC: &str = "onefold backup ";
@@ -29,6 +29,9 @@ pub struct Backup {
     /// How long that took.
     pub duration_ms: u64,
     pub(crate) index: Vec<Piece>,
+    /// Decides the format that the head is written in.
+    #[serde(skip)]
+    pub(crate) has_split_blobs: bool,
 }
 
 /// A backup in a listing.
@@ -74,7 +77,11 @@ impl Repository {
         Ok(found)
     }
 
-    pub(crate) async fn choose(&self, choice: Choice) -> Result<Backup, Error> {
+    /// The head of one backup.
+    ///
+    /// # Errors
+    /// When there is no such backup, or its head is damaged.
+    pub async fn choose(&self, choice: Choice) -> Result<Backup, Error> {
         let none = |which: &str| Error::NoBackup(which.to_owned());
         let readable = async || {
             let found = self.backups().await?.into_iter();
@@ -112,7 +119,7 @@ impl Repository {
         let stored = stored.ok_or_else(|| Error::NoBackup(format!("backup {name}")))?;
         let damaged = || Error::damaged(&object, "is cut off or does not match its checksum");
         let (format, rest) = split_format(stored).ok_or_else(damaged)?;
-        if format > FORMAT {
+        if format > SPLIT_BLOBS_FORMAT {
             return Err(Error::Newer(object));
         }
         let (digest, plain_bytes, rest) = split_check(rest).ok_or_else(damaged)?;
@@ -137,8 +144,9 @@ impl Repository {
             return Err(onefold_image::ImageError::Refused(reason.into()).into());
         }
         let codec = self.codec.clone();
+        let format = if backup.has_split_blobs { SPLIT_BLOBS_FORMAT } else { FORMAT };
         let stored = compute(move || {
-            let (line, digest) = (format!("{MAGIC}{FORMAT}\n"), codec.digest(&plain));
+            let (line, digest) = (format!("{MAGIC}{format}\n"), codec.digest(&plain));
             let length = (plain.len() as u32).to_le_bytes();
             [line.as_bytes(), &digest, &length, &codec.encode(&digest, &plain)].concat()
         });

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use futures::{StreamExt, stream};
+use onefold_files_core::api::limits::PIECE_BYTES_MAX;
 use onefold_image::{Blob, Part};
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +42,30 @@ pub(crate) type Number = u32;
 pub(crate) struct Place {
     pub(crate) piece: Number,
     pub(crate) offset: u32,
+}
+
+/// The spans of a blob in their order, each with its place; none unless `blobs` have all its bytes. There are several
+/// only for what was [taken over](crate::take_over).
+pub(crate) fn cover(blobs: &BTreeMap<Blob, Place>, blob: Blob) -> Option<Vec<(Blob, Place)>> {
+    if let Some(place) = blobs.get(&blob) {
+        return Some(vec![(blob, *place)]);
+    }
+    let (mut spans, mut offset, end) =
+        (Vec::new(), blob.offset, blob.offset.checked_add(blob.length)?);
+    // No blob crosses a multiple of its largest size.
+    let least = Blob { offset: offset - offset % PIECE_BYTES_MAX as u32, length: 0, ..blob };
+    while offset < end {
+        let mut before = blobs.range(least..=Blob { offset, length: u32::MAX, ..blob });
+        let (outer, place) = before.rfind(|(it, _)| offset - it.offset < it.length)?;
+        let skipped = offset - outer.offset;
+        let length = (outer.length - skipped).min(end - offset);
+        spans.push((
+            Blob { offset, length, ..blob },
+            Place { offset: place.offset + skipped, ..*place },
+        ));
+        offset += length;
+    }
+    Some(spans)
 }
 
 /// Pieces by number and by content.

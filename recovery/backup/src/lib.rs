@@ -31,6 +31,7 @@ mod retention;
 mod schedule;
 pub mod scheduler;
 mod store;
+mod take_over;
 mod verify;
 mod writer;
 
@@ -43,7 +44,6 @@ pub use prune::Pruned;
 pub use repository::Repository;
 pub use restore::Stored;
 pub use schedule::next_run;
-pub use store::{S3Flags, parse_target};
 pub use verify::{Depth, Verdict};
 
 #[cfg(test)]

@@ -1,22 +1,29 @@
 //! A target that holds backups: opening it, and its objects by kind.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt, stream};
 use onefold_admin::BackupTarget;
 use onefold_cipher::Key;
 use onefold_image::{Blob, ImageError, Part};
+use onefold_s3_client::Role;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::Error;
 use crate::piece::{Codec, PackId, Piece, compute};
-use crate::store::{self, Listed, Store};
+use crate::store::{self, ARCHIVED, Listed, Store};
 
 /// The version of the layout, and of all objects in it.
 pub(crate) const FORMAT: u32 = 1;
+/// That of a head whose index has some blob in several pieces.
+pub(crate) const SPLIT_BLOBS_FORMAT: u32 = 2;
+
+const IS_ARCHIVED: &str = "is archived, and must be restored in S3 to be read";
+const PROBES_AT_ONCE: usize = 16;
 
 pub(crate) const MARKER: &str = "onefold-backups.json";
 pub(crate) const BACKUPS: &str = "backups";
@@ -48,20 +55,29 @@ pub struct Repository {
 }
 
 impl Repository {
-    /// Opens the backups that are in a target.
+    /// Opens the backups that are in a target. One in S3 without an access key is reached with `role`, or else
+    /// with the role of this process.
     ///
     /// # Errors
     /// When there are none, they are of a newer release, or the key is not theirs.
-    pub async fn open(target: &BackupTarget, key: Option<&Key>) -> Result<Self, Error> {
-        Self::open_in(store::open(target)?, key, false).await
+    pub async fn open(
+        target: &BackupTarget,
+        role: Option<Role>,
+        key: Option<&Key>,
+    ) -> Result<Self, Error> {
+        Self::open_in(store::open(target, role)?, key, false).await
     }
 
     /// The same, and makes a repository where there is none: an encrypted one if a key is given.
     ///
     /// # Errors
     /// As [`open`](Self::open), and when the target cannot be written.
-    pub async fn open_or_make(target: &BackupTarget, key: Option<&Key>) -> Result<Self, Error> {
-        Self::open_in(store::open(target)?, key, true).await
+    pub async fn open_or_make(
+        target: &BackupTarget,
+        role: Option<Role>,
+        key: Option<&Key>,
+    ) -> Result<Self, Error> {
+        Self::open_in(store::open(target, role)?, key, true).await
     }
 
     pub(crate) async fn open_in(
@@ -156,8 +172,29 @@ impl Repository {
 
     /// The packs that a folder names, with their sizes.
     pub(crate) async fn packs(&self, folder: &str) -> Result<Packs, Error> {
-        let listed = self.list(folder).await?.into_iter();
-        Ok(Packs(listed.filter_map(|it| Some((PackId::parse(&it.name)?, it.bytes))).collect()))
+        let mut packs = Packs::default();
+        for listed in self.list(folder).await? {
+            let Some(pack) = PackId::parse(&listed.name) else { continue };
+            packs.sizes.insert(pack, listed.bytes);
+            packs.archived.extend(listed.is_archived.then_some(pack));
+        }
+        Ok(packs)
+    }
+
+    /// All packs, for a reader: an archived one counts while its restored copy lasts, which no listing shows.
+    pub(crate) async fn readable_packs(&self) -> Result<Packs, Error> {
+        let Packs { sizes, archived } = self.packs(PACKS).await?;
+        let probe = |pack: PackId| async move {
+            match self.store.get(&pack.object(), Some(0..1)).await {
+                Err(error) if error.kind() == ARCHIVED => Ok(Some(pack)),
+                read => {
+                    read.map(|_| None).map_err(|it| Error::of_store("read", &pack.object(), it))
+                }
+            }
+        };
+        let probed: Vec<_> =
+            stream::iter(archived).map(probe).buffered(PROBES_AT_ONCE).try_collect().await?;
+        Ok(Packs { sizes, archived: probed.into_iter().flatten().collect() })
     }
 
     /// The bytes of a piece, checked.
@@ -166,6 +203,9 @@ impl Repository {
         let stored = match self.store.get(&object, Some(piece.offset.into()..piece.end())).await {
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 return Err(Error::damaged(object, "is missing"));
+            }
+            Err(error) if error.kind() == ARCHIVED => {
+                return Err(Error::damaged(object, IS_ARCHIVED));
             }
             read => read.map_err(|error| Error::of_store("read", &object, error))?,
         };
@@ -179,15 +219,22 @@ impl Repository {
 }
 
 /// Packs and their sizes, as a listing showed them.
-pub(crate) struct Packs(pub(crate) BTreeMap<PackId, u64>);
+#[derive(Default)]
+pub(crate) struct Packs {
+    pub(crate) sizes: BTreeMap<PackId, u64>,
+    archived: BTreeSet<PackId>,
+}
 
 impl Packs {
     /// Whether a piece can be there.
     pub(crate) fn check(&self, piece: &Piece) -> Result<(), Error> {
-        match self.0.get(&piece.pack) {
+        match self.sizes.get(&piece.pack) {
             None => Err(Error::damaged(piece.pack.object(), "is missing")),
             Some(bytes) if *bytes < piece.end() => {
                 Err(Error::damaged(piece.pack.object(), "is cut off"))
+            }
+            Some(_) if self.archived.contains(&piece.pack) => {
+                Err(Error::damaged(piece.pack.object(), IS_ARCHIVED))
             }
             Some(_) => Ok(()),
         }

@@ -11,9 +11,8 @@ use futures::{FutureExt, StreamExt, stream};
 use onefold_image::{Blob, ImageError, Manifest, Part, Source};
 use parking_lot::Mutex;
 
-use crate::index::{Index, Number};
+use crate::index::{Index, Number, cover};
 use crate::lock::Lock;
-use crate::repository::PACKS;
 use crate::{Backup, Choice, Error, Meter, Repository};
 
 const PAGES_AHEAD: usize = 8;
@@ -64,9 +63,9 @@ impl Stored {
     /// Looks whether all its packs are there, so that a restore does not fail half way for that.
     ///
     /// # Errors
-    /// When one is missing or cut off.
+    /// When one is missing, cut off or archived.
     pub async fn check_packs(&self) -> Result<(), Error> {
-        let packs = self.repository.packs(PACKS).await?;
+        let packs = self.repository.readable_packs().await?;
         self.index.pieces.all().iter().try_for_each(|piece| packs.check(piece))
     }
 
@@ -117,13 +116,20 @@ impl Source for Stored {
     }
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
-        let place = self.index.blobs.get(&blob).ok_or_else(|| self.lacks("the data of a file"))?;
+        let spans =
+            cover(&self.index.blobs, blob).ok_or_else(|| self.lacks("the data of a file"))?;
         self.meter.pass(blob.length.into()).await;
-        let piece = match self.index.pieces.get(place.piece).plain_bytes == blob.length {
-            true => self.read(place.piece).await,
-            false => self.read_cached(place.piece).await,
-        };
-        let start = place.offset as usize;
-        Ok(piece.map_err(ImageError::Source)?.slice(start..start + blob.length as usize))
+        let mut parts = Vec::new();
+        for (span, place) in spans {
+            let piece = match self.index.pieces.get(place.piece).plain_bytes == span.length {
+                true => self.read(place.piece).await,
+                false => self.read_cached(place.piece).await,
+            };
+            let start = place.offset as usize;
+            parts.push(
+                piece.map_err(ImageError::Source)?.slice(start..start + span.length as usize),
+            );
+        }
+        Ok(if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() })
     }
 }

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use onefold_image::Part;
 
-use crate::index::{Index, Number};
+use crate::index::{Index, Number, cover};
 use crate::lock::Lock;
 use crate::piece::PackId;
-use crate::repository::{BACKUPS, DAMAGED, PACKS, Packs};
+use crate::repository::{BACKUPS, DAMAGED, Packs};
 use crate::{Backup, BackupName, Error, Meter, Repository};
 
 const PIECES_AT_ONCE: usize = 8;
@@ -59,7 +59,7 @@ impl Repository {
         let mut names = self.names(BACKUPS).await?;
         names.retain(|name| only.is_none_or(|only| only == *name));
         // After the heads, so that the packs of each are among them.
-        let packs = self.packs(PACKS).await?;
+        let packs = self.readable_packs().await?;
         let (read, damaged) = Default::default();
         let mut verifier = Verifier { repository: self, meter, depth, packs, read, damaged };
         let mut verdicts = Vec::new();
@@ -127,7 +127,7 @@ impl Verifier<'_> {
                 (Err(error), _) => return Err(error),
                 (Ok(page), Some(part)) => {
                     let blobs = (repository.blobs_of)(part, &page)?;
-                    if !blobs.iter().all(|blob| index.blobs.contains_key(blob)) {
+                    if !blobs.iter().all(|blob| cover(&index.blobs, *blob).is_some()) {
                         return Err(Error::damaged(part.to_string(), "lacks the data of a file"));
                     }
                 }

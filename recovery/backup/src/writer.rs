@@ -8,7 +8,7 @@ use futures::future::join_all;
 use onefold_image::{Blob, Part, Source};
 
 use crate::batch::{self, Backlog, Batch, Packers, bytes_of};
-use crate::index::{Entry, Index, Number, Place};
+use crate::index::{Entry, Index, Number, Place, cover};
 use crate::lock::{GRACE, Lock};
 use crate::pack::Packer;
 use crate::piece::Digest;
@@ -30,7 +30,7 @@ pub(crate) struct Writer<'a> {
     packer: Packer,
     /// Of this backup, with the pieces of earlier ones.
     index: Index,
-    /// Blobs of earlier ones that this one has not come to.
+    /// Blobs of earlier ones, less those that this one has taken as they are.
     earlier: BTreeMap<Blob, Place>,
     backlog: Backlog,
     packers: Option<&'a dyn Packers>,
@@ -71,6 +71,7 @@ impl<'a> Writer<'a> {
                 stored_bytes: 0,
                 duration_ms: 0,
                 index: Vec::new(),
+                has_split_blobs: false,
             },
             began,
             next_checkpoint: began + CHECKPOINT_INTERVAL,
@@ -124,6 +125,12 @@ impl<'a> Writer<'a> {
             self.backup.bytes += u64::from(blob.length);
             if let Some(place) = self.earlier.remove(&blob) {
                 self.index.blobs.insert(blob, place);
+                self.meter.skip(blob.length.into());
+                continue;
+            }
+            if let Some(spans) = cover(&self.earlier, blob) {
+                self.backup.has_split_blobs |= spans.len() > 1;
+                self.index.blobs.extend(spans);
                 self.meter.skip(blob.length.into());
                 continue;
             }

@@ -58,7 +58,11 @@ impl Cluster {
         Ok(self.call::<ReadBlob>(Class::Bulk, &blob, Bytes::new()).await?.1)
     }
 
-    pub(crate) async fn call<M: Method>(
+    /// As [`ask`](Self::ask), with a body each way.
+    ///
+    /// # Errors
+    /// When it is refused, or no node answers.
+    pub async fn call<M: Method>(
         &self,
         class: Class,
         request: &M::Request,

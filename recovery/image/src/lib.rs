@@ -39,7 +39,7 @@ pub use loader::{Loader, Sink, Step};
 pub use manifest::{Blob, FORMAT, KeyspaceImage, Manifest, Part, Source};
 pub use onefold_files::image::BucketImage;
 pub use pages::{PAGE_BYTES_MAX, blobs};
-pub use plan::{Alike, Plan};
+pub use plan::{Alike, Plan, has_same_bytes, is_within};
 pub use restore::{At, LoadOptions, Loaded, Selection, discard_unfinished, load};
 pub use take::Image;
 

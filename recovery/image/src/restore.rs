@@ -51,7 +51,7 @@ pub enum Selection {
     Files {
         /// Its name in the image.
         bucket: String,
-        /// What the keys begin with; empty for all.
+        /// The folder, or the key of one file; empty for all.
         folder: String,
         /// Another name for the bucket.
         to: Option<String>,

@@ -5,6 +5,7 @@ use onefold_admin::*;
 use onefold_files::Request;
 use onefold_files::methods::{Call, MoveBucket};
 use onefold_image::methods::{Claim as ClaimLoad, Take};
+use onefold_import::methods::{BeginImport, ImportSetting};
 use onefold_kv::methods::{ChangeAuth, Import, KeyspaceRequest};
 use onefold_kv::{AuthChange, ImportStep};
 use onefold_mapreduce::methods::{CancelMethod, SubmitMethod};
@@ -70,6 +71,8 @@ pub(super) fn target(control: &AccessControl, call: &PendingCall) -> Option<Valu
         RemoveService(name) => name,
         Take(is_routine) => (!is_routine).then_some(())?,
         ClaimLoad(()) => (),
+        BeginImport(beginning) => (beginning.bucket, beginning.source),
+        ImportSetting(change) => change.document.or(change.replaces).map(|_| (change.bucket, change.setting))?,
         Follow(following) => following.primary.addresses,
         GiveWay(following) => following.primary.addresses,
         Switch(_) => (),

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Args;
 use onefold_admin::{BackupTarget, Retention};
-use onefold_backup::{Repository, S3Flags, parse_target};
+use onefold_backup::Repository;
 use onefold_cipher::Key;
+use onefold_s3_client::{Role, S3Flags, Settings, environment};
 use onefold_types::Timestamp;
 
 use crate::output::parse_bytes;
@@ -46,6 +47,7 @@ pub struct TargetArgs {
 /// A target with its key.
 pub struct Location {
     pub target: BackupTarget,
+    pub role: Option<Role>,
     pub key: Option<Key>,
 }
 
@@ -54,8 +56,19 @@ impl TargetArgs {
     pub fn place(self) -> anyhow::Result<Location> {
         let Self { s3_endpoint: endpoint, region, profile, ca_bundle, .. } = self;
         let flags = S3Flags { endpoint, region, profile, ca_bundle };
+        let text = &self.target;
+        let (target, role) = if text.starts_with("s3://") {
+            let (s3, role) = Settings::load(flags, &environment)?.target(text)?;
+            (BackupTarget::S3(s3.into()), role)
+        } else {
+            let path = std::path::absolute(text).ok().filter(|_| !text.contains("://"));
+            let path = path.and_then(|path| path.into_os_string().into_string().ok());
+            let bad = || format!("{text:?} is no target; write a folder or s3://BUCKET/PREFIX");
+            (BackupTarget::Folder(path.with_context(bad)?), None)
+        };
         Ok(Location {
-            target: parse_target(&self.target, flags, &|name| std::env::var(name).ok())?,
+            target,
+            role,
             key: keys::fetch(self.key_file.as_deref(), self.key_command.as_deref())?,
         })
     }
@@ -64,7 +77,7 @@ impl TargetArgs {
 impl Location {
     /// The backups that are there.
     pub async fn open(&self) -> anyhow::Result<Repository> {
-        let repository = Repository::open(&self.target, self.key.as_ref()).await;
+        let repository = Repository::open(&self.target, self.role.clone(), self.key.as_ref()).await;
         repository.with_context(|| self.target.to_string())
     }
 }
@@ -104,6 +117,15 @@ impl KeepArgs {
         let counts = [self.keep_last, self.keep_daily, self.keep_weekly, self.keep_monthly];
         let [last, daily, weekly, monthly] = counts.map(Option::unwrap_or_default);
         Some(Retention { last, daily, weekly, monthly }).filter(|it| *it != Retention::default())
+    }
+}
+
+/// Reads a bucket, and a folder or file in it.
+pub fn path(text: &str) -> Result<(String, String), &'static str> {
+    let text = text.strip_prefix('/').unwrap_or(text);
+    match text.split_once('/').unwrap_or((text, "")) {
+        ("", _) => Err("write /BUCKET, /BUCKET/FOLDER or /BUCKET/FILE"),
+        (bucket, path) => Ok((bucket.to_owned(), path.to_owned())),
     }
 }
 

@@ -1,6 +1,7 @@
 //! `onefold backup`: making backups, looking at them, and removing them.
 
 mod flags;
+mod ls;
 mod restore;
 mod schedule;
 mod stopped;
@@ -48,6 +49,8 @@ pub enum BackupCommand {
         #[command(flatten)]
         target: TargetArgs,
     },
+    /// Show the keyspaces, buckets or files in one backup. Needs no cluster.
+    Ls(ls::LsArgs),
     /// Read backups and compare them with their checksums. Needs no cluster.
     Verify {
         #[command(flatten)]
@@ -61,7 +64,7 @@ pub enum BackupCommand {
         #[arg(long)]
         quick: bool,
     },
-    /// Fill an empty cluster from a backup, or bring back one keyspace, bucket or folder.
+    /// Fill an empty cluster from a backup, or bring back one keyspace, bucket, folder or file.
     Restore(restore::RestoreArgs),
     /// Give back the room of buckets whose restore was interrupted and shall not go on.
     Discard,
@@ -97,6 +100,7 @@ pub async fn run(command: BackupCommand, global: &Global) -> anyhow::Result<()> 
             create(&origin, &place, options, &meter, format).await
         }
         BackupCommand::List { target } => list(&target.place()?, format).await,
+        BackupCommand::Ls(arguments) => ls::run(arguments, format).await,
         BackupCommand::Verify { target, rate, backup, quick } => {
             let depth = if quick { Depth::Packs } else { Depth::Bytes };
             verify(&target.place()?, backup, depth, &Meter::new(rate.bytes_per_second), format)
@@ -203,13 +207,14 @@ enum Origin {
 
 async fn create(
     origin: &Origin,
-    Location { target, key }: &Location,
+    Location { target, role, key }: &Location,
     options: CreateOptions,
     meter: &Meter,
     format: Format,
 ) -> anyhow::Result<()> {
     let failed = || format!("no backup was made in {target}");
-    let repository = Repository::open_or_make(target, key.as_ref()).await.with_context(failed)?;
+    let repository =
+        Repository::open_or_make(target, role.clone(), key.as_ref()).await.with_context(failed)?;
     let work = async {
         match origin {
             Origin::Cluster(cluster) => repository.back_up(cluster, options, meter).await,

@@ -9,7 +9,7 @@ use onefold_image::{At, LoadOptions, Loaded, Selection};
 use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 
-use super::flags::{RateArgs, TargetArgs, moment};
+use super::flags::{RateArgs, TargetArgs, moment, path};
 use super::{cluster, run_with_progress};
 use crate::Global;
 use crate::kv::etcd::import::Revisions;
@@ -27,8 +27,8 @@ pub struct RestoreArgs {
     /// Only this keyspace, into a cluster that may be in use.
     #[arg(long, value_name = "NAME")]
     keyspace: Option<String>,
-    /// Only this bucket or folder, into a bucket that does not exist yet.
-    #[arg(long, value_name = "/BUCKET[/FOLDER]", value_parser = path, conflicts_with = "bump_revision")]
+    /// Only this bucket, folder or file, into a bucket that does not exist yet.
+    #[arg(long, value_name = "/BUCKET[/PATH]", value_parser = path, conflicts_with = "bump_revision")]
     path: Option<(String, String)>,
     /// Give the keyspace or the bucket this name.
     #[arg(long, value_name = "NAME", requires = "part")]
@@ -51,17 +51,6 @@ struct Report {
     taken: Timestamp,
     #[serde(flatten)]
     loaded: Loaded,
-}
-
-/// The bucket, and the folder with its slash.
-fn path(text: &str) -> Result<(String, String), &'static str> {
-    let text = text.strip_prefix('/').unwrap_or(text);
-    let (bucket, folder) = text.split_once('/').unwrap_or((text, ""));
-    let slash = if folder.is_empty() || folder.ends_with('/') { "" } else { "/" };
-    match bucket {
-        "" => Err("write /BUCKET or /BUCKET/FOLDER"),
-        _ => Ok((bucket.to_owned(), format!("{folder}{slash}"))),
-    }
 }
 
 /// Runs the verb.

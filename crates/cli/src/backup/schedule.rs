@@ -41,7 +41,7 @@ pub async fn run(command: ScheduleCommand, global: &Global) -> anyhow::Result<()
     let (client, format) = (global.client().await?, global.format());
     match command {
         ScheduleCommand::Set { target, every, first, keep, rate } => {
-            let Location { target, key } = target.place()?;
+            let Location { target, key, .. } = target.place()?;
             let plan = BackupPlan {
                 target,
                 key: key.map(|key| Secret(key.reveal())),

@@ -4,6 +4,7 @@ mod copies;
 mod disks;
 mod folders;
 mod groups;
+mod import;
 mod list;
 mod paths;
 mod records;
@@ -74,6 +75,10 @@ pub enum FsCommand {
     /// Files are the same if they have the same size and time of change, or else the same checksum. Either
     /// folder may be a local one, or both in the cluster.
     Sync(sync::SyncArgs),
+    /// Bring a bucket from another S3 store, with its versions, times, ETags, tags, locks and settings.
+    ///
+    /// Run again, it copies only what is missing. For administrators.
+    Import(import::ImportArgs),
     /// Print files.
     Cat {
         /// /BUCKET/KEY or patterns, one or more.
@@ -319,6 +324,7 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
         FsCommand::Get { paths, recursive } => {
             interruptible(copies::get(&files, &paths, recursive)).await
         }
+        FsCommand::Import(arguments) => import::run(arguments, client, format).await,
         FsCommand::Sync(arguments) => interruptible(sync::run(&files, arguments, format)).await,
         FsCommand::Cat { paths } => {
             copies::print(&files, &paths::expand_all(&files, &paths).await?).await

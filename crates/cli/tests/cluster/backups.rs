@@ -99,7 +99,13 @@ fn three_nodes_under_load_are_backed_up_to_s3_wiped_and_restored_as_two() {
     site.must("onefold kv put more 1; onefold mr run wordcount --reducers 1 /data/in/ /data/again");
     site.refuses(&sh("onefold backup restore s3://vault/site"), "has data");
     site.refuses(&sh("onefold backup create s3://vault/site"), "another cluster");
-    site.must(&sh("onefold backup create s3://vault/site --take-over; onefold backup prune s3://vault/site --keep-last 1"));
+    for flags in ["--take-over", ""] {
+        let made =
+            site.must(&sh(&format!("onefold backup create s3://vault/site --output json {flags}")));
+        assert!(json(&made)["stored_bytes"].as_u64().expect("a number") < 1_000_000, "{made}");
+    }
+    site.must(&sh("onefold backup prune s3://vault/site --keep-last 1
+                   onefold backup restore s3://vault/site --path /data/large --to one; onefold fs cat /one/large | cmp - large"));
 
     site.refuses(&sh("onefold backup list s3://missing"), "create the bucket");
     site.refuses(&sh("AWS_SECRET_ACCESS_KEY=other onefold backup list s3://vault/site"), "403");
@@ -121,6 +127,8 @@ fn parts_come_back_beside_what_is_there_and_bad_backups_are_refused() {
          onefold backup restore plain --keyspace default --to then --revision 3; onefold kv --keyspace then get colour | grep red
          onefold backup restore sealed --key-command 'cat key' --keyspace default --to later --bump-revision 100 --mark-compacted | grep 'revision 104'
          onefold backup restore plain --path /texts/in --to rescued; onefold fs mv /rescued/in /texts/in; onefold fs cat /texts/in/a | cmp - large
+         onefold backup ls plain | grep texts; onefold backup ls plain /texts | grep 'folder  /texts/in/$'
+         onefold backup ls sealed /texts/in/a --key-file key --output json | grep 3000000
          cp -r plain flipped; printf 'damage' | dd of=$(ls flipped/packs/*) bs=1 seek=1500000 conv=notrunc
          cp -r plain cut; truncate -s 1000 cut/packs/*; cp -r plain newer; sed -i 's/\"format\": 1/\"format\": 2/' newer/*.json",
     );
@@ -138,6 +146,8 @@ fn parts_come_back_beside_what_is_there_and_bad_backups_are_refused() {
         ("backup verify flipped", "does not match its checksum"),
         ("backup verify cut --quick", "cut off"),
         ("backup restore cut", "cut off"),
+        ("backup ls plain /texts/i", "has no"),
+        ("backup restore plain --path /texts/i --to none", "has no file"),
         ("backup list newer", "newer release"),
         ("backup list nowhere", "no backups"),
         ("backup create large", "directory"),

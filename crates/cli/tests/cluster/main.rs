@@ -25,6 +25,7 @@ mod first_steps;
 mod growing_files;
 mod hostile;
 mod images;
+mod importing;
 mod job_modules;
 mod jobs;
 mod keeping_whole;

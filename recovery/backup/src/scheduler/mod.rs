@@ -148,7 +148,7 @@ impl Scheduler {
 impl Record {
     /// Never makes a repository: a folder that is not mounted must fail, not fill the node's disk.
     async fn open(&self) -> Result<Repository, String> {
-        let repository = Repository::open(&self.plan.target, key(&self.plan)?.as_ref()).await;
+        let repository = Repository::open(&self.plan.target, None, key(&self.plan)?.as_ref()).await;
         let repository = repository.map_err(|error| error.to_string())?;
         match repository.id() == self.repository.as_deref() {
             true => Ok(repository),
@@ -219,6 +219,13 @@ pub async fn set(
     owner: Option<Principal>,
 ) -> Result<(), RemoteError> {
     member.level.require("a schedule of backups").await?;
+    if let onefold_admin::BackupTarget::S3(s3) = &plan.target
+        && (s3.access_key.is_empty() || s3.endpoint.as_ref().is_some_and(|it| it.contains('{')))
+        && !member.level.confirm_latest().await
+    {
+        let reason = "older nodes know neither roles nor virtual hosts; when all are upgraded, run `onefold upgrade finish`";
+        return Err(RemoteError::new(RemoteCode::Conflict, reason));
+    }
     if plan.interval < INTERVAL_MIN {
         return Err(RemoteError::new(RemoteCode::Invalid, "backups are at least a second apart"));
     }
@@ -228,7 +235,7 @@ pub async fn set(
     };
     let key = key(&plan).map_err(|why| unusable(member.id, &why))?;
     let opened = tokio::time::timeout(TRY_TIMEOUT, async {
-        let repository = Repository::open_or_make(&plan.target, key.as_ref()).await?;
+        let repository = Repository::open_or_make(&plan.target, None, key.as_ref()).await?;
         repository.check_owner(member.cluster).await.map(|()| repository)
     });
     let opened = opened.await.map_err(|_| unusable(member.id, &"it does not answer"))?;

@@ -97,7 +97,12 @@ impl Store for Folder {
                 };
                 if let Ok(name) = entry.file_name().into_string() {
                     let written_ms = about.mtime().saturating_mul(1000);
-                    listed.push(Listed { name, bytes: about.len(), written_ms });
+                    listed.push(Listed {
+                        name,
+                        bytes: about.len(),
+                        written_ms,
+                        is_archived: false,
+                    });
                 }
             }
             Ok(listed)

@@ -1,7 +1,6 @@
 //! Where a repository's objects lie. An object is written whole and durably or not at all, and a
 //! listing shows every write that has ended.
 
-mod aws;
 mod folder;
 mod s3;
 
@@ -12,8 +11,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_admin::BackupTarget;
-
-pub use aws::{S3Flags, parse_target};
+use onefold_s3_client::{Client, Role, environment};
 
 use crate::Error;
 
@@ -23,6 +21,9 @@ pub(crate) const UNNAMED_PREFIX: &str = ".unnamed-";
 /// No object is larger, whatever a target says.
 pub(crate) const OBJECT_BYTES_MAX: usize = 64 << 20;
 
+/// How reading an archived object fails.
+pub(crate) const ARCHIVED: io::ErrorKind = io::ErrorKind::NotSeekable;
+
 /// An object in a listing.
 #[derive(Clone, Debug)]
 pub(crate) struct Listed {
@@ -31,6 +32,8 @@ pub(crate) struct Listed {
     pub(crate) bytes: u64,
     /// When it was written, in milliseconds of the store's own clock.
     pub(crate) written_ms: i64,
+    /// Whether it can be read only while a copy of it is restored.
+    pub(crate) is_archived: bool,
 }
 
 /// Objects by name: `NAME` or `FOLDER/NAME`. What is not there fails as [`io::ErrorKind::NotFound`].
@@ -52,9 +55,12 @@ pub(crate) trait Store: Send + Sync {
     async fn delete(&self, name: &str) -> io::Result<()>;
 }
 
-pub(crate) fn open(target: &BackupTarget) -> Result<Arc<dyn Store>, Error> {
+pub(crate) fn open(target: &BackupTarget, role: Option<Role>) -> Result<Arc<dyn Store>, Error> {
     Ok(match target {
         BackupTarget::Folder(path) => Arc::new(folder::Folder::new(path)?),
-        BackupTarget::S3(s3) => Arc::new(s3::S3::new(s3)?),
+        BackupTarget::S3(s3) => {
+            let client = Client::new(s3, role, &environment);
+            Arc::new(s3::S3(client.map_err(|error| Error::Target(error.to_string()))?))
+        }
     })
 }

@@ -103,7 +103,12 @@ impl Store for Memory {
         let objects = self.objects();
         let listed = objects.all.iter().filter_map(|(name, (content, written_ms))| {
             let name = name.strip_prefix(folder)?.strip_prefix('/')?.to_owned();
-            Some(Listed { name, bytes: content.len() as u64, written_ms: *written_ms })
+            Some(Listed {
+                name,
+                bytes: content.len() as u64,
+                written_ms: *written_ms,
+                is_archived: false,
+            })
         });
         Ok(listed.collect())
     }

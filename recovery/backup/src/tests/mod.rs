@@ -156,7 +156,7 @@ async fn nothing_is_pruned_beside_a_backup_that_cannot_be_read() {
     let name = create(&repository, &Files::new(0..1, 9)).await.expect("a backup").name;
     memory
         .objects()
-        .change(&format!("backups/{name}"), |head| head["onefold backup ".len()] = b'2');
+        .change(&format!("backups/{name}"), |head| head["onefold backup ".len()] = b'3');
     let error = create(&repository, &Files::new(0..1, 9)).await.expect_err("it is newer");
     assert!(matches!(error, Error::Newer(_)), "{error}");
     let error = repository.prune(Vec::new()).await.expect_err("its packs are unknown");

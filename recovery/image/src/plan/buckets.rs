@@ -48,7 +48,7 @@ impl Plan<'_> {
         steps.finish().await
     }
 
-    /// Makes the target's bucket `name` have what one of the source has in a folder.
+    /// Makes the target's bucket `name` have what one of the source has [within](is_within) a file or folder.
     pub(crate) async fn bucket(
         &self,
         bucket: &BucketImage,
@@ -91,7 +91,7 @@ impl Plan<'_> {
             if let Some(old) = old.as_ref().filter(|old| old.slot.sequence.is_none()) {
                 latest = Some(old.clone());
             }
-            match (new.filter(|new| new.slot.key.starts_with(folder)), old) {
+            match (new.filter(|new| is_within(&new.slot.key, folder)), old) {
                 (None, None) => {}
                 (None, Some(old)) => steps.push(LoadStep::Drop(name.to_owned(), old.slot)).await?,
                 (Some(new), Some(old)) if is_same(&new, &old) => {}
@@ -130,6 +130,12 @@ impl Plan<'_> {
     }
 }
 
+/// Whether a key is `path` itself, or lies in the folder of that name. All lie within the empty path.
+pub fn is_within(key: &str, path: &str) -> bool {
+    let is_folder = path.is_empty() || path.ends_with('/');
+    key.strip_prefix(path).is_some_and(|rest| is_folder || rest.is_empty() || rest.starts_with('/'))
+}
+
 fn is_records(entry: &BucketEntry) -> bool {
     matches!(entry, BucketEntry::Records(_))
 }
@@ -161,7 +167,8 @@ fn is_same(a: &StoredVersion, b: &StoredVersion) -> bool {
     (a.version, a.modified, &a.info, a.records) == (b.version, b.modified, &b.info, b.records)
 }
 
-fn has_same_bytes(a: &StoredVersion, b: &StoredVersion) -> bool {
+/// Whether two versions, perhaps of different clusters, are stored as the same bytes.
+pub fn has_same_bytes(a: &StoredVersion, b: &StoredVersion) -> bool {
     let are_alike = |(a, b): (&FileInfo, &FileInfo)| {
         (a.size, &a.etag, a.modified) == (b.size, &b.etag, b.modified)
             && a.attributes.encryption().eq(b.attributes.encryption())

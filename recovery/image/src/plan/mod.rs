@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use onefold_files::image::{BucketImage, HIDDEN, LoadStep};
 use onefold_kv::{DeleteRangeRequest, Operation, PutRequest};
 
+pub use self::buckets::{has_same_bytes, is_within};
 pub(crate) use self::keyspaces::Wanted;
 use crate::records::{self, held, is_among};
 use crate::{Copier, Image, ImageError, Sink, Source, Step, revocations};

@@ -119,7 +119,8 @@ fn from_kv(error: KvError) -> RemoteError {
     RemoteError::new(code, error.to_string())
 }
 
-fn from_files(error: FilesError) -> RemoteError {
+/// An error of files for a caller, which tries another node if it may pass.
+pub fn from_files(error: FilesError) -> RemoteError {
     let may_pass = error.is_retryable() || matches!(error, FilesError::Unknown { .. });
     RemoteError::new(
         if may_pass { RemoteCode::Unavailable } else { RemoteCode::Conflict },

@@ -1,0 +1,217 @@
+//! `onefold fs import`: a bucket from another S3 store.
+
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use clap::{Args, ValueEnum};
+use onefold_client::Client;
+use onefold_image::Cluster;
+use onefold_import::{Depth, Error, Importer, Options, Report};
+use onefold_s3_client::{S3Flags, Settings, environment};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use crate::output::{Format, Progress, Unit, bytes, parse_bytes, plain, print_outcome};
+use crate::store_options;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+const PASS_INTERVAL: Duration = Duration::from_secs(10);
+const INTERRUPTED: &str = "interrupted";
+
+/// What is imported, and how.
+#[derive(Args)]
+pub struct ImportArgs {
+    /// The bucket, or a folder in it. The access key is found as AWS's tools find it.
+    #[arg(value_name = "s3://BUCKET[/FOLDER]")]
+    source: String,
+    /// The bucket here, which is created if it is absent. Keys stay as they are.
+    #[arg(value_name = "/BUCKET", value_parser = bucket)]
+    target: String,
+    /// Keep bringing changes, deletions too, until Ctrl-C or SIGTERM; then verify and end.
+    #[arg(long)]
+    follow: bool,
+    /// The pause between two passes of --follow [default: 10s].
+    #[arg(long, value_name = "TIME", value_parser = store_options::time, requires = "follow")]
+    interval: Option<Duration>,
+    /// Remove what was imported earlier and is gone from the source.
+    #[arg(long)]
+    delete: bool,
+    /// What is compared at the end.
+    #[arg(long, value_name = "DEPTH", value_enum, default_value = "metadata")]
+    verify: Verify,
+    /// Objects that are read at once.
+    #[arg(long, value_name = "N", default_value = "32", value_parser = clap::value_parser!(u16).range(1..=512))]
+    parallel: u16,
+    /// Read at most so much a second, like 50M; 0 for no bound.
+    #[arg(long, value_name = "BYTES", value_parser = parse_bytes, default_value = "0")]
+    bytes_per_second: u64,
+    /// The URL of the source [default: AWS_ENDPOINT_URL, the profile's, or AWS].
+    #[arg(long, value_name = "URL")]
+    s3_endpoint: Option<String>,
+    /// Its region [default: AWS_REGION, the profile's, or us-east-1].
+    #[arg(long)]
+    region: Option<String>,
+    /// The profile in ~/.aws that has the access key [default: AWS_PROFILE].
+    #[arg(long, value_name = "NAME")]
+    profile: Option<String>,
+    /// The authorities to trust there [default: AWS_CA_BUNDLE, the profile's, or the system's].
+    #[arg(long, value_name = "FILE")]
+    ca_bundle: Option<String>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Verify {
+    /// Versions, their times and ETags.
+    Listing,
+    /// Also metadata, tags and locks: one request for each version.
+    Metadata,
+    /// Also every byte, read again on both sides.
+    Content,
+}
+
+fn bucket(text: &str) -> Result<String, String> {
+    let name = text.trim_matches('/');
+    if name.contains('/') {
+        return Err("write /BUCKET without a folder: objects keep their keys".into());
+    }
+    onefold_files::validate_bucket_name(name).map_err(|error| error.to_string())?;
+    Ok(name.to_owned())
+}
+
+/// Ctrl-C and SIGTERM.
+struct Signals(Signal, Signal);
+
+impl Signals {
+    /// Does work until one comes.
+    async fn unless_received<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            outcome = work => Some(outcome),
+            _ = self.0.recv() => None,
+            _ = self.1.recv() => None,
+        }
+    }
+}
+
+/// Runs the verb.
+pub async fn run(arguments: ImportArgs, client: &Client, format: Format) -> anyhow::Result<()> {
+    let ImportArgs {
+        source,
+        target,
+        follow,
+        s3_endpoint: endpoint,
+        region,
+        profile,
+        ca_bundle,
+        ..
+    } = arguments;
+    let flags = S3Flags { endpoint, region, profile, ca_bundle };
+    let (place, role) = Settings::load(flags, &environment)?.target(&source)?;
+    let store = onefold_s3_client::Client::new(&place, role, &environment)?;
+    let options = Options {
+        parallel: arguments.parallel.into(),
+        bytes_per_second: arguments.bytes_per_second,
+        deletes: arguments.delete || follow,
+    };
+    let depth = match arguments.verify {
+        Verify::Listing => Depth::Listing,
+        Verify::Metadata => Depth::Metadata,
+        Verify::Content => Depth::Content,
+    };
+    let importer = Importer::new(store, Cluster::new(client.any_node().clone()), target, options);
+    let interval = follow.then(|| arguments.interval.unwrap_or(PASS_INTERVAL));
+    let (outcome, report) = (import(&importer, interval, depth).await, importer.report());
+    match outcome {
+        Err(error) if report.copied > 0 => bail!(
+            "the import of {source} stopped after {} versions, and goes on when it is run again: {error}",
+            report.copied
+        ),
+        Err(error) => bail!("cannot import {source}: {error}"),
+        Ok(()) => print_outcome(format, &report, &describe(&report))?,
+    }
+    ensure!(
+        report.differences == 0,
+        "the source is still changing; stop its writers and run this again, or use --follow"
+    );
+    ensure!(
+        report.failed == 0,
+        "{} objects, versions or settings could not be imported; all else was",
+        report.failed
+    );
+    Ok(())
+}
+
+async fn import(
+    importer: &Importer,
+    interval: Option<Duration>,
+    depth: Depth,
+) -> anyhow::Result<()> {
+    let mut signals = Signals(signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let copying = with_progress(importer, "copying", importer.pass(Depth::Listing));
+    signals.unless_received(copying).await.context(INTERRUPTED)??;
+    if let Some(interval) = interval {
+        eprintln!(
+            "{}\nfollowing; to switch, stop the source's writers and press Ctrl-C",
+            describe(&importer.report())
+        );
+        signals.unless_received(follow(importer, interval)).await.transpose()?;
+        eprintln!("bringing the last changes and verifying; Ctrl-C again leaves that out");
+        let copying = with_progress(importer, "copying", importer.pass(Depth::Listing));
+        signals.unless_received(copying).await.context(INTERRUPTED)??;
+    }
+    let verifying = with_progress(importer, "verifying", importer.finish(depth));
+    Ok(signals.unless_received(verifying).await.context(INTERRUPTED)??)
+}
+
+/// Ends only with an error.
+async fn follow(importer: &Importer, interval: Duration) -> Result<(), Error> {
+    let mut last = None;
+    loop {
+        tokio::time::sleep(interval).await;
+        with_progress(importer, "following", importer.pass(Depth::Listing)).await?;
+        let Report { differences, failed, versions, .. } = importer.report();
+        if last.replace((differences, failed)) != Some((0, failed)) || differences > 0 {
+            eprintln!("{differences} changes among {versions} versions; {failed} not imported");
+        }
+    }
+}
+
+async fn with_progress<T>(importer: &Importer, what: &str, work: impl Future<Output = T>) -> T {
+    let mut progress = Progress::new(what, Unit::Items, 0);
+    let show = async {
+        loop {
+            tokio::time::sleep(PROGRESS_INTERVAL).await;
+            let report = importer.report();
+            progress.rename(&format!(
+                "{what}, {} read; versions listed so far",
+                bytes(report.read_bytes)
+            ));
+            progress.set(report.done, report.versions);
+        }
+    };
+    let outcome = tokio::select! {
+        outcome = work => outcome,
+        never = show => never,
+    };
+    progress.finish();
+    outcome
+}
+
+fn describe(report: &Report) -> String {
+    let Report { versions, copied, updated, removed, surplus, .. } = report;
+    let mut lines = Vec::from_iter(report.warnings.iter().map(|it| format!("warning: {it}")));
+    for failure in &report.failures {
+        let version =
+            failure.version.as_ref().map(|it| format!(" (version {it})")).unwrap_or_default();
+        let key = failure.key.as_ref().map(|it| format!("{it:?}{version}: ")).unwrap_or_default();
+        lines.push(plain(format!("not imported: {key}{}", failure.reason)));
+    }
+    if let more @ 1.. = report.failed - report.failures.len() as u64 {
+        lines.push(format!("not imported: {more} more"));
+    }
+    if *surplus > 0 {
+        lines.push(format!(
+            "{surplus} versions are gone from the source and still here; --delete removes them"
+        ));
+    }
+    lines.push(format!("the source has {versions} versions, {}: {copied} copied, {updated} updated, {removed} removed", bytes(report.bytes)));
+    lines.join("\n")
+}

@@ -1,0 +1,104 @@
+"""Imports from a scripted store that throttles, pages emptily, breaks off, damages bytes and goes away."""
+
+import hashlib
+import json
+import os
+import subprocess
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import parse_qs, urlsplit
+
+# Not in the order of keys.
+OBJECTS = {key: os.urandom(200_000) for key in ["cut", "good", "damaged", "archived", "x/../y"]}
+DOCUMENTS = {
+    "cors": "<CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod>"
+    "<AllowedOrigin>https://app.example</AllowedOrigin></CORSRule></CORSConfiguration>",
+    "lifecycle": "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter></Filter>"
+    "<Expiration><Days>36000</Days></Expiration><Transition><Days>1</Days>"
+    "<StorageClass>GLACIER</StorageClass></Transition></Rule></LifecycleConfiguration>",
+    "policy": '{"Statement": {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject",'
+    '"Resource": "arn:aws:s3:::old/*"}}',
+}
+faults = {"throttled", "cut", "damaged", "archived"}
+
+
+def etag(key: str) -> str:
+    return hashlib.md5(OBJECTS[key]).hexdigest()
+
+
+def listing(is_first: bool) -> str:
+    if is_first:
+        return "<IsTruncated>true</IsTruncated><NextContinuationToken>a</NextContinuationToken>"
+    return "<IsTruncated>false</IsTruncated>" + "".join(
+        f"<Contents><Key>{key}</Key><Size>200000</Size><ETag>{etag(key)}</ETag>"
+        "<LastModified>2020-02-02T02:02:02Z</LastModified></Contents>"
+        for key in OBJECTS
+        if "unlisted" not in faults
+    )
+
+
+class Store(BaseHTTPRequestHandler):
+    def answer(self, status: int, body: bytes, sent: int | None = None, **headers: str) -> None:
+        self.send_response_only(status)
+        for name, value in (headers | {"content_length": str(len(body))}).items():
+            self.send_header(name.replace("_", "-"), value)
+        self.end_headers()
+        self.wfile.write(body[:sent] if self.command == "GET" else b"")
+
+    def refuse(self, status: int, code: str) -> None:
+        self.answer(status, f"<Error><Code>{code}</Code></Error>".encode(), retry_after="1")
+
+    def do_GET(self) -> None:
+        url = urlsplit(self.path)
+        key, query = url.path.removeprefix("/old/"), parse_qs(url.query, keep_blank_values=True)
+        if "gone" in faults or (key and "going" in faults):
+            faults.add("gone")
+            self.refuse(404, "NoSuchBucket")
+        elif "throttled" in faults:
+            faults.remove("throttled")
+            self.refuse(503, "SlowDown")
+        elif "list-type" in query:
+            self.answer(200, f"<L>{listing('continuation-token' not in query)}</L>".encode())
+        elif query:
+            document = DOCUMENTS.get(next(iter(query)), "")
+            self.answer(200 if document else 501, document.encode())
+        elif key == "archived" and key in faults:
+            self.refuse(403, "InvalidObjectState")
+        else:
+            start = int(self.headers.get("range", "bytes=0-")[6:].split("-")[0])
+            body = OBJECTS[key][::-1] if key == "damaged" and key in faults else OBJECTS[key]
+            sent = 90_000 if key == "cut" else None
+            self.answer(
+                206,
+                body[start:],
+                sent,
+                etag=etag(key),
+                content_range=f"bytes {start}-199999/200000",
+            )
+
+    do_HEAD = do_GET
+
+
+def run(code: int) -> str:
+    endpoint = f"--s3-endpoint=http://127.0.0.1:{server.server_port}"
+    command = ["onefold", "fs", "import", "s3://old", "/new", "--delete", "--output=json", endpoint]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == code, done
+    return done.stdout or done.stderr
+
+
+server = ThreadingHTTPServer(("127.0.0.1", 0), Store)
+threading.Thread(target=server.serve_forever, daemon=True).start()
+
+report = json.loads(run(1))
+assert {it["key"] for it in report["failures"]} == {"damaged", "archived", "x/../y"}, report
+assert report["copied"] == 2 and "transitions" in str(report["warnings"]), report
+del OBJECTS["x/../y"]
+faults = set()
+assert json.loads(run(0))["read_bytes"] == 400_000
+faults = {"unlisted"}
+assert json.loads(run(0))["removed"] == 0
+faults = {"unlisted", "going"}
+assert "NoSuchBucket" in run(1)
+for key, content in OBJECTS.items():
+    assert subprocess.check_output(["onefold", "fs", "cat", f"/new/{key}"]) == content, key

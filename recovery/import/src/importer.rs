@@ -1,0 +1,176 @@
+//! Passes over the bucket, and the order in which an import makes them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+use std::time::Instant;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use onefold_files::Setting;
+use onefold_files_core::chunk::Throttle;
+use onefold_image::Cluster;
+use onefold_s3_client::Client;
+use onefold_transport::Sessions;
+use onefold_worker::boxed;
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
+
+use crate::commit::{BATCH_STEPS_MAX, Pending};
+use crate::histories::Histories;
+use crate::settings::Mode;
+use crate::{Error, Report};
+
+/// Of all transfers together.
+const BUFFER_BYTES_MAX: usize = 64 << 20;
+/// A verifying pass mends what it finds, and then another one has to find nothing.
+const VERIFYING_PASSES_MAX: usize = 3;
+
+/// What is compared of a version that both sides have. Each includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Depth {
+    /// Time, ETag and order.
+    Listing,
+    /// Metadata, tags and locks, with a request for each version.
+    Metadata,
+    /// Every byte, read again on both sides.
+    Content,
+}
+
+/// How a bucket is imported.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// Keys that are worked on at once; at least 1.
+    pub parallel: usize,
+    /// Of reading objects; 0 for no bound.
+    pub bytes_per_second: u64,
+    /// Whether imported versions are removed when the source no longer has them.
+    pub deletes: bool,
+}
+
+/// Imports one bucket.
+pub struct Importer(Arc<Job>);
+
+/// What all passes share.
+pub(crate) struct Job {
+    pub(crate) source: Client,
+    pub(crate) cluster: Cluster,
+    pub(crate) bucket: String,
+    pub(crate) options: Options,
+    pub(crate) report: Mutex<Report>,
+    /// As this import has set or found them.
+    pub(crate) settings: Mutex<BTreeMap<Setting, Option<Bytes>>>,
+    pub(crate) sessions: Sessions,
+    /// A permit for each byte.
+    pub(crate) buffers: Semaphore,
+    throttle: Mutex<Throttle>,
+    began: Instant,
+}
+
+/// What the keys of one pass share.
+pub(crate) struct Pass {
+    pub(crate) job: Arc<Job>,
+    pub(crate) mode: Mode,
+    pub(crate) depth: Depth,
+    pub(crate) steps: mpsc::Sender<Pending>,
+    /// Versions for which the source has failed all retries.
+    pub(crate) exhausted: AtomicU32,
+}
+
+impl Importer {
+    /// One that copies the source's keys under its prefix to the same keys in `bucket`.
+    pub fn new(source: Client, cluster: Cluster, bucket: String, options: Options) -> Self {
+        Self(Arc::new(Job {
+            source,
+            cluster,
+            bucket,
+            options,
+            report: Mutex::default(),
+            settings: Mutex::default(),
+            sessions: Sessions::new(1),
+            buffers: Semaphore::new(BUFFER_BYTES_MAX),
+            throttle: Throttle::new(options.bytes_per_second).into(),
+            began: Instant::now(),
+        }))
+    }
+
+    /// How it stands now.
+    pub fn report(&self) -> Report {
+        self.0.report.lock().clone()
+    }
+
+    /// Compares the whole bucket once, and brings what differs.
+    ///
+    /// # Errors
+    /// When either side fails as a whole. What concerns one object goes to the [report](Self::report).
+    pub fn pass(&self, depth: Depth) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            self.0.report.lock().begin_pass();
+            let mode = self.0.prepare_bucket().await?;
+            let (steps, pending) = mpsc::channel(BATCH_STEPS_MAX);
+            let pass = Pass { job: self.0.clone(), mode, depth, steps, exhausted: 0.into() };
+            // What was read before the source failed is still committed.
+            let reconciling = async { Ok(Arc::new(pass).reconcile_all().await) };
+            tokio::try_join!(reconciling, self.0.commit_all(pending, mode))?.0
+        })
+    }
+
+    /// Verifies, and brings the last settings. If the source still changes, the report has differences.
+    ///
+    /// # Errors
+    /// As [`pass`](Self::pass).
+    pub fn finish(&self, depth: Depth) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async move {
+            for _ in 0..VERIFYING_PASSES_MAX {
+                self.pass(depth).await?;
+                if self.0.report.lock().differences == 0 {
+                    break;
+                }
+            }
+            self.0.finish_bucket().await
+        })
+    }
+}
+
+impl Job {
+    /// Waits for the turn of these bytes, and counts them.
+    pub(crate) async fn throttle(&self, bytes: u64) {
+        let pause = self.throttle.lock().take(self.began.elapsed(), bytes);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+        self.report.lock().read_bytes += bytes;
+    }
+}
+
+impl Pass {
+    async fn reconcile_all(self: Arc<Self>) -> Result<(), Error> {
+        let (mut histories, listing) = Histories::new(&self.job, self.mode.has_versions);
+        let reconciling = async {
+            let (mut tasks, mut knows_rights) = (JoinSet::new(), false);
+            while let Some(history) = histories.next().await? {
+                if !knows_rights
+                    && let Some(file) = history.source.iter().find(|it| it.etag.is_some())
+                {
+                    self.job.check_rights(file, self.mode.has_locks).await;
+                    knows_rights = true;
+                }
+                join_until(&mut tasks, self.job.options.parallel - 1).await?;
+                let pass = self.clone();
+                tasks.spawn(boxed(async move { pass.reconcile(history).await }));
+            }
+            join_until(&mut tasks, 0).await
+        };
+        tokio::try_join!(reconciling, listing).map(drop)
+    }
+}
+
+async fn join_until(tasks: &mut JoinSet<Result<(), Error>>, left: usize) -> Result<(), Error> {
+    while tasks.len() > left
+        && let Some(joined) = tasks.join_next().await
+    {
+        joined.map_err(|error| Error::Refused(error.to_string()))??;
+    }
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! Importing a bucket from another S3 store.
+//!
+//! ```text
+//! histories   both listings side by side, key by key
+//!   reconcile   the steps that give one key the source's versions; many keys at once
+//!     transfer    the bytes of a version, checked against its ETag
+//!   commit      steps of many keys in one command, and their small files in one write
+//! settings    versioning, object lock, policy, lifecycle and the like
+//! ```
+//!
+//! A *pass* does this once for the whole bucket. It keeps no state but the bucket itself, so resuming, following and
+//! verifying are all further passes. The [`server`] on each node answers the [`methods`].
+//!
+//! What this crate must never do: write to the source, show a version whose bytes are not all there, or leave
+//! something out without reporting it.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+
+mod commit;
+mod histories;
+mod importer;
+pub mod methods;
+mod reconcile;
+mod report;
+pub mod server;
+mod settings;
+mod source;
+mod transfer;
+
+pub use importer::{Depth, Importer, Options};
+pub use report::{Error, Finding, Report};

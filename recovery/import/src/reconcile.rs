@@ -1,0 +1,213 @@
+//! The steps that give one key the versions that the source has, in the source's order.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::Ordering;
+
+use futures::FutureExt;
+use onefold_files::import::{Identity, ImportStep, origin, origin_header};
+use onefold_files::lock::{HOLD_HEADER, MODE_HEADER, UNTIL_HEADER};
+use onefold_files::{Version, VersionEntry};
+use onefold_s3::import::TAGS_HEADER;
+use onefold_s3_client::{Error as SourceError, Listed};
+use onefold_types::Timestamp;
+
+use crate::histories::History;
+use crate::importer::Pass;
+use crate::source::VersionError;
+use crate::{Depth, Error};
+
+/// With more versions that fail all retries in one pass, the source as a whole counts as failed.
+const EXHAUSTED_MAX: u32 = 20;
+const NULL: &str = "null";
+
+fn version_id(listed: &Listed) -> &str {
+    listed.version.as_deref().unwrap_or(NULL)
+}
+
+fn source_identity(listed: &Listed) -> Identity {
+    let modified = Timestamp(listed.modified_ms.try_into().unwrap_or_default());
+    Identity { modified, etag: listed.etag.clone(), is_null: version_id(listed) == NULL }
+}
+
+fn target_identity(entry: &VersionEntry) -> Identity {
+    let etag = entry.file.as_ref().map(|file| file.etag.clone());
+    Identity { modified: entry.modified, etag, is_null: entry.version == Version::Null }
+}
+
+impl Pass {
+    pub(crate) async fn reconcile(
+        &self,
+        History { key, source, target }: History,
+    ) -> Result<(), Error> {
+        if target.iter().any(|it| it.file.is_some() && self.source_id(it).is_none()) {
+            let mut report = self.job.report.lock();
+            report.done += source.len() as u64;
+            if !source.is_empty() {
+                let reason = "a file that was not imported from there has this key, and stays; remove it to get the source's";
+                report.fail(Some(&key), None, reason.into());
+            }
+            return Ok(());
+        }
+        let mut unmatched: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();
+        for (at, entry) in target.iter().enumerate() {
+            unmatched
+                .entry((target_identity(entry), self.source_id(entry)))
+                .or_default()
+                .push_back(at);
+        }
+        let mut latest = target.last().map(target_identity);
+        // A version at a lower place than this lies below one that should be older.
+        let mut floor = 0;
+        for listed in &source {
+            let wanted =
+                (source_identity(listed), listed.etag.as_ref().map(|_| version_id(listed)));
+            let step = match unmatched.get_mut(&wanted).and_then(VecDeque::pop_front) {
+                Some(at) => {
+                    if self.depth > Depth::Listing {
+                        let compared = self.compare(listed, &target[at]).boxed().await;
+                        self.judge(&key, listed.version.as_deref(), compared).await?;
+                    }
+                    floor = floor.max(at);
+                    (at < floor).then(|| ImportStep::Promote {
+                        after: latest.clone(),
+                        version: target[at].version,
+                    })
+                }
+                None => {
+                    let put = self.put(listed, latest.clone()).await;
+                    self.judge(&key, listed.version.as_deref(), put).await?
+                }
+            };
+            if let Some(step) = step {
+                self.submit(&key, step).await;
+                (latest, floor) = (Some(wanted.0), target.len());
+            }
+            self.job.report.lock().done += 1;
+        }
+        // A new null version replaces the old one.
+        let has_null = source.iter().any(|it| version_id(it) == NULL);
+        let mut surplus = Vec::from_iter(unmatched.into_values().flatten().map(|at| &target[at]));
+        surplus.retain(|it| !has_null || it.version != Version::Null);
+        self.remove(&key, surplus).await
+    }
+
+    async fn submit(&self, key: &str, step: ImportStep) {
+        // Without a receiver the pass has failed, and this task is about to be dropped.
+        drop(self.steps.send((key.to_owned(), step)).await);
+    }
+
+    /// The source's id of a file that was imported from this source.
+    fn source_id<'a>(&self, entry: &'a VersionEntry) -> Option<&'a str> {
+        let (bucket, id) = origin(&entry.key, entry.file.as_ref()?)?.split_once(' ')?;
+        (bucket == self.job.source.target().bucket).then_some(id)
+    }
+
+    async fn put(
+        &self,
+        listed: &Listed,
+        after: Option<Identity>,
+    ) -> Result<ImportStep, VersionError> {
+        let (identity, (mut attributes, mut content)) =
+            (source_identity(listed), Default::default());
+        if listed.etag.is_some() {
+            (attributes, content) = self.job.transfer(listed, self.mode.encrypts).await?;
+            let origin = format!("{} {}", self.job.source.target().bucket, version_id(listed));
+            attributes.headers.extend([origin_header(&listed.key, &identity, &origin)]);
+        }
+        Ok(ImportStep::Put { after, identity, attributes, content })
+    }
+
+    /// Tags and locks change without a trace in listings.
+    async fn compare(&self, listed: &Listed, entry: &VersionEntry) -> Result<(), VersionError> {
+        let Some(file) = &entry.file else { return Ok(()) };
+        let (here, headers) = (&file.attributes, self.job.head(listed).await?);
+        let there =
+            self.job.attributes(listed, &headers, here.headers.contains_key(TAGS_HEADER)).await?;
+        if (file.size, &here.content_type, &here.metadata)
+            != (listed.size, &there.content_type, &there.metadata)
+        {
+            return Err(VersionError::Unfit(format!(
+                "its size or metadata differs; remove version {} here, and import again",
+                entry.version
+            )));
+        }
+        if self.depth == Depth::Content {
+            self.job.compare_content(listed, entry.version).await?;
+        }
+        // A step for each, since a weaker lock is refused.
+        let kinds: [&[&str]; 3] = [&[TAGS_HEADER], &[MODE_HEADER, UNTIL_HEADER], &[HOLD_HEADER]];
+        for names in if self.mode.has_locks { &kinds[..] } else { &kinds[..1] } {
+            if names.iter().any(|name| here.headers.get(*name) != there.headers.get(*name)) {
+                let changes = names
+                    .iter()
+                    .map(|name| ((*name).to_owned(), there.headers.get(*name).cloned()))
+                    .collect();
+                self.submit(
+                    &entry.key,
+                    ImportStep::Amend(entry.version, target_identity(entry), changes),
+                )
+                .await;
+            }
+        }
+        Ok(())
+    }
+
+    /// A listing may lack what the source has, so each file is asked for before it is removed.
+    async fn remove(&self, key: &str, surplus: Vec<&VersionEntry>) -> Result<(), Error> {
+        for entry in &surplus {
+            let Some(id) = self.source_id(entry) else { continue };
+            let id = self.mode.has_versions.then_some(id);
+            let is_gone = self.job.is_gone(key, id).boxed().await.map_err(Into::into);
+            match self.judge(key, id, is_gone).await? {
+                Some(true) => continue,
+                Some(false) => self.job.report.lock().warn(
+                    "a listing of the source lacked objects that it has, or was out of order"
+                        .into(),
+                ),
+                None => {}
+            }
+            return Ok(());
+        }
+        if !self.job.options.deletes {
+            self.job.report.lock().surplus += surplus.len() as u64;
+            return Ok(());
+        }
+        for entry in surplus {
+            self.submit(key, ImportStep::Remove(entry.version, target_identity(entry))).await;
+        }
+        Ok(())
+    }
+
+    /// Reports the failure of one version, and passes on that of a whole side.
+    async fn judge<T>(
+        &self,
+        key: &str,
+        version: Option<&str>,
+        outcome: Result<T, VersionError>,
+    ) -> Result<Option<T>, Error> {
+        let reason = match outcome {
+            Ok(value) => return Ok(Some(value)),
+            Err(VersionError::Cluster(error)) => return Err(error.into()),
+            Err(VersionError::Changed) => None,
+            Err(VersionError::Unfit(reason)) => Some(reason),
+            Err(VersionError::Source(error)) => {
+                let (status, _) = error.refusal();
+                let was_retried =
+                    matches!(error, SourceError::Connection(_)) || matches!(status, 429 | 500..);
+                if was_retried && self.exhausted.fetch_add(1, Ordering::Relaxed) >= EXHAUSTED_MAX {
+                    return Err(error.into());
+                }
+                self.job.probe_source().boxed().await?;
+                (status != 404).then(|| error.to_string())
+            }
+        };
+        let mut report = self.job.report.lock();
+        report.differences += u64::from(reason.is_none());
+        report.fail(
+            Some(key),
+            version,
+            reason.unwrap_or_else(|| VersionError::Changed.to_string()),
+        );
+        Ok(None)
+    }
+}

@@ -1,0 +1,146 @@
+//! The settings of the bucket.
+
+use onefold_files::{Setting, Versioning};
+use onefold_s3_client::{Error as SourceError, Request};
+
+use crate::Error;
+use crate::importer::Job;
+use crate::methods::{BeginImport, Beginning, ImportSetting, SettingChange, SettingOutcome};
+use crate::source::DOCUMENT_BYTES_MAX;
+
+/// Each with its subresource. They come before any object, and the block before the policy that it may forbid.
+const FIRST: [(Setting, &str); 6] = [
+    (Setting::ObjectLock, "object-lock"),
+    (Setting::Encryption, "encryption"),
+    (Setting::PublicAccess, "publicAccessBlock"),
+    (Setting::Policy, "policy"),
+    (Setting::Cors, "cors"),
+    (Setting::Tagging, "tagging"),
+];
+
+/// Subresources that are not imported, each with an element, and how often a bucket has that by default.
+const UNSUPPORTED: [(&str, &str, usize); 5] = [
+    ("acl", "<Grant>", 1),
+    ("logging", "<TargetBucket>", 0),
+    ("notification", "<Event>", 0),
+    ("replication", "<Rule>", 0),
+    ("website", "</WebsiteConfiguration>", 0),
+];
+
+/// What the settings mean for the objects of one pass.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Mode {
+    /// Of the source.
+    pub(crate) has_versions: bool,
+    pub(crate) has_locks: bool,
+    /// Of the bucket here.
+    pub(crate) encrypts: bool,
+}
+
+impl Job {
+    /// None if the source has no such setting, or does not know the call.
+    async fn document(&self, name: &'static str) -> Result<Option<String>, SourceError> {
+        let request = Request { query: vec![(name, String::new())], ..Request::default() };
+        match self.source.fetch(&request, DOCUMENT_BYTES_MAX).await {
+            Ok((_, body)) => {
+                let text = String::from_utf8_lossy(&body).into_owned();
+                // A store that ignores the query answers with a listing.
+                Ok(Some(text).filter(|it| !it.is_empty() && !it.contains("<ListBucketResult")))
+            }
+            Err(error) if matches!(error.refusal(), (404 | 405 | 501, code) if code != "NoSuchBucket") => {
+                Ok(None)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Creates the bucket, with the settings that protect its objects.
+    pub(crate) async fn prepare_bucket(&self) -> Result<Mode, Error> {
+        self.probe_source().await?;
+        let versioning = match self.document("versioning").await {
+            Ok(Some(it)) if it.contains("<Status>Enabled<") => Versioning::Enabled,
+            Ok(Some(it)) if it.contains("<Status>Suspended<") => Versioning::Suspended,
+            Ok(_) => Versioning::Never,
+            Err(error) if error.refusal().0 == 403 => {
+                let reason = "the source does not say whether it has versions; give its access key s3:GetBucketVersioning";
+                return Err(Error::Refused(reason.into()));
+            }
+            Err(error) => return Err(error.into()),
+        };
+        let (bucket, from) = (self.bucket.clone(), self.source.target());
+        let source = format!("s3://{}/{}", from.bucket, from.prefix);
+        self.cluster.ask::<BeginImport>(&Beginning { bucket, source, versioning }).await?;
+        let mut mode = Mode { has_versions: versioning != Versioning::Never, ..Mode::default() };
+        for (setting, name) in FIRST {
+            let (is_there, is_here) = self.import_setting(setting, name).await?;
+            mode.has_locks |= setting == Setting::ObjectLock && is_there;
+            mode.encrypts |= setting == Setting::Encryption && is_here;
+        }
+        Ok(mode)
+    }
+
+    /// Lifecycle rules come last: what they expire here, the next pass would copy again.
+    pub(crate) async fn finish_bucket(&self) -> Result<(), Error> {
+        if self.report.lock().differences == 0 {
+            self.import_setting(Setting::Lifecycle, "lifecycle").await?;
+        }
+        if self.report.lock().versions == 0 && !self.source.target().prefix.is_empty() {
+            self.report.lock().warn("the source has no such folder; check its name".into());
+        }
+        for (name, element, usual) in UNSUPPORTED {
+            let document = self.document(name).await.ok().flatten();
+            // MinIO answers with an example in a comment.
+            let document = document.as_ref().and_then(|it| it.split("<!--").next());
+            if document.is_some_and(|it| it.matches(element).count() > usual) {
+                self.report.lock().warn(format!("the bucket's {name} setting is not imported"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Says whether the source has the setting, and whether the bucket here has one now.
+    async fn import_setting(
+        &self,
+        setting: Setting,
+        name: &'static str,
+    ) -> Result<(bool, bool), Error> {
+        let about = |text: &str| format!("the bucket's {name} setting: {text}");
+        let fail = |reason: &str| self.report.lock().fail(None, None, about(reason));
+        let (document, replaces) = match self.document(name).await {
+            Ok(document) => (document, self.settings.lock().get(&setting).cloned().flatten()),
+            Err(error) if matches!(error.refusal().0, 400 | 403) => {
+                fail(&error.to_string());
+                (None, None)
+            }
+            Err(error) => return Err(error.into()),
+        };
+        let (bucket, is_there) = (self.bucket.clone(), document.is_some());
+        let document =
+            document.map(|it| rename_resources(it, &self.source.target().bucket, &bucket).into());
+        let change = SettingChange { bucket, setting, document, replaces };
+        match self.cluster.ask::<ImportSetting>(&change).await? {
+            Ok(SettingOutcome::Imported(value, left_out)) => {
+                self.settings.lock().insert(setting, value);
+                if let Some(left_out) = left_out {
+                    self.report.lock().warn(about(&left_out));
+                }
+                return Ok((is_there, is_there));
+            }
+            Ok(SettingOutcome::Kept) if is_there => {
+                fail("there is another one here, which stays; change or delete it through S3")
+            }
+            Ok(SettingOutcome::Kept) => {
+                self.report.lock().warn(about("the one here stays, although the source shows none"))
+            }
+            Err(reason) => fail(&reason),
+        }
+        Ok((is_there, true))
+    }
+}
+
+/// A policy names its bucket.
+fn rename_resources(document: String, from: &str, to: &str) -> String {
+    ['"', '/', '\\', '*'].into_iter().fold(document, |text, end| {
+        text.replace(&format!("\"arn:aws:s3:::{from}{end}"), &format!("\"arn:aws:s3:::{to}{end}"))
+    })
+}

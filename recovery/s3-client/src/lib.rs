@@ -1,0 +1,32 @@
+//! A client of other S3 stores, for backups and imports.
+//!
+//! ```text
+//! settings, profile   flags, variables and ~/.aws, in the order of AWS's tools
+//! credentials         access keys and roles                                       object_store
+//! client              addresses, signatures, redirects, retries                   object_store, reqwest
+//! listing             objects and versions, page by page
+//! ```
+//!
+//! What this crate must never do: show a secret in an error, leave HTTPS for HTTP, or ask a metadata service that
+//! nobody has named.
+//!
+//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+
+mod client;
+mod credentials;
+mod error;
+mod http;
+mod listing;
+mod profile;
+mod settings;
+
+pub use client::{Client, Request, next_bytes};
+pub use credentials::Role;
+pub use error::{Backoff, Error};
+pub use hyper::Method;
+pub use listing::{Listed, Listing};
+pub use object_store::client::HttpResponse as Response;
+pub use settings::{S3Flags, Settings, Variables, environment};
+
+#[cfg(test)]
+mod tests;
