@@ -54,7 +54,9 @@ impl EtcdFrontend {
         id: GroupId,
         until: CancellationToken,
     ) -> Arc<Keyspace> {
-        let kv = Arc::new(RoutedKv::new(&self.stores, id, self.placement.member.peers.clone()));
+        let member = &self.placement.member;
+        let (peers, level) = (member.peers.clone(), member.level.clone());
+        let kv = Arc::new(RoutedKv::batching(&self.stores, id, peers, move || level.is_latest()));
         let (placement, statistics) = (self.placement.clone(), self.statistics.clone());
         let control = Arc::new(Control { placement: placement.clone(), group: id });
         let (stores, reports) = (self.stores.clone(), self.reports.clone());

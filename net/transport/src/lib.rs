@@ -81,7 +81,10 @@ pub use log_throttle::LogThrottle;
 pub use method::{Class, Method, MethodId};
 pub use onefold_authz::{Action, RequestContext, ResourceKind};
 pub use peers::{Peers, Routes};
-pub use reach::{AnyNode, Attempts, LeaderSearch, Persistence, Reply, Sessions, Turn};
+pub use reach::{
+    AnyNode, Attempts, BATCH_BYTES_MAX, Batch, Batcher, LeaderSearch, Persistence, Replies, Reply,
+    Sessions, Turn,
+};
 pub use router::{Caller, Router};
 pub use server::Server;
 pub use status::{Counter, KindCounter, TransportStatus};

@@ -13,7 +13,7 @@ use crate::remote::error_of_call;
 use crate::remote::methods::{
     AskAuth, At, Authenticate, ChangeAuth, Compact, DeleteRange, Hash, Identify, Import,
     KeepAliveHere, LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, LeftHere,
-    Once, Part, Poll, Put, Range, RenewHere, Status, Txn,
+    Once, Part, Poll, Put, PutMany, Range, RenewHere, Status, Txn,
 };
 use crate::routed::{Holders, Route, register_exports};
 use crate::{Auth, Keyspaces, Kv, KvError, LocalKv};
@@ -36,6 +36,7 @@ pub fn register(keyspaces: &Keyspaces, peers: &Peers, router: &mut Router) {
     });
     entry.on::<Hash>(|kv, scope| kv.hash(scope));
     entry.on::<Put>(|kv, request| kv.put(request));
+    entry.on::<PutMany>(|kv, puts| Box::pin(kv.write(puts)));
     entry.on::<DeleteRange>(|kv, request| kv.delete_range(request));
     entry.on::<Txn>(|kv, request| kv.txn(request));
     entry.on::<Compact>(|kv, request| kv.compact(request));

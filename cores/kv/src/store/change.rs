@@ -1,8 +1,11 @@
 //! What clients may put into the log.
 
 use alloc::format;
+use alloc::vec::Vec;
 
 use bytes::Bytes;
+use onefold_types::Revision;
+use serde::{Deserialize, Serialize};
 
 use super::auth::change::AuthCommand;
 use super::check;
@@ -69,6 +72,34 @@ impl Change for PutRequest {
     fn response(answer: Answer) -> Result<Self::Response, KvError> {
         let Answer::Put(response) = answer else { return Err(mismatched_answer(&answer)) };
         Ok(response)
+    }
+}
+
+/// Puts of several callers in one entry of the log. Each succeeds or fails by itself; none answers the previous value.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Puts(pub Vec<(Caller, PutRequest)>);
+
+impl Puts {
+    /// The answer to so many is small even if all are refused.
+    const FEW: usize = 32;
+}
+
+impl Change for Puts {
+    type Response = (Header, Vec<Result<Revision, KvError>>);
+
+    fn may_answer_much(&self) -> bool {
+        self.0.len() > Self::FEW
+    }
+
+    fn command(self) -> Command {
+        Command::Puts(self.0)
+    }
+
+    fn response(answer: Answer) -> Result<Self::Response, KvError> {
+        let Answer::Puts(header, revisions) = answer else {
+            return Err(mismatched_answer(&answer));
+        };
+        Ok((header, revisions))
     }
 }
 

@@ -75,6 +75,8 @@ pub enum Command {
     Auth(AuthCommand),
     /// Takes a step of a load.
     Load(Load),
+    /// Runs puts in turn, each for its own caller and with its own revision. From level 3 on.
+    Puts(Vec<(Caller, PutRequest)>),
 }
 
 /// Which history is kept.
@@ -123,6 +125,8 @@ pub enum Answer {
     Load {
         is_done: bool,
     },
+    /// Where the store stands after all, and the revision or refusal of each.
+    Puts(Header, Vec<Result<Revision, KvError>>),
 }
 
 impl Answer {
@@ -147,7 +151,7 @@ impl Answer {
             Self::LeaseGrant(response) => Some(&mut response.header),
             Self::LeaseRevoke(response) => Some(&mut response.header),
             Self::Import(response) => Some(&mut response.header),
-            Self::Auth(header) => Some(header),
+            Self::Auth(header) | Self::Puts(header, _) => Some(header),
             Self::Sweep { .. }
             | Self::LeaseExpire { .. }
             | Self::Lead

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::format;
+use alloc::vec::Vec;
 
 use bytes::Bytes;
 use onefold_replica_core::{Apply, StateMachine};
@@ -63,6 +64,32 @@ impl KvStore {
             round: Round::default(),
             imported: None,
         }
+    }
+
+    /// Runs one command, and asserts the invariants of a step.
+    fn step(
+        &mut self,
+        context: &mut Apply<'_, '_>,
+        caller: &Caller,
+        command: Command,
+    ) -> Result<Outcome, TableError> {
+        let before = Before::of(&self.state, &command);
+        let outcome = split(self.run_for(context.table, context.time, caller, command))?;
+        before.assert_step(&self.state, outcome.is_err());
+        Ok(outcome)
+    }
+
+    fn puts(
+        &mut self,
+        context: &mut Apply<'_, '_>,
+        puts: Vec<(Caller, PutRequest)>,
+    ) -> Result<Answer, TableError> {
+        let mut revisions = Vec::with_capacity(puts.len());
+        for (caller, put) in puts {
+            let outcome = self.step(context, &caller, Command::Put(put))?;
+            revisions.push(outcome.map(|_| self.state.revision));
+        }
+        Ok(Answer::Puts(self.header(), revisions))
     }
 
     /// Runs a command if the caller may have it.
@@ -157,6 +184,7 @@ impl KvStore {
             }
             Command::Auth(change) => self.change_auth(table, change),
             Command::Load(load) => Ok(Answer::Load { is_done: self.load(table, load)? }),
+            Command::Puts(_) => unreachable!("each of them is a step of its own"),
         }
     }
 
@@ -369,10 +397,10 @@ impl StateMachine for KvStore {
         // A replica that cannot read what the others can must stop, or it would drift from them.
         let (caller, command) = Command::decode(command)
             .map_err(|reason| stored::corrupt(format!("log entry {}: {reason}", context.index)))?;
-        let (table, time) = (&mut *context.table, context.time);
-        let before = Before::of(&self.state, &command);
-        let outcome: Outcome = split(self.run_for(table, time, &caller, command))?;
-        before.assert_step(&self.state, outcome.is_err());
+        let outcome = match command {
+            Command::Puts(puts) => Ok(self.puts(context, puts)?),
+            command => self.step(context, &caller, command)?,
+        };
         Ok(encode_outcome(&outcome))
     }
 

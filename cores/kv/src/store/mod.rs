@@ -36,7 +36,7 @@ mod writer;
 mod tests;
 
 pub use auth::AuthState;
-pub use change::{Change, Revoke};
+pub use change::{Change, Puts, Revoke};
 pub use command::Answer;
 pub use export::Export;
 pub use image::StoreImage;

@@ -10,14 +10,13 @@ use onefold_replica::{
     AnswerSize, Consistency, Group, ProposeError, ReadError, Route, RoutedGroup,
 };
 use onefold_table::SpaceView;
-use onefold_transport::{Method, Peers, RemoteCode, RemoteError};
+use onefold_transport::{BATCH_BYTES_MAX, Method, Peers, RemoteCode, RemoteError};
 use onefold_types::{GroupId, LogIndex, SessionTag};
 use postcard::ser_flavors::Size;
 use postcard::serialize_with_flavor;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep};
 
-use super::batch::BATCH_BYTES_MAX;
 use super::holders::{Holders, LookUp, LookUpMany, Proposal, Propose, wait_of};
 use crate::api::{FilesError, Response};
 use crate::commands::DEADLINE;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_replica::{Consistency, Route};
-use onefold_transport::{CallError, Class, Method, Peers, RemoteCode, methods};
+use onefold_transport::{Batcher, CallError, Class, Method, Peers, RemoteCode, methods};
 use onefold_types::{GroupId, LogIndex, NodeId, SessionTag};
 use onefold_worker::spawn;
 use serde::{Deserialize, Serialize};
@@ -17,7 +17,6 @@ use tokio::sync::watch;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::batch::Batcher;
 use crate::api::limits::KEY_BYTES_MAX;
 use crate::api::{FilesError, Request};
 use crate::content::class;
@@ -75,6 +74,11 @@ pub(super) struct Holders {
     proposals: Batcher<Proposal, Forwarded>,
 }
 
+fn overloaded() -> FilesError {
+    let reason = "too many requests wait for the group of their bucket".to_owned();
+    FilesError::Overloaded { reason }
+}
+
 impl Holders {
     pub(super) fn new(id: GroupId, peers: Peers, route: watch::Receiver<Route>) -> Self {
         let (lookups, proposals) =
@@ -92,7 +96,9 @@ impl Holders {
     ) -> Outcome<Option<Answer>> {
         if consistency == Consistency::Linearizable && is_point_read(lookup) {
             let start = || drop(spawn(self.clone().send_lookups()));
-            match timeout_at(until, self.lookups.push(lookup.clone(), 0, until, start)?).await {
+            let reply =
+                self.lookups.push(lookup.clone(), 0, until, start).ok_or_else(overloaded)?;
+            match timeout_at(until, reply).await {
                 Ok(Ok(answer)) => return answer.map(Some),
                 // The shared call had no answer for it.
                 Ok(Err(_)) => {}
@@ -128,8 +134,8 @@ impl Holders {
         let forwarded = if proposal.is_small && class(bytes) == Class::Call {
             let start = || drop(spawn(self.clone().send_proposals()));
             match self.proposals.push(proposal, bytes, until, start) {
-                Ok(reply) => timeout_at(until, reply).await.ok().and_then(Result::ok),
-                Err(error) => return failed(error),
+                Some(reply) => timeout_at(until, reply).await.ok().and_then(Result::ok),
+                None => return failed(overloaded()),
             }
         } else {
             Box::pin(self.propose_all(vec![proposal], class(bytes), until)).await.pop()

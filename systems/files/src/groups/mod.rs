@@ -4,12 +4,10 @@
 //! ```text
 //! group   commands and reads of one group, here or at a holder
 //! holders the calls to those
-//! batch   requests that share a call
 //! load    how many requests each bucket gets
 //! work    what this node does for the groups that it leads
 //! ```
 
-mod batch;
 mod group;
 mod holders;
 mod load;

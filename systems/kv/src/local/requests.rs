@@ -21,7 +21,7 @@ pub(super) const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
 impl LocalKv {
     /// Has the group make a change, once if the request has a session.
-    pub(super) async fn write<C: Change>(&self, change: C) -> Result<C::Response, KvError> {
+    pub(crate) async fn write<C: Change>(&self, change: C) -> Result<C::Response, KvError> {
         change.check()?;
         let size = if change.may_answer_much() { AnswerSize::Any } else { AnswerSize::Small };
         let command = change.encode_for(&self.caller);

@@ -114,7 +114,7 @@ impl RemoteKv {
     }
 
     /// Sends a command until it is answered, executed once.
-    async fn once<M, T>(&self, request: T) -> Result<M::Response, KvError>
+    pub(crate) async fn once<M, T>(&self, request: T) -> Result<M::Response, KvError>
     where
         M: Method<Request = Once<T>>,
     {

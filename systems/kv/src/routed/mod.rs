@@ -3,11 +3,13 @@
 //! ```text
 //! keyspaces   the route of each keyspace: the local replica, or the nodes to ask
 //! watcher     a watch that goes on at the next revision when the route changes
+//! puts        small puts that share a call
 //! export      a keyspace's table, read from another node
 //! ```
 
 mod export;
 mod keyspaces;
+mod puts;
 mod watcher;
 
 use std::sync::Arc;
@@ -16,12 +18,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use async_trait::async_trait;
 use onefold_transport::Peers;
 use onefold_types::{GroupId, Revision};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 pub(crate) use self::export::register_exports;
 pub use self::keyspaces::Keyspaces;
 pub(crate) use self::keyspaces::{Holders, Route};
+use self::puts::PutBatcher;
 use self::watcher::RoutedWatcher;
 use crate::local::LARGE_ANSWER_BYTES_MAX;
 use crate::{
@@ -47,22 +50,35 @@ struct Inner {
     target: Mutex<Target>,
     /// The newest revision that a write through this node was answered with.
     written: AtomicU64,
+    may_batch: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 /// The store for a route, made anew when that has changed.
 struct Target {
     route: watch::Receiver<Route>,
     kv: Arc<dyn Kv>,
+    /// None while the local replica serves.
+    puts: Option<Arc<PutBatcher>>,
 }
 
 impl RoutedKv {
     /// The keyspace of `group`; `peers` reaches the nodes that hold it.
     pub fn new(keyspaces: &Keyspaces, group: GroupId, peers: Peers) -> Self {
+        Self::batching(keyspaces, group, peers, || false)
+    }
+
+    /// The same, with small puts in shared entries of the log once `may_batch` says that all nodes can read those.
+    pub fn batching(
+        keyspaces: &Keyspaces,
+        group: GroupId,
+        peers: Peers,
+        may_batch: impl Fn() -> bool + Send + Sync + 'static,
+    ) -> Self {
         let mut route = keyspaces.sender(group).subscribe();
-        let kv = store(&route.borrow_and_update(), group, &peers);
-        let target = Mutex::new(Target { route, kv });
+        let (kv, puts) = store(&route.borrow_and_update(), group, &peers);
+        let (target, may_batch) = (Mutex::new(Target { route, kv, puts }), Box::new(may_batch));
         Self {
-            inner: Arc::new(Inner { group, peers, target, written: 0.into() }),
+            inner: Arc::new(Inner { group, peers, target, written: 0.into(), may_batch }),
             caller: Caller::Trusted,
         }
     }
@@ -74,21 +90,23 @@ impl RoutedKv {
 
     /// The store that serves now.
     fn target(&self) -> Arc<dyn Kv> {
-        let Inner { group, peers, target, written } = &*self.inner;
-        let kv = {
-            let mut target = target.lock();
-            // Without its sender the keyspace is gone, and the last store says so.
-            if target.route.has_changed().unwrap_or(false) {
-                let route = target.route.borrow_and_update().clone();
-                // Local reads and new watches wait for what clients wrote through other nodes.
-                if let Some(local) = route.local() {
-                    local.note_seen(Revision(written.load(Ordering::Relaxed)));
-                }
-                target.kv = store(&route, *group, peers);
-            }
-            target.kv.clone()
-        };
+        let kv = self.current().kv.clone();
         if self.caller == Caller::Trusted { kv } else { kv.on_behalf_of(self.caller.clone()) }
+    }
+
+    fn current(&self) -> MutexGuard<'_, Target> {
+        let Inner { group, peers, target, written, .. } = &*self.inner;
+        let mut target = target.lock();
+        // Without its sender the keyspace is gone, and the last store says so.
+        if target.route.has_changed().unwrap_or(false) {
+            let route = target.route.borrow_and_update().clone();
+            // Local reads and new watches wait for what clients wrote through other nodes.
+            if let Some(local) = route.local() {
+                local.note_seen(Revision(written.load(Ordering::Relaxed)));
+            }
+            (target.kv, target.puts) = store(&route, *group, peers);
+        }
+        target
     }
 
     fn note_written(&self, header: Header) {
@@ -107,13 +125,14 @@ impl RoutedKv {
     }
 }
 
-fn store(route: &Route, group: GroupId, peers: &Peers) -> Arc<dyn Kv> {
+fn store(route: &Route, group: GroupId, peers: &Peers) -> (Arc<dyn Kv>, Option<Arc<PutBatcher>>) {
     if let Some(local) = route.local() {
-        return Arc::new(local.clone());
+        return (Arc::new(local.clone()), None);
     }
     let nodes = route.holders.iter().flat_map(|holders| holders.in_turn());
     let addresses = nodes.filter_map(|node| peers.address(node)).collect();
-    Arc::new(RemoteKv::bounded(peers.clone(), group, addresses, LARGE_ANSWER_BYTES_MAX))
+    let kv = RemoteKv::bounded(peers.clone(), group, addresses, LARGE_ANSWER_BYTES_MAX);
+    (Arc::new(kv.clone()), Some(Arc::new(PutBatcher::new(kv))))
 }
 
 #[async_trait]
@@ -127,7 +146,12 @@ impl Kv for RoutedKv {
     }
 
     async fn put(&self, request: PutRequest) -> Result<PutResponse, KvError> {
-        self.target().put(request).await.inspect(|done| self.note_written(done.header))
+        let puts = self.current().puts.clone();
+        let done = match puts.filter(|_| PutBatcher::takes(&request) && (self.inner.may_batch)()) {
+            Some(puts) => Box::pin(puts.put(self.caller.clone(), request)).await,
+            None => self.target().put(request).await,
+        };
+        done.inspect(|done| self.note_written(done.header))
     }
 
     async fn delete_range(

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use onefold_kv::testing::Replica;
 use onefold_kv::{
     Event, EventKind, Keyspaces, Kv, KvOptions, LocalKv, PutRequest, RangeRequest, RemoteKv,
-    Watcher, register,
+    RoutedKv, Watcher, register,
 };
 use onefold_replica::{Group, Host};
 use onefold_transport::{Identity, IdentityCell, Limits, Peers, Router, Server};
@@ -71,6 +71,13 @@ impl Cluster {
         let address = server.local_address().to_string();
         tokio::spawn(server.serve(identity, router, CancellationToken::new()));
         address
+    }
+
+    /// The keyspace as a node without a replica serves it to etcd's clients.
+    pub(crate) fn routed(&self) -> RoutedKv {
+        let (keyspaces, count) = (Keyspaces::default(), self.addresses.len());
+        keyspaces.set_remote(GroupId::KV, (0..count).map(id).collect());
+        RoutedKv::batching(&keyspaces, GroupId::KV, self.peers_of(id(count)).1, || true)
     }
 
     /// A client process that knows one address.

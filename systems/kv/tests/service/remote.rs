@@ -1,6 +1,8 @@
 //! Clients from outside, while nodes come and go.
 
-use onefold_kv::{Kv, PutRequest, RangeRequest, WatchRequest};
+use std::sync::Arc;
+
+use onefold_kv::{Kv, KvError, LeaseId, PutRequest, RangeRequest, WatchRequest};
 use tokio::time::timeout;
 
 use crate::cluster::{Cluster, LONG, describe, events, get, put};
@@ -9,9 +11,10 @@ use crate::cluster::{Cluster, LONG, describe, events, get, put};
 async fn each_write_is_executed_once_while_the_leader_changes() {
     let mut cluster = Cluster::start(3).await;
     let kv = cluster.any();
-    let writers: Vec<_> = (0..8)
+    let ways: [Arc<dyn Kv>; 2] = [Arc::new(kv.clone()), Arc::new(cluster.routed())];
+    let writers: Vec<_> = (0..24)
         .map(|writer| {
-            let kv = kv.clone();
+            let kv = ways[writer % 2].clone();
             tokio::spawn(async move {
                 for _ in 0..40 {
                     let request = PutRequest::new(format!("counter/{writer}"), "");
@@ -29,7 +32,27 @@ async fn each_write_is_executed_once_while_the_leader_changes() {
     }
     let response = kv.range(RangeRequest::prefix("counter/")).await.expect("it is read");
     let versions: Vec<u64> = response.kvs.iter().map(|kv| kv.version).collect();
-    assert_eq!(versions, [40; 8], "no write was lost or done twice");
+    assert_eq!(versions, [40; 24], "no write was lost or done twice");
+}
+
+#[tokio::test]
+async fn routed_puts_share_entries_and_keep_their_own_revisions_and_refusals() {
+    let cluster = Cluster::start(3).await;
+    let (kv, group) = (cluster.routed(), cluster.group(cluster.leader().await));
+    let before = group.applied();
+    let start = |number: i64| {
+        let (kv, lease) = (kv.clone(), LeaseId(number % 2));
+        let request = PutRequest { lease, ..PutRequest::new(number.to_string(), "") };
+        tokio::spawn(async move { kv.put(request).await })
+    };
+    for (number, put) in Vec::from_iter((0..300).map(start)).into_iter().enumerate() {
+        let revision = put.await.unwrap().map(|it| it.header.revision);
+        let found = kv.range(RangeRequest::key(number.to_string())).await.unwrap().kvs;
+        let stored = found.first().map(|it| it.mod_revision);
+        assert_eq!(revision, stored.ok_or(KvError::LeaseNotFound { id: LeaseId(1) }));
+        assert_eq!(revision.is_ok(), number % 2 == 0);
+    }
+    assert!(group.applied().get() - before.get() < 100);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

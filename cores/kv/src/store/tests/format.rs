@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::leader::LeaderCommand;
-use crate::store::Revoke;
 use crate::store::command::Retention;
+use crate::store::{Puts, Revoke};
 use crate::{AuthChange, CompactRequest, ImportStep, LeaseGrantRequest, LeaseId, Load, LoadStep};
 
 #[test]
@@ -25,6 +25,10 @@ fn every_command_keeps_its_bytes() {
         (LeaderCommand::checkpoint(term, vec![(id, 3)]).encode(), &[1, 12, 9, 1, 2, 6]),
         (AuthChange::Disable.prepared(None, [0; 32]).encode(), &[1, 13, 1]),
         (Load { epoch: 7, step: LoadStep::Open(9) }.encode(), &[1, 14, 7, 1, 9]),
+        (
+            Puts(vec![(Caller::Anonymous, PutRequest::new("k", ""))]).encode(),
+            &[1, 15, 1, 1, 1, b'k', 0, 0, 0, 0, 0],
+        ),
         (Revoke(id).encode_for(&Caller::Anonymous), &[2, 1, 6, 2]),
     ];
     for (encoded, expected) in pinned {

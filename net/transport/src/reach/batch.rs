@@ -1,22 +1,24 @@
 //! Requests that wait for a shared call.
 
 use std::collections::VecDeque;
+use std::sync::Mutex;
 
-use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::api::FilesError;
+use crate::sync::lock;
 
-/// Bounds of one call. The bytes bound its requests, which the last one may exceed, and the answers to lookups.
+/// Most requests of one call.
 const BATCH_REQUESTS_MAX: usize = 256;
-pub(super) const BATCH_BYTES_MAX: usize = 1 << 20;
+
+/// Bytes of requests at which a call is full; the last one may exceed them.
+pub const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// Most requests that wait.
 const WAITING_MAX: usize = 16 << 10;
 
 /// A queue of requests `Q` with answers `A`, which a few tasks empty. There is no task while it is empty.
-pub(super) struct Batcher<Q, A> {
+pub struct Batcher<Q, A> {
     state: Mutex<State<Q, A>>,
     tasks_max: usize,
 }
@@ -33,18 +35,22 @@ struct Waiting<Q, A> {
     reply: oneshot::Sender<A>,
 }
 
-pub(super) struct Batch<Q, A> {
-    pub(super) requests: Vec<Q>,
+/// The requests of one call.
+pub struct Batch<Q, A> {
+    /// The oldest first.
+    pub requests: Vec<Q>,
     /// The latest of their deadlines.
-    pub(super) until: Instant,
-    pub(super) replies: Replies<A>,
+    pub until: Instant,
+    /// Their callers.
+    pub replies: Replies<A>,
 }
 
-pub(super) struct Replies<A>(Vec<oneshot::Sender<A>>);
+/// Where the answers of a [`Batch`] go.
+pub struct Replies<A>(Vec<oneshot::Sender<A>>);
 
 impl<A> Replies<A> {
     /// Answers in the order of the requests. The channels of those without an answer close.
-    pub(super) fn send(self, answers: impl IntoIterator<Item = A>) {
+    pub fn send(self, answers: impl IntoIterator<Item = A>) {
         for (reply, answer) in self.0.into_iter().zip(answers) {
             // Its caller may have given up.
             let _ = reply.send(answer);
@@ -53,23 +59,23 @@ impl<A> Replies<A> {
 }
 
 impl<Q, A> Batcher<Q, A> {
-    pub(super) fn new(tasks_max: usize) -> Self {
+    /// A queue for so many calls at once.
+    pub fn new(tasks_max: usize) -> Self {
         Self { state: Mutex::new(State { waiting: VecDeque::new(), tasks: 0 }), tasks_max }
     }
 
-    /// Queues a request. Calls `start_task` if one more task shall [`take`](Self::take).
-    pub(super) fn push(
+    /// Queues a request, unless too many wait. Calls `start_task` if one more task shall [`take`](Self::take).
+    pub fn push(
         &self,
         request: Q,
         bytes: usize,
         until: Instant,
         start_task: impl FnOnce(),
-    ) -> Result<oneshot::Receiver<A>, FilesError> {
+    ) -> Option<oneshot::Receiver<A>> {
         let (reply, answer) = oneshot::channel();
-        let mut state = self.state.lock();
+        let mut state = lock(&self.state);
         if state.waiting.len() >= WAITING_MAX {
-            let reason = "too many requests wait for the group of their bucket".to_owned();
-            return Err(FilesError::Overloaded { reason });
+            return None;
         }
         state.waiting.push_back(Waiting { request, bytes, until, reply });
         if state.tasks < self.tasks_max {
@@ -77,13 +83,13 @@ impl<Q, A> Batcher<Q, A> {
             drop(state);
             start_task();
         }
-        Ok(answer)
+        Some(answer)
     }
 
     /// The oldest requests whose callers still wait. A task that gets none must end.
-    pub(super) fn take(&self) -> Option<Batch<Q, A>> {
+    pub fn take(&self) -> Option<Batch<Q, A>> {
         let (mut requests, mut replies, mut bytes, mut until) = (Vec::new(), Vec::new(), 0, None);
-        let mut state = self.state.lock();
+        let mut state = lock(&self.state);
         while requests.len() < BATCH_REQUESTS_MAX
             && bytes < BATCH_BYTES_MAX
             && let Some(next) = state.waiting.pop_front()
@@ -129,7 +135,7 @@ mod tests {
         let push = |bytes| batcher.push((), bytes, Instant::now(), || {});
         let _large = push(BATCH_BYTES_MAX).unwrap();
         let _small: Vec<_> = (1..WAITING_MAX).map(|_| push(1).unwrap()).collect();
-        assert!(matches!(push(1), Err(FilesError::Overloaded { .. })));
+        assert!(push(1).is_none());
         assert_eq!(batcher.take().unwrap().requests.len(), 1);
         assert_eq!(batcher.take().unwrap().requests.len(), BATCH_REQUESTS_MAX);
     }
