@@ -72,8 +72,9 @@ pub const USER_COUNTERS_MAX: usize = 120;
 /// See [`USER_COUNTERS_MAX`].
 pub const COUNTER_NAME_BYTES_MAX: usize = 128;
 
-/// Bytes of map output that a task sorts in memory before it writes a run.
-pub const SORT_BYTES_DEFAULT: usize = 64 << 20;
+/// Bytes of map output that a task sorts in memory before it writes a run. A whole split of 100-byte records fits
+/// with its index, and needs no merge.
+pub const SORT_BYTES_DEFAULT: usize = 88 << 20;
 
 /// Bytes of distinct keys that the built-in jobs count in memory before they sort them.
 pub const COUNT_BYTES_DEFAULT: usize = 32 << 20;

@@ -6,236 +6,199 @@ use std::hash::{BuildHasher, RandomState};
 use crate::attempt::TaskError;
 use crate::shuffle::{Collector, encode_count};
 
-/// Keys up to this length are kept within their entry.
+/// Keys up to this length are kept within their slot.
 pub(super) const SHORT_BYTES: usize = 16;
 
 /// Keys that are looked up together.
-pub(super) const BATCH_KEYS: usize = 32;
+const BATCH_KEYS: usize = u64::BITS as usize;
 
 /// Slots of an empty table.
 const SLOTS_MIN: usize = 1 << 12;
 
-/// A key of at most [`SHORT_BYTES`] bytes: two little-endian words padded with zeros.
-#[derive(Clone, Copy, Default)]
-pub(super) struct ShortKey {
-    pub(super) start: [u64; 2],
-    pub(super) length: u32,
-}
+/// A key of 1 to [`SHORT_BYTES`] bytes that neither begins nor ends with a zero byte, as two little-endian words
+/// padded with zeros.
+pub(super) type ShortKey = [u64; 2];
 
-/// A key and its count.
-#[derive(Clone, Copy)]
-struct Entry {
-    /// The first 16 bytes of the key, padded with zeros.
-    start: [u64; 2],
-    count: u64,
-    length: u32,
-    /// Where the whole of a long key is.
-    offset: u32,
-}
+/// A [`ShortKey`] and its count, which is 0 in a free slot. Any other key is a hash whose low byte is 0, then its
+/// offset and length in `long_keys`.
+type Slot = [u64; 3];
 
-/// A hash table with open addressing over a list of entries.
+/// A hash table with linear probing. A short key costs one access to memory.
 pub(super) struct CountTable {
-    /// 0 for a free slot; otherwise the upper half of the key's hash, and the entry's number plus 1.
-    slots: Vec<u64>,
-    entries: Vec<Entry>,
+    slots: Vec<Slot>,
+    keys: usize,
     long_keys: Vec<u8>,
     bytes_max: usize,
-    /// Differs from table to table, so that no input can make all keys collide.
-    seed: u64,
+    /// Differ from table to table, so that no input can make all keys collide.
+    seeds: [u64; 2],
+}
+
+fn is_long(low: u64) -> bool {
+    low as u8 == 0
 }
 
 impl CountTable {
     /// An empty table for about `bytes_max` bytes.
     pub(super) fn new(bytes_max: usize) -> Self {
-        Self {
-            slots: vec![0; SLOTS_MIN],
-            entries: Vec::new(),
-            long_keys: Vec::new(),
-            bytes_max,
-            seed: RandomState::new().hash_one(0_u64),
-        }
+        let (slots, seeds) =
+            (vec![[0; 3]; SLOTS_MIN], [0, 1].map(|it| RandomState::new().hash_one(it)));
+        Self { slots, keys: 0, long_keys: Vec::new(), bytes_max, seeds }
     }
 
-    /// Counts some short keys, at most [`BATCH_KEYS`]. What each needs from memory does not depend
-    /// on the others, so the processor waits for all of it at once.
-    pub(super) fn add_batch(&mut self, keys: &[ShortKey]) {
-        let mask = self.slots.len() - 1;
-        let mut found = [(0, 0); BATCH_KEYS];
-        for (found, key) in found.iter_mut().zip(keys) {
-            let hash = self.hash_short(*key);
-            *found = (hash, self.slots[hash as usize & mask]);
-        }
-        for (&(hash, content), key) in found.iter().zip(keys) {
-            if content != 0 && content >> 32 == hash >> 32 {
-                let entry = &mut self.entries[(content as u32 - 1) as usize];
-                if entry.start == key.start && entry.length == key.length {
-                    entry.count += 1;
-                    continue;
-                }
-            }
-            // New, or not in its first slot, or moved by a key before it.
-            self.add_short(*key, hash);
-        }
+    fn hash(&self, [low, high]: ShortKey) -> u64 {
+        mix(low ^ self.seeds[0], high ^ self.seeds[1])
     }
 
-    fn hash_short(&self, key: ShortKey) -> u64 {
-        let length = u64::from(key.length);
-        mix(key.start[0] ^ self.seed, key.start[1] ^ length.rotate_left(32))
+    /// The first slot to probe. It is taken from the high bits, so that growing writes the new slots in order.
+    fn home(&self, key: ShortKey) -> usize {
+        let spread = self.hash(key).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        (spread >> (u64::BITS - self.slots.len().trailing_zeros())) as usize
     }
 
-    fn add_short(&mut self, key: ShortKey, hash: u64) {
-        let ShortKey { start, length } = key;
-        let mask = self.slots.len() - 1;
-        let mut slot = hash as usize & mask;
-        loop {
-            let content = self.slots[slot];
-            if content == 0 {
-                self.insert(slot, hash, Entry { start, count: 1, length, offset: 0 });
-                return;
+    /// Counts short keys. No branch depends on what the first probes find, so their cache misses overlap.
+    pub(super) fn add_short_keys(&mut self, keys: &[ShortKey]) {
+        for keys in keys.chunks(BATCH_KEYS) {
+            let mut homes = [0; BATCH_KEYS];
+            for (home, key) in homes.iter_mut().zip(keys) {
+                *home = self.home(*key);
             }
-            if content >> 32 == hash >> 32 {
-                let entry = &mut self.entries[(content as u32 - 1) as usize];
-                if entry.start == start && entry.length == length {
-                    entry.count += 1;
-                    return;
-                }
+            let slots = self.slots.as_mut_slice();
+            std::hint::black_box(
+                homes.iter().fold(0, |all, &home| all ^ slots[home][0] ^ slots[home][2]),
+            );
+            let mut missed = 0_u64;
+            for (&home, key) in homes.iter().zip(keys).rev() {
+                let [low, high, count] = &mut slots[home];
+                let is_there = (*low ^ key[0]) | (*high ^ key[1]) == 0;
+                *count = count.wrapping_add(u64::from(is_there));
+                missed = missed << 1 | u64::from(!is_there);
             }
-            slot = (slot + 1) & mask;
+            while missed != 0 {
+                self.add_short(keys[missed.trailing_zeros() as usize]);
+                missed &= missed - 1;
+            }
         }
     }
 
     /// Counts a key of any length.
     pub(super) fn add(&mut self, key: &[u8]) {
-        let start = first_words(key);
-        if key.len() <= SHORT_BYTES {
-            let key = ShortKey { start, length: key.len() as u32 };
-            self.add_short(key, self.hash_short(key));
-        } else {
-            self.add_long(start, key);
+        let is_short = key.len() <= SHORT_BYTES && !matches!(key, [] | [0, ..] | [.., 0]);
+        if is_short { self.add_short(padded(key)) } else { self.add_long(key) }
+    }
+
+    #[inline]
+    fn add_short(&mut self, key: ShortKey) {
+        let place = self.find(self.home(key), |held| held == key);
+        self.count(place, key);
+    }
+
+    fn add_long(&mut self, key: &[u8]) {
+        let step = |hash, [low, high]: ShortKey| self.hash([hash ^ low, high]);
+        let hash = key.chunks(SHORT_BYTES).map(padded).fold(key.len() as u64, step) << 8;
+        let place = self
+            .find(self.home([hash, 0]), |[low, high]| low == hash && self.long_key(high) == key);
+        let narrow = |number| u64::from(u32::try_from(number).expect("keys and table are bounded"));
+        let span = narrow(self.long_keys.len()) << 32 | narrow(key.len());
+        if self.count(place, [hash, span]) {
+            self.long_keys.extend_from_slice(key);
         }
     }
 
-    #[cold]
-    fn add_long(&mut self, start: [u64; 2], key: &[u8]) {
-        let mut hash = mix(start[0] ^ self.seed, start[1] ^ (key.len() as u64).rotate_left(32));
-        for chunk in key[SHORT_BYTES..].chunks(SHORT_BYTES) {
-            let [low, high] = first_words(chunk);
-            hash = mix(hash ^ low, high ^ self.seed.rotate_left(17));
-        }
-        let mask = self.slots.len() - 1;
-        let mut slot = hash as usize & mask;
+    fn long_key(&self, span: u64) -> &[u8] {
+        &self.long_keys[(span >> 32) as usize..][..span as u32 as usize]
+    }
+
+    /// The first slot from `place` on that is free or has the key.
+    #[inline]
+    fn find(&self, mut place: usize, is_key: impl Fn(ShortKey) -> bool) -> usize {
         loop {
-            let content = self.slots[slot];
-            if content == 0 {
-                let offset = u32::try_from(self.long_keys.len()).expect("the table is bounded");
-                let length = u32::try_from(key.len()).expect("keys are bounded");
-                self.long_keys.extend_from_slice(key);
-                self.insert(slot, hash, Entry { start, count: 1, length, offset });
-                return;
+            let [low, high, count] = self.slots[place];
+            if (count == 0) | is_key([low, high]) {
+                return place;
             }
-            if content >> 32 == hash >> 32 {
-                let index = (content as u32 - 1) as usize;
-                let entry = self.entries[index];
-                if entry.length as usize == key.len() && self.long_key(&entry) == key {
-                    self.entries[index].count += 1;
-                    return;
-                }
-            }
-            slot = (slot + 1) & mask;
+            place = (place + 1) & (self.slots.len() - 1);
         }
     }
 
-    fn long_key(&self, entry: &Entry) -> &[u8] {
-        &self.long_keys[entry.offset as usize..][..entry.length as usize]
+    /// Says whether the slot was free.
+    #[inline]
+    fn count(&mut self, place: usize, [low, high]: ShortKey) -> bool {
+        let slot = &mut self.slots[place];
+        if slot[2] > 0 {
+            slot[2] += 1;
+            return false;
+        }
+        *slot = [low, high, 1];
+        self.keys += 1;
+        if self.keys * 4 > self.slots.len() {
+            self.make_room();
+        }
+        true
     }
 
-    fn insert(&mut self, slot: usize, hash: u64, entry: Entry) {
-        self.entries.push(entry);
-        self.slots[slot] = (hash >> 32 << 32) | self.entries.len() as u64;
-        // Half full at most: probes stay short.
-        if self.entries.len() * 2 > self.slots.len() {
-            self.grow();
+    /// Probes are short in a sparse table. Beyond its bound it grows only if it must.
+    fn make_room(&mut self) {
+        let slots = self.slots.len();
+        let size = match [4 * slots, 2 * slots].into_iter().find(|it| self.fits(*it)) {
+            Some(size) => size,
+            None if self.keys * 8 > slots * 7 => 2 * slots,
+            None => return,
+        };
+        let old = std::mem::replace(&mut self.slots, vec![[0; 3]; size]);
+        for slot @ [low, high, _] in old.into_iter().filter(|[.., count]| *count > 0) {
+            let place = self.find(self.home([low, if is_long(low) { 0 } else { high }]), |_| false);
+            self.slots[place] = slot;
         }
     }
 
-    #[cold]
-    fn grow(&mut self) {
-        let size = self.slots.len() * 2;
-        assert!(u32::try_from(size).is_ok(), "the table is bounded");
-        let old = std::mem::replace(&mut self.slots, vec![0; size]);
-        let mask = size - 1;
-        for content in old.into_iter().filter(|&content| content != 0) {
-            let entry = self.entries[(content as u32 - 1) as usize];
-            let mut slot = self.hash_of(&entry) as usize & mask;
-            while self.slots[slot] != 0 {
-                slot = (slot + 1) & mask;
-            }
-            self.slots[slot] = content;
-        }
-    }
-
-    fn hash_of(&self, entry: &Entry) -> u64 {
-        let length = u64::from(entry.length);
-        let mut hash = mix(entry.start[0] ^ self.seed, entry.start[1] ^ length.rotate_left(32));
-        if entry.length as usize > SHORT_BYTES {
-            for chunk in self.long_key(entry)[SHORT_BYTES..].chunks(SHORT_BYTES) {
-                let [low, high] = first_words(chunk);
-                hash = mix(hash ^ low, high ^ self.seed.rotate_left(17));
-            }
-        }
-        hash
+    fn fits(&self, slots: usize) -> bool {
+        slots * size_of::<Slot>() + self.long_keys.len() < self.bytes_max
     }
 
     /// Whether it is time to drain it.
     pub(super) fn is_full(&self) -> bool {
-        let bytes = self.entries.len() * size_of::<Entry>()
-            + self.slots.len() * size_of::<u64>()
-            + self.long_keys.len();
-        bytes >= self.bytes_max && !self.entries.is_empty()
+        self.keys * 3 > self.slots.len() * 2 || self.keys > 0 && !self.fits(self.slots.len())
     }
 
     /// Hands all counts to the collector and starts anew.
     pub(super) fn drain(&mut self, out: &mut Collector<'_>) -> Result<(), TaskError> {
         let mut value = Vec::new();
-        for entry in &self.entries {
-            encode_count(&mut value, entry.count);
-            let length = entry.length as usize;
-            if length <= SHORT_BYTES {
-                let mut key = [0; SHORT_BYTES];
-                key[..8].copy_from_slice(&entry.start[0].to_le_bytes());
-                key[8..].copy_from_slice(&entry.start[1].to_le_bytes());
-                out.emit(&key[..length], &value)?;
-            } else {
-                out.emit(self.long_key(entry), &value)?;
+        std::mem::replace(self, Self::new(self.bytes_max)).for_each(|key, count| {
+            encode_count(&mut value, count);
+            out.emit(key, &value)
+        })
+    }
+
+    pub(super) fn for_each<E>(
+        &self,
+        mut take: impl FnMut(&[u8], u64) -> Result<(), E>,
+    ) -> Result<(), E> {
+        self.slots.iter().filter(|[.., count]| *count > 0).try_for_each(|&[low, high, count]| {
+            if is_long(low) {
+                return take(self.long_key(high), count);
             }
-        }
-        self.entries.clear();
-        self.long_keys.clear();
-        self.slots.fill(0);
-        Ok(())
+            let key = u128::from(low) | u128::from(high) << 64;
+            take(&key.to_le_bytes()[..SHORT_BYTES - key.leading_zeros() as usize / 8], count)
+        })
     }
 }
 
-/// The first 16 bytes as two little-endian words, padded with zeros.
-#[inline]
-pub(super) fn first_words(bytes: &[u8]) -> [u64; 2] {
+/// Up to sixteen bytes, padded with zeros.
+fn padded(bytes: &[u8]) -> ShortKey {
     let mut padded = [0; SHORT_BYTES];
-    let length = bytes.len().min(SHORT_BYTES);
-    padded[..length].copy_from_slice(&bytes[..length]);
-    words_of(&padded)
+    padded[..bytes.len()].copy_from_slice(bytes);
+    words_of(u128::from_le_bytes(padded))
 }
 
-/// Sixteen bytes as two little-endian words.
 #[inline]
-pub(super) fn words_of(bytes: &[u8; SHORT_BYTES]) -> [u64; 2] {
-    let all = u128::from_le_bytes(*bytes);
-    [all as u64, (all >> 64) as u64]
+pub(super) fn words_of(bytes: u128) -> ShortKey {
+    [bytes as u64, (bytes >> 64) as u64]
 }
 
 /// Folds the 128-bit product of two words: every bit of the result depends on every bit of both.
 #[inline]
 fn mix(a: u64, b: u64) -> u64 {
-    let product = u128::from(a ^ 0x9e37_79b9_7f4a_7c15) * u128::from(b ^ 0xd1b5_4a32_d192_ed03);
+    let product = u128::from(a) * u128::from(b);
     product as u64 ^ (product >> 64) as u64
 }
 
@@ -249,17 +212,8 @@ mod tests {
 
     fn counts(table: &CountTable) -> BTreeMap<Vec<u8>, u64> {
         let mut counts = BTreeMap::new();
-        for entry in &table.entries {
-            let length = entry.length as usize;
-            let key = if length <= SHORT_BYTES {
-                let bytes: Vec<u8> =
-                    entry.start.iter().flat_map(|word| word.to_le_bytes()).collect();
-                bytes[..length].to_vec()
-            } else {
-                table.long_key(entry).to_vec()
-            };
-            assert!(counts.insert(key, entry.count).is_none(), "a key has two entries");
-        }
+        let enter = |key: &[u8], count| counts.insert(key.to_vec(), count).map_or(Ok(()), Err);
+        table.for_each(enter).expect("a key has one slot");
         counts
     }
 

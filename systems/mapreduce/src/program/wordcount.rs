@@ -6,39 +6,34 @@
 //! the letters, marks, digits and connectors of all other scripts. Bytes that are no UTF-8 belong to
 //! no word.
 
+use std::mem::take;
 use std::sync::LazyLock;
 
 use super::LineMapper;
-use super::count_table::{BATCH_KEYS, CountTable, SHORT_BYTES, ShortKey, first_words, words_of};
+use super::count_table::{CountTable, SHORT_BYTES, ShortKey, words_of};
 use crate::api::Words;
 use crate::attempt::TaskError;
 use crate::input::LineBlock;
 use crate::shuffle::Collector;
 
-/// Belongs to no word.
-const OTHER: u8 = 0;
-/// Belongs to a word.
-const WORD: u8 = 1;
-/// Belongs to a character that has to be looked up.
-const WIDE: u8 = 2;
+/// Bytes that are classified at once, a bit for each.
+const BLOCK_BYTES: usize = u64::BITS as usize;
 
-/// What each byte is, by either rule.
-const fn classes(beyond_ascii: u8) -> [u8; 256] {
-    let mut table = [OTHER; 256];
-    let mut byte = 0;
-    while byte < 256 {
-        table[byte] = match byte as u8 {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'_' => WORD,
-            128.. => beyond_ascii,
-            _ => OTHER,
-        };
-        byte += 1;
+/// Bytes whose words are found before any is counted, and between two looks at whether the table is full.
+const WINDOW_BYTES: usize = 64 * BLOCK_BYTES;
+
+/// The high bit of each byte.
+const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
+
+/// For each length, the mask of so many bytes.
+static FIRST_BYTES: [u128; SHORT_BYTES + 1] = {
+    let (mut masks, mut length) = ([0; SHORT_BYTES + 1], 1);
+    while length <= SHORT_BYTES {
+        masks[length] = masks[length - 1] << 8 | 0xff;
+        length += 1;
     }
-    table
-}
-
-static ASCII: [u8; 256] = classes(OTHER);
-static UNICODE: [u8; 256] = classes(WIDE);
+    masks
+};
 
 /// A bit for each character of the first two planes, where nearly all text is: whether it belongs to
 /// words.
@@ -49,21 +44,6 @@ static WIDE_WORDS: LazyLock<Vec<u64>> = LazyLock::new(|| {
         .collect()
 });
 
-/// The character that text begins with, if it is UTF-8, and its bytes; else one byte of no character.
-fn first_character(text: &[u8]) -> (Option<char>, usize) {
-    let length = match text[0] {
-        0xc2..=0xdf => 2,
-        0xe0..=0xef => 3,
-        0xf0..=0xf4 => 4,
-        _ => return (None, 1),
-    };
-    let character = text.get(..length).and_then(|bytes| std::str::from_utf8(bytes).ok());
-    match character.and_then(|text| text.chars().next()) {
-        Some(character) => (Some(character), length),
-        None => (None, 1),
-    }
-}
-
 fn is_word(character: char) -> bool {
     let code = character as usize;
     match WIDE_WORDS.get(code / 64) {
@@ -72,13 +52,34 @@ fn is_word(character: char) -> bool {
     }
 }
 
-/// Words between two looks at whether the table is full; each adds at most its own bytes.
-const CHECK_BYTES: usize = 64 << 10;
+/// A bit for each byte that may belong to a word: all but the ASCII that does not. The first loop compiles to vector
+/// instructions.
+#[inline]
+fn token_bits(block: &[u8; BLOCK_BYTES]) -> u64 {
+    let mut flags = [0; BLOCK_BYTES];
+    for (flag, &byte) in flags.iter_mut().zip(block) {
+        let is_letter = (byte | 0x20).wrapping_sub(b'a') < 26;
+        *flag =
+            u8::from(is_letter | (byte.wrapping_sub(b'0') < 10) | (byte == b'_') | (byte >= 0x80));
+    }
+    // The product gathers the low bits of eight bytes in its top byte.
+    let gather =
+        |flags: &[u8; 8]| u64::from_le_bytes(*flags).wrapping_mul(0x0102_0408_1020_4080) >> 56;
+    std::hint::black_box(&flags)
+        .as_chunks()
+        .0
+        .iter()
+        .rev()
+        .fold(0, |bits, flags| bits << 8 | gather(flags))
+}
 
-/// Counts words.
+/// Counts words. A *token* is a maximal run of the bytes that [`token_bits`] marks; one of ASCII is a word.
 pub(crate) struct WordCounter {
-    classes: &'static [u8; 256],
+    words: Words,
     table: CountTable,
+    /// Where tokens begin and end, in turn. Between two windows it has the start of one that goes on.
+    edges: Vec<usize>,
+    short_keys: Vec<ShortKey>,
     /// Bytes that belong to no character.
     not_utf8: u64,
 }
@@ -86,11 +87,8 @@ pub(crate) struct WordCounter {
 impl WordCounter {
     /// A counter that keeps about `bytes_max` bytes of distinct words in memory.
     pub(crate) fn new(words: Words, bytes_max: usize) -> Self {
-        let classes = match words {
-            Words::Ascii => &ASCII,
-            Words::Unicode => &UNICODE,
-        };
-        Self { classes, table: CountTable::new(bytes_max), not_utf8: 0 }
+        let table = CountTable::new(bytes_max);
+        Self { words, table, edges: Vec::new(), short_keys: Vec::new(), not_utf8: 0 }
     }
 
     /// Bytes so far that are no UTF-8, where that matters.
@@ -98,98 +96,123 @@ impl WordCounter {
         self.not_utf8
     }
 
-    /// The end of the word characters that begin at `at`, if the first is no ASCII.
-    #[cold]
-    fn end_of_wide(&self, text: &[u8], mut at: usize) -> usize {
-        while let Some(&byte) = text.get(at) {
-            match self.classes[usize::from(byte)] {
-                WORD => at += 1,
-                WIDE => match first_character(&text[at..]) {
-                    (Some(character), length) if is_word(character) => at += length,
-                    _ => break,
-                },
-                _ => break,
-            }
-        }
-        at
-    }
-
-    /// The next byte that may begin a word, behind a character that does not.
-    #[cold]
-    fn behind_wide(&mut self, text: &[u8], at: usize) -> usize {
-        let (character, length) = first_character(&text[at..]);
-        self.not_utf8 += u64::from(character.is_none());
-        at + length
-    }
-
-    /// Counts the words of `text`, beginning at `from`, up to the first that ends behind `until`.
-    /// Answers where it stopped.
-    fn count(&mut self, text: &[u8], from: usize, until: usize) -> usize {
-        let classes = self.classes;
-        let mut at = from;
-        let mut batch = [ShortKey::default(); BATCH_KEYS];
-        let mut batched = 0;
-        while at < until {
-            while at < text.len() && classes[usize::from(text[at])] == OTHER {
-                at += 1;
-            }
-            let start = at;
-            while at < text.len() && classes[usize::from(text[at])] == WORD {
-                at += 1;
-            }
-            if at < text.len() && classes[usize::from(text[at])] == WIDE {
-                at = self.end_of_wide(text, at);
-            }
-            let length = at - start;
-            if length == 0 {
-                if at < text.len() {
-                    at = self.behind_wide(text, at);
+    /// Counts the words of a text. `drain` is called when the table is full.
+    fn count<E>(
+        &mut self,
+        text: &[u8],
+        mut drain: impl FnMut(&mut CountTable) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let (mut edges, mut short_keys) = (take(&mut self.edges), take(&mut self.short_keys));
+        // The last window is never full, so that it ends the last token.
+        for from in (0..=text.len()).step_by(WINDOW_BYTES) {
+            find_edges(&text[from..text.len().min(from + WINDOW_BYTES)], from, &mut edges);
+            for &[start, end] in edges.as_chunks().0 {
+                match short_ascii(&text[start..], end - start) {
+                    Some(key) => short_keys.push(key),
+                    None => self.count_token(&text[start..end], &mut drain)?,
                 }
-                continue;
             }
-            if length > SHORT_BYTES {
-                self.table.add(&text[start..at]);
-                continue;
-            }
-            let words = match text[start..].first_chunk::<SHORT_BYTES>() {
-                Some(chunk) => keep_first(words_of(chunk), length),
-                None => first_words(&text[start..at]),
-            };
-            batch[batched] = ShortKey { start: words, length: length as u32 };
-            batched += 1;
-            if batched == BATCH_KEYS {
-                self.table.add_batch(&batch);
-                batched = 0;
+            edges.drain(..edges.len() & !1);
+            self.table.add_short_keys(&short_keys);
+            short_keys.clear();
+            if self.table.is_full() {
+                drain(&mut self.table)?;
             }
         }
-        self.table.add_batch(&batch[..batched]);
-        at
+        (self.edges, self.short_keys) = (edges, short_keys);
+        Ok(())
+    }
+
+    /// A token beyond ASCII may hold any number of words.
+    #[inline(never)]
+    fn count_token<E>(
+        &mut self,
+        token: &[u8],
+        drain: &mut impl FnMut(&mut CountTable) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let is_unicode = self.words == Words::Unicode;
+        for chunk in token.utf8_chunks() {
+            let words =
+                chunk.valid().split(|it: char| !(it.is_ascii() || is_unicode && is_word(it)));
+            for word in words.filter(|word| !word.is_empty()) {
+                self.table.add(word.as_bytes());
+                if self.table.is_full() {
+                    drain(&mut self.table)?;
+                }
+            }
+            self.not_utf8 += if is_unicode { chunk.invalid().len() as u64 } else { 0 };
+        }
+        Ok(())
     }
 }
 
-/// Clears all but the first `length` bytes, 1 to 16 of them.
+/// Appends where tokens begin and end in a window that lies at `offset`.
+fn find_edges(window: &[u8], offset: usize, edges: &mut Vec<usize>) {
+    let (blocks, rest) = window.as_chunks();
+    let mut last = [b' '; BLOCK_BYTES];
+    last[..rest.len()].copy_from_slice(rest);
+    let blocks = blocks.iter().chain((window.len() < WINDOW_BYTES).then_some(&last));
+    for (block, at) in blocks.zip((offset..).step_by(BLOCK_BYTES)) {
+        let (bits, is_in_token) = (token_bits(block), edges.len() as u64 & 1);
+        let mut changes = bits ^ (bits << 1 | is_in_token);
+        edges.extend((0..changes.count_ones()).map(|_| {
+            let edge = at.wrapping_add(changes.trailing_zeros() as usize);
+            changes &= changes.wrapping_sub(1);
+            edge
+        }));
+    }
+}
+
+/// The first `length` bytes of a text, if they are few, ASCII, and not at its very end.
 #[inline]
-fn keep_first([low, high]: [u64; 2], length: usize) -> [u64; 2] {
-    let all = u128::from(low) | u128::from(high) << 64;
-    let kept = all & (u128::MAX >> (128 - 8 * length));
-    [kept as u64, (kept >> 64) as u64]
+fn short_ascii(text: &[u8], length: usize) -> Option<ShortKey> {
+    let key @ [low, high] =
+        words_of(u128::from_le_bytes(*text.first_chunk()?) & FIRST_BYTES.get(length)?);
+    ((low | high) & HIGH_BITS == 0).then_some(key)
 }
 
 impl LineMapper for WordCounter {
     fn map(&mut self, block: &LineBlock, out: &mut Collector<'_>) -> Result<(), TaskError> {
-        let text = block.bytes.as_ref();
-        let mut at = 0;
-        while at < text.len() {
-            let until = text.len().min(at + CHECK_BYTES);
-            at = self.count(text, at, until);
-            if self.table.is_full() {
-                self.table.drain(out)?;
-            }
-        }
-        Ok(())
+        self.count(&block.bytes, |table| table.drain(out))
     }
 
     fn finish(&mut self, out: &mut Collector<'_>) -> Result<(), TaskError> {
         self.table.drain(out)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn words_are_those_of_a_regular_expression_wherever_windows_end(
+            indent in WINDOW_BYTES - 200..WINDOW_BYTES,
+            pieces in prop::collection::vec(
+                prop_oneof!["[ab]{0,20}| |é|—|中".prop_map(String::into_bytes), any::<[u8; 1]>().prop_map(Vec::from)],
+                0..60,
+            ),
+        ) {
+            static RULES: LazyLock<[regex::bytes::Regex; 2]> =
+                LazyLock::new(|| [r"\w+", r"(?-u)\w+"].map(|it| it.parse().unwrap()));
+            let text = [vec![b' '; indent], pieces.concat()].concat();
+            for (words, rule) in [Words::Unicode, Words::Ascii].into_iter().zip(&*RULES) {
+                let (mut counter, mut expected) = (WordCounter::new(words, 1 << 20), BTreeMap::new());
+                for text in [&text[..text.len().min(WINDOW_BYTES)], &text] {
+                    counter.count(text, |_| Err(())).unwrap();
+                    rule.find_iter(text).for_each(|it| *expected.entry(it.as_bytes()).or_insert(0) += 1);
+                }
+                counter.table.for_each(|word, count| {
+                    prop_assert_eq!(expected.remove(word), Some(count));
+                    Ok(())
+                })?;
+                prop_assert!(expected.is_empty());
+            }
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Merging sorted segments.
 
-use std::cmp::Ordering;
+use std::hint::select_unpredictable;
 use std::path::Path;
 
 use super::combine::{Sorted, SortedRecord};
@@ -60,9 +60,12 @@ impl Merge {
         let mut winner = winner;
         let mut node = (self.cursors.len() + winner) / 2;
         while node > 0 {
-            if self.is_before(self.losers[node], winner) {
-                std::mem::swap(&mut self.losers[node], &mut winner);
-            }
+            let other = self.losers[node];
+            (winner, self.losers[node]) = select_unpredictable(
+                self.is_before(other, winner),
+                (other, winner),
+                (winner, other),
+            );
             node /= 2;
         }
         self.losers[0] = winner;
@@ -81,19 +84,13 @@ impl Merge {
         winner
     }
 
+    #[inline]
     fn is_before(&self, left: usize, right: usize) -> bool {
         let (a, b) = (&self.cursors[left], &self.cursors[right]);
-        match (a.is_ended(), b.is_ended()) {
-            (true, _) => return false,
-            (false, true) => return true,
-            (false, false) => {}
+        if a.prefix() != b.prefix() {
+            return a.prefix() < b.prefix();
         }
-        let order = a.prefix().cmp(&b.prefix()).then_with(|| a.key().cmp(b.key()));
-        match order {
-            Ordering::Less => true,
-            Ordering::Greater => false,
-            Ordering::Equal => left < right,
-        }
+        !a.is_ended() && (b.is_ended() || (a.key(), left) < (b.key(), right))
     }
 }
 

@@ -109,7 +109,7 @@ impl Cursor {
         &self.block[self.value.0..self.value.1]
     }
 
-    /// The first eight bytes of the key as a number that sorts like them.
+    /// The first eight bytes of the key as a number that sorts like them; the highest one at the end.
     pub(super) fn prefix(&self) -> u64 {
         self.prefix
     }
@@ -117,14 +117,14 @@ impl Cursor {
     /// Goes to the next record.
     pub(super) fn advance(&mut self) -> Result<(), TaskError> {
         if self.next == self.block.len() && !self.load_block()? {
-            self.ended = true;
+            (self.ended, self.prefix) = (true, u64::MAX);
             return Ok(());
         }
         let Some((key, value)) = record_at(&self.block, self.next) else {
             return Err(self.corrupt("a block contains no whole records"));
         };
         (self.key, self.value, self.next) = (key, value, value.1);
-        self.prefix = key_prefix(self.key());
+        self.prefix = key_prefix(&self.block[key.0..], key.1 - key.0);
         Ok(())
     }
 
@@ -190,15 +190,16 @@ impl Cursor {
     }
 }
 
-/// The first eight bytes of a key as a number that sorts like them; shorter keys are padded with
-/// zeros, so equal prefixes decide nothing.
-pub(super) fn key_prefix(key: &[u8]) -> u64 {
-    if let Some(first) = key.first_chunk::<8>() {
-        return u64::from_be_bytes(*first);
-    }
-    let mut bytes = [0; 8];
-    bytes[..key.len()].copy_from_slice(key);
-    u64::from_be_bytes(bytes)
+/// The first eight bytes of the key that `bytes` begin with, as a number that sorts like them. Shorter keys are
+/// padded with zeros, so equal prefixes decide nothing.
+#[inline]
+pub(super) fn key_prefix(bytes: &[u8], key_bytes: usize) -> u64 {
+    let first = bytes.first_chunk().copied().unwrap_or_else(|| {
+        let mut first = [0; 8];
+        first[..bytes.len()].copy_from_slice(bytes);
+        first
+    });
+    u64::from_be_bytes(first) & !u64::MAX.unbounded_shr(8 * key_bytes.min(8) as u32)
 }
 
 type Span = (usize, usize);

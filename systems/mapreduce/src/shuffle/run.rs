@@ -17,6 +17,9 @@ use crate::attempt::TaskError;
 /// Bytes gathered before they are written to the file.
 const WRITE_BYTES: usize = 256 << 10;
 
+/// Blocks that are stored as they are after one that has shrunk by less than a quarter.
+const SKIPPED_BLOCKS: u32 = 31;
+
 /// Writes a run: records by ascending (partition, key).
 pub(crate) struct RunWriter {
     path: PathBuf,
@@ -28,6 +31,7 @@ pub(crate) struct RunWriter {
     partitions: u32,
     raw: Vec<u8>,
     compressed: Vec<u8>,
+    blocks_to_skip: u32,
     records: u64,
 }
 
@@ -49,6 +53,7 @@ impl RunWriter {
             partitions,
             raw: Vec::with_capacity(BLOCK_BYTES + (4 << 10)),
             compressed: Vec::new(),
+            blocks_to_skip: 0,
             records: 0,
         })
     }
@@ -116,13 +121,26 @@ impl RunWriter {
         Ok(())
     }
 
-    fn close_block(&mut self) -> Result<(), TaskError> {
-        if self.raw.is_empty() {
-            return Ok(());
+    /// Compresses the block unless that has lately been in vain; answers its size afterwards.
+    fn compress(&mut self) -> usize {
+        if self.blocks_to_skip > 0 {
+            self.blocks_to_skip -= 1;
+            return self.raw.len();
         }
         self.compressed.resize(lz4_flex::block::get_maximum_output_size(self.raw.len()), 0);
         let bytes = lz4_flex::block::compress_into(&self.raw, &mut self.compressed)
             .expect("the buffer has the size that the worst case needs");
+        if bytes * 4 > self.raw.len() * 3 {
+            self.blocks_to_skip = SKIPPED_BLOCKS;
+        }
+        bytes
+    }
+
+    fn close_block(&mut self) -> Result<(), TaskError> {
+        if self.raw.is_empty() {
+            return Ok(());
+        }
+        let bytes = self.compress();
         // Stored bytes as many as raw bytes mean: not compressed.
         let stored =
             if bytes < self.raw.len() { &self.compressed[..bytes] } else { self.raw.as_slice() };
