@@ -7,6 +7,7 @@
 //! ```
 //!
 //! The helper ends as the shell did. When it is killed, process 1 dies, and with that all in its namespace.
+//! In a [`Session`], process 1 starts one shell after the other.
 //!
 //! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
 
@@ -15,7 +16,9 @@ mod linux;
 #[cfg(not(target_os = "linux"))]
 mod other;
 mod plan;
+mod session;
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -26,6 +29,7 @@ use linux as system;
 use other as system;
 use plan::Plan;
 pub use plan::{Demands, Limits, Mode};
+pub use session::{Ended, Session};
 pub use system::{Cgroup, machine_memory_bytes, serve_as_helper};
 
 /// The file of this program, which every sandbox shows; empty if that is not known.
@@ -33,6 +37,15 @@ pub fn program() -> PathBuf {
     let path = std::env::current_exe().unwrap_or_default();
     // Linux says so when an upgrade has replaced the file.
     path.to_str().and_then(|it| it.strip_suffix(" (deleted)")).map(PathBuf::from).unwrap_or(path)
+}
+
+fn shell(
+    line: impl AsRef<OsStr>,
+    variables: impl IntoIterator<Item = (String, String)>,
+) -> Command {
+    let mut shell = Command::new("/bin/sh");
+    shell.arg("-c").arg(line).env_clear().envs(variables);
+    shell
 }
 
 /// What a machine's owner has chosen.
@@ -73,12 +86,8 @@ impl Job<'_> {
         if self.demands.needs_sandbox() {
             return Err(format!("it needs a sandbox, and {why}"));
         }
-        let mut command = Command::new("/bin/sh");
-        command
-            .args(["-c", self.line])
-            .current_dir(self.folder)
-            .env_clear()
-            .envs(self.environment.iter().cloned());
+        let mut command = shell(self.line, self.environment.iter().cloned());
+        command.current_dir(self.folder);
         Ok((command, Cgroup::default()))
     }
 }
@@ -108,13 +117,31 @@ impl Sandbox {
     /// # Errors
     /// Why it cannot have what it or the machine's owner demands.
     pub fn prepare(&self, job: &Job<'_>) -> Result<(Command, Cgroup), String> {
+        match self.plan(job)? {
+            Some(plan) => system::prepare(plan, Some(job.line), job.environment),
+            None => job.uncontained(""),
+        }
+    }
+
+    /// A sandbox with the job's folders and demands; nothing if its commands may run without one.
+    ///
+    /// # Errors
+    /// As [`prepare`](Self::prepare).
+    pub fn session(&self, job: &Job<'_>) -> Result<Option<Session>, String> {
+        let Some(plan) = self.plan(job)? else { return Ok(None) };
+        let session = Session::spawn(system::prepare(plan, None, &[])?);
+        session.map(Some).map_err(|error| format!("its sandbox cannot be started: {error}"))
+    }
+
+    fn plan(&self, job: &Job<'_>) -> Result<Option<Plan>, String> {
+        let without = |why: &str| job.uncontained(why).map(|_| None);
         if self.mode == Mode::Off {
-            return job.uncontained("this node has --job-sandbox off");
+            return without("this node has --job-sandbox off");
         }
         let plan = Plan::new(&self.config, self.mode, job)?;
         match self.lack.get_or_init(|| self.probe(&plan)) {
-            None => system::prepare(plan, job.line, job.environment),
-            Some(lack) if self.mode == Mode::Relaxed => job.uncontained(lack),
+            None => Ok(Some(plan)),
+            Some(lack) if self.mode == Mode::Relaxed => without(lack),
             Some(lack) => Err(format!(
                 "{lack}; let the node's user make namespaces, or start the node with --job-sandbox off"
             )),
@@ -123,7 +150,7 @@ impl Sandbox {
 
     fn probe(&self, plan: &Plan) -> Option<String> {
         let plan = Plan { limits: self.config.limits, network: false, ..plan.clone() };
-        let tried = system::prepare(plan, ":", &[])
+        let tried = system::prepare(plan, Some(":"), &[])
             .and_then(|(mut command, _cgroup)| command.output().map_err(|it| it.to_string()));
         let reason = match tried {
             Ok(output) if output.status.success() => return None,

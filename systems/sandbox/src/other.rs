@@ -1,8 +1,11 @@
 //! Systems other than Linux have no sandbox.
 
+use std::fs::File;
+use std::io;
+use std::os::unix::net::UnixStream;
 use std::process::Command;
 
-use crate::Plan;
+use crate::{Job, Plan};
 
 /// Holds nothing here.
 #[derive(Default)]
@@ -25,8 +28,12 @@ pub fn serve_as_helper() {}
 
 pub(crate) fn prepare(
     _: Plan,
-    _: &str,
+    _: Option<&str>,
     _: &[(String, String)],
 ) -> Result<(Command, Cgroup), String> {
     Err("that needs Linux".to_owned())
+}
+
+pub(crate) fn send(_: &UnixStream, _: &Job<'_>, _: &[File; 3]) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }

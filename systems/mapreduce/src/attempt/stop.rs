@@ -95,11 +95,9 @@ impl Stop {
         }
     }
 
-    /// Kills what is left of a command, whose first process has ended and was not waited for yet.
-    pub(crate) fn end_group(&self, group: Pid) {
-        let mut state = self.lock();
-        kill(group);
-        state.groups.retain(|&other| other != group);
+    /// Stops watching a command, before its first process is waited for.
+    pub(crate) fn forget_group(&self, group: Pid) {
+        self.lock().groups.retain(|&other| other != group);
     }
 
     fn stop_for(&self, reason: Reason) {

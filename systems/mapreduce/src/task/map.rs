@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::time::Instant;
 
+use onefold_sandbox::Session;
+
 use super::bad_records::{Skipped, Trials};
 use super::checkpoint::Checkpoint;
 use super::module::map_by_module;
@@ -174,6 +176,7 @@ fn map_by_command(
     sink: &mut dyn LineSink,
 ) -> Result<(), TaskError> {
     let mut progress = Progress::new(attempt, input);
+    let mut session = None;
     let mut skipped =
         attempt.spec.number(Setting::SkipBadRecords).map(|left| Skipped { left, file: None });
     for range in &input.ranges {
@@ -181,7 +184,7 @@ fn map_by_command(
         let mut reader = open(attempt, trials.source, RecordSource::blocks)?;
         let ran = match &mut skipped {
             Some(skipped) => trials.map_skipping(skipped, sink),
-            None => run_mapper(&trials, &mut reader, &progress, sink),
+            None => run_mapper(&trials, &mut session, &mut reader, &progress, sink),
         };
         ran.map_err(|error| name_input(error, range, reader.lines.is_decoded()))?;
         progress.end(range, reader.is_open());
@@ -192,6 +195,7 @@ fn map_by_command(
 /// Runs the mapper once, unless no record starts in its range.
 fn run_mapper(
     trials: &Trials<'_>,
+    session: &mut Option<Session>,
     reader: &mut RecordReader<'_>,
     progress: &Progress<'_>,
     sink: &mut dyn LineSink,
@@ -201,8 +205,13 @@ fn run_mapper(
     if next.is_none() {
         return Ok(());
     }
-    let (folder, began) = (streaming::fresh_working_folder(attempt)?, Instant::now());
-    let ran = streaming::Command::mapper(attempt, command, &folder, range).run(
+    let folder = match session {
+        Some(_) => streaming::working_folder(attempt)?,
+        None => streaming::fresh_working_folder(attempt)?,
+    };
+    let began = Instant::now();
+    let ran = streaming::Command::mapper(attempt, command, &folder, range).run_in(
+        session,
         move |stdin| {
             stdin.write(reader.header())?;
             while let Some((records, block)) = next {

@@ -3,6 +3,7 @@
 mod cgroup;
 mod privileges;
 mod processes;
+mod requests;
 mod sys;
 mod tree;
 
@@ -11,6 +12,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 pub use cgroup::Cgroup;
+pub(crate) use requests::send;
 
 use crate::Plan;
 
@@ -28,16 +30,17 @@ pub fn machine_memory_bytes() -> u64 {
     (system.totalram as u64).saturating_mul(system.mem_unit.into())
 }
 
+/// Without a line, the helper serves a session.
 pub(crate) fn prepare(
     mut plan: Plan,
-    line: &str,
+    line: Option<&str>,
     environment: &[(String, String)],
 ) -> Result<(Command, Cgroup), String> {
     let cgroup = Cgroup::new(plan.limits).during("making a cgroup")?;
     plan.cgroups = cgroup.procs_files();
     // This program, even when an upgrade has replaced its file.
     let mut command = Command::new("/proc/self/exe");
-    command.arg0(HELPER).arg(line).current_dir(&plan.folder).env_clear();
+    command.arg0(HELPER).args(line).current_dir(&plan.folder).env_clear();
     command.env(PLAN, serde_json::to_string(&plan).during("describing the sandbox")?);
     command.envs(environment.iter().map(|(name, value)| (format!("{OF_JOB}{name}"), value)));
     Ok((command, cgroup))
@@ -51,8 +54,7 @@ pub fn serve_as_helper() {
     }
     let variables = std::env::vars()
         .filter_map(|(name, value)| Some((name.strip_prefix(OF_JOB)?.to_owned(), value)));
-    let mut shell = Command::new("/bin/sh");
-    shell.arg("-c").args(arguments).env_clear().envs(variables);
+    let shell = arguments.next().map(|line| crate::shell(line, variables));
     let plan =
         serde_json::from_str(&std::env::var(PLAN).unwrap_or_default()).during("reading the plan");
     let Err(error) = plan.and_then(|plan| processes::run(&plan, shell));

@@ -5,6 +5,7 @@ use std::fs;
 use std::io::{self, PipeWriter, Read, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, ExitStatus, exit};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::time::Duration;
 
 use rustix::process::{
@@ -13,7 +14,7 @@ use rustix::process::{
 };
 use rustix::thread::UnshareFlags;
 
-use super::{During, privileges, sys, tree};
+use super::{During, privileges, requests, sys, tree};
 use crate::Plan;
 
 /// The helper, process 1 and its clock.
@@ -21,8 +22,8 @@ pub(super) const OWN_THREADS: u64 = 3;
 /// As with `timeout`.
 const EXIT_OUT_OF_TIME: i32 = 124;
 
-/// Runs the shell, and ends as it did.
-pub(super) fn run(plan: &Plan, shell: Command) -> Result<Infallible, String> {
+/// Runs the shell, and ends as it did; or serves a session.
+pub(super) fn run(plan: &Plan, shell: Option<Command>) -> Result<Infallible, String> {
     plan.cgroups.iter().try_for_each(|it| fs::write(it, "0")).during("entering a cgroup")?;
     // When the machine runs out of memory, the node is to be the one that stays.
     fs::write("/proc/self/oom_score_adj", "1000").during("writing to /proc")?;
@@ -68,7 +69,7 @@ fn enter_namespaces(network: bool) -> io::Result<bool> {
 fn run_as_init(
     plan: &Plan,
     is_root: bool,
-    mut shell: Command,
+    shell: Option<Command>,
     mut helper: PipeWriter,
 ) -> Result<Infallible, String> {
     tree::enter(plan)?;
@@ -77,25 +78,51 @@ fn run_as_init(
     set_parent_process_death_signal(Some(Signal::KILL)).during("following the helper")?;
     helper.write_all(&[0]).during("following the helper")?;
     setsid().during("leaving the terminal")?;
-    let limits = plan.limits;
-    let clock = move || {
-        std::thread::sleep(Duration::from_secs(limits.seconds));
-        eprintln!("sandbox: the time limit of {} s is over", limits.seconds);
-        exit(EXIT_OUT_OF_TIME);
-    };
-    std::thread::Builder::new().spawn(clock).during("starting the clock")?;
+    let (limits, (clock, events)) = (plan.limits, sync_channel(2));
+    std::thread::Builder::new()
+        .spawn(move || watch_time(&events, limits.seconds))
+        .during("starting the clock")?;
     if plan.cgroups.is_empty() {
         lower(Resource::Nproc, limits.processes.saturating_add(OWN_THREADS))
             .during("setting limits")?;
-        sys::limit_data(&mut shell, limits.memory_bytes);
     }
-    let shell = Pid::from_child(&shell.spawn().during("starting /bin/sh")?);
+    let run = |mut shell: Command| {
+        if plan.cgroups.is_empty() {
+            sys::limit_data(&mut shell, limits.memory_bytes);
+        }
+        clock.send(()).during("starting the clock")?;
+        let status = run_to_end(shell)?;
+        clock.send(()).during("stopping the clock").map(|()| status)
+    };
+    match shell {
+        Some(shell) => helper.write_all(&run(shell)?.to_ne_bytes()).during("telling the helper")?,
+        None => requests::serve(plan, run)?,
+    }
+    exit(0)
+}
+
+/// The events are the start and the end of each command.
+fn watch_time(events: &Receiver<()>, seconds: u64) {
+    while events.recv().is_ok() {
+        if events.recv_timeout(Duration::from_secs(seconds)) == Err(RecvTimeoutError::Timeout) {
+            eprintln!("sandbox: the time limit of {seconds} s is over");
+            exit(EXIT_OUT_OF_TIME);
+        }
+    }
+}
+
+/// Answers the shell's wait status, once all that it has left running is dead too.
+fn run_to_end(mut command: Command) -> Result<i32, String> {
+    let shell = Pid::from_child(&command.spawn().during("starting /bin/sh")?);
+    // It holds the shell's ends of the pipes.
+    drop(command);
     loop {
         if let Some((_, status)) =
             wait(WaitOptions::empty()).during("waiting")?.filter(|(ended, _)| *ended == shell)
         {
-            helper.write_all(&status.as_raw().to_ne_bytes()).during("telling the helper")?;
-            exit(0);
+            sys::kill_namespace();
+            while wait(WaitOptions::empty()).is_ok() {}
+            return Ok(status.as_raw());
         }
     }
 }

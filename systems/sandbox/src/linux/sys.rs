@@ -39,6 +39,14 @@ pub(super) fn die_by(signal: i32) {
     }
 }
 
+/// Kills all other processes of the namespace of which this is process 1.
+pub(super) fn kill_namespace() {
+    let is_init = rustix::process::getpid().is_init() && rustix::process::getppid().is_none();
+    assert!(is_init, "anywhere else this would reach beyond the sandbox");
+    // SAFETY: it touches no memory.
+    unsafe { libc::kill(-1, libc::SIGKILL) };
+}
+
 /// For the command alone: this process's allocator has reserved more than that already.
 pub(super) fn limit_data(command: &mut Command, bytes: u64) {
     // SAFETY: two system calls, without a lock or an allocation.

@@ -37,6 +37,14 @@ fn commands_see_no_data_no_network_and_no_more_than_their_limits() {
     ] {
         site.refuses(&shell(command), words);
     }
+    // Runs over several files share a sandbox, whose process numbers rise, unless they leave files in it.
+    site.must(&shell(
+        r#"mkdir many; for i in 1 2 3; do echo $i >many/$i; done; onefold fs put -r many /data/many
+           each() { job "$@" -i /data/many/ --maps 1 >/dev/null; onefold fs cat '/data/out/part-*'; }
+           each 'set -- /proc/[0-9]*; sleep 50 & echo $$ $#' >runs
+           [ $(grep -c ' 2$' runs) = 4 ]; [ $(sort -u runs | wc -l) -gt 1 ]
+           for left in left /tmp/left /dev/shm/left; do [ $(each "mkdir $left && cat" | wc -l) = 4 ]; done"#,
+    ));
     site.start(1, "--job-sandbox off");
     site.until(&shell("grep 'is ready' n1.log; job cat"));
     site.refuses(&shell("job cat --strict"), "needs a sandbox");

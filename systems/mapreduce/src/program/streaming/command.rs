@@ -1,16 +1,16 @@
 //! Running a command: feeding it, reading it, and seeing how it ends.
 
-use std::io::{ErrorKind, Write};
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::io::{ErrorKind, PipeWriter, Write};
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{Child, ChildStdin, ExitStatus, Stdio};
+use std::process::ExitStatus;
 
-use onefold_sandbox::{Cgroup, Job};
-use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+use onefold_sandbox::{Job, Session};
 
 use super::environment::environment;
 use super::folder::{script_without_interpreter, shared_folder};
 use super::output::{self, LineSink};
+use super::process::{Exit, Process};
 use super::reporter;
 use crate::api::{FileRange, IGNORED_FAILURES, Setting};
 use crate::attempt::{Attempt, TaskError};
@@ -27,7 +27,7 @@ pub(crate) struct Command<'a> {
 
 /// A command's standard input.
 pub(crate) struct Input {
-    stdin: ChildStdin,
+    stdin: PipeWriter,
 }
 
 impl Input {
@@ -72,15 +72,29 @@ impl<'a> Command<'a> {
         feed: impl FnOnce(&mut Input) -> Result<(), TaskError> + Send,
         sink: &mut dyn LineSink,
     ) -> Result<(), TaskError> {
+        self.run_in(&mut None, feed, sink)
+    }
+
+    /// The same in the sandbox of an earlier run, if there is one. A run that leaves no trace puts its sandbox there.
+    pub(crate) fn run_in(
+        self,
+        session: &mut Option<Session>,
+        feed: impl FnOnce(&mut Input) -> Result<(), TaskError> + Send,
+        sink: &mut dyn LineSink,
+    ) -> Result<(), TaskError> {
         let attempt = self.attempt;
         let script = Script::new(self.line);
-        let (mut child, cgroup) = self.spawn(&script.instrumented())?;
-        let group = group_of(&child);
-        attempt.stop.watch_group(group);
-        let stdin = child.stdin.take().expect("it was asked for");
-        let stdout = child.stdout.take().expect("it was asked for");
-        let stderr = child.stderr.take().expect("it was asked for");
-        let (fed, read, status, codes) = std::thread::scope(|scope| {
+        let job = Job {
+            line: &script.instrumented(),
+            environment: &self.environment,
+            folder: self.folder,
+            shared: &shared_folder(attempt),
+            demands: attempt.spec.demands(),
+        };
+        let (process, (stdin, stdout, stderr)) = Process::start(attempt, &job, session.take())
+            .map_err(|reason| self.explain(TaskError::user(reason)))?;
+        let group = process.group();
+        let (fed, read, exit, codes) = std::thread::scope(|scope| {
             let reporter = scope.spawn(move || reporter::follow(attempt, stderr));
             let feeder = scope.spawn(move || {
                 let fed = feed(&mut Input { stdin });
@@ -89,7 +103,14 @@ impl<'a> Command<'a> {
                 }
                 fed
             });
-            let waiter = scope.spawn(move || wait(attempt, child, group));
+            // What the shell leaves running keeps the pipes open. A sandbox ends that by itself.
+            let wait: Box<dyn FnOnce() -> _> = match process {
+                Process::Contained(_) => Box::new(|| process.wait(attempt)),
+                Process::Plain(_) => {
+                    let waiter = scope.spawn(|| process.wait(attempt));
+                    Box::new(|| waiter.join().expect("the waiting thread does not panic"))
+                }
+            };
             let read = output::follow(stdout, attempt.limits.record_bytes, sink, || {
                 attempt.stop.proceed()
             });
@@ -97,21 +118,20 @@ impl<'a> Command<'a> {
                 attempt.stop.kill_group(group);
             }
             let fed = feeder.join().expect("the feeding thread does not panic");
-            let status = waiter.join().expect("the waiting thread does not panic");
             let codes = reporter.join().expect("the reporting thread does not panic");
-            (fed, read, status, codes)
+            (fed, read, wait(), codes)
         });
         // Why it was stopped says more than how it ended then.
         attempt.stop.check()?;
         fed.map_err(|error| self.explain(error))?;
         read.map_err(|error| self.explain(error))?;
-        let status = status.map_err(|error| {
+        let Exit { status, limit_met, reusable } = exit.map_err(|error| {
             TaskError::user(format!("the {} cannot be waited for: {error}", self.role))
         })?;
         let verdict = script.judge(codes, status.code());
+        *session = reusable.filter(|_| verdict == Verdict::Succeeded);
         // Even if it ended well: a script may hide that one of its programs was killed.
-        if let Some(limit) =
-            cgroup.limit_met().filter(|it| *it == "memory" || verdict != Verdict::Succeeded)
+        if let Some(limit) = limit_met.filter(|it| *it == "memory" || verdict != Verdict::Succeeded)
         {
             return Err(self.explain(TaskError::user(format!("it needs more {limit} than it may have; raise --{limit}, or the nodes' --job-{limit}"))));
         }
@@ -135,31 +155,6 @@ impl<'a> Command<'a> {
             }
             Verdict::Failed => Err(self.failure(&ended(status), self.line)),
         }
-    }
-
-    fn spawn(&self, line: &str) -> Result<(Child, Cgroup), TaskError> {
-        let Self { attempt, folder, environment, .. } = self;
-        let job = Job {
-            line,
-            environment,
-            folder,
-            shared: &shared_folder(attempt),
-            demands: attempt.spec.demands(),
-        };
-        let prepared = match &attempt.sandbox {
-            Some(sandbox) => sandbox.prepare(&job),
-            None => job.uncontained("there is none here"),
-        };
-        let (mut command, cgroup) =
-            prepared.map_err(|reason| self.explain(TaskError::user(reason)))?;
-        command
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .process_group(0);
-        command.spawn().map(|child| (child, cgroup)).map_err(|error| {
-            TaskError::user(format!("/bin/sh cannot be started for the {}: {error}", self.role))
-        })
     }
 
     /// Says whose output or input an error of the framework is about.
@@ -215,22 +210,4 @@ fn abbreviate(line: &str) -> String {
         shown.push('…');
     }
     shown
-}
-
-fn group_of(child: &Child) -> Pid {
-    let number = i32::try_from(child.id()).expect("process numbers have 31 bits");
-    Pid::from_raw(number).expect("a child's process number is not 0")
-}
-
-/// Waits until the first process has ended, and ends the others of its group.
-fn wait(attempt: &Attempt, mut child: Child, group: Pid) -> std::io::Result<ExitStatus> {
-    let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-    while let Err(error) = waitid(WaitId::Pid(group), options) {
-        if error != rustix::io::Errno::INTR {
-            break;
-        }
-    }
-    // Not waited for yet, so that the group's number is still its own.
-    attempt.stop.end_group(group);
-    child.wait()
 }

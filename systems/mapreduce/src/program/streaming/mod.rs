@@ -11,6 +11,7 @@ mod environment;
 pub(crate) mod file_socket;
 mod folder;
 mod output;
+mod process;
 mod records;
 mod reporter;
 
