@@ -95,8 +95,10 @@ function showLogs(job, task, signal) {
 /** @param {Place} place */
 export function showJob({ root, query, signal }) {
   const job = Number(query.get("job"));
-  const logs = (/** @type {Task | null} */ task) => showLogs(job, task, signal);
-  const taskButton = (/** @type {{ task: Task }} */ it) => button(taskName(it.task), () => logs(it.task), "plain");
+  let mayRead = true;
+  const logs = (/** @type {Task | null} */ task) => (mayRead ? showLogs(job, task, signal) : undefined);
+  const taskButton = (/** @type {{ task: Task }} */ it) =>
+    mayRead ? button(taskName(it.task), () => logs(it.task), "plain") : taskName(it.task);
   const cancel = () =>
     confirm(
       `Cancel ${jobName(job)}?`,
@@ -105,17 +107,20 @@ export function showJob({ root, query, signal }) {
       () => call("call/mapreduce.cancel", job),
     );
   const cancelling = Object.assign(button("Cancel", cancel, "danger"), { hidden: true });
+  const allLogs = Object.assign(button("Logs", () => logs(null)), { hidden: true });
   const content = live(signal, 2, async () => {
     const [status, timeline, description] = await Promise.all([
       call("call/mapreduce.status", job, signal),
       call("call/mapreduce.timeline", job, signal),
-      // An operator may see a job's progress, but not its commands.
+      // An operator may see a job's progress, but not its commands and logs.
       call("call/mapreduce.describe", job, signal).catch((error) => {
         if (error.status !== 403) throw error;
+        mayRead = false;
         return { user: "not shown", commands: [["not shown"]], input: ["not shown"] };
       }),
     ]);
     const { summary } = status;
+    allLogs.hidden = !mayRead;
     cancelling.hidden = summary.ended !== null;
     const attempts = judge(timeline);
     const notable = attempts.filter((it) => it.isRepeated || it.isStraggler).sort((a, b) => b.took - a.took);
@@ -203,7 +208,7 @@ export function showJob({ root, query, signal }) {
       jobName(job),
       [["Jobs", href("jobs")]],
       cancelling,
-      button("Logs", () => logs(null)),
+      allLogs,
     ),
     content.element,
   );
