@@ -123,7 +123,22 @@ async fn ask(address: SocketAddr, path: &str, request: &Value) -> Value {
     for nested in responses.filter_map(|response| response.get_mut("response_txn")) {
         nested["header"] = Value::Null;
     }
+    if request.to_string().contains(r#""keys_only":true"#) {
+        drop_leases(&mut answer);
+    }
     answer
+}
+
+/// With `keys_only`, etcd 3.4 and Onefold name a key's lease; etcd 3.7 does not.
+fn drop_leases(answer: &mut Value) {
+    match answer {
+        Value::Array(items) => items.iter_mut().for_each(drop_leases),
+        Value::Object(fields) => {
+            fields.remove("lease");
+            fields.values_mut().for_each(drop_leases);
+        }
+        _ => {}
+    }
 }
 
 #[tokio::test]
