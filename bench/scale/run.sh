@@ -7,6 +7,6 @@ cd "$(dirname "$0")"
 program=$(onefold_program)
 [ $# -gt 0 ] || set -- cpu separate quota idle
 for method in "$@"; do
-  record "scale-$method" python3 -B scale.py "$method" "$program" --data-dir "$data" \
+  PYTHONPATH=../common record "scale-$method" python3 -B scale.py "$method" "$program" --data-dir "$data" \
     --plot "$results/scale-$method.svg" $extra
 done

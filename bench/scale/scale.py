@@ -191,7 +191,7 @@ def main() -> None:
     setup = Setup(given.program, given.data_dir, given.base_port)
     caption, panels = (compare_idle if given.method == "idle" else compare_loads)(setup, given)
     if given.plot:
-        plots.write(given.plot, caption, panels)
+        plots.write(given.plot, caption, [plots.draw(it) for it in panels])
 
 
 if __name__ == "__main__":

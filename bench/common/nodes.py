@@ -72,6 +72,7 @@ class Setup:
     program: str
     data_dir: str
     base_port: int
+    yields_to_clients: bool = True
 
 
 class Cluster:
@@ -129,13 +130,14 @@ class Cluster:
 @contextmanager
 def running(setup: Setup, size: int, **settings: str) -> Iterator[Cluster]:
     """A new cluster, which is stopped and deleted afterwards. `settings` are the nodes' variables."""
-    with tempfile.TemporaryDirectory(prefix="onefold-scale-", dir=setup.data_dir) as name:
+    with tempfile.TemporaryDirectory(prefix="onefold-bench-", dir=setup.data_dir) as name:
         folder, log = Path(name), Path(name, "dev.log")
         variables = {k: v for k, v in os.environ.items() if not k.startswith("ONEFOLD_")}
         variables |= {"XDG_CONFIG_HOME": name, "XDG_CACHE_HOME": name, **settings}
         # `dev` gives the nodes of a large cluster fewer threads; here all sizes are to be alike.
         variables.setdefault("TOKIO_WORKER_THREADS", "2")
-        command = [*YIELDING, setup.program, "dev", f"--nodes={size}", f"--data-dir={folder}"]
+        command = [*YIELDING] if setup.yields_to_clients else []
+        command += [setup.program, "dev", f"--nodes={size}", f"--data-dir={folder}"]
         command.append(f"--base-port={setup.base_port}")
         with (
             log.open("wb") as output,

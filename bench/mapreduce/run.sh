@@ -1,0 +1,27 @@
+#!/usr/bin/env bash
+# Measures jobs: run.sh [jobs|paper]…, by default both.
+# Settings: bench/common/record.sh; `--help` in BENCH_EXTRA lists what else that may hold.
+set -euo pipefail
+cd "$(dirname "$0")"
+. ../common/record.sh
+export PYTHONPATH=../common
+program=$(onefold_program)
+engines=(duckdb==2.0.1 polars==2.2.0 pyspark==4.0.1)
+
+jobs_beside_engines() {
+  local python=$cache/mapreduce/bin/python note="${engines[*]}"
+  [ -x /usr/bin/time ] || install_package time
+  command -v java >/dev/null || install_package default-jre-headless
+  [ -x "$python" ] || python3 -m venv "$cache/mapreduce"
+  "$python" -m pip install --quiet --disable-pip-version-check "${engines[@]}"
+  record mapreduce-jobs "$python" -B jobs.py "$program" --data-dir "$data" $extra
+}
+
+[ $# -gt 0 ] || set -- jobs paper
+for name; do
+  case $name in
+    jobs) jobs_beside_engines ;;
+    paper) record mapreduce-paper python3 -B paper.py "$program" --data-dir "$data" --plot "$results/mapreduce-paper.svg" $extra ;;
+    *) echo "unknown: $name; one of jobs, paper" >&2; exit 2 ;;
+  esac
+done
