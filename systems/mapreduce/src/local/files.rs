@@ -2,13 +2,14 @@
 
 use std::fmt;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io::{self, Seek, Write};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use rustix::fs::{Advice, fadvise};
 
 use crate::api::FileRange;
 use crate::attempt::{InputFile, OutputFile, Pieces, TaskError, TaskFiles};
@@ -188,9 +189,20 @@ struct DiskOutput {
     file: File,
 }
 
+impl DiskOutput {
+    /// Has the disk take the last bytes now, so that the final sync finds little to do. Dirty pages stay cached.
+    fn start_writeback(&mut self, bytes: u64) -> std::io::Result<()> {
+        let start = self.file.stream_position()? - bytes;
+        // It is only advice.
+        let _ = fadvise(&self.file, start, bytes.try_into().ok(), Advice::DontNeed);
+        Ok(())
+    }
+}
+
 impl OutputFile for DiskOutput {
     fn write(&mut self, bytes: Bytes) -> Result<(), TaskError> {
-        let written = self.file.write_all(&bytes);
+        let written =
+            self.file.write_all(&bytes).and_then(|()| self.start_writeback(bytes.len() as u64));
         written.map_err(|source| TaskError::disk("write", &self.path, source))
     }
 
