@@ -15,7 +15,9 @@ Job = Callable[[], object]
 def duckdb(work: str, source: str, target: str) -> Job:
     connection = import_module("duckdb").connect(config={"temp_directory": f"{target}/_spill"})
     connection.execute("set enable_progress_bar = false")
-    lines = "read_csv($1, columns = {line: varchar}, header = false, quote = '', auto_detect = false)"
+    lines = (
+        "read_csv($1, columns = {line: varchar}, header = false, quote = '', auto_detect = false)"
+    )
     words = f"select unnest(string_split(line, ' ')) as word from {lines}"
     query = {
         "words": f"select word, count(*) from ({words}) group by word",

@@ -23,7 +23,10 @@ def zipf_lines() -> list[bytes]:
     found: dict[str, None] = {}
     while len(found) < VOCABULARY:
         found["".join(draw.choices(string.ascii_lowercase, k=draw.randint(2, 12)))] = None
-    words, weights = list(found), list(itertools.accumulate(1 / (it + 1) for it in range(VOCABULARY)))
+    words, weights = (
+        list(found),
+        list(itertools.accumulate(1 / (it + 1) for it in range(VOCABULARY))),
+    )
     lines = (draw.choices(words, cum_weights=weights, k=LINE_WORDS) for _ in range(DRAWN_LINES))
     return [f"{' '.join(it)}\n".encode() for it in lines]
 

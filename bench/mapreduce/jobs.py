@@ -65,7 +65,16 @@ def works(size: int, module: str, native: str) -> dict[str, Work]:
             engines("sort", "duckdb", "spark") | {"gnu-sort": gnu_sort},
             is_ordered=True,
         ),
-        "python": Work(text, ["--mapper", python, "--reducers=0"], {"shell": for_each_file(f"(cat | {python})")}),
+        "wasm": Work(
+            partial(text, file_bytes=50 * inputs.MEGABYTE),
+            [module, "--reducers=1", "--no-split"],
+            {"native": f"mkdir out; {shlex.quote(native)} in/* >out/part"},
+        ),
+        "python": Work(
+            text,
+            ["--mapper", python, "--reducers=0"],
+            {"shell": for_each_file(f"(cat | {python})")},
+        ),
         "small": Work(
             partial(records, size=SMALL_FILES * SMALL_FILE_BYTES, file_bytes=SMALL_FILE_BYTES),
             ["--mapper", "cut -c1-10", "--reducers=0"],
@@ -120,9 +129,13 @@ def measure(work: Work, given: argparse.Namespace) -> dict[str, list[Turn]]:
         work.write_input(folder / "in")
         local = [given.program, "mr", "run", "--local", *work.job, "--input=in", "--output=out"]
         scripts = {LOCAL: f"TMPDIR=$PWD {shlex.join(local)}"} | work.others
-        tools = {k: partial(run_script, folder, v) for k, v in scripts.items() if k not in given.without}
+        tools = {
+            k: partial(run_script, folder, v) for k, v in scripts.items() if k not in given.without
+        }
         if CLUSTER not in given.without:
-            cluster = stack.enter_context(running(Setup(given.program, str(folder), 18000, False), 3))
+            cluster = stack.enter_context(
+                running(Setup(given.program, str(folder), 18000, False), 3)
+            )
             cluster.run("fs", "mkdir", "/bench")
             cluster.run("fs", "put", "-r", str(folder / "in"), "/bench/in")
             tools[CLUSTER] = partial(run_on_cluster, cluster, folder, work.job)
@@ -150,7 +163,9 @@ def main() -> None:
     parser.add_argument("--data-dir", default=tempfile.gettempdir())
     given = parser.parse_args()
     known = works(given.megabytes * inputs.MEGABYTE, given.module, given.native)
-    print("| work | tool | seconds | ÷ the first's | CPU seconds | peak, MiB |\n" + "| --- " * 6 + "|")
+    print(
+        "| work | tool | seconds | ÷ the first's | CPU seconds | peak, MiB |\n" + "| --- " * 6 + "|"
+    )
     for work in given.works or known:
         measured = measure(known[work], given)
         first = next(iter(measured.values()))
@@ -158,7 +173,10 @@ def main() -> None:
             ratios = [it.seconds / ours.seconds for it, ours in zip(turns, first, strict=True)]
             cells = [work, tool, f"{median(it.seconds for it in turns):.2f}"]
             cells.append(f"{median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
-            used = [f"{median(it.cpu_seconds for it in turns):.1f}", str(max(it.peak_mib for it in turns))]
+            used = [
+                f"{median(it.cpu_seconds for it in turns):.1f}",
+                str(max(it.peak_mib for it in turns)),
+            ]
             # Nobody waits for Spark's JVM, so what it uses is not counted.
             cells += ["", ""] if tool == "spark" else used
             print(f"| {' | '.join(cells)} |", flush=True)

@@ -14,7 +14,11 @@ jobs_beside_engines() {
   command -v java >/dev/null || install_package default-jre-headless
   [ -x "$python" ] || python3 -m venv "$cache/mapreduce"
   "$python" -m pip install --quiet --disable-pip-version-check "${engines[@]}"
-  record mapreduce-jobs "$python" -B jobs.py "$program" --data-dir "$data" $extra
+  cargo build --release --quiet -p onefold-job --example wordcount --target wasm32-unknown-unknown
+  cargo build --release --quiet -p onefold-job --example wordcount_native
+  record mapreduce-jobs "$python" -B jobs.py "$program" --data-dir "$data" \
+    --module "$(target)/wasm32-unknown-unknown/release/examples/wordcount.wasm" \
+    --native "$(target)/release/examples/wordcount_native" $extra
 }
 
 [ $# -gt 0 ] || set -- jobs paper

@@ -58,7 +58,9 @@ def download(address: str, count: int, parent: Connection) -> None:
                     got = sockets[place].recv_into(buffer, due[place], socket.MSG_DONTWAIT)
                     due[place], received[-1] = due[place] - got, received[-1] + got
         received.append(0)
-    parent.send(sum(received[SETTLE_SECONDS:]) / count / (time.monotonic() - began - SETTLE_SECONDS))
+    parent.send(
+        sum(received[SETTLE_SECONDS:]) / count / (time.monotonic() - began - SETTLE_SECONDS)
+    )
 
 
 @contextmanager

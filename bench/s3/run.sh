@@ -2,7 +2,7 @@
 # Measures the S3 API beside Ceph, MinIO and SeaweedFS: builds and installs what is needed, runs the named
 # programs (all by default) one after the other, and keeps what they print in bench/results/.
 #
-#   bench/s3/run.sh [small|listing|large|all]...
+#   bench/s3/run.sh [small|listing|large|downloads|all]...
 #
 # BENCH_CEPH                "none" leaves Ceph out
 # BENCH_MINIO_VERSION       the MinIO to build from Go's module proxy, "none" for none
@@ -49,6 +49,10 @@ go_program() {
 # Runs one program on all servers that are there.
 measure() {
   local name=$1 servers=() minio seaweedfs
+  if [ "$name" = downloads ]; then
+    PYTHONPATH=../common record s3-downloads python3 -B downloads.py "$(onefold_program)" --data-dir "$data" $extra
+    return
+  fi
   build
   servers=(--onefold "$(onefold_program)")
   if has_ceph; then
@@ -65,7 +69,7 @@ measure() {
     "${servers[@]}" $extra
 }
 
-programs=(small listing large)
+programs=(small listing large downloads)
 [ $# -gt 0 ] || set -- all
 for name; do
   case " ${programs[*]} all " in
