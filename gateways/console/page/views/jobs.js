@@ -107,7 +107,10 @@ export function showJob({ root, query, signal }) {
       () => call("call/mapreduce.cancel", job),
     );
   const cancelling = Object.assign(button("Cancel", cancel, "danger"), { hidden: true });
-  const allLogs = Object.assign(button("Logs", () => logs(null)), { hidden: true });
+  const allLogs = Object.assign(
+    button("Logs", () => logs(null)),
+    { hidden: true },
+  );
   const content = live(signal, 2, async () => {
     const [status, timeline, description] = await Promise.all([
       call("call/mapreduce.status", job, signal),
@@ -202,14 +205,5 @@ export function showJob({ root, query, signal }) {
         ),
     ];
   });
-  fill(
-    root,
-    heading(
-      jobName(job),
-      [["Jobs", href("jobs")]],
-      cancelling,
-      allLogs,
-    ),
-    content.element,
-  );
+  fill(root, heading(jobName(job), [["Jobs", href("jobs")]], cancelling, allLogs), content.element);
 }
