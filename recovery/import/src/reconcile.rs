@@ -26,12 +26,12 @@ fn version_id(listed: &Listed) -> &str {
 
 fn source_identity(listed: &Listed) -> Identity {
     let modified = Timestamp(listed.modified_ms.try_into().unwrap_or_default());
-    Identity { modified, etag: listed.etag.clone(), is_null: version_id(listed) == NULL }
+    Identity::new(modified, listed.etag.clone(), version_id(listed) == NULL)
 }
 
 fn target_identity(entry: &VersionEntry) -> Identity {
     let etag = entry.file.as_ref().map(|file| file.etag.clone());
-    Identity { modified: entry.modified, etag, is_null: entry.version == Version::Null }
+    Identity::new(entry.modified, etag, entry.version == Version::Null)
 }
 
 impl Pass {

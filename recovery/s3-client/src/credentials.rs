@@ -39,7 +39,9 @@ impl Role {
                 (Key::RoleArn, role),
                 (Key::RoleSessionName, session),
             ];
-            keys.extend(settings.endpoint("sts").map(|url| (Key::StsEndpoint, url)));
+            keys.extend(
+                settings.endpoint("sts", "AWS_ENDPOINT_URL_STS").map(|url| (Key::StsEndpoint, url)),
+            );
             return Ok(Self(keys));
         }
         let others = ["role_arn", "sso_session", "sso_start_url", "credential_process"];

@@ -55,20 +55,20 @@ impl<'a> Settings<'a> {
         given.or_else(|| keys.iter().find_map(|key| self.profile.get(*key).cloned()))
     }
 
-    /// The configured endpoint of `s3` or `sts`.
-    pub(crate) fn endpoint(&self, service: &str) -> Option<String> {
+    /// The configured endpoint of a service, which has this variable of its own.
+    pub(crate) fn endpoint(&self, service: &str, variable: &str) -> Option<String> {
         let ignores = self
             .get(&["AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"], &["ignore_configured_endpoint_urls"]);
-        let variable = format!("AWS_ENDPOINT_URL_{}", service.to_uppercase());
         self.get(
-            &[&variable, "AWS_ENDPOINT_URL"],
+            &[variable, "AWS_ENDPOINT_URL"],
             &[&format!("{service}.endpoint_url"), "endpoint_url"],
         )
         .filter(|_| !ignores.is_some_and(|it| it.eq_ignore_ascii_case("true")))
     }
 
     fn s3_endpoint(&self) -> Option<String> {
-        let endpoint = self.flags.endpoint.clone().or_else(|| self.endpoint("s3"))?;
+        let endpoint =
+            self.flags.endpoint.clone().or_else(|| self.endpoint("s3", "AWS_ENDPOINT_URL_S3"))?;
         let is_virtual = self.profile.get("s3.addressing_style").is_some_and(|it| it == "virtual");
         let has_name = reqwest::Url::parse(&endpoint).is_ok_and(|url| url.domain().is_some());
         Some(match is_virtual && has_name && !endpoint.contains(BUCKET_PLACEHOLDER) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const STABLE_CRATES: [&str; 2] = ["crates/client", "crates/service"];
+const STABLE_CRATES: [&str; 3] = ["crates/client", "crates/job", "crates/service"];
 
 /// What the description of every other crate ends in, and what its documentation says.
 const DESCRIPTION: &str = "(internal to Onefold)\"";

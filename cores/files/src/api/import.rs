@@ -29,6 +29,7 @@ pub struct Import {
 
 /// What identifies a version in both stores.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Identity {
     /// When it was made.
     pub modified: Timestamp,
@@ -36,6 +37,13 @@ pub struct Identity {
     pub etag: Option<String>,
     /// Whether it is the null version.
     pub is_null: bool,
+}
+
+impl Identity {
+    /// That of a version, or of a delete marker if there is no ETag.
+    pub fn new(modified: Timestamp, etag: Option<String>, is_null: bool) -> Self {
+        Self { modified, etag, is_null }
+    }
 }
 
 /// One change of a key. The order of the variants is the format of the log.
