@@ -13,9 +13,9 @@ use crate::remote::error_of_call;
 use crate::remote::methods::{
     AskAuth, At, Authenticate, ChangeAuth, Compact, DeleteRange, Hash, Identify, Import,
     KeepAliveHere, LeaseGrant, LeaseKeepAlive, LeaseRevoke, LeaseTimeToLive, Leases, LeftHere,
-    Once, Part, Poll, Put, PutMany, Range, RenewHere, Status, Txn,
+    Once, Part, Poll, Put, Range, RenewHere, Status, Txn,
 };
-use crate::routed::{Holders, Route, register_exports};
+use crate::routed::{Holders, PutMany, Route, register_exports};
 use crate::{Auth, Keyspaces, Kv, KvError, LocalKv};
 
 /// How long one of the other nodes may take to answer what is passed on to it, beside the time that

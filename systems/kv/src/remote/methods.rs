@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use onefold_kv_core::store::{Change, Puts};
 use onefold_transport::methods;
 use onefold_types::{GroupId, SessionTag};
 use serde::{Deserialize, Serialize};
@@ -113,8 +112,6 @@ methods! {
     83 pub Hash "kv.hash" At<HashScope> => HashResponse, Read on Keys;
     /// Renews leases in the book of the node that is asked, which must lead.
     84 pub RenewHere "kv.lease_renew_here" At<Vec<LeaseId>> => Renewed, Peer on Cluster;
-    /// Writes keys for the clients of a node without a replica.
-    88 pub PutMany "kv.put_many" Once<Puts> => <Puts as Change>::Response, Peer on Cluster;
     /// Takes a step of an import.
     90 pub Import "kv.import" Once<ImportStep> => ImportResponse, Own on Keys;
 }

@@ -25,6 +25,7 @@ pub(crate) use self::export::register_exports;
 pub use self::keyspaces::Keyspaces;
 pub(crate) use self::keyspaces::{Holders, Route};
 use self::puts::PutBatcher;
+pub(crate) use self::puts::PutMany;
 use self::watcher::RoutedWatcher;
 use crate::local::LARGE_ANSWER_BYTES_MAX;
 use crate::{

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use onefold_kv_core::store::{Change, Puts};
-use onefold_transport::{BATCH_BYTES_MAX, Batcher};
+use onefold_transport::{BATCH_BYTES_MAX, Batcher, methods};
 use onefold_worker::spawn;
 use tokio::task::yield_now;
 use tokio::time::{Instant, timeout_at};
 
 use crate::limits::{REQUEST_BYTES_LIMIT, REQUEST_TIMEOUT};
-use crate::remote::methods::PutMany;
+use crate::remote::methods::Once;
 use crate::{Caller, Header, KvError, PutRequest, PutResponse, RemoteKv};
 
 /// Calls under way. A put should not wait for a whole round of the leader's disk before it leaves.
@@ -22,6 +22,11 @@ const CALLS_MAX: usize = 4;
 const PUT_BYTES_MAX: usize = 4 << 10;
 
 const _: () = assert!(3 * BATCH_BYTES_MAX / 2 < REQUEST_BYTES_LIMIT);
+
+methods! {
+    /// Writes keys for the clients of a node without a replica.
+    88 pub(crate) PutMany "kv.put_many" Once<Puts> => <Puts as Change>::Response, Peer on Cluster;
+}
 
 pub(super) struct PutBatcher {
     kv: RemoteKv,
