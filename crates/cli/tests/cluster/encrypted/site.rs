@@ -35,6 +35,8 @@ impl Site {
         for node in [2, 3] {
             site.must(&format!("onefold node invite >token{node}"));
             site.start(node, &format!("--token $(<token{node}) {flags}"));
+            // Nodes get their numbers in the order in which they join.
+            site.until(&format!("grep 'is ready' n{node}.log"));
         }
         site.until("[ $(onefold node list | grep -c active) = 3 ]");
         site
