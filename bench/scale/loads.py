@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Optional
 
+import page_cache
 import quotas
 from clients import Client, ObjectClient, Putter, Tally, closed_after, drive
 from nodes import Cluster, CpuMeter, Node, idle_cores, wait_until
@@ -136,7 +137,8 @@ class Bench:
     def put_objects(self, size: int) -> Sample:
         new_path = partial(self.new_path, size)
         clients = {it: object_clients(it, "PUT", size, new_path) for it in self.clusters}
-        sample = self.measure_clients([it for some in clients.values() for it in some])
+        with page_cache.recycled(self.clusters) if size == LARGE_BYTES else nullcontext():
+            sample = self.measure_clients([it for some in clients.values() for it in some])
         self.stored[size] = {
             cluster: [path for it in some for path in it.paths_done]
             for cluster, some in clients.items()
@@ -146,6 +148,7 @@ class Bench:
     def get_objects(self, size: int) -> Sample:
         if size not in self.stored:
             self.put_objects(size)
+        page_cache.fill(self.clusters)
         clients = []
         for cluster, paths in self.stored[size].items():
             clients += object_clients(cluster, "GET", size, partial(random.choice, paths))
