@@ -29,6 +29,8 @@ REQUESTS_MIN = 4
 WARMING = 0.5
 DEFAULT_KEYSPACE_PUTS = 60_000
 TEXTS_PER_NODE = 16
+# A job reads so many snapshots of them. With one, a node counts for only a sixth of a second.
+TEXT_SNAPSHOTS = 4
 # For repair. Written side by side, each has a chunk of its own.
 CHUNKS_PER_NODE, CHUNK_BYTES = 32, 2 * MIB
 # Stands in for each machine's network and disk.
@@ -169,13 +171,15 @@ class Bench:
         lines = [" ".join(f"w{draw.randrange(5000):06}" for _ in range(8)) for _ in range(4096)]
         block = "\n".join([*lines, ""]).encode()
         for _ in range(TEXTS_PER_NODE):
-            self.store(nodes, f"{folder}/in", block * (LARGE_BYTES // len(block)))
+            self.store(nodes, f"{folder}/texts", block * (LARGE_BYTES // len(block)))
+        for cluster, number in itertools.product(self.clusters, range(TEXT_SNAPSHOTS)):
+            cluster.run("fs", "snapshot", f"{folder}/texts/", f"{folder}/in/{number}/")
 
         def count() -> Tally:
             job = ["mr", "run", "wordcount", f"{folder}/in/", f"{folder}/{next(self.numbers)}"]
             with ThreadPoolExecutor(len(self.clusters)) as pool:
                 list(pool.map(lambda it: it.run(*job), self.clusters))
-            return Tally(done=len(nodes) * TEXTS_PER_NODE * LARGE_BYTES // MIB)
+            return Tally(done=len(nodes) * TEXTS_PER_NODE * TEXT_SNAPSHOTS * LARGE_BYTES // MIB)
 
         # The first job opens connections, and touches new memory.
         count()
