@@ -4,7 +4,7 @@
 //! The types and the numbers of the calls are here, and in [`doctor`] what their answers mean;
 //! nodes answer them and `onefold-client` makes them.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod access;
 mod backups;

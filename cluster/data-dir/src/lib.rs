@@ -9,7 +9,7 @@
 //! `onefold.copy.json` is the same once more: whichever of the two is lost or damaged comes back from the
 //! other. If both are, the log still says which incarnation it belongs to, and other nodes know the rest.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod blank;
 mod error;

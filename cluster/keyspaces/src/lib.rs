@@ -15,7 +15,7 @@
 //!
 //! Which node holds which keyspace is decided in `onefold-membership`, never here.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod control;
 mod frontend;

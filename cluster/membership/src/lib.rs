@@ -15,7 +15,7 @@
 //! Each module uses only those below it. The decisions are pure, in `onefold-node-core`. This crate must never
 //! decide who votes: the groups do.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 pub mod addresses;
 pub mod error;

@@ -13,7 +13,7 @@
 //!
 //! This crate only reads the other parts. It must answer without a majority.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 pub mod buckets;
 pub mod bundle;

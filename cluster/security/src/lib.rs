@@ -14,7 +14,7 @@
 //!
 //! This crate must never allow a request by a rule of its own, or write a secret to a log.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod access_control;
 mod access_keys;

@@ -16,7 +16,7 @@
 //! roles are enforced by the replicated store, and can only narrow what is allowed here; see
 //! [`Permissions::is_bound_by_etcd_roles`].
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![no_std]
 

@@ -3,7 +3,7 @@
 //!
 //! Without the feature `node` only what clients need is here.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![cfg_attr(not(test), no_std)]
 // Clients need only a part of what nodes share with them.

@@ -19,7 +19,7 @@
 //! | what it decodes to | [`Limits::head_bytes_max`], and a table of 4 KiB |
 //! | answers to pings, settings and errors | none is made while [`Connection::wants_input`] is false |
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![cfg_attr(not(test), no_std)]
 

@@ -11,7 +11,7 @@
 //!
 //! Clocks, locks and all waiting are the driver's: `onefold-kv` on a node, or the simulator.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![cfg_attr(not(test), no_std)]
 

@@ -2,7 +2,7 @@
 //!
 //! Its drivers are in `onefold-mapreduce`: the coordinator of a cluster, and the loop of a local run.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![cfg_attr(not(test), no_std)]
 

@@ -9,7 +9,7 @@
 //! Registry and catalog say what shall be. `onefold-node` keeps them in the system keyspace, gathers the
 //! reports and takes the steps. Nothing here decides who votes: the groups do.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![cfg_attr(not(test), no_std)]
 

@@ -60,7 +60,7 @@
 //!
 //! No clock, disk, network, thread or random source: the compiler sees to it.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![no_std]
 

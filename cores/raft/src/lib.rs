@@ -57,7 +57,7 @@
 //! (Extended Version)*, Ongaro and Ousterhout; those cited as "dissertation" are of *Consensus:
 //! Bridging Theory and Practice*, Ongaro, 2014.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![cfg_attr(not(test), no_std)]
 

@@ -4,7 +4,7 @@
 //! [`state`] makes state and answers of what is committed, through a [`StateMachine`]. The threads of
 //! `onefold-replica` drive both on a node that serves, and the simulator drives the same under faults.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![cfg_attr(not(test), no_std)]
 

@@ -16,7 +16,7 @@
 //! This room never interprets keys or values, and never answers with a state of which it is in
 //! doubt: damage is an error.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![cfg_attr(not(test), no_std)]
 

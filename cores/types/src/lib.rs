@@ -4,7 +4,7 @@
 //! passed where an index is meant. Nothing in here does I/O, and nothing depends on another crate of
 //! the workspace.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #![cfg_attr(not(test), no_std)]
 

@@ -11,7 +11,7 @@
 //! | `security`, `repair`, `settings` | what these need of the configuration |
 //! | `listening`, `open_files` | binding ports; dividing the limit of open files |
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod config;
 mod listening;

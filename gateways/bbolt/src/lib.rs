@@ -13,7 +13,7 @@
 //!
 //! Bbolt does not protect its pages with checksums. A flipped bit in a value is not noticed here.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod error;
 mod format;

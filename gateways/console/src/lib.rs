@@ -14,7 +14,7 @@
 //! What this crate must never do: decide who may do what (the authorizer does, as for any command), let
 //! a browser run what a user has stored, or keep the port from its probes.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod assets;
 mod calls;

@@ -28,7 +28,7 @@
 //! a request means is the store's business, who the members are and what happens to them is the
 //! node's ([`ClusterView`], [`ClusterControl`]).
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod admission;
 mod authorization;

@@ -19,7 +19,7 @@
 //! `s3s` logs every refused request as an error; a process that serves S3 wants
 //! [`TRACING_DIRECTIVE`] in its log filter.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod access;
 mod acl;

@@ -10,7 +10,7 @@
 //!
 //! Internal to Onefold: this crate's API may change in any release.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod family;
 pub mod process;

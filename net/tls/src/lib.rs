@@ -12,7 +12,7 @@
 //! What this crate must never do: fall back to plain text, take a certificate unverified, or show a
 //! secret in an error or in `Debug`.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod acceptor;
 mod authority;

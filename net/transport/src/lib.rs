@@ -46,7 +46,7 @@
 //! safe; see [`CallError::is_unsent`]), hold an unbounded queue, or let a malformed frame do more
 //! than end the connection that it came on.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod call;
 mod connection;

@@ -12,7 +12,7 @@
 //! What this crate must never do: hand out a byte that does not match its digest, remove a pack that a
 //! backup may refer to, or show a secret in an error.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod batch;
 mod create;

@@ -15,7 +15,7 @@
 //! `docs/decisions/0035-forcing-a-new-cluster.md` has the reasons. This crate must never let a replica of
 //! the former cluster talk to one of the new cluster, nor leave data out without saying so.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod error;
 mod fence;

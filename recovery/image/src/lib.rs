@@ -15,7 +15,7 @@
 //! This crate must never let a part that is half loaded be read, nor take a step for a loader that another one has
 //! replaced.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 pub mod admins;
 mod cluster;

@@ -14,7 +14,7 @@
 //! What this crate must never do: write to the source, show a version whose bytes are not all there, or leave
 //! something out without reporting it.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod commit;
 mod histories;

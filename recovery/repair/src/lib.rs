@@ -8,7 +8,7 @@
 //! Both need healthy peers. If all nodes gave up their tables at once, nobody could send
 //! anything; and nothing is deleted, so that an operator can undo a repair.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -10,7 +10,7 @@
 //! What this crate must never do: show a secret in an error, leave HTTPS for HTTP, or ask a metadata service that
 //! nobody has named.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod client;
 mod credentials;

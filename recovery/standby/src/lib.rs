@@ -13,7 +13,7 @@
 //! This crate must never copy from a cluster that is a standby itself, but for one that has just given way to it; nor
 //! take writes after a planned switch before the other site refuses them and all of its data is here.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 pub mod api;
 mod bound;

@@ -8,7 +8,7 @@
 //!
 //! Only the first tells forgery. The others lie under checksums, which tell damage.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod file;
 mod key;

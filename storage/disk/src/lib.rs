@@ -15,7 +15,7 @@
 //!
 //! Tests [`observe`] the syncs to learn what a power loss could leave; see `onefold-crash`.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod folder;
 mod observer;

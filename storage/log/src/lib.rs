@@ -19,7 +19,7 @@
 //! never retries a sync that failed. It knows nothing of Raft's rules but that entries of a group
 //! are contiguous.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod cleaner;
 mod error;

@@ -2,7 +2,7 @@
 //!
 //! What a table is stands in [`onefold_table_core`].
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 pub mod conformance;
 mod fjall_table;

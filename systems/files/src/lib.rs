@@ -24,7 +24,7 @@
 //! replica, change a byte that was acknowledged, or hand out a byte whose checksum it has not
 //! verified.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 // Clients need only a part of what nodes share with them.
 #![cfg_attr(not(feature = "node"), allow(dead_code))]

@@ -16,7 +16,7 @@
 //!
 //! Without the feature `node` only what clients need is here: `api` and `RemoteKv`.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 // Clients need only a part of what nodes share with them.
 #![cfg_attr(not(feature = "node"), allow(dead_code))]

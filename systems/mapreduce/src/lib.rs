@@ -21,7 +21,7 @@
 //! input record twice or not at all because something was executed again, or hold more in memory
 //! than its stated bounds.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod api;
 mod attempt;

@@ -17,7 +17,7 @@
 //! This crate must never acknowledge what a majority does not hold durably, apply an entry that its
 //! own log does not hold durably, or go on after its log or table failed: then the host stops.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod apply;
 mod change;

@@ -9,7 +9,7 @@
 //! The helper ends as the shell did. When it is killed, process 1 dies, and with that all in its namespace.
 //! In a [`Session`], process 1 starts one shell after the other.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #[cfg(target_os = "linux")]
 mod linux;

@@ -17,7 +17,7 @@
 //! The protocol between the members of a pair is `onefold-pair`; this crate drives it. The caller supplies
 //! the [`Engine`] that runs modules, so this crate does not depend on a WebAssembly compiler.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod admin;
 mod bucket;

@@ -3,7 +3,7 @@
 //! A long-lived loop holds a [`Worker`] and reports to it when it has work and how each attempt ended. The
 //! handle only records: it never starts, stops or delays the loop.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod task;
 

@@ -18,7 +18,7 @@
 //!
 //! Everything in here is a function of the history. Nothing reads a clock, a file or a socket.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod copies;
 mod event_log;

@@ -15,7 +15,7 @@
 //! weakest file system that keeps POSIX's promises. It does not cover a disk that lies about syncs or tears
 //! a sector, nor a change that is made and undone between two looks.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod history;
 mod recording;

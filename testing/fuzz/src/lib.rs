@@ -12,7 +12,7 @@
 //! Guidance comes from the parser's answers and not from coverage, which would need an instrumented
 //! build: a mutant is mutated further if it is accepted, or refused with a message not seen before.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod corpus;
 mod mutate;

@@ -1,7 +1,7 @@
 //! A cluster of separate node processes on this machine, for `onefold dev` and `onefold demo`.
 //! `onefold torture` shares the layout and the processes.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod cluster;
 mod control;

@@ -5,7 +5,7 @@
 //! file: keep a renamed item as a deprecated alias, and put a new variant or field into a new type.
 //! `docs/decisions/0045-what-stays-and-what-grows.md` has the rules.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 #[path = "../../../tests/released/api/0.2.0/client.rs"]
 mod client_0_2_0;

@@ -8,8 +8,7 @@ const STABLE_CRATES: [&str; 3] = ["crates/client", "crates/job", "crates/service
 
 /// What the description of every other crate ends in, and what its documentation says.
 const DESCRIPTION: &str = "(internal to Onefold)\"";
-const NOTICE: &str =
-    "//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.";
+const NOTICE: &str = "//! Internal to Onefold: this crate has no stable API.";
 
 /// The modules whose public types the stable crates export.
 const EXPORTED: [&str; 14] = [

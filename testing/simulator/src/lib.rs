@@ -13,7 +13,7 @@
 //! [`check`] leaves nothing to chance: it looks at every interleaving of a
 //! small group, to a stated depth.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 mod clock;
 mod counted;

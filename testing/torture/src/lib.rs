@@ -16,7 +16,7 @@
 //! report     what is printed in the end
 //! ```
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 // `pub` marks what a module offers to its neighbours.
 #![allow(unreachable_pub)]

@@ -8,7 +8,7 @@
 //! 2. Cargo collects doctests after all test programs have run, and this crate's last. So the last
 //!    line of `cargo test --workspace` counts the skipped tests as `ignored`.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Display, Write as _};

@@ -4,7 +4,7 @@
 //! compiled again after every commit. A macro runs only when its crate is compiled anyway, which is
 //! after any change to the program's code. A commit that changes none of it keeps the older name.
 //!
-//! Internal to Onefold: only `onefold-client` and `onefold-service` have a stable API.
+//! Internal to Onefold: this crate has no stable API.
 
 use std::path::Path;
 use std::process::Command;
