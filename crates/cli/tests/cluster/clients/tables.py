@@ -89,6 +89,10 @@ def nested_columns() -> None:
     for codec in ["none", "snappy", "gzip", "zstd", "lz4"]:
         pq.write_table(table, f"nested-{codec}", compression=codec, **small)
     pq.write_table(table, "nested-v2", data_page_version="2.0", use_dictionary=False, **small)
+    deltas = {"o.s": "DELTA_BYTE_ARRAY", "l.list.element.s": "DELTA_BYTE_ARRAY"}
+    packed = {"use_dictionary": False, "column_encoding": deltas, "compression": "gzip"}
+    for version in ["1.0", "2.0"]:
+        pq.write_table(table, f"nested-delta-{version}", data_page_version=version, **packed)
     for version in ["v1", "v2"]:
         duckdb.sql(
             f"copy (from read_parquet('nested-none')) to 'nested-duckdb-{version}' (format parquet, parquet_version {version})"

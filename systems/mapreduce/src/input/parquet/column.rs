@@ -1,10 +1,14 @@
 //! The entries of a leaf column in a row group: levels, and a value where these say that there is one.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl, get_column_reader};
 use parquet::data_type::DataType;
 use parquet::errors::Result;
 use parquet::file::metadata::ColumnChunkMetaData;
 
+use super::bounds::{BatchPages, ENTRY_BYTES, Reservation};
 use super::fault;
 use super::pages::ParquetFile;
 use super::scalar::{Meaning, Physical, Text};
@@ -17,6 +21,9 @@ pub(super) struct Column {
     values: Box<dyn Values>,
     meaning: Meaning,
     batch_rows: usize,
+    pages: Arc<BatchPages>,
+    /// For the batch.
+    memory: Reservation,
     /// The levels of the batch; empty where all are 0.
     definitions: Vec<i16>,
     repetitions: Vec<i16>,
@@ -28,24 +35,26 @@ pub(super) struct Column {
 impl Column {
     pub(super) fn open(file: &ParquetFile, chunk: &ColumnChunkMetaData, rows: i64) -> Result<Self> {
         use ColumnReader::*;
-        let values =
-            match get_column_reader(chunk.column_descr_ptr(), file.pages(chunk, rows.try_into()?)?)
-            {
-                BoolColumnReader(it) => batch(it, |it| Physical::Boolean(*it)),
-                Int32ColumnReader(it) => batch(it, |it| Physical::Integer((*it).into())),
-                Int64ColumnReader(it) => batch(it, |it| Physical::Integer(*it)),
-                Int96ColumnReader(it) => batch(it, |it| Physical::Int96(it.data())),
-                FloatColumnReader(it) => batch(it, |it| Physical::Float(*it)),
-                DoubleColumnReader(it) => batch(it, |it| Physical::Double(*it)),
-                ByteArrayColumnReader(it) => batch(it, |it| Physical::Bytes(it.data())),
-                FixedLenByteArrayColumnReader(it) => batch(it, |it| Physical::Bytes(it.data())),
-            };
+        let pages = Arc::<BatchPages>::default();
+        let reader = file.pages(chunk, rows.try_into()?, pages.clone())?;
+        let values = match get_column_reader(chunk.column_descr_ptr(), reader) {
+            BoolColumnReader(it) => batch(it, |it| Physical::Boolean(*it)),
+            Int32ColumnReader(it) => batch(it, |it| Physical::Integer((*it).into())),
+            Int64ColumnReader(it) => batch(it, |it| Physical::Integer(*it)),
+            Int96ColumnReader(it) => batch(it, |it| Physical::Int96(it.data())),
+            FloatColumnReader(it) => batch(it, |it| Physical::Float(*it)),
+            DoubleColumnReader(it) => batch(it, |it| Physical::Double(*it)),
+            ByteArrayColumnReader(it) => batch(it, |it| Physical::Bytes(it.data())),
+            FixedLenByteArrayColumnReader(it) => batch(it, |it| Physical::Bytes(it.data())),
+        };
         let batches =
             (chunk.num_values() / BATCH_VALUES).max(chunk.uncompressed_size() / BATCH_BYTES);
         Ok(Self {
             values,
             meaning: Meaning::of(chunk.column_descr()),
             batch_rows: (rows / batches.max(1)).clamp(1, BATCH_VALUES) as usize,
+            pages,
+            memory: file.reservation(),
             definitions: Vec::new(),
             repetitions: Vec::new(),
             entries: 0,
@@ -61,6 +70,10 @@ impl Column {
             self.entries =
                 self.values.read(self.batch_rows, &mut self.definitions, &mut self.repetitions)?;
             (self.next_entry, self.next_value) = (0, 0);
+            self.pages.decoded_bytes.store(0, Ordering::Relaxed);
+            let passed_bytes = self.pages.passed_bytes.swap(0, Ordering::Relaxed);
+            // The buffers keep the room that the longest batch took.
+            self.memory.resize(ENTRY_BYTES * self.repetitions.capacity() as u64 + passed_bytes)?;
         }
         Ok(self.entries > 0)
     }

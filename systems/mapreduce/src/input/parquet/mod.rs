@@ -2,7 +2,9 @@
 //!
 //! A split owns the row groups whose middle lies in it. It fetches only the chosen columns, a page at a time.
 
+mod bounds;
 mod column;
+mod delta;
 mod field;
 mod pages;
 mod scalar;

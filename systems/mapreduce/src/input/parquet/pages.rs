@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 
 use bytes::{Buf, Bytes};
 use parking_lot::Mutex;
@@ -14,6 +14,7 @@ use parquet::file::metadata::{
 };
 use parquet::file::reader::{ChunkReader, Length, SerializedPageReader};
 
+use super::bounds::{BatchPages, BoundedPages, ENTRY_BYTES, Reservation, unpacks_beyond};
 use super::{fault, thrift};
 use crate::attempt::InputFile;
 
@@ -24,12 +25,6 @@ const FOOTER_BYTES_MAX: u64 = 64 << 20;
 
 /// Most bytes of a page's header, which may quote its least and its greatest value.
 const HEADER_BYTES_MAX: u64 = 16 << 20;
-
-/// Most bytes that all open columns hold: a window, a dictionary and a page each. DuckDB's pages have up to 100 MB.
-const HELD_BYTES_MAX: u64 = 512 << 20;
-
-/// What a decoded value of a dictionary takes beside its bytes.
-const ENTRY_BYTES: u64 = 32;
 
 #[derive(Clone)]
 pub(super) struct ParquetFile {
@@ -89,10 +84,16 @@ impl ParquetFile {
         Ok(start..end)
     }
 
+    /// An empty part of the memory that the columns may hold.
+    pub(super) fn reservation(&self) -> Reservation {
+        Reservation::of(&self.held_bytes)
+    }
+
     pub(super) fn pages(
         &self,
         chunk: &ColumnChunkMetaData,
         rows: usize,
+        batch: Arc<BatchPages>,
     ) -> Result<Box<dyn PageReader>> {
         if matches!(chunk.compression(), Compression::BROTLI(_) | Compression::LZO) {
             return Err(fault(
@@ -102,15 +103,19 @@ impl ParquetFile {
         let reader = Chunk {
             file: self.clone(),
             unread: self.span(chunk)?,
-            dictionary_bytes: 0,
-            page_bytes: 0,
+            codec: chunk.compression(),
+            size: Default::default(),
+            dictionary: self.reservation(),
+            page: self.reservation(),
         };
-        Ok(Box::new(SerializedPageReader::new(
-            Arc::new(SharedChunk(Mutex::new(reader))),
-            chunk,
-            rows,
-            None,
-        )?))
+        let reader = Arc::new(SharedChunk(Mutex::new(reader)));
+        Ok(Box::new(BoundedPages {
+            pages: Box::new(SerializedPageReader::new(reader, chunk, rows, None)?),
+            column: chunk.column_descr_ptr(),
+            batch,
+            growth: self.reservation(),
+            current_bytes: 0,
+        }))
     }
 
     /// The bytes of a span. Nothing behind `limit` is read ahead.
@@ -131,9 +136,11 @@ struct Chunk {
     file: ParquetFile,
     /// From the header of the next page on.
     unread: Range<u64>,
-    /// Its shares of what the file holds.
-    dictionary_bytes: u64,
-    page_bytes: u64,
+    codec: Compression,
+    /// By the header that was read last.
+    size: thrift::PageSize,
+    dictionary: Reservation,
+    page: Reservation,
 }
 
 impl Chunk {
@@ -150,30 +157,16 @@ impl Chunk {
             }
         };
         self.unread.start += size.header_bytes as u64 + size.stored_bytes;
-        let (share, bytes) = match size.dictionary {
-            Some(values) => (
-                &mut self.dictionary_bytes,
-                ENTRY_BYTES * values + size.plain_bytes.max(size.stored_bytes),
-            ),
-            None => (
-                &mut self.page_bytes,
-                WINDOW_BYTES.min(end - start) + size.stored_bytes + size.plain_bytes,
-            ),
-        };
-        self.file.held_bytes.fetch_sub(std::mem::replace(share, bytes), Ordering::Relaxed);
-        if self.file.held_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes > HELD_BYTES_MAX {
-            return Err(fault(format!(
-                "a page of each column takes over {} MiB; choose fewer with --columns, or write smaller row groups",
-                HELD_BYTES_MAX >> 20
-            )));
+        match size.dictionary {
+            Some(values) => self
+                .dictionary
+                .resize(ENTRY_BYTES * values + size.plain_bytes.max(size.stored_bytes))?,
+            None => self
+                .page
+                .resize(WINDOW_BYTES.min(end - start) + size.stored_bytes + size.plain_bytes)?,
         }
+        self.size = size;
         Ok(header)
-    }
-}
-
-impl Drop for Chunk {
-    fn drop(&mut self) {
-        self.file.held_bytes.fetch_sub(self.dictionary_bytes + self.page_bytes, Ordering::Relaxed);
     }
 }
 
@@ -197,6 +190,11 @@ impl ChunkReader for SharedChunk {
 
     fn get_bytes(&self, start: u64, length: usize) -> Result<Bytes> {
         let chunk = &mut *self.0.lock();
-        chunk.file.fetch(start..start + length as u64, chunk.unread.end)
+        let page = chunk.file.fetch(start..start + length as u64, chunk.unread.end)?;
+        let compressed = page.get(chunk.size.level_bytes as usize..).unwrap_or_default();
+        if unpacks_beyond(chunk.codec, compressed, chunk.size.plain_bytes) {
+            return Err(fault(format!("the page at byte {start} unpacks to more than it states")));
+        }
+        Ok(page)
     }
 }

@@ -12,24 +12,27 @@ pub(super) struct PageSize {
     pub(super) header_bytes: usize,
     pub(super) stored_bytes: u64,
     pub(super) plain_bytes: u64,
+    /// What precedes the compressed part, in a page of version 2.
+    pub(super) level_bytes: u64,
     /// Its number of values, if it is a dictionary.
     pub(super) dictionary: Option<u64>,
 }
 
 /// `None` unless the bytes begin with a whole header.
 pub(super) fn page_size(bytes: &[u8]) -> Option<PageSize> {
-    let mut size = PageSize::default();
+    let (mut size, mut levels) = (PageSize::default(), [0; 2]);
     size.header_bytes = scan(bytes, &mut |path, number| {
         let count = || u32::try_from(number?).ok().map(u64::from);
         match path {
             [2] => size.plain_bytes = count()?,
             [3] => size.stored_bytes = count()?,
             [7, 1] => size.dictionary = Some(count()?),
+            [8, field @ (5 | 6)] => levels[*field as usize - 5] = count()?,
             _ => {}
         }
         Some(())
     })?;
-    Some(size)
+    Some(PageSize { level_bytes: levels.iter().sum(), ..size })
 }
 
 /// Whether a footer is whole, and its schema a tree of bounded depth.

@@ -1,0 +1,239 @@
+//! Bounds on what decoding takes. Pages of a few bytes can stand for billions of values, which the `parquet` crate
+//! would allocate.
+
+use std::io::{self, Read};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parquet::basic::{Compression, Encoding, Type};
+use parquet::column::page::{Page, PageMetadata, PageReader};
+use parquet::errors::Result;
+use parquet::schema::types::ColumnDescPtr;
+
+use super::{delta, fault};
+
+/// Most bytes that all open columns hold: a window, a dictionary, a page and a batch each. DuckDB's pages have up to
+/// 100 MB.
+const HELD_BYTES_MAX: u64 = 512 << 20;
+
+/// Most bytes that the pages of one batch may decode to.
+const DECODED_BYTES_MAX: u64 = 1 << 30;
+
+/// What a decoded string takes beside its bytes.
+pub(super) const ENTRY_BYTES: u64 = 32;
+
+/// A part of the memory that the open columns of one file hold.
+pub(super) struct Reservation {
+    all: Arc<AtomicU64>,
+    bytes: u64,
+}
+
+impl Reservation {
+    pub(super) fn of(all: &Arc<AtomicU64>) -> Self {
+        Self { all: all.clone(), bytes: 0 }
+    }
+
+    pub(super) fn resize(&mut self, bytes: u64) -> Result<()> {
+        self.all.fetch_sub(std::mem::replace(&mut self.bytes, bytes), Ordering::Relaxed);
+        if self.all.fetch_add(bytes, Ordering::Relaxed) + bytes > HELD_BYTES_MAX {
+            return Err(fault(format!(
+                "a page of each column takes over {} MiB; choose fewer with --columns, or write smaller row groups",
+                HELD_BYTES_MAX >> 20
+            )));
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.all.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+/// Whether a page unpacks to more than its header states. The crate reads these two codecs to their end, and reports
+/// any other damage.
+pub(super) fn unpacks_beyond(codec: Compression, stored: &[u8], plain_bytes: u64) -> bool {
+    let decoder: Box<dyn Read> = match codec {
+        Compression::GZIP(_) => Box::new(flate2::bufread::MultiGzDecoder::new(stored)),
+        Compression::LZ4 => Box::new(lz4_flex::frame::FrameDecoder::new(stored)),
+        _ => return false,
+    };
+    io::copy(&mut decoder.take(plain_bytes + 1), &mut io::sink()).is_ok_and(|it| it > plain_bytes)
+}
+
+/// What the pages have taken that were read for one batch. Its column resets this.
+#[derive(Default)]
+pub(super) struct BatchPages {
+    /// Their size, if all their values were decoded.
+    pub(super) decoded_bytes: AtomicU64,
+    /// The size of those before the current one, which decoded strings keep in memory.
+    pub(super) passed_bytes: AtomicU64,
+}
+
+/// The pages of a column, each checked before its values are decoded.
+pub(super) struct BoundedPages {
+    pub(super) pages: Box<dyn PageReader>,
+    pub(super) column: ColumnDescPtr,
+    pub(super) batch: Arc<BatchPages>,
+    /// For what delta-encoded strings grow by.
+    pub(super) growth: Reservation,
+    pub(super) current_bytes: u64,
+}
+
+impl BoundedPages {
+    fn admit(&mut self, page: &Page) -> Result<()> {
+        let damaged = || fault(format!("a page of the column {} is damaged", self.column.path()));
+        let values = u64::from(page.num_values());
+        let mut growth = 0;
+        if let Encoding::DELTA_LENGTH_BYTE_ARRAY | Encoding::DELTA_BYTE_ARRAY = page.encoding() {
+            // The crate holds two lengths for each value. This also bounds the time of the walk below.
+            growth = 8 * values;
+            self.growth.resize(growth)?;
+            let mut rest = self.values_of(page).ok_or_else(damaged)?;
+            if page.encoding() == Encoding::DELTA_BYTE_ARRAY {
+                growth += delta::sum_of_lengths(&mut rest, values).ok_or_else(damaged)?;
+            }
+            delta::sum_of_lengths(&mut rest, values).ok_or_else(damaged)?;
+        }
+        self.growth.resize(growth)?;
+        let bytes = page.buffer().len() as u64 + growth;
+        let passed = std::mem::replace(&mut self.current_bytes, bytes);
+        let entry_bytes = match self.column.physical_type() {
+            Type::BYTE_ARRAY | Type::FIXED_LEN_BYTE_ARRAY => {
+                self.batch.passed_bytes.fetch_add(passed, Ordering::Relaxed);
+                ENTRY_BYTES
+            }
+            _ => 16,
+        };
+        // All entries of a list may be in one row; other columns have one for each of a few rows.
+        let decoded =
+            bytes + if self.column.max_rep_level() > 0 { entry_bytes * values } else { 0 };
+        if self.batch.decoded_bytes.fetch_add(decoded, Ordering::Relaxed) + decoded
+            > DECODED_BYTES_MAX
+        {
+            return Err(fault(format!(
+                "a few rows of the column {} may take over {} MiB; leave it out with --columns, or write smaller pages",
+                self.column.path(),
+                DECODED_BYTES_MAX >> 20
+            )));
+        }
+        Ok(())
+    }
+
+    /// What follows the levels.
+    fn values_of<'a>(&self, page: &'a Page) -> Option<&'a [u8]> {
+        let mut rest = &page.buffer()[..];
+        match *page {
+            Page::DataPage { rep_level_encoding, def_level_encoding, num_values, .. } => {
+                for (level_max, encoding) in [
+                    (self.column.max_rep_level(), rep_level_encoding),
+                    (self.column.max_def_level(), def_level_encoding),
+                ] {
+                    let Some(log) = level_max.checked_ilog2() else { continue };
+                    let bytes = match encoding {
+                        Encoding::RLE => 4 + u32::from_le_bytes(*rest.first_chunk()?) as usize,
+                        _ => (num_values as usize * (log as usize + 1)).div_ceil(8),
+                    };
+                    rest = rest.get(bytes..)?;
+                }
+                Some(rest)
+            }
+            Page::DataPageV2 { rep_levels_byte_len, def_levels_byte_len, .. } => {
+                rest.get(rep_levels_byte_len as usize + def_levels_byte_len as usize..)
+            }
+            Page::DictionaryPage { .. } => Some(rest),
+        }
+    }
+}
+
+impl PageReader for BoundedPages {
+    fn get_next_page(&mut self) -> Result<Option<Page>> {
+        let page = self.pages.get_next_page()?;
+        page.iter().filter(|it| it.is_data_page()).try_for_each(|it| self.admit(it))?;
+        Ok(page)
+    }
+
+    fn peek_next_page(&mut self) -> Result<Option<PageMetadata>> {
+        self.pages.peek_next_page()
+    }
+
+    fn skip_next_page(&mut self) -> Result<()> {
+        self.pages.skip_next_page()
+    }
+
+    fn at_record_boundary(&mut self) -> Result<bool> {
+        self.pages.at_record_boundary()
+    }
+}
+
+impl Iterator for BoundedPages {
+    type Item = Result<Page>;
+
+    fn next(&mut self) -> Option<Result<Page>> {
+        self.get_next_page().transpose()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use parquet::file::metadata::ColumnChunkMetaData;
+    use parquet::file::reader::SerializedPageReader;
+    use parquet::schema::parser::parse_message_type;
+    use parquet::schema::types::SchemaDescriptor;
+
+    use super::*;
+
+    /// Why a page is refused; empty if it is not.
+    fn refusal(column: &str, encoding: Encoding, num_values: u32, bytes: &[u8]) -> String {
+        let schema = parse_message_type(&format!("message m {{ {column} a; }}")).unwrap();
+        let column = SchemaDescriptor::new(schema.into()).column(0);
+        let chunk = ColumnChunkMetaData::builder(column.clone()).build().unwrap();
+        let none = SerializedPageReader::new(bytes::Bytes::new().into(), &chunk, 0, None).unwrap();
+        let (pages, growth) = (Box::new(none), Reservation::of(&Arc::default()));
+        let page = Page::DataPage {
+            buf: bytes.to_vec().into(),
+            num_values,
+            encoding,
+            def_level_encoding: Encoding::RLE,
+            rep_level_encoding: Encoding::RLE,
+            statistics: None,
+        };
+        let mut bounded =
+            BoundedPages { pages, column, batch: Arc::default(), growth, current_bytes: 0 };
+        bounded.admit(&page).err().map(|it| it.to_string()).unwrap_or_default()
+    }
+
+    /// So many lengths that rise by a step, in one block whose deltas take no bits.
+    fn lengths(count: u64, first: i32, step: i32) -> Vec<u8> {
+        postcard::to_allocvec(&(1_u64 << 40, 1_u8, count, first, step, 0_u8)).unwrap()
+    }
+
+    #[test]
+    fn small_pages_that_decode_to_gigabytes_are_refused() {
+        assert_eq!(refusal("optional int32", Encoding::PLAIN, 1 << 30, &[]), "");
+        assert!(refusal("repeated int32", Encoding::PLAIN, 1 << 30, &[]).contains("a few rows"));
+
+        let strings = |count, bytes: Vec<u8>| {
+            refusal("required binary", Encoding::DELTA_BYTE_ARRAY, count, &bytes)
+        };
+        let growing = |count| [lengths(count, 0, 1), lengths(count, 1, 0)].concat();
+        assert_eq!(strings(100, growing(100)), "");
+        assert!(strings(100_000, growing(100_000)).contains("takes over 512 MiB"));
+        assert!(strings(1 << 30, growing(1 << 30)).contains("takes over 512 MiB"));
+        assert!(strings(2, growing(1 << 39)).contains("damaged"));
+        assert!(
+            strings(2, [lengths(2, 0, 1), lengths(1 << 39, 1, 0)].concat()).contains("damaged")
+        );
+    }
+
+    #[test]
+    fn gzip_unpacks_no_further_than_stated() {
+        let mut stored = Vec::new();
+        flate2::read::GzEncoder::new(&[0; 5000][..], Default::default())
+            .read_to_end(&mut stored)
+            .unwrap();
+        let beyond = |bytes| unpacks_beyond(Compression::GZIP(Default::default()), &stored, bytes);
+        assert!(beyond(4999) && !beyond(5000));
+    }
+}
