@@ -240,6 +240,10 @@ impl JobSpec {
         self.setting(Setting::Builtin) == Some("sort")
     }
 
+    pub(crate) fn is_word_count(&self) -> bool {
+        self.program == Program::WordCount && !self.has(Setting::Builtin) && !self.is_module()
+    }
+
     pub(crate) fn is_index(&self) -> bool {
         self.setting(Setting::Builtin) == Some("index")
     }

@@ -7,7 +7,7 @@ use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::decode::is_splittable;
-use crate::api::limits::{MAP_TASKS_MAX, SPLIT_FILES_MAX};
+use crate::api::limits::{MAP_TASKS_MAX, SPLIT_BYTES_MAX, SPLIT_FILES_MAX};
 use crate::api::{FileRange, JobSpec, MapReduceError, Setting};
 
 /// Most bytes that the description of one split takes where jobs are stored.
@@ -27,6 +27,10 @@ const BALANCE_PASSES_MAX: usize = 8;
 
 /// Hosts of a split that are remembered.
 const HOSTS_MAX: usize = 5;
+
+/// Splits of word count grow up to this. Each of its map tasks emits about the whole vocabulary, which with 64 MiB
+/// costs nearly as much as the counting.
+const COUNTED_SPLIT_BYTES_MAX: u64 = 512 << 20;
 
 /// What one map task reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,7 +131,15 @@ impl SplitPlanner {
 
     /// All the splits, and about as many as the job asks for.
     pub(crate) fn finish_for(mut self, spec: &JobSpec) -> Result<Vec<MapInput>, MapReduceError> {
-        let Some(maps) = spec.number(Setting::Maps) else { return self.finish() };
+        let Some(maps) = spec.number(Setting::Maps) else {
+            if spec.is_word_count() && self.target_bytes == SPLIT_BYTES_MAX {
+                self.target_bytes = COUNTED_SPLIT_BYTES_MAX;
+                // Few long tasks have to fill their last wave.
+                self.slots =
+                    self.size.splits(self.target_bytes).next_multiple_of(self.slots.max(1));
+            }
+            return self.finish();
+        };
         let total: u64 = self.ranges.iter().map(|placed| placed.range.length).sum();
         let share = (total / maps as u64).clamp(1, self.target_bytes);
         self.slots = maps;
@@ -270,9 +282,24 @@ pub(crate) fn check_splits(splits: usize) -> Result<(), MapReduceError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::Program;
 
     fn range(file: &str, length: u64) -> FileRange {
         FileRange { file: file.to_owned(), etag: String::new(), offset: 0, length }
+    }
+
+    #[test]
+    fn word_count_gets_larger_splits_in_full_waves() {
+        let splits = |program, ranges| {
+            let mut planner = SplitPlanner::new(SPLIT_BYTES_MAX, 2);
+            (0..ranges).for_each(|_| planner.add(range("f", SPLIT_BYTES_MAX), &[]));
+            let splits =
+                planner.finish_for(&JobSpec::new(program, Vec::new(), "out")).expect("few splits");
+            Vec::from_iter(splits.iter().map(|it| it.ranges.len()))
+        };
+        assert_eq!(splits(Program::WordCount, 2), [1, 1]);
+        assert_eq!(splits(Program::WordCount, 20), [5; 4]);
+        assert_eq!(splits(Program::Grep { pattern: "a".to_owned() }, 20), [1; 20]);
     }
 
     fn plan(target: u64, ranges: &[(&str, u64, &[u64])]) -> Vec<(Vec<String>, Vec<u64>)> {

@@ -17,6 +17,9 @@ use crate::attempt::{InputFile, OutputFile, Pieces, TaskError, TaskFiles};
 /// Bytes read at once.
 const PIECE_BYTES: usize = 1 << 20;
 
+/// How far ahead of a reader the disk is asked for bytes.
+const READ_AHEAD_BYTES: u64 = 8 << 20;
+
 /// Input anywhere, output into one folder.
 pub(super) struct DiskFiles {
     /// Where attempts write their output.
@@ -173,6 +176,11 @@ impl Pieces for DiskPieces {
             return Ok(None);
         }
         let bytes = usize::try_from(left).unwrap_or(usize::MAX).min(PIECE_BYTES);
+        if let Some(beyond @ 1..) = left.checked_sub(READ_AHEAD_BYTES) {
+            let length = beyond.min(bytes as u64).try_into().ok();
+            // It is only advice.
+            let _ = fadvise(&self.file, self.position + READ_AHEAD_BYTES, length, Advice::WillNeed);
+        }
         self.buffer.resize(bytes, 0);
         self.file
             .read_exact_at(&mut self.buffer, self.position)

@@ -118,14 +118,14 @@ pub(crate) fn merge_passes(
     while sources.len() > ways {
         let mut merged = Vec::with_capacity(sources.len().div_ceil(ways));
         let mut rest = sources.into_iter();
-        loop {
-            let group: Vec<Source> = rest.by_ref().take(ways).collect();
-            if group.is_empty() {
-                break;
-            }
+        while rest.len() > 1 && merged.len() + rest.len() > ways {
+            // No more is written again than it takes to come down to `ways`.
+            let surplus = merged.len() + rest.len() - ways;
+            let group = rest.by_ref().take(ways.min(surplus + 1)).collect();
             let path = scratch.join(format!("merge-{pass}-{}", merged.len()));
             merged.push(merge_group(group, &path, stop.clone())?);
         }
+        merged.extend(rest);
         sources = merged;
         pass += 1;
     }
