@@ -78,10 +78,7 @@ impl Job {
 
     async fn commit(&self, steps: Vec<Pending>, mode: Mode) -> Result<(), Error> {
         let turn = self.sessions.turn();
-        let request = (
-            turn.tag(),
-            Import { bucket: self.bucket.clone(), locks_by_default: !mode.has_locks, steps },
-        );
+        let request = (turn.tag(), Import::new(self.bucket.clone(), !mode.has_locks, steps));
         let (refused, _) = self.cluster.call::<Commit>(Class::Bulk, &request, Bytes::new()).await?;
         let (mut report, mut refused) = (self.report.lock(), refused.into_iter().peekable());
         for (at, (key, step)) in (0..).zip(&request.1.steps) {
@@ -92,8 +89,8 @@ impl Job {
             report.differences += 1;
             match step {
                 ImportStep::Put { .. } => report.copied += 1,
-                ImportStep::Promote { .. } | ImportStep::Amend(..) => report.updated += 1,
                 ImportStep::Remove(..) => report.removed += 1,
+                _ => report.updated += 1,
             }
         }
         Ok(())

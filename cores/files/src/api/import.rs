@@ -18,6 +18,7 @@ const ORIGIN_HEADER: &str = "x-onefold-origin";
 
 /// Changes of one bucket. Each is made or refused by itself, in this order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Import {
     /// The bucket.
     pub bucket: String,
@@ -25,6 +26,13 @@ pub struct Import {
     pub locks_by_default: bool,
     /// Each with its key.
     pub steps: Vec<(String, ImportStep)>,
+}
+
+impl Import {
+    /// From its fields.
+    pub fn new(bucket: String, locks_by_default: bool, steps: Vec<(String, ImportStep)>) -> Self {
+        Self { bucket, locks_by_default, steps }
+    }
 }
 
 /// What identifies a version in both stores.
@@ -48,6 +56,7 @@ impl Identity {
 
 /// One change of a key. The order of the variants is the format of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum ImportStep {
     /// Adds the latest version.
     Put {
