@@ -13,7 +13,7 @@ use onefold_replica_core::Consistency;
 use onefold_types::{GroupId, SessionTag};
 
 use super::pins::not_carried_out;
-use super::{PATIENCE, Router, Setback, Step};
+use super::{GLANCE, PATIENCE, Router, Setback, Step};
 use crate::api::{BucketInfo, FilesError};
 use crate::namespace::{
     Command, Declined, Enrolled, Export, FORMER_MS, GroupCommand, GroupState, Lookup, Prepare,
@@ -146,7 +146,14 @@ impl Move<'_> {
     async fn run(self) -> Step<()> {
         let Self { router, bucket, source, id } = self;
         let prepare = GroupCommand::Prepare { id, bucket: bucket.to_owned(), what: Prepare::Move };
-        router.step(source, prepare).await?;
+        // A rename into another group holds its part of the bucket for a moment.
+        let mut patience = router.patience(GLANCE);
+        loop {
+            match router.step(source, prepare.clone()).await {
+                Err(Setback::Declined(Declined::Busy(_))) if router.wait(&mut patience).await => {}
+                prepared => break prepared.map(drop)?,
+            }
+        }
         // From here on the route changes only by this move.
         let route = router.locate(bucket).await?;
         if route.group != source {
