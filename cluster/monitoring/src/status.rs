@@ -19,6 +19,7 @@ use onefold_membership::fan_out::ask_each;
 use onefold_membership::placement::pinned::PinnedLeaders;
 use onefold_membership::placement::{LocalNode, Placement};
 use onefold_membership::{Membership, STATUS_TIMEOUT};
+use onefold_node_core::placement::Contents;
 use onefold_node_core::registry::Registry;
 use onefold_services::ServicesNode;
 use onefold_table::Table;
@@ -168,6 +169,13 @@ impl LocalNode for LocalStatus {
                 .into_iter()
                 .filter(|(id, _)| going.contains(id) && !is_needed(*id))
                 .collect()
+        })
+    }
+
+    fn namespace_contents(&self) -> BoxFuture<'_, Contents> {
+        Box::pin(async move {
+            let survey = self.files.groups().survey().await.unwrap_or_default();
+            Contents { bytes: survey.bytes, bucket_moves: survey.moves }
         })
     }
 

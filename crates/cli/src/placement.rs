@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use anyhow::ensure;
+use onefold_admin::doctor::{Check, Finding};
 use onefold_admin::words::duration;
 use onefold_admin::{AbsentNode, BucketLoad, ClusterEvent, PlacementStatus};
 
@@ -52,6 +53,17 @@ pub fn notices(status: &PlacementStatus, shows_all: bool) -> Vec<String> {
         lines.push(format!("{more} more replicas move; see `onefold status --placement`"));
     }
     lines
+}
+
+/// Takes back the advice to remove a node that is silent as announced.
+pub fn heed_maintenance(findings: &mut [Finding], status: &PlacementStatus) {
+    for finding in findings.iter_mut().filter(|it| it.check == Check::Nodes) {
+        let absent = status.absent.iter().find(|it| Some(it.node) == finding.node);
+        if let Some(until) = absent.and_then(|it| it.maintenance_until) {
+            finding.remedy =
+                format!("start it before its maintenance ends at {} UTC", time(until.get()));
+        }
+    }
 }
 
 fn absence(absent: &AbsentNode, is_automatic: bool) -> String {

@@ -5,18 +5,18 @@
 //! around a change of leadership, do no harm: each step is checked again by the group's leader or by
 //! the registry's transaction.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use onefold_admin::{GetPlacement, NodeStatus, PlacementStatus};
-use onefold_node_core::placement::{Controller, Observation, Plan, World};
+use onefold_admin::{GetPlacement, PlacementStatus};
+use onefold_node_core::placement::{Contents, Controller, Observation, Plan, World};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
 use onefold_types::{GroupId, NodeId};
 use onefold_worker::Worker;
 
-use super::events::EventLog;
+use super::events::{self, EventLog};
 use super::steps::{self, Outcome};
 pub use super::steps::{DrainClients, TRANSFER_TIMEOUT};
 use super::{Placement, maintenance, namespace, wall_time};
@@ -90,15 +90,19 @@ async fn round(
     worker: &Worker,
 ) -> Vec<Outcome> {
     let member = &placement.member;
-    let (mut world, statuses) = placement.observe().await;
+    let (mut world, _) = placement.observe().await;
     let maintenance = match maintenance::read(member).await {
         Ok(maintenance) => maintenance,
         Err(error) => return vec![Err(error.into())],
     };
     let is_sizing = term.rounds.is_multiple_of(SIZE_ROUNDS);
-    let bytes = if is_sizing { sizes(placement, &world, &statuses).await } else { BTreeMap::new() };
+    let contents = if is_sizing { contents(placement, &world).await } else { Contents::default() };
+    if term.rounds == 0 {
+        term.controller.resume(&events::logged(member).await.unwrap_or_default());
+    }
     term.rounds += 1;
-    let observed = Observation { now: term.began.elapsed(), time: wall_time(), maintenance, bytes };
+    let observed =
+        Observation { now: term.began.elapsed(), time: wall_time(), maintenance, contents };
     let Plan { steps, keyspaces, places, events, status } =
         term.controller.plan(&mut world, &member.catalog.get(), &observed);
     *placement.last_round.lock() = Some(Arc::new(status));
@@ -114,30 +118,21 @@ async fn round(
     outcomes
 }
 
-/// The bytes of each group, as its leader counts them.
-async fn sizes(
-    placement: &Placement,
-    world: &World,
-    statuses: &BTreeMap<NodeId, NodeStatus>,
-) -> BTreeMap<GroupId, u64> {
+/// What the namespace holds, and the bytes of each keyspace as its leader counts them.
+async fn contents(placement: &Placement, world: &World) -> Contents {
     let leaders: BTreeSet<NodeId> = world.groups.iter().map(|view| view.leader).collect();
     let ask = async |id| {
         let mut usage = placement.keyspace_usage_of(id).await;
         usage.retain(|it| world.group(it.group).is_some_and(|view| view.leader == id));
         usage
     };
-    let usage = join_all(leaders.into_iter().map(ask)).await.into_iter().flatten();
-    let mut sizes: BTreeMap<_, _> =
-        usage.map(|it| (it.group, it.live_bytes.saturating_add(it.history_bytes))).collect();
-    // The groups of the namespace do not count their bytes: they share what else the leader's table has.
-    let keyspaces = sizes.clone();
-    for view in world.groups.iter().filter(|view| view.group.is_namespace()) {
-        let Some(status) = statuses.get(&view.leader) else { continue };
-        let counted: u64 = status.groups.iter().filter_map(|it| keyspaces.get(&it.group)).sum();
-        let sharing = status.groups.iter().filter(|it| it.group.is_namespace()).count().max(1);
-        sizes.insert(view.group, status.table_bytes.saturating_sub(counted) / sharing as u64);
-    }
-    sizes
+    let (usage, mut contents) =
+        tokio::join!(join_all(leaders.into_iter().map(ask)), placement.local.namespace_contents());
+    let usage = usage.into_iter().flatten();
+    contents
+        .bytes
+        .extend(usage.map(|it| (it.group, it.live_bytes.saturating_add(it.history_bytes))));
+    contents
 }
 
 /// Tells operators what the controller saw, wherever it runs.

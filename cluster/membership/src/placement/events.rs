@@ -75,9 +75,17 @@ async fn read(
     Ok(events)
 }
 
+/// The events by the nearest replica, the oldest first.
+pub(super) async fn logged(member: &Membership) -> Result<Vec<ClusterEvent>, KvError> {
+    let mut events = Vec::from_iter(read(member, true).await?.into_iter().map(|(_, event)| event));
+    // Moves of buckets are logged some seconds late.
+    events.sort_by_key(|it| it.time);
+    Ok(events)
+}
+
 pub(super) fn register(member: &Arc<Membership>, router: &mut Router) {
-    router.answer(GetEvents, member, async |member, ()| match read(&member, true).await {
-        Ok(events) => Ok(events.into_iter().map(|(_, event)| event).collect()),
-        Err(error) => Err(RemoteError::new(RemoteCode::Unavailable, error.to_string())),
+    router.answer(GetEvents, member, async |member, ()| {
+        let events = logged(&member).await;
+        events.map_err(|error| RemoteError::new(RemoteCode::Unavailable, error.to_string()))
     });
 }

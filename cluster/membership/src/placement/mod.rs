@@ -22,7 +22,7 @@ use onefold_admin::{
     GetKeyspaceUsage, GetNodeStatus, GetScopedStatus, KeyspaceUsage, NodeStatus, PlacementStatus,
     StatusScope,
 };
-use onefold_node_core::placement::World;
+use onefold_node_core::placement::{Contents, World};
 use onefold_node_core::registry::Registry;
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId, Timestamp};
@@ -41,6 +41,9 @@ pub trait LocalNode: Send + Sync {
 
     /// This node's answer to [`GetKeyspaceUsage`].
     fn keyspace_usage(&self) -> Vec<KeyspaceUsage>;
+
+    /// What the groups of the namespace hold, as far as they answer.
+    fn namespace_contents(&self) -> BoxFuture<'_, Contents>;
 
     /// How many chunks still need each node that is drained or removed. A node is left out while that is
     /// unknown, or while it has a service to hand over.

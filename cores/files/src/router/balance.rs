@@ -2,20 +2,19 @@
 
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::join_all;
-use onefold_replica_core::Consistency;
 use onefold_table_core::SpaceView;
 use onefold_types::GroupId;
 
+use super::survey::{Held, holds, with_root};
 use super::{Router, SERVICES_BUCKET};
 use crate::api::{FilesError, NamespaceGroupInfo, PlacedBucket};
 use crate::namespace::{
-    BucketSummary, Directory, Enrolled, GroupCommand, GroupState, Lookup, Query, ROOT, Route,
+    BucketSummary, Directory, GroupCommand, GroupState, Lookup, Query, ROOT, Route,
 };
 
 /// Groups are uneven when one has so many requests a second more than another, or so many files.
@@ -209,15 +208,9 @@ impl Balancer {
         let routes = BTreeMap::from_iter(query.routes()?);
         drop(root);
         self.failed.retain(|_, at| now < *at + BACKOFF);
-        let survey = |(id, is_wanted)| async move {
-            let lookup = Arc::new(Lookup::Summaries);
-            let found = router.glance(id, router.0.look_up(id, &lookup, Consistency::Local)).await;
-            Some((id, is_wanted, Vec::<BucketSummary>::try_from(found.ok()?).ok()?))
-        };
-        let answers = join_all(with_root(&enrolled).map(survey)).await.into_iter().flatten();
-        let answers = Vec::from_iter(answers);
-        drop_dead_routes(router, &routes, &answers).await;
-        let groups = answers.into_iter().map(|(id, is_wanted, summaries)| {
+        let mut held = router.held(&enrolled).await;
+        drop_dead_routes(router, &routes, &held).await;
+        let groups = with_root(&enrolled).filter_map(|(id, is_wanted)| {
             let bucket = |summary: BucketSummary| {
                 let (name, route) = (&summary.name, routes.get(&summary.name));
                 // A bucket may leave a group that is not wanted at once, but not for one that it has just left.
@@ -232,7 +225,7 @@ impl Balancer {
                     summary,
                 }
             };
-            Group::new(id, is_wanted, summaries.into_iter().map(bucket).collect())
+            Some(Group::new(id, is_wanted, held.remove(&id)?.into_iter().map(bucket).collect()))
         });
         let make = |Move { bucket, to, reason }| async move {
             let moved = router.move_bucket(&bucket, to).await;
@@ -263,27 +256,15 @@ impl Balancer {
 }
 
 /// A process may die between deleting a bucket and dropping its route, which counts towards the limit of buckets.
-async fn drop_dead_routes(
-    router: Router<'_>,
-    routes: &BTreeMap<String, Route>,
-    surveyed: &[(GroupId, bool, Vec<BucketSummary>)],
-) {
-    let held = BTreeMap::from_iter(surveyed.iter().map(|(group, _, buckets)| (*group, buckets)));
+async fn drop_dead_routes(router: Router<'_>, routes: &BTreeMap<String, Route>, held: &Held) {
     let suspects = routes.iter().filter(|(name, route)| {
-        let buckets = held.get(&route.group).filter(|_| route.group != ROOT);
-        buckets.is_some_and(|all| all.binary_search_by(|it| it.name.cmp(name)).is_err())
+        route.group != ROOT && holds(held, route.group, name) == Some(false)
     });
     for (name, route) in Vec::from_iter(suspects.take(ROUND_MOVES_MAX)) {
         if router.glance(route.group, router.is_name_free(name)).await.is_err() {
             return;
         }
     }
-}
-
-/// All groups, and whether they get buckets: the root does if no other one does.
-fn with_root(enrolled: &[Enrolled]) -> impl Iterator<Item = (GroupId, bool)> {
-    let root = (ROOT, enrolled.iter().all(|it| !it.is_wanted));
-    [root].into_iter().chain(enrolled.iter().map(|it| (it.group, it.is_wanted)))
 }
 
 impl Router<'_> {

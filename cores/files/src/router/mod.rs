@@ -7,6 +7,7 @@
 //! transfer   a command whose source is in another group
 //! moves      moves a bucket while it serves, or as it is created
 //! upkeep     on each group's leader: ends stalled transfers, gives space back
+//! survey     what each group holds
 //! balance    on the root's leader: which bucket moves where
 //! audit      on the root's leader: pins and routes that nobody needs; repair after a disaster
 //! ```
@@ -20,6 +21,7 @@ mod balance;
 mod moves;
 mod pins;
 mod requests;
+mod survey;
 mod transfer;
 mod upkeep;
 
@@ -38,6 +40,7 @@ use onefold_types::{GroupId, SessionTag, Timestamp};
 pub use self::audit::Auditor;
 pub use self::balance::{Balancer, Rates};
 pub use self::moves::SERVICES_BUCKET;
+pub use self::survey::Survey;
 pub use self::upkeep::{Graces, Upkeep};
 use crate::api::FilesError;
 use crate::namespace::{Command, Declined, Found, GroupCommand, Located, Lookup, Reply};

@@ -39,7 +39,7 @@ pub struct GroupLoad {
     pub voters: BTreeSet<NodeId>,
     /// How many further nodes get its log.
     pub learners: u64,
-    /// Bytes of a keyspace's data and history; 0 for other groups.
+    /// Bytes of a keyspace's data and history; an estimate for groups of the namespace.
     pub bytes: u64,
     /// Entries committed in a second, on average over about a minute.
     pub writes_per_second: u64,
@@ -133,7 +133,7 @@ impl Maintenance {
 pub struct ClusterEvent {
     /// When the controller saw it.
     pub time: Timestamp,
-    /// `joined`, `left`, `silent`, `died`, `returned`, `moved` or `elected`; later releases may add more.
+    /// `joined`, `left`, `silent`, `died`, `returned`, `maintenance`, `moved`, `bucket` or `elected`; later releases may add more.
     pub kind: String,
     /// The node that it is about.
     pub node: NodeId,

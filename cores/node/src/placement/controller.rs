@@ -31,8 +31,17 @@ pub struct Observation {
     pub time: Timestamp,
     /// When the maintenance of each node ends that has had one announced.
     pub maintenance: BTreeMap<NodeId, Timestamp>,
-    /// Bytes of the groups whose size was asked for in this round.
+    /// Empty in most rounds.
+    pub contents: Contents,
+}
+
+/// What the groups hold.
+#[derive(Clone, Debug, Default)]
+pub struct Contents {
+    /// Bytes of the groups that have told.
     pub bytes: BTreeMap<GroupId, u64>,
+    /// Recent moves of buckets: when, from which group, and to which.
+    pub bucket_moves: Vec<(Timestamp, GroupId, GroupId)>,
 }
 
 /// What a round does and tells.
@@ -76,6 +85,11 @@ impl Controller {
         }
     }
 
+    /// Goes on from the events that earlier controllers have logged, the oldest first.
+    pub fn resume(&mut self, logged: &[ClusterEvent]) {
+        self.history.resume(logged);
+    }
+
     /// Plans one round. Enters the dead nodes into `world`.
     pub fn plan(&mut self, world: &mut World, catalog: &Catalog, observed: &Observation) -> Plan {
         let Observation { now, time, .. } = *observed;
@@ -84,7 +98,7 @@ impl Controller {
         let absent = self.health.observe(world, now, self.replace_dead_after, &maintenance);
         world.dead =
             absent.iter().filter(|it| it.replaced_in_s == Some(0)).map(|it| it.node).collect();
-        self.loads.observe(world, now, &observed.bytes);
+        self.loads.observe(world, now, &observed.contents.bytes);
 
         let steady =
             self.health.steady(now).filter(|node| !maintenance.contains_key(node)).collect();
@@ -105,7 +119,7 @@ impl Controller {
             steps,
             keyspaces: self.keyspaces.plan(catalog, world),
             places,
-            events: self.history.observe(world, &absent, time, &name),
+            events: self.history.observe(world, &absent, observed, &name),
             status: self.status(world, now, absent, &name),
         }
     }

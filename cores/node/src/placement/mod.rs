@@ -29,7 +29,7 @@ mod testing;
 mod tests;
 mod world;
 
-pub use controller::{Controller, Observation, Plan};
+pub use controller::{Contents, Controller, Observation, Plan};
 pub use groups::{CAUGHT_UP_ENTRIES, Planner, Step, election_rank};
 pub use keyspaces::{KeyspaceStep, founders, namespace_founders};
 pub use members::{MajorityLost, may_remove};

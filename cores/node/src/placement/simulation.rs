@@ -346,6 +346,7 @@ fn neither_a_flapping_node_nor_one_under_maintenance_moves_anything() {
     cluster.observed.maintenance.insert(NodeId(4), until);
     cluster.kill(4);
     cluster.run(590);
+    assert!(cluster.kinds.contains("maintenance"));
     assert_eq!(cluster.copies, copies);
     cluster.settle();
     assert!(cluster.world.placed.values().all(|members| !members.contains(&NodeId(4))));
@@ -399,7 +400,7 @@ fn large_keyspaces_and_busy_ones_end_on_different_nodes() {
     assert!(are_apart(&cluster), "{:?}", cluster.world.placed);
 
     let mut cluster = Cluster::new(6, 2);
-    cluster.observed.bytes = [(GroupId(16), 8 << 30), (GroupId(17), 8 << 30)].into();
+    cluster.observed.contents.bytes = [(GroupId(16), 8 << 30), (GroupId(17), 8 << 30)].into();
     cluster.settle();
     assert!(cluster.world.placed[&GroupId(16)].is_disjoint(&cluster.world.placed[&GroupId(17)]));
 }

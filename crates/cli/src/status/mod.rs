@@ -125,7 +125,8 @@ pub async fn run(
     // An older node, or a cluster without a controller, still has a status.
     let placement = if arguments.placement { Some(placement?) } else { placement.ok() };
     let details = details(client, answer, &status).await;
-    let troubles = judge_status(&status);
+    let mut troubles = judge_status(&status);
+    placement.iter().for_each(|it| placement::heed_maintenance(&mut troubles, it));
     let code = if troubles.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     if !is_text {
         let mut value = serde_json::to_value(&status)?;

@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use onefold_files_core::router::{Groups, Router};
+use onefold_files_core::router::{Groups, Router, Survey};
 use onefold_replica::{Consistency, Group, Route, RoutedGroup};
 use onefold_transport::{Peers, Sessions};
 use onefold_types::{GroupId, NodeId, SessionTag, Timestamp};
@@ -129,6 +129,11 @@ impl NamespaceGroups {
         let first = self.node.get() as usize % others.len().max(1);
         others.rotate_left(first);
         others.into()
+    }
+
+    /// Sizes of groups and moves of buckets; nothing without a replica of the root that can be read.
+    pub async fn survey(&self) -> Option<Survey> {
+        self.router().survey(self.root.replica.get()?.view()).await.ok()
     }
 
     /// Waits until no request is served from this node's replica of a group.

@@ -1,0 +1,79 @@
+//! What the groups hold, as their nearest replicas say it. No quiet group is woken for that.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use futures_util::future::join_all;
+use onefold_replica_core::Consistency;
+use onefold_table_core::SpaceView;
+use onefold_types::{GroupId, Timestamp};
+
+use super::Router;
+use crate::api::FilesError;
+use crate::api::limits::INLINE_BYTES_MAX;
+use crate::namespace::{BucketSummary, Enrolled, Lookup, Query, ROOT, Route};
+
+/// About what a file's name, attributes and extents take in the table.
+const RECORD_BYTES: u64 = 200;
+
+/// The buckets of the groups that have answered, by name.
+pub(super) type Held = BTreeMap<GroupId, Vec<BucketSummary>>;
+
+/// The namespace, to the controller of replicas.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// An estimate of each group's size.
+    pub bytes: BTreeMap<GroupId, u64>,
+    /// The last move of each bucket that has moved lately: when, from where, and where to.
+    pub moves: Vec<(Timestamp, GroupId, GroupId)>,
+}
+
+impl Router<'_> {
+    /// Surveys the groups that answer at once.
+    ///
+    /// # Errors
+    /// When the root cannot be read.
+    pub async fn survey(self, root: SpaceView) -> Result<Survey, FilesError> {
+        let (enrolled, routes) = (Query(&root).groups()?, Query(&root).routes()?);
+        drop(root);
+        let held = self.held(&enrolled).await;
+        let size = |buckets: &[BucketSummary]| buckets.iter().map(table_bytes).sum();
+        let last_move = |(name, route): &(String, Route)| {
+            let &(left, time) = route.former.last()?;
+            // The name of a deleted bucket goes back to the root as if it had moved.
+            holds(&held, route.group, name)?.then_some((time, left, route.group))
+        };
+        Ok(Survey {
+            bytes: held.iter().map(|(group, buckets)| (*group, size(buckets))).collect(),
+            moves: routes.iter().filter_map(last_move).collect(),
+        })
+    }
+
+    pub(super) async fn held(self, enrolled: &[Enrolled]) -> Held {
+        let ask = |(id, _)| async move {
+            let lookup = Arc::new(Lookup::Summaries);
+            let found = self.glance(id, self.0.look_up(id, &lookup, Consistency::Local)).await;
+            Some((id, found.ok()?.try_into().ok()?))
+        };
+        join_all(with_root(enrolled).map(ask)).await.into_iter().flatten().collect()
+    }
+}
+
+/// Whether a group has a bucket; nothing if it has not answered.
+pub(super) fn holds(held: &Held, group: GroupId, bucket: &str) -> Option<bool> {
+    Some(held.get(&group)?.binary_search_by(|it| it.name.as_str().cmp(bucket)).is_ok())
+}
+
+/// All groups, and whether they get buckets: the root does if no other one does.
+pub(super) fn with_root(enrolled: &[Enrolled]) -> impl Iterator<Item = (GroupId, bool)> {
+    let root = (ROOT, enrolled.iter().all(|it| !it.is_wanted));
+    [root].into_iter().chain(enrolled.iter().map(|it| (it.group, it.is_wanted)))
+}
+
+/// Bytes in records are not counted apart from those in chunks, so the average file stands for all.
+fn table_bytes(BucketSummary { used, .. }: &BucketSummary) -> u64 {
+    let is_inline = used.bytes <= used.files * INLINE_BYTES_MAX as u64;
+    used.files * RECORD_BYTES + if is_inline { used.bytes } else { 0 }
+}
