@@ -1,5 +1,6 @@
 //! Mappers, what they read, and where their pairs go.
 
+use std::borrow::Cow;
 use std::ops::{Deref, DerefMut};
 use std::rc::Rc;
 
@@ -70,7 +71,23 @@ impl<'a> Record<'a> {
         self.text().map(crate::words::split)
     }
 
-    /// Its text between tabs, which is how `--columns` delivers the rows of a table.
+    /// The values of a row that `--columns` delivers; `None` is null.
+    ///
+    /// # Errors
+    /// As [`fields`](Self::fields).
+    pub fn columns<const N: usize>(self) -> Result<[Option<Cow<'a, str>>; N]> {
+        let unescape =
+            |part: &str| part.replace(r"\t", "\t").replace(r"\n", "\n").replace(r"\r", "\r");
+        Ok(self.fields()?.map(|field| match field {
+            r"\N" => None,
+            _ if field.contains('\\') => {
+                Some(Vec::from_iter(field.split(r"\\").map(unescape)).join("\\").into())
+            }
+            _ => Some(field.into()),
+        }))
+    }
+
+    /// Its text between tabs. Those of `--columns` keep their escapes, as the columns of an output need them.
     ///
     /// # Errors
     /// When it is not UTF-8, or has more or fewer fields.
@@ -246,5 +263,19 @@ impl<M: Mapper> Sink<M> {
             self.pairs.clear();
         }
         self.out.flush();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn columns_have_no_escapes() {
+        let record = Record { bytes: b"a\\nb\tC:\\\\new\t\\N", file: "", offset: 0 };
+        assert_eq!(
+            record.columns().ok(),
+            Some([Some("a\nb".into()), Some(r"C:\new".into()), None])
+        );
     }
 }

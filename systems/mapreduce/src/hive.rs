@@ -44,6 +44,17 @@ pub(crate) fn field_value(mut field: &[u8]) -> Option<Cow<'_, [u8]>> {
     }
 }
 
+/// Lines of fields as the text that they stand for. Null is none.
+pub(crate) fn plain_text(lines: &[u8]) -> Vec<u8> {
+    let mut text = Vec::with_capacity(lines.len());
+    for field in lines.split_inclusive(|byte| matches!(byte, b'\t' | b'\n')) {
+        let (field, end) = field.split_at(field.len() - 1);
+        text.extend_from_slice(&field_value(field).unwrap_or_default());
+        text.extend_from_slice(end);
+    }
+    text
+}
+
 /// Appends `column=value`, escaped.
 pub(crate) fn append_folder(column: &str, value: &str, out: &mut String) {
     append_escaped(column, out);

@@ -99,6 +99,10 @@ pub struct RunArgs {
     #[arg(long, value_parser = ["keep", "skip", "none"])]
     pub(super) header: Option<String>,
 
+    /// For csv: what stands between the fields in the files [default: it is recognised].
+    #[arg(long, value_name = "CHARACTER")]
+    pub(super) delimiter: Option<String>,
+
     /// For tables: read only these columns, as one line for each row with tabs between them.
     #[arg(long, value_name = "NAME|NUMBER,…")]
     pub(super) columns: Option<String>,

@@ -44,11 +44,13 @@ pub(super) fn spec(
         spec.reducers = Some(1);
         spec.set_input_format(InputFormat::Text);
         spec.configure(Setting::ShortPartNames, "true");
+        spec.configure(Setting::ReturnEndsLine, "true");
         spec.configure(Setting::OutputSeparator, "\t");
     }
     properties.apply(&mut spec)?.into_iter().for_each(warn);
     apply_flags(&mut spec, &arguments)?;
     configure(&mut spec, &arguments);
+    check_fields(&spec, &arguments)?;
     let says_how_to_split = is_hadoop
         || arguments.input_format.is_some()
         || spec.split_bytes < SPLIT_BYTES_MAX
@@ -81,7 +83,9 @@ fn streaming(
         arguments.reducer.take_if(|it| classes::is_aggregate(it) && !side_files.has(it));
     let command = |line: Option<String>| {
         let line = line.map(classes::command).transpose()?.flatten();
-        anyhow::Ok(line.map(|line| if is_hadoop { side_files.by_name(line) } else { line }))
+        anyhow::Ok(line.map(|line| {
+            if is_hadoop { side_files.by_name(with_literal_quotes(&line)) } else { line }
+        }))
     };
     let program = Program::Streaming {
         mapper: command(Some(mapper))?.unwrap_or_else(|| "cat".to_owned()),
@@ -93,6 +97,49 @@ fn streaming(
         spec.configure(Setting::Aggregate, "true");
     }
     Ok(spec)
+}
+
+/// Hadoop runs a command without a shell, so `awk "{print $2}"` expands nothing.
+fn with_literal_quotes(line: &str) -> String {
+    let (mut literal, mut quote, mut rest) = (String::new(), None, line.chars().peekable());
+    while let Some(character) = rest.next() {
+        match (quote, character) {
+            (None | Some('"'), '\\') if quote.is_none() || rest.peek() == Some(&'"') => {
+                literal.extend([character].into_iter().chain(rest.next()));
+                continue;
+            }
+            (Some('"'), '$' | '`' | '\\') => literal.push('\\'),
+            (None, '"' | '\'') => quote = Some(character),
+            _ => quote = quote.filter(|it| *it != character),
+        }
+        literal.push(character);
+    }
+    literal
+}
+
+/// Flags that number a field which cannot be there.
+fn check_fields(spec: &JobSpec, arguments: &RunArgs) -> anyhow::Result<()> {
+    let is_number = |it: &&str| it.parse::<usize>().is_ok();
+    if spec.setting(Setting::Table) == Some("jsonl")
+        && let Some(number) = arguments.columns.iter().flat_map(|it| it.split(',')).find(is_number)
+    {
+        warn(format!("JSON has no order of columns: {number} is the member named \"{number}\""));
+    }
+    if arguments.key.is_empty() || !matches!(spec.program, Program::Streaming { .. }) {
+        return Ok(());
+    }
+    ensure!(spec.reducers != Some(0), "a job without reducers sorts nothing; leave -k out");
+    let separator = |setting| spec.setting(setting).unwrap_or("\t");
+    let first_field = |it: &String| it.split(|it: char| !it.is_ascii_digit()).next()?.parse().ok();
+    let field: usize = arguments.key.iter().filter_map(first_field).max().unwrap_or(1);
+    let fields = spec.setting(Setting::MapKeyFields).and_then(|it| it.parse().ok()).unwrap_or(1);
+    ensure!(
+        field <= fields
+            || separator(Setting::KeySeparator) != separator(Setting::MapOutputSeparator),
+        "-k names field {field}, and the mapper's key has {fields}; give -D {}={field}",
+        Setting::MapKeyFields.property()
+    );
+    Ok(())
 }
 
 fn builtin(job: &str, pattern: Option<String>) -> anyhow::Result<JobSpec> {
@@ -157,6 +204,7 @@ fn configure(spec: &mut JobSpec, arguments: &RunArgs) {
         (Setting::WholeFiles, given(arguments.no_split, "true")),
         (Setting::Table, arguments.input_format.and_then(FormatName::table)),
         (Setting::Header, arguments.header.clone()),
+        (Setting::Delimiter, arguments.delimiter.clone()),
         (Setting::Columns, arguments.columns.clone()),
         (Setting::RecordBytes, number(arguments.record_bytes)),
         (
@@ -191,4 +239,14 @@ fn environment(pairs: &[String]) -> anyhow::Result<BTreeMap<String, String>> {
         Ok((name.to_owned(), value.to_owned()))
     };
     pairs.iter().map(parse).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn quoted_arguments_reach_a_command_of_hadoop_as_they_are() {
+        let line = super::with_literal_quotes(r#"printf %s, "{print $2}" '"$x' "\\`'" \" "a\"$b""#);
+        let printed = std::process::Command::new("sh").args(["-c", &line]).output().unwrap().stdout;
+        assert_eq!(String::from_utf8_lossy(&printed), r#"{print $2},"$x,\\`',",a"$b,"#);
+    }
 }

@@ -81,6 +81,8 @@ settings! {
     Table: OneOf(&["csv", "tsv", "jsonl", "parquet"]), All, "onefold.input.table";
     /// Whether to `keep` a table's header for each run of a mapper, to `skip` it, or whether there is `none`.
     Header: OneOf(&["keep", "skip", "none"]), All, "onefold.input.header";
+    /// The byte between the fields of CSV files, which is otherwise recognised.
+    Delimiter: Separator, All, "onefold.input.delimiter";
     /// The columns of a table to read: names, or numbers from 1, with commas between.
     Columns: Text, All, "onefold.input.columns";
     /// What ends the key of an input line. Without it, the key is the line's offset.
@@ -89,6 +91,8 @@ settings! {
     IgnoreInputKey: Flag, Commands, "stream.map.input.ignoreKey";
     /// What a mapper reads between key and value.
     MapInputSeparator: Text, Commands, "stream.map.input.field.separator";
+    /// Whether a carriage return ends a line that a command writes, as in Hadoop.
+    ReturnEndsLine: Flag, Commands, "onefold.return.ends.line";
     /// How many fields of a mapper's line are its key; 1 by default.
     MapKeyFields: Number(1, usize::MAX), Commands, "stream.num.map.output.key.fields";
     /// What separates the fields of a mapper's line.
@@ -316,7 +320,10 @@ impl JobSpec {
             matches!(self.program, Program::Streaming { combiner: None, reducer: None, .. });
         let is_archive = |name| self.is_archive(name) && self.side_files().any(|it| it.0 == name);
         let rules = [
-            (framings > 1, "it names several input formats; choose one"),
+            (
+                framings > 1,
+                "it names several input formats; choose one of a table's --input-format, --lines-per-map, --record-bytes and a delimiter of records",
+            ),
             (
                 self.wants_whole_files() && (framings > 0 || has_keys || self.has(SkipBadRecords)),
                 "raw input has no records; give --input-format text",
@@ -334,8 +341,16 @@ impl JobSpec {
                 "a record reader needs both begin and end",
             ),
             (
-                self.has(Header) && !matches!(self.setting(Table), Some("csv" | "tsv")),
+                self.has(Header) && self.row_delimiter().is_none(),
                 "--header needs --input-format csv or tsv",
+            ),
+            (
+                self.has(Delimiter) && self.row_delimiter().is_none(),
+                "--delimiter needs --input-format csv",
+            ),
+            (
+                self.stored_delimiter().is_some_and(|it| it.len() != 1 || "\"\r\n".contains(it)),
+                "the delimiter of CSV is one ASCII character, and no quote or line end",
             ),
             (
                 self.has(Columns) && !self.has(Table),

@@ -60,10 +60,9 @@ pub(crate) struct KeyParts {
 impl KeyParts {
     pub(crate) fn of(spec: &JobSpec, setting: Setting) -> Option<Self> {
         let parts = key_options::parse(spec.setting(setting)?)?;
-        Some(Self {
-            parts,
-            separator: Finder::new(spec.separator(Setting::KeySeparator)).into_owned(),
-        })
+        let separator =
+            if spec.sorts_rows() { b"\t" } else { spec.separator(Setting::KeySeparator) };
+        Some(Self { parts, separator: Finder::new(separator).into_owned() })
     }
 
     /// Makes `out` these parts of a key, one after the other.
@@ -74,14 +73,12 @@ impl KeyParts {
         }
     }
 
-    /// Makes `out` bytes that sort as the key is to sort. They end with the key, so that equal keys stay
-    /// together among others that the options cannot tell from them.
+    /// Makes `out` bytes that sort as the key is to sort.
     pub(crate) fn encode(&self, key: &[u8], out: &mut Vec<u8>) {
         out.clear();
         for part in &self.parts {
             part.encode(part.of(key, &self.separator), out);
         }
-        out.extend_from_slice(key);
     }
 }
 

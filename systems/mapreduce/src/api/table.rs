@@ -82,6 +82,43 @@ impl JobSpec {
         self.setting(Setting::Table) == Some("parquet")
     }
 
+    /// What stands between the fields of the rows that a mapper reads, if its input is CSV or TSV.
+    pub(crate) fn row_delimiter(&self) -> Option<u8> {
+        match self.setting(Setting::Table)? {
+            "csv" => Some(b','),
+            "tsv" => Some(b'\t'),
+            _ => None,
+        }
+    }
+
+    /// The delimiter in the files, if the user has named it. For `sort` that is also what `-t` says.
+    pub(crate) fn stored_delimiter(&self) -> Option<&str> {
+        let of_keys = self.setting(Setting::KeySeparator).filter(|_| self.sorts_rows());
+        self.setting(Setting::Delimiter).or(of_keys)
+    }
+
+    /// `keep`, `skip` or `none`.
+    pub(crate) fn header(&self) -> &str {
+        let usual =
+            if self.has_commands() && !self.has(Setting::Columns) { "keep" } else { "skip" };
+        self.setting(Setting::Header).unwrap_or(usual)
+    }
+
+    fn reads_whole_rows(&self) -> bool {
+        self.row_delimiter().is_some() && !self.has(Setting::Columns)
+    }
+
+    pub(crate) fn sorts_rows(&self) -> bool {
+        self.is_sort() && self.reads_whole_rows()
+    }
+
+    /// Whether it gets whole rows of CSV or TSV without their header.
+    pub(crate) fn reads_rows_by_position(&self) -> bool {
+        self.reads_whole_rows()
+            && self.header() == "skip"
+            && (self.has_user_code() || self.is_sort())
+    }
+
     pub(crate) fn writes_parquet(&self) -> bool {
         self.setting(Setting::OutputFormat) == Some("parquet")
     }

@@ -1,5 +1,6 @@
 //! What may make a result other than its user expects, although the job has not failed.
 
+use super::limits::USER_COUNTERS_MAX;
 use super::{Counters, JobStatus, Note, Phase};
 
 /// Runs of commands in which the shell went on behind a failure.
@@ -7,6 +8,9 @@ pub(crate) const IGNORED_FAILURES: &str = "ignored_command_failures";
 
 /// Runs of GNU grep that left matching lines out, and said so only on standard error.
 pub(crate) const BINARY_MATCHES: &str = "grep_binary_matches";
+
+/// Lines `reporter:counter:…` that were malformed, or beyond a limit.
+pub(crate) const REFUSED_COUNTS: &str = "refused_counter_lines";
 
 /// Bytes that the built-in count could not decode.
 pub(crate) const BYTES_NOT_UTF8: &str = "bytes_not_utf8";
@@ -40,6 +44,9 @@ pub fn warnings(status: &JobStatus) -> Vec<String> {
         format!(
             "grep took its input for binary and left matching lines out ({runs} times); use grep -a"
         )
+    }));
+    warnings.extend(count(REFUSED_COUNTS).map(|lines| {
+        format!("{lines} lines for counters were malformed, or beyond the {USER_COUNTERS_MAX} counters of a task; its log has them")
     }));
     warnings.extend(count(SKIPPED_RECORDS).map(|records| {
         format!("{records} bad records were skipped; the output has them in _skipped-*")

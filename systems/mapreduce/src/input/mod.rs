@@ -5,6 +5,7 @@
 #[cfg(test)]
 mod balance_tests;
 mod blocks;
+mod columns;
 mod decode;
 mod json;
 mod lines;
@@ -21,9 +22,11 @@ mod split;
 mod table;
 mod text;
 
+pub(crate) use columns::{check_columns, expect_columns};
 pub use decode::decompress;
 pub(crate) use lines::LineBlock;
-pub(crate) use parquet::{EPOCH, expect_columns};
+pub(crate) use parquet::EPOCH;
 pub(crate) use records::{RecordReader, RecordSource};
 pub(crate) use result::ResultNames;
+pub(crate) use row::RowParser;
 pub(crate) use split::{MapInput, SplitPlanner, check_splits, is_read_whole};

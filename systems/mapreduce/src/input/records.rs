@@ -107,7 +107,7 @@ impl<'a> RecordSource<'a> {
         let mut span = range.span();
         let framing = if spec.setting(Setting::Table) == Some("jsonl") {
             Framing::Json(JsonLines::new(range.shown_name(), spec.setting(Setting::Columns)))
-        } else if matches!(spec.setting(Setting::Table), Some("csv" | "tsv")) {
+        } else if spec.row_delimiter().is_some() {
             bytes_max = bytes_max.min(ROW_BYTES_MAX);
             Framing::Rows(Box::new(Table::open(self, &mut span)?))
         } else if let Some(size) = spec.number(Setting::RecordBytes) {
@@ -173,6 +173,11 @@ impl RecordReader<'_> {
     /// What each run of a mapper reads before its records.
     pub(crate) fn header(&self) -> &[u8] {
         if let Framing::Rows(table) = &self.framing { &table.header } else { &[] }
+    }
+
+    /// The names in the header of CSV or TSV.
+    pub(crate) fn column_names(&self) -> &[String] {
+        if let Framing::Rows(table) = &self.framing { &table.names } else { &[] }
     }
 
     /// Whether the last block so far ends within a line.

@@ -85,6 +85,33 @@ fn a_table_reads_alike_however_it_was_saved_and_cut() {
 }
 
 #[test]
+fn the_first_row_tells_how_rows_end() {
+    for saved in [
+        "a,b\r1,\"x\ny\"\r",
+        "\"a\n\",b\r1,\"x\ny\"\r\n",
+        "a,b\r\r\n1,\"x\ny\"\r\r\n",
+        "\"a\r\",b\n1,\"x\ny\"",
+    ] {
+        reads_at_any_cut(saved.as_bytes(), &ROWS, "1,\"x\ny\"\n");
+    }
+}
+
+#[test]
+fn decimal_commas_are_no_delimiters_and_other_doubts_are_for_the_user() {
+    let second = [(Table, "csv"), (Header, "none"), (Columns, "2"), (Delimiter, ",")];
+    for (text, read) in [
+        ("1,5;2,5\n", "2,5\n"),
+        ("a;b, EUR\nc;2,5\n", "b, EUR\n2,5\n"),
+        ("1,5\n", "5\n"),
+        ("a,\"b;c\"\n", "b;c\n"),
+    ] {
+        assert_eq!(whole(text, &second[..3]).as_deref(), Ok(read));
+    }
+    assert!(whole("a,b;c\n", &second[..3]).unwrap_err().ends_with("give --delimiter"));
+    assert_eq!(whole("a,b;c\n", &second).unwrap(), "b;c\n");
+}
+
+#[test]
 fn each_run_reads_the_header_or_only_chosen_columns() {
     assert_eq!(
         read("f", b"a;b\n1;2\n3;4\n", &[(Table, "csv")], 6).unwrap(),

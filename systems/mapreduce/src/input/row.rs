@@ -24,7 +24,7 @@ impl<T> Chosen<T> {
 }
 
 /// Finds the fields of rows.
-pub(super) struct RowParser {
+pub(crate) struct RowParser {
     pub(super) delimiter: u8,
     pub(super) line_end: u8,
     /// Those of the last row, with their quotes.
@@ -32,6 +32,23 @@ pub(super) struct RowParser {
 }
 
 impl RowParser {
+    /// For rows as a mapper reads them.
+    pub(crate) fn new(delimiter: u8) -> Self {
+        Self { delimiter, line_end: b'\n', fields: Vec::new() }
+    }
+
+    /// Makes `out` the values of such a row, with tabs between them and none within.
+    pub(crate) fn unquote(&mut self, row: &[u8], out: &mut Vec<u8>) {
+        out.clear();
+        // It was a row when it was read.
+        let _ = self.parse(row, true);
+        for column in 0..self.fields.len() {
+            out.extend((column > 0).then_some(b'\t'));
+            // Backspace sorts just before the tab.
+            out.extend(self.value(row, column).iter().map(|&it| it - u8::from(it == b'\t')));
+        }
+    }
+
     /// The bytes of the row that `text` begins with, its line end included; `None` if it may go on.
     pub(super) fn parse(
         &mut self,
@@ -39,7 +56,8 @@ impl RowParser {
         is_last: bool,
     ) -> Result<Option<usize>, &'static str> {
         self.fields.clear();
-        let mut start = 0;
+        // The line feed of a CR LF among rows that end with CR.
+        let mut start = usize::from(self.line_end == b'\r' && text.starts_with(b"\n"));
         loop {
             let mut at = start;
             // A doubled quote closes and opens again.

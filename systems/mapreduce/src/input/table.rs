@@ -18,7 +18,7 @@ pub(super) const ROW_BYTES_MAX: usize = 16 << 20;
 /// Bytes in which the header is looked for, and the first row behind a cut.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// What spreadsheets put between the fields of a CSV file; of equally good ones, the last is taken.
+/// What spreadsheets put between the fields of a CSV file. A file of one column is read with the last.
 const DELIMITERS: &[u8] = b"|\t;,";
 
 /// Reads the rows of one file.
@@ -35,6 +35,13 @@ pub(super) struct Table {
     is_cut: bool,
     /// The header as the mapper reads it, if it does.
     pub(super) header: Vec<u8>,
+    /// The values of the first row.
+    pub(super) names: Vec<String>,
+}
+
+/// The names in a file's header; none if it is blank.
+pub(super) fn names(source: RecordSource<'_>) -> Result<Vec<String>, TaskError> {
+    Ok(Table::open(source, &mut (0..0))?.names)
 }
 
 /// Text from the start of a line on.
@@ -91,20 +98,15 @@ impl Table {
         while let [b'\r' | b'\n', rest @ ..] = text {
             text = rest;
         }
-        let candidates = delimiters.iter().map(|&delimiter| {
-            let mut parser = RowParser { delimiter, line_end, fields: Vec::new() };
-            let width = parser.parse(text, head.is_last).map_or(0, |_| parser.fields.len());
-            let fits = width > 1 && are_rows(&mut parser, width, text, head.is_last).is_some();
-            ((fits, width), parser)
-        });
-        let ((_, width), mut parser) =
-            candidates.max_by_key(|it| it.0).expect("there are delimiters");
+        let delimiters = spec.stored_delimiter().map_or(delimiters, str::as_bytes);
+        let (mut parser, width) = recognise(delimiters, line_end, text, head.is_last)?;
         let first_bytes = parser
             .parse(text, head.is_last)?
             .ok_or("is over 1 MiB long, or has a quote that never closes")?;
         let chosen = spec.setting(Setting::Columns).filter(|_| !text.is_empty());
-        let usual = if spec.has_commands() && chosen.is_none() { "keep" } else { "skip" };
-        let header = spec.setting(Setting::Header).unwrap_or(usual);
+        let header = spec.header();
+        let name = |column| String::from_utf8_lossy(&parser.value(text, column)).into_owned();
+        let names = if text.is_empty() { Vec::new() } else { (0..width).map(name).collect() };
         let column = |name: &str| {
             let named = (0..width)
                 .find(|&it| header != "none" && *parser.value(text, it) == *name.as_bytes());
@@ -118,8 +120,16 @@ impl Table {
             head.text.len() - text.len() + if header == "none" { 0 } else { first_bytes };
         let (body, delimiter) =
             (head.offset + before_body as u64, if is_csv { b',' } else { b'\t' });
-        let table =
-            Self { parser, width, body, delimiter, columns, is_cut: false, header: Vec::new() };
+        let table = Self {
+            parser,
+            width,
+            body,
+            delimiter,
+            columns,
+            is_cut: false,
+            header: Vec::new(),
+            names,
+        };
         let mut kept = Vec::new();
         if header == "keep" {
             table.append(text, &mut kept);
@@ -179,11 +189,44 @@ impl Table {
     }
 }
 
-#[derive(PartialEq, Eq)]
+/// The parser with which a file's beginning is a table, and the fields of its first row.
+fn recognise(
+    delimiters: &[u8],
+    line_end: u8,
+    text: &[u8],
+    is_last: bool,
+) -> Result<(RowParser, usize), String> {
+    let mut candidates = Vec::from_iter(delimiters.iter().map(|&delimiter| {
+        let mut parser = RowParser { delimiter, line_end, fields: Vec::new() };
+        let width = parser.parse(text, is_last).map_or(0, |_| parser.fields.len());
+        let fit = (width > 1).then(|| are_rows(&mut parser, width, text, is_last)).flatten();
+        let is_plausible = || delimiter != b',' || !are_commas_decimal(text, line_end);
+        (fit.map(|quotes| (quotes, is_plausible())), width, parser)
+    }));
+    candidates.sort_by_key(|(fit, width, _)| (*fit, *width));
+    let (fit, width, parser) = candidates.pop().expect("there are delimiters");
+    match candidates.pop() {
+        Some((as_well, _, other)) if fit.is_some() && as_well == fit => Err(format!(
+            "may have {:?} or {:?} between its fields, as may those after it; give --delimiter",
+            char::from(parser.delimiter),
+            char::from(other.delimiter)
+        )),
+        _ => Ok((parser, width)),
+    }
+}
+
+/// Whether each comma stands between digits. A first line that others follow may be a header, and does not count.
+fn are_commas_decimal(text: &[u8], line_end: u8) -> bool {
+    let body = &text[memchr::memchr(line_end, text.trim_ascii_end()).unwrap_or(0)..];
+    body.windows(3).all(|it| it[1] != b',' || it[0].is_ascii_digit() && it[2].is_ascii_digit())
+}
+
+/// From the less to the more likely.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Quotes {
-    Regular,
     /// Some stand within unquoted fields, as a closing one seems to if the opening one was missed.
     Stray,
+    Regular,
 }
 
 /// How a window is quoted, if it consists of rows of this width.

@@ -26,6 +26,8 @@ pub(crate) struct Reading {
     pub(super) keeps_ends: bool,
     /// Ranges begin and end with records, and lines mean nothing.
     pub(super) is_aligned: bool,
+    /// Line ends within quotes belong to a field.
+    has_quotes: bool,
 }
 
 impl Reading {
@@ -40,6 +42,7 @@ impl Reading {
             line_bytes_max,
             keeps_ends: false,
             is_aligned,
+            has_quotes: spec.row_delimiter().is_some(),
         }
     }
 
@@ -130,7 +133,7 @@ impl Form {
         }
         if let Some((encoding, mark)) = Encoding::for_bom(head) {
             if encoding == UTF_8 {
-                return Ok(Self::text(head, mark));
+                return Ok(Self::text(head, mark, reading));
             }
             if is_utf16(&head[mark..], encoding) {
                 return Ok(Self::Encoded(encoding, mark));
@@ -144,15 +147,18 @@ impl Form {
                 return Ok(Self::Encoded(encoding, 0));
             }
         }
-        Ok(Self::unmarked(head))
+        Ok(Self::unmarked(head, reading))
     }
 
     /// The form of what is in UTF-8, if it is text at all.
-    fn unmarked(head: &[u8]) -> Self {
-        if memchr(0, head).is_none() { Self::text(head, 0) } else { Self::Binary }
+    fn unmarked(head: &[u8], reading: &Reading) -> Self {
+        if memchr(0, head).is_none() { Self::text(head, 0, reading) } else { Self::Binary }
     }
 
-    fn text(head: &[u8], mark: usize) -> Self {
+    fn text(head: &[u8], mark: usize, reading: &Reading) -> Self {
+        if let Some(end) = reading.has_quotes.then(|| end_of_first_row(&head[mark..])).flatten() {
+            return Self::Text { mark, end };
+        }
         // In a file with line feeds, a lone carriage return is part of its line.
         let has_feed = memchr(b'\n', head).is_some();
         let is_old = !has_feed && memchr(b'\r', head).is_some();
@@ -185,11 +191,28 @@ impl Form {
             Self::Encoded(encoding, mark) => {
                 let text = Transcoded::new(pieces, mark, encoding, name);
                 let text = Peeked::new(Box::new(text))?;
-                Ok((Self::unmarked(&text.head), Box::new(text)))
+                Ok((Self::unmarked(&text.head, reading), Box::new(text)))
             }
             Self::Text { .. } | Self::Binary => Ok((self, pieces)),
         }
     }
+}
+
+/// Old spreadsheets end rows with a carriage return, and lines within a cell with a line feed.
+fn end_of_first_row(head: &[u8]) -> Option<LineEnd> {
+    let (mut is_quoted, mut may_open) = (false, true);
+    for pair in head.windows(2) {
+        match pair {
+            [b'"', _] => is_quoted = !is_quoted && may_open,
+            _ if is_quoted => {}
+            [b'\n', _] | [b'\r', b'\n'] => return Some(LineEnd::Feed),
+            [b'\r', _] => return Some(LineEnd::Return),
+            _ => {}
+        }
+        // Not the quote of `5" disk`.
+        may_open = !pair[0].is_ascii_alphanumeric();
+    }
+    None
 }
 
 /// What a file is, if it is known not to consist of lines.

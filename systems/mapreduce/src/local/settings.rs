@@ -170,3 +170,32 @@ fn a_key_with_most_records_is_named() {
     let status = crate::run_local(place.spec(cat()), &Default::default(), |_| {}).unwrap();
     assert!(warnings(&status)[0].starts_with("the key \"null\" has about 11"));
 }
+
+#[test]
+fn built_in_jobs_see_the_values_of_a_table() {
+    let texts = "{\"t\":\"a\\nb\\ta\"}\n{}\n";
+    assert_eq!(
+        run(texts, Program::WordCount, 1, &[(Table, "jsonl"), (Columns, "t")]),
+        ["a\t2\nb\t1\n"]
+    );
+    let sort = [(Builtin, "sort"), (Table, "csv"), (SortBy, "-k2,2n"), (KeySeparator, ";")];
+    for settings in [&sort[..3], &sort] {
+        let sorted = run("n;v\na;\"10\"\nb, c;30\nd;2\n", Program::WordCount, 2, settings);
+        assert_eq!(sorted.concat(), "d,2\na,\"10\"\n\"b, c\",30\n");
+    }
+}
+
+#[test]
+fn rows_without_their_headers_need_the_same_columns() {
+    let place = Place::new(&[("0", b"\n"), ("1", b"a,b\n1,2\n"), ("2", b"\"a\";b\n3;4\n")]);
+    let rows = || job(&place, cat(), 1, &[(Table, "csv"), (Header, "skip")]);
+    place.succeed(rows());
+    fs::write(place.path("in/3"), "b,a\n6,5\n").unwrap();
+    assert!(place.fail(rows()).contains("in/3 has its columns in another order"));
+}
+
+#[test]
+fn a_carriage_return_can_end_the_line_of_a_command() {
+    let program = streaming(r"printf 'a\r\nb\rc\r'", None, None);
+    assert_eq!(run("x\n", program, 0, &[(ReturnEndsLine, "true")]), ["a\nb\nc\n"]);
+}

@@ -81,8 +81,11 @@ impl<'a> Folders<'a> {
     fn path(&self, fields: &[&[u8]]) -> Result<String, TaskError> {
         let (table, mut path) = (&self.target.table, String::new());
         for &at in &table.folders {
-            let (column, text, start) =
-                (&table.columns[at], (self.unescape)(fields[at]), path.len());
+            let (column, text, start) = (
+                &table.columns[at],
+                (self.unescape)(table.columns[at].kind, fields[at]),
+                path.len(),
+            );
             value::parse(column, text.as_deref())?;
             hive::append_folder(
                 column.name,

@@ -73,7 +73,7 @@ impl RowWriter for ParquetFile<'_> {
         let fields = rows::fields(line, self.columns.len(), false)?;
         for ((column, values), field) in self.columns.iter_mut().zip(fields) {
             self.group_bytes +=
-                values.push(value::parse(column, (self.unescape)(field).as_deref())?);
+                values.push(value::parse(column, (self.unescape)(column.kind, field).as_deref())?);
         }
         if self.group_bytes < GROUP_BYTES {
             return Ok(());

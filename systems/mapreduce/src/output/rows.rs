@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use memchr::memchr_iter;
 
 use super::Writer;
-use crate::api::{JobSpec, Setting};
+use crate::api::{ColumnType, JobSpec, Setting};
 use crate::attempt::{Attempt, TaskError, quoted};
 use crate::hive;
 
@@ -69,13 +69,18 @@ pub(super) fn fields(line: &[u8], count: usize, is_open: bool) -> Result<Vec<&[u
 }
 
 /// Finds the value of a field; `None` is null.
-pub(super) type Unescape = fn(&[u8]) -> Option<Cow<'_, [u8]>>;
+pub(super) type Unescape = fn(ColumnType, &[u8]) -> Option<Cow<'_, [u8]>>;
 
-/// Text that a built-in job has found in plain lines has no escapes.
+/// Text that a built-in job has found has no escapes. JSON has only its own, unless it may come from `--columns`.
 pub(super) fn unescape(spec: &JobSpec) -> Unescape {
-    if spec.has_user_code() || spec.has(Setting::Columns) {
-        hive::field_value
+    if spec.has(Setting::Columns) && (spec.has_user_code() || spec.is_sort()) {
+        |_, field| hive::field_value(field)
+    } else if spec.has_user_code() {
+        |kind, field| match kind {
+            ColumnType::Json if field != hive::NULL => Some(field.into()),
+            _ => hive::field_value(field),
+        }
     } else {
-        |field| Some(field.into())
+        |_, field| Some(field.into())
     }
 }

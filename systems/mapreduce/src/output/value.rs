@@ -43,6 +43,8 @@ pub(super) fn parse(column: &Column<'_>, text: Option<&[u8]>) -> Result<Option<V
 fn value(kind: ColumnType, whole: &str) -> Option<Value> {
     // `uniq -c` and `wc` pad their numbers.
     let text = whole.trim_ascii();
+    // `Infinity` or `NaN`, and not a number that overflows.
+    let is_word = || !text.bytes().any(|it| it.is_ascii_digit());
     Some(match kind {
         ColumnType::String => Value::Bytes(whole.into()),
         ColumnType::Json => {
@@ -53,8 +55,12 @@ fn value(kind: ColumnType, whole: &str) -> Option<Value> {
         ColumnType::Boolean => Value::Boolean(text.to_ascii_lowercase().parse().ok()?),
         ColumnType::Int32 => Value::Int32(text.parse().ok()?),
         ColumnType::Int64 => Value::Int64(text.parse().ok()?),
-        ColumnType::Float => Value::Float(text.parse().ok()?),
-        ColumnType::Double => Value::Double(text.parse().ok()?),
+        ColumnType::Float => {
+            Value::Float(text.parse().ok().filter(|it: &f32| it.is_finite() || is_word())?)
+        }
+        ColumnType::Double => {
+            Value::Double(text.parse().ok().filter(|it: &f64| it.is_finite() || is_word())?)
+        }
         ColumnType::Decimal { precision, scale } => {
             let number = unscaled(text, scale.into())
                 .filter(|it| it.unsigned_abs() < 10_u128.pow(precision.into()))?;

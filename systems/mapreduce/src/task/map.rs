@@ -11,7 +11,8 @@ use super::module::map_by_module;
 use crate::api::limits::ATTEMPTS_FAILED_MAX;
 use crate::api::{BYTES_NOT_UTF8, FileRange, KeyEnd, Note, Program, Setting};
 use crate::attempt::{Attempt, Part, TaskError, TaskFiles};
-use crate::input::{MapInput, RecordReader, RecordSource};
+use crate::hive;
+use crate::input::{MapInput, RecordReader, RecordSource, check_columns};
 use crate::program::aggregate::Aggregator;
 use crate::program::grep::MatchCounter;
 use crate::program::sort::Sorter;
@@ -131,8 +132,11 @@ fn map_natively(
             mapper.finish(out)?;
             out.key_suffix = index::key_suffix(range.shown_name());
         }
-        while let Some((records, block)) = reader.next_block()? {
+        while let Some((records, mut block)) = reader.next_block()? {
             progress.note(range, &reader, records, block.bytes.len())?;
+            if attempt.spec.has(Setting::Columns) && block.bytes.contains(&b'\\') {
+                block.bytes = hive::plain_text(&block.bytes).into();
+            }
             mapper.map(&block, out)?;
         }
         progress.end(range, reader.is_open());
@@ -258,6 +262,9 @@ pub(super) fn open<'a>(
     how: fn(RecordSource<'a>) -> Result<RecordReader<'a>, TaskError>,
 ) -> Result<RecordReader<'a>, TaskError> {
     let (reader, RecordSource { spec, range, .. }) = (how(source)?, source);
+    if spec.reads_rows_by_position() {
+        check_columns(source, reader.column_names())?;
+    }
     let is_text = source.reading().is_text;
     if is_text && !reader.lines.is_text() && range.offset == 0 {
         Note::NotText.add(&mut attempt.lock_counters(), range.shown_name());
@@ -280,8 +287,8 @@ fn name_input(error: TaskError, range: &FileRange, is_decoded: bool) -> TaskErro
     };
     if is_decoded {
         reason.push_str(
-            "\nthe file was given to it as plain text; with --input-format raw it gets the bytes as \
-             they are stored",
+            "\n(the file was given to it as plain text; with --input-format raw it gets the bytes as \
+             they are stored)",
         );
     }
     TaskError::user(reason)

@@ -19,9 +19,7 @@ pub(crate) fn set_up(
     if let Some(lines) = spec.number(Setting::LinesPerMap) {
         splits = split_by_lines(spec, &splits, lines, files)?;
     }
-    if spec.reads_parquet() {
-        expect_columns(spec, &splits, files).map_err(refusal)?;
-    }
+    expect_columns(spec, &splits, files).map_err(refusal)?;
     if spec.is_sort() {
         sort::choose_boundaries(spec, &splits, reduces, files).map_err(refusal)?;
     }

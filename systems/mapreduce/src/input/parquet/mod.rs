@@ -22,33 +22,19 @@ use parquet::file::metadata::RowGroupMetaData;
 use self::field::{Assembler, Field};
 use self::pages::ParquetFile;
 pub(crate) use self::scalar::EPOCH;
+use super::columns::check_columns;
 use super::json::append_member;
 use super::lines::LineBlocks;
 use super::records::{BLOCK_BYTES, RecordSource};
 use super::row::Chosen;
-use super::split::MapInput;
 use super::text::Reading;
-use crate::api::{JobSpec, Setting};
-use crate::attempt::{Pieces, TaskError, TaskFiles};
+use crate::api::Setting;
+use crate::attempt::{Pieces, TaskError};
 use crate::hive::FolderColumn;
 
-/// The file with the name and the columns of a job's first input file, among those of its attempts.
-const EXPECTED: &str = "_columns";
-const EXPECTED_BYTES_MAX: u64 = 16 << 20;
-
-/// Checks a job's first file, and stores its columns for the map tasks, unless the job chooses some.
-pub(crate) fn expect_columns(
-    spec: &JobSpec,
-    splits: &[MapInput],
-    files: &dyn TaskFiles,
-) -> Result<(), TaskError> {
-    let first = splits.iter().flat_map(|split| &split.ranges).min_by_key(|it| it.shown_name());
-    let Some(range) = first else { return Ok(()) };
-    let rows = Rows::open(RecordSource { files, spec, range, record_bytes_max: 0 })?;
-    let Some(names) = rows.layout.all_names() else { return Ok(()) };
-    let mut file = files.create(&files.temporary(EXPECTED))?;
-    file.write(postcard::to_allocvec(&(rows.name, names)).expect("plain data serializes").into())?;
-    file.finish()
+/// The names of a file's columns, sorted; none if the job chooses some.
+pub(super) fn names(source: RecordSource<'_>) -> Result<Vec<String>, TaskError> {
+    Ok(Rows::open(source)?.layout.all_names())
 }
 
 /// The rows of a range.
@@ -57,7 +43,7 @@ pub(super) fn lines<'a>(
     reading: &Reading,
 ) -> Result<LineBlocks<'a>, TaskError> {
     let rows = Rows::open(source)?;
-    rows.check_columns(source.files)?;
+    check_columns(source, &rows.layout.all_names())?;
     let (file, name, consumed) = (rows.file.stored.clone(), rows.name, rows.consumed.clone());
     Ok(LineBlocks::of_decoded(file, name, Box::new(rows), consumed, reading))
 }
@@ -86,9 +72,10 @@ impl Layout {
         chosen.split(',').map(choose).collect::<Result<_>>().map(Self::Chosen)
     }
 
-    fn all_names(&self) -> Option<BTreeSet<&str>> {
-        let Self::Object(fields, folders) = self else { return None };
-        Some(fields.iter().map(|it| &*it.name).chain(folders.iter().map(|it| &*it.name)).collect())
+    fn all_names(&self) -> Vec<String> {
+        let Self::Object(fields, folders) = self else { return Vec::new() };
+        let names = fields.iter().map(|it| &it.name).chain(folders.iter().map(|it| &it.name));
+        BTreeSet::from_iter(names).into_iter().cloned().collect()
     }
 
     fn stored(&self) -> Vec<&Field> {
@@ -169,21 +156,6 @@ impl<'a> Rows<'a> {
                 consumed: Arc::default(),
             })
         })
-    }
-
-    fn check_columns(&self, files: &dyn TaskFiles) -> Result<(), TaskError> {
-        let Some(names) = self.layout.all_names() else { return Ok(()) };
-        let path = files.temporary(EXPECTED);
-        let lost = || TaskError::input(format!("{path} was removed or changed while the job ran"));
-        let stored = files.open_path(&path)?.ok_or_else(lost)?.read_all(0..EXPECTED_BYTES_MAX)?;
-        let (first, expected): (&str, BTreeSet<&str>) =
-            postcard::from_bytes(&stored).map_err(|_| lost())?;
-        let Some(odd) = names.symmetric_difference(&expected).next() else { return Ok(()) };
-        let (with, without) =
-            if names.contains(odd) { (self.name, first) } else { (first, self.name) };
-        Err(TaskError::input(format!(
-            "{with} has the column {odd:?}, and {without} has not; choose those that all files have with --columns"
-        )))
     }
 
     fn next_lines(&mut self) -> Result<Option<Bytes>> {

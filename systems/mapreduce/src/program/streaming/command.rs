@@ -9,7 +9,7 @@ use onefold_sandbox::{Job, Session};
 
 use super::environment::environment;
 use super::folder::{script_without_interpreter, shared_folder};
-use super::output::{self, LineSink};
+use super::output::{self, AnyLineEnd, LineSink};
 use super::process::{Exit, Process};
 use super::reporter;
 use crate::api::{FileRange, IGNORED_FAILURES, Setting};
@@ -83,6 +83,8 @@ impl<'a> Command<'a> {
         sink: &mut dyn LineSink,
     ) -> Result<(), TaskError> {
         let attempt = self.attempt;
+        let sink: &mut dyn LineSink =
+            if attempt.spec.is_on(Setting::ReturnEndsLine) { &mut AnyLineEnd(sink) } else { sink };
         let script = Script::new(self.line);
         let job = Job {
             line: &script.instrumented(),

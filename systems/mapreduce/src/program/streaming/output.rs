@@ -71,6 +71,24 @@ pub(super) fn each_line(lines: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
+/// Takes CR and CR LF for line ends too.
+pub(super) struct AnyLineEnd<'a>(pub(super) &'a mut dyn LineSink);
+
+impl LineSink for AnyLineEnd<'_> {
+    fn lines(&mut self, lines: &[u8]) -> Result<(), TaskError> {
+        if memrchr(b'\r', lines).is_none() {
+            return self.0.lines(lines);
+        }
+        let mut fed = Vec::with_capacity(lines.len());
+        for line in each_line(lines) {
+            let line = line.strip_suffix(b"\r").unwrap_or(line);
+            fed.extend(line.iter().map(|&byte| if byte == b'\r' { b'\n' } else { byte }));
+            fed.push(b'\n');
+        }
+        self.0.lines(&fed)
+    }
+}
+
 /// Emits lines as keys and values.
 pub(crate) struct MapLines<'a, 'c> {
     records: Records,

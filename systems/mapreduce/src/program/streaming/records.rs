@@ -5,24 +5,40 @@
 
 use crate::api::{JobSpec, KeyEnd, KeyParts, Setting};
 use crate::attempt::Attempt;
+use crate::input::RowParser;
 use crate::shuffle::{SortedRecord, partition_of};
 
 /// Makes the records that sort in a job's order.
 pub(crate) struct Order {
     parts: Option<KeyParts>,
+    /// If keys are rows of CSV: their parser, and the values of the last one.
+    rows: Option<(RowParser, Vec<u8>)>,
     key: Vec<u8>,
     value: Vec<u8>,
 }
 
 impl Order {
     pub(crate) fn of(spec: &JobSpec) -> Self {
-        Self { parts: KeyParts::of(spec, Setting::SortBy), key: Vec::new(), value: Vec::new() }
+        let delimiter = spec.row_delimiter().filter(|_| spec.sorts_rows());
+        let rows = delimiter.map(|it| (RowParser::new(it), Vec::new()));
+        Self {
+            parts: KeyParts::of(spec, Setting::SortBy),
+            rows,
+            key: Vec::new(),
+            value: Vec::new(),
+        }
     }
 
     /// The opposite of [`Layout::pair`].
     pub(crate) fn record<'a>(&'a mut self, key: &'a [u8], value: &'a [u8]) -> (&'a [u8], &'a [u8]) {
         let Some(parts) = &self.parts else { return (key, value) };
-        parts.encode(key, &mut self.key);
+        let fields = self.rows.as_mut().map_or(key, |(parser, values)| {
+            parser.unquote(key, values);
+            values
+        });
+        parts.encode(fields, &mut self.key);
+        // Equal keys stay together among others that the options cannot tell from them.
+        self.key.extend_from_slice(key);
         self.value.clear();
         self.value.extend(((self.key.len() - key.len()) as u32).to_le_bytes());
         self.value.extend_from_slice(value);

@@ -6,7 +6,7 @@ use std::io::Read;
 
 use memchr::memchr;
 
-use crate::api::BINARY_MATCHES;
+use crate::api::{BINARY_MATCHES, REFUSED_COUNTS};
 use crate::attempt::Attempt;
 use crate::shell::ExitCodes;
 
@@ -62,6 +62,7 @@ fn take_line(attempt: &Attempt, line: &[u8]) {
         {
             return;
         }
+        attempt.count(REFUSED_COUNTS, 1);
         attempt.lock_log().append(b"[this counter was not accepted:] ");
     }
     attempt.lock_log().append(line);

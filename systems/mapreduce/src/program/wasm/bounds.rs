@@ -71,7 +71,7 @@ impl Reservation {
         if bytes > bounds.memory_bytes {
             return Err(TaskError::user(format!(
                 "needs more than {} MiB of memory; keep less, or raise --memory",
-                bounds.memory_bytes >> 20
+                bounds.memory_bytes as f64 / f64::from(1 << 20)
             )));
         }
         let (more, bytes_max) = (bytes.saturating_sub(self.0), bounds.node_memory_bytes);

@@ -110,7 +110,7 @@ impl<'a> JobModule<'a> {
             other => return other,
         };
         let log = self.attempt.lock_log().last_lines();
-        let heading = if log.is_empty() { "" } else { "\nits log ends:\n" };
+        let heading = if log.is_empty() { "" } else { "; its log ends:\n" };
         TaskError::user(format!("{place}, {} {reason}{heading}{log}", self.name))
     }
 }
