@@ -72,11 +72,19 @@ impl Shell<'_> {
         let Some(path) = found(path.parse::<FilePath>().map_err(Into::into))? else {
             return Ok(None);
         };
-        if !path.is_directory()
-            && let Some(info) =
-                found(self.files.stat(path.bucket(), path.key()).await.map_err(Into::into))?
-        {
-            return Ok(item(Some(path), Some(info)));
+        if !path.is_directory() {
+            match self.files.stat(path.bucket(), path.key()).await {
+                // A right to all below `home/` is none to the key `home`.
+                Err(FilesError::Invalid { .. })
+                    if crate::fs::paths::folder_exists(&self.files, &as_folder(&path)?)
+                        .await
+                        .unwrap_or(false) => {}
+                stated => {
+                    if let Some(info) = found(stated.map_err(Into::into))? {
+                        return Ok(item(Some(path), Some(info)));
+                    }
+                }
+            }
         }
         let folder = as_folder(&path)?;
         let has_content = found(crate::fs::paths::folder_exists(&self.files, &folder).await)?;
