@@ -81,7 +81,9 @@ impl<'a> Histories<'a> {
             self.target.take(&key).await?
         } else {
             // Stores on file systems list folder by folder, which is not quite the order of keys.
-            TargetListing::new(self.target.job, &key).take(&key).await?
+            let target = TargetListing::new(self.target.job, &key).take(&key).await?;
+            self.target.job.report.lock().listed_late += u64::from(!target.is_empty());
+            target
         };
         Ok(Some(History { key, source, target }))
     }
@@ -96,14 +98,14 @@ fn check_count(key: &str, versions: usize) -> Result<(), Error> {
     )))
 }
 
-struct TargetListing<'a> {
+pub(crate) struct TargetListing<'a> {
     job: &'a Job,
     next: Option<VersionsRequest>,
     page: VecDeque<VersionEntry>,
 }
 
 impl<'a> TargetListing<'a> {
-    fn new(job: &'a Job, prefix: &str) -> Self {
+    pub(crate) fn new(job: &'a Job, prefix: &str) -> Self {
         let (bucket, prefix) = (job.bucket.clone(), prefix.to_owned());
         let first = VersionsRequest { bucket, prefix, limit: PAGE_ENTRIES, ..Default::default() };
         Self { job, next: Some(first), page: VecDeque::new() }
@@ -118,6 +120,11 @@ impl<'a> TargetListing<'a> {
             self.page = page.entries.into();
         }
         Ok(self.page.front().map(|it| &it.key))
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<Option<VersionEntry>, Error> {
+        self.key().await?;
+        Ok(self.page.pop_front())
     }
 
     /// The versions of a key, oldest first, if it comes next.

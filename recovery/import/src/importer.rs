@@ -14,11 +14,12 @@ use onefold_s3_client::Client;
 use onefold_transport::Sessions;
 use onefold_worker::boxed;
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{OnceCell, Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use crate::commit::{BATCH_STEPS_MAX, Pending};
 use crate::histories::Histories;
+use crate::origin::Contents;
 use crate::settings::Mode;
 use crate::{Error, Report};
 
@@ -61,6 +62,7 @@ pub(crate) struct Job {
     pub(crate) report: Mutex<Report>,
     /// As this import has set or found them.
     pub(crate) settings: Mutex<BTreeMap<Setting, Option<Bytes>>>,
+    pub(crate) contents: OnceCell<Contents>,
     pub(crate) sessions: Sessions,
     /// A permit for each byte.
     pub(crate) buffers: Semaphore,
@@ -88,6 +90,7 @@ impl Importer {
             options,
             report: Mutex::default(),
             settings: Mutex::default(),
+            contents: OnceCell::new(),
             sessions: Sessions::new(1),
             buffers: Semaphore::new(BUFFER_BYTES_MAX),
             throttle: Throttle::new(options.bytes_per_second).into(),
@@ -162,7 +165,15 @@ impl Pass {
             }
             join_until(&mut tasks, 0).await
         };
-        tokio::try_join!(reconciling, listing).map(drop)
+        tokio::try_join!(reconciling, listing)?;
+        let mut report = self.job.report.lock();
+        if let keys @ 1.. = report.unlisted.saturating_sub(report.listed_late) {
+            let reason = format!(
+                "the source's listing contradicts its answers for {keys} keys, which stay as they are; it may lack more"
+            );
+            report.fail(None, None, reason);
+        }
+        Ok(())
     }
 }
 

@@ -5,6 +5,7 @@
 //!   reconcile   the steps that give one key the source's versions; many keys at once
 //!     transfer    the bytes of a version, checked against its ETag
 //!   commit      steps of many keys in one command, and their small files in one write
+//! origin      which files here came from this source
 //! settings    versioning, object lock, policy, lifecycle and the like
 //! ```
 //!
@@ -20,6 +21,7 @@ mod commit;
 mod histories;
 mod importer;
 pub mod methods;
+mod origin;
 mod reconcile;
 mod report;
 pub mod server;

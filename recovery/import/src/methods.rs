@@ -52,6 +52,8 @@ pub struct SettingChange {
     pub document: Option<Bytes>,
     /// The value that this import has set before, and so may replace.
     pub replaces: Option<Bytes>,
+    /// Whether the bucket has other files, and so keeps what it has in any case.
+    pub only_compares: bool,
 }
 
 /// What the bucket has afterwards.
@@ -61,4 +63,6 @@ pub enum SettingOutcome {
     Imported(Option<Bytes>, Option<String>),
     /// Another one, which it had before.
     Kept,
+    /// None, since it was only compared.
+    Withheld,
 }

@@ -1,10 +1,11 @@
 //! The steps that give one key the versions that the source has, in the source's order.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
-use onefold_files::import::{Identity, ImportStep, origin, origin_header};
+use onefold_files::import::{Identity, ImportStep, origin_header};
 use onefold_files::lock::{HOLD_HEADER, MODE_HEADER, UNTIL_HEADER};
 use onefold_files::{Version, VersionEntry};
 use onefold_s3::import::TAGS_HEADER;
@@ -40,12 +41,16 @@ impl Pass {
         History { key, source, target }: History,
     ) -> Result<(), Error> {
         if target.iter().any(|it| it.file.is_some() && self.source_id(it).is_none()) {
-            let mut report = self.job.report.lock();
-            report.done += source.len() as u64;
-            if !source.is_empty() {
-                let reason = "a file that was not imported from there has this key, and stays; remove it to get the source's";
-                report.fail(Some(&key), None, reason.into());
-            }
+            let reason = "a file that was not imported from there has this key, and stays; remove it to get the source's";
+            self.leave(&key, &source, reason.into());
+            return Ok(());
+        }
+        if let Some(store) = self.other_store(&source, &target) {
+            let reason = format!(
+                "what was imported from {store} is neither replaced nor removed; if that is the same store, use that address"
+            );
+            self.job.report.lock().warn(reason.clone());
+            self.leave(&key, &source, reason);
             return Ok(());
         }
         let mut unmatched: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();
@@ -88,7 +93,25 @@ impl Pass {
         let has_null = source.iter().any(|it| version_id(it) == NULL);
         let mut surplus = Vec::from_iter(unmatched.into_values().flatten().map(|at| &target[at]));
         surplus.retain(|it| !has_null || it.version != Version::Null);
-        self.remove(&key, surplus).await
+        self.remove(&key, surplus, source.last().is_some_and(|it| it.etag.is_some())).await
+    }
+
+    fn leave(&self, key: &str, source: &[Listed], reason: String) {
+        let mut report = self.job.report.lock();
+        report.done += source.len() as u64;
+        if !source.is_empty() {
+            report.fail(Some(key), None, reason);
+        }
+    }
+
+    /// Another address that one of these versions came from, unless this source has that version too.
+    fn other_store<'a>(&self, source: &[Listed], target: &'a [VersionEntry]) -> Option<&'a str> {
+        let listed = LazyCell::new(|| BTreeSet::from_iter(source.iter().map(source_identity)));
+        target.iter().find_map(|entry| {
+            let (store, _) = self.job.origin_of(entry)?;
+            (store != self.job.store_name() && !listed.contains(&target_identity(entry)))
+                .then_some(store)
+        })
     }
 
     async fn submit(&self, key: &str, step: ImportStep) {
@@ -98,8 +121,7 @@ impl Pass {
 
     /// The source's id of a file that was imported from this source.
     fn source_id<'a>(&self, entry: &'a VersionEntry) -> Option<&'a str> {
-        let (bucket, id) = origin(&entry.key, entry.file.as_ref()?)?.split_once(' ')?;
-        (bucket == self.job.source.target().bucket).then_some(id)
+        self.job.origin_of(entry).map(|(_, id)| id)
     }
 
     async fn put(
@@ -111,7 +133,7 @@ impl Pass {
             (source_identity(listed), Default::default());
         if listed.etag.is_some() {
             (attributes, content) = self.job.transfer(listed, self.mode.encrypts).await?;
-            let origin = format!("{} {}", self.job.source.target().bucket, version_id(listed));
+            let origin = self.job.origin(version_id(listed));
             attributes.headers.extend([origin_header(&listed.key, &identity, &origin)]);
         }
         Ok(ImportStep::Put { after, identity, attributes, content })
@@ -134,6 +156,15 @@ impl Pass {
         if self.depth == Depth::Content {
             self.job.compare_content(listed, entry.version).await?;
         }
+        // A policy may hide the locks of only some keys.
+        for (header, name) in [(MODE_HEADER, "retention"), (HOLD_HEADER, "legal-hold")] {
+            if self.mode.has_locks
+                && !there.headers.contains_key(header)
+                && self.job.is_hidden(listed, name).await
+            {
+                return Err(VersionError::Unfit(format!("the access key may not read its {name}")));
+            }
+        }
         // A step for each, since a weaker lock is refused.
         let kinds: [&[&str]; 3] = [&[TAGS_HEADER], &[MODE_HEADER, UNTIL_HEADER], &[HOLD_HEADER]];
         for names in if self.mode.has_locks { &kinds[..] } else { &kinds[..1] } {
@@ -152,18 +183,20 @@ impl Pass {
         Ok(())
     }
 
-    /// A listing may lack what the source has, so each file is asked for before it is removed.
-    async fn remove(&self, key: &str, surplus: Vec<&VersionEntry>) -> Result<(), Error> {
-        for entry in &surplus {
-            let Some(id) = self.source_id(entry) else { continue };
-            let id = self.mode.has_versions.then_some(id);
+    /// A listing may lack what the source has, so each file is asked for before it is removed. A delete marker
+    /// has no id here; if the listing ends with a file (`is_live`), the source has to serve that key.
+    async fn remove(
+        &self,
+        key: &str,
+        surplus: Vec<&VersionEntry>,
+        is_live: bool,
+    ) -> Result<(), Error> {
+        for entry in surplus.iter().filter(|it| is_live || it.file.is_some()) {
+            let id = self.source_id(entry).filter(|_| self.mode.has_versions);
             let is_gone = self.job.is_gone(key, id).boxed().await.map_err(Into::into);
             match self.judge(key, id, is_gone).await? {
-                Some(true) => continue,
-                Some(false) => self.job.report.lock().warn(
-                    "a listing of the source lacked objects that it has, or was out of order"
-                        .into(),
-                ),
+                Some(is_gone) if is_gone == entry.file.is_some() => continue,
+                Some(_) => self.job.report.lock().unlisted += 1,
                 None => {}
             }
             return Ok(());

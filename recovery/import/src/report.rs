@@ -49,6 +49,12 @@ pub struct Report {
     /// Those of them that have been dealt with.
     #[serde(skip)]
     pub done: u64,
+    /// Keys that the source has, and that were not at their place in its listing.
+    #[serde(skip)]
+    pub(crate) unlisted: u64,
+    /// Those of them that came later.
+    #[serde(skip)]
+    pub(crate) listed_late: u64,
     /// Changes that were made, and versions that changed in the source while they were read.
     pub differences: u64,
     /// Versions that the source no longer has, and that were kept.

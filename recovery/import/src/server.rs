@@ -30,7 +30,10 @@ pub fn register(files: LocalFiles, keys: Arc<dyn AccessKeys>, router: &mut Route
         server.set(change).await.map_err(from_files)
     });
     router.answer(ListVersions, &server, async |server, request| {
-        server.files.list_versions(request).await.map_err(from_files)
+        match server.files.list_versions(request).await {
+            Err(FilesError::NoSuchBucket { .. }) => Ok(Default::default()),
+            page => page.map_err(from_files),
+        }
     });
     router.answer(Commit, &server, async |server, (tag, import)| {
         server.check(&import.bucket).await?;
@@ -83,7 +86,7 @@ impl Server {
         &self,
         change: SettingChange,
     ) -> Result<Result<SettingOutcome, String>, FilesError> {
-        let SettingChange { bucket, setting, document, replaces } = change;
+        let SettingChange { bucket, setting, document, replaces, only_compares } = change;
         let (value, left_out) = match document {
             None => (None, None),
             Some(document) => {
@@ -99,7 +102,11 @@ impl Server {
         {
             return Ok(Ok(SettingOutcome::Imported(current, left_out)));
         }
-        if current != replaces || setting == Setting::ObjectLock && value.is_none() {
+        if only_compares && current.is_none() {
+            return Ok(Ok(SettingOutcome::Withheld));
+        }
+        if only_compares || current != replaces || setting == Setting::ObjectLock && value.is_none()
+        {
             return Ok(Ok(SettingOutcome::Kept));
         }
         self.files.set_setting(&bucket, setting, value.clone()).await?;

@@ -3,10 +3,11 @@
 use onefold_files::{Setting, Versioning};
 use onefold_s3_client::{Error as SourceError, Request};
 
-use crate::Error;
 use crate::importer::Job;
 use crate::methods::{BeginImport, Beginning, ImportSetting, SettingChange, SettingOutcome};
+use crate::origin::Contents;
 use crate::source::DOCUMENT_BYTES_MAX;
+use crate::{Error, Report};
 
 /// Each with its subresource. They come before any object, and the block before the policy that it may forbid.
 const FIRST: [(Setting, &str); 6] = [
@@ -57,7 +58,13 @@ impl Job {
     /// Creates the bucket, with the settings that protect its objects.
     pub(crate) async fn prepare_bucket(&self) -> Result<Mode, Error> {
         self.probe_source().await?;
-        let versioning = match self.document("versioning").await {
+        let document = self.document("versioning").await;
+        if matches!(&document, Ok(Some(it)) if it.contains("<Exclude")) {
+            self.report.lock().warn(
+                "the source excludes some keys from versioning; here all keep versions".into(),
+            );
+        }
+        let versioning = match document {
             Ok(Some(it)) if it.contains("<Status>Enabled<") => Versioning::Enabled,
             Ok(Some(it)) if it.contains("<Status>Suspended<") => Versioning::Suspended,
             Ok(_) => Versioning::Never,
@@ -69,8 +76,16 @@ impl Job {
         };
         let (bucket, from) = (self.bucket.clone(), self.source.target());
         let source = format!("s3://{}/{}", from.bucket, from.prefix);
-        self.cluster.ask::<BeginImport>(&Beginning { bucket, source, versioning }).await?;
         let mut mode = Mode { has_versions: versioning != Versioning::Never, ..Mode::default() };
+        if *self.contents.get_or_try_init(|| self.survey(mode.has_versions)).await?
+            == Contents::Foreign
+        {
+            self.check_lock_of_shared_bucket().await?;
+            if mode.has_versions {
+                self.report.lock().warn("the source has versions, so the other files of the bucket here keep theirs too".into());
+            }
+        }
+        self.cluster.ask::<BeginImport>(&Beginning { bucket, source, versioning }).await?;
         for (setting, name) in FIRST {
             let (is_there, is_here) = self.import_setting(setting, name).await?;
             mode.has_locks |= setting == Setting::ObjectLock && is_there;
@@ -79,13 +94,30 @@ impl Job {
         Ok(mode)
     }
 
+    /// Locked objects need object lock, which cannot be turned off again.
+    async fn check_lock_of_shared_bucket(&self) -> Result<(), Error> {
+        let (setting, name) = FIRST[0];
+        let document = self.document(name).await.ok().flatten().map(Into::into);
+        let bucket = self.bucket.clone();
+        let change =
+            SettingChange { bucket, setting, document, replaces: None, only_compares: true };
+        match self.cluster.ask::<ImportSetting>(&change).await? {
+            Ok(SettingOutcome::Withheld) => Err(Error::Refused(
+                "the source has object lock, and the bucket here has other files; import into a new one".into(),
+            )),
+            _ => Ok(()),
+        }
+    }
+
     /// Lifecycle rules come last: what they expire here, the next pass would copy again.
     pub(crate) async fn finish_bucket(&self) -> Result<(), Error> {
-        if self.report.lock().differences == 0 {
+        let Report { differences, failed, .. } = *self.report.lock();
+        let has_no_locks = self.settings.lock().get(&Setting::ObjectLock) == Some(&None);
+        if failed > 0 && !has_no_locks {
+            let reason = "lifecycle rules are not imported while a lock may be missing";
+            self.report.lock().warn(reason.into());
+        } else if differences == 0 {
             self.import_setting(Setting::Lifecycle, "lifecycle").await?;
-        }
-        if self.report.lock().versions == 0 && !self.source.target().prefix.is_empty() {
-            self.report.lock().warn("the source has no such folder; check its name".into());
         }
         for (name, element, usual) in UNSUPPORTED {
             let document = self.document(name).await.ok().flatten();
@@ -117,7 +149,12 @@ impl Job {
         let (bucket, is_there) = (self.bucket.clone(), document.is_some());
         let document =
             document.map(|it| rename_resources(it, &self.source.target().bucket, &bucket).into());
-        let change = SettingChange { bucket, setting, document, replaces };
+        let contents = self.contents.get().copied();
+        let only_compares = contents == Some(Contents::Foreign);
+        // An earlier run may have brought what the source has revoked since.
+        let may_be_revoked = contents == Some(Contents::Imported)
+            && matches!(setting, Setting::Policy | Setting::Lifecycle);
+        let change = SettingChange { bucket, setting, document, replaces, only_compares };
         match self.cluster.ask::<ImportSetting>(&change).await? {
             Ok(SettingOutcome::Imported(value, left_out)) => {
                 self.settings.lock().insert(setting, value);
@@ -129,6 +166,15 @@ impl Job {
             Ok(SettingOutcome::Kept) if is_there => {
                 fail("there is another one here, which stays; change or delete it through S3")
             }
+            Ok(SettingOutcome::Withheld) => {
+                fail(
+                    "it would also apply to the other files here; put it through S3, or import into a new bucket",
+                );
+                return Ok((is_there, false));
+            }
+            Ok(SettingOutcome::Kept) if may_be_revoked => fail(
+                "the source has none, and the one here stays; delete it through S3, unless you have put it",
+            ),
             Ok(SettingOutcome::Kept) => {
                 self.report.lock().warn(about("the one here stays, although the source shows none"))
             }

@@ -68,13 +68,17 @@ impl Job {
         Ok(self.source.fetch(&request, DOCUMENT_BYTES_MAX).await?.1)
     }
 
+    pub(crate) async fn is_hidden(&self, listed: &Listed, name: &'static str) -> bool {
+        self.subresource(listed, name).await.is_err_and(|it| it.refusal().0 == 403)
+    }
+
     /// To a key without the right to read tags and locks, S3 shows objects as if they had none.
     pub(crate) async fn check_rights(&self, sample: &Listed, has_locks: bool) {
         for name in ["tagging"]
             .into_iter()
             .chain(["retention", "legal-hold"].into_iter().filter(|_| has_locks))
         {
-            if self.subresource(sample, name).await.is_err_and(|it| it.refusal().0 == 403) {
+            if self.is_hidden(sample, name).await {
                 self.report.lock().fail(
                     None,
                     None,

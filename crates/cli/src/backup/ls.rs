@@ -146,7 +146,7 @@ async fn print_files(
     }
     ensure!(
         last.is_some() || path.is_empty(),
-        "the backup has no {path:?} in the bucket {bucket:?}"
+        "the backup has no {path:?} in the bucket {bucket:?}; --versions also lists deleted files"
     );
     if format == Format::Json {
         writeln!(out, "{}]", if last.is_none() { '[' } else { '\n' })?;

@@ -166,7 +166,14 @@ async fn follow(importer: &Importer, interval: Duration) -> Result<(), Error> {
     let mut last = None;
     loop {
         tokio::time::sleep(interval).await;
-        with_progress(importer, "following", importer.pass(Depth::Listing)).await?;
+        match with_progress(importer, "following", importer.pass(Depth::Listing)).await {
+            Err(Error::Source(error)) if !matches!(error.refusal().0, 400..429) => {
+                eprintln!("{}", plain(format!("the source failed, and is tried again: {error}")));
+                last = None;
+                continue;
+            }
+            passed => passed?,
+        }
         let Report { differences, failed, versions, .. } = importer.report();
         if last.replace((differences, failed)) != Some((0, failed)) || differences > 0 {
             eprintln!("{differences} changes among {versions} versions; {failed} not imported");

@@ -79,26 +79,41 @@ class Store(BaseHTTPRequestHandler):
     do_HEAD = do_GET
 
 
-def run(code: int) -> str:
+def run(code: int, source: str = "s3://old", target: str = "/new") -> str:
     endpoint = f"--s3-endpoint=http://127.0.0.1:{server.server_port}"
-    command = ["onefold", "fs", "import", "s3://old", "/new", "--delete", "--output=json", endpoint]
+    command = ["onefold", "fs", "import", source, target, "--delete", "--output=json", endpoint]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == code, done
     return done.stdout or done.stderr
 
 
-server = ThreadingHTTPServer(("127.0.0.1", 0), Store)
-threading.Thread(target=server.serve_forever, daemon=True).start()
+def serve() -> ThreadingHTTPServer:
+    started = ThreadingHTTPServer(("127.0.0.1", 0), Store)
+    threading.Thread(target=started.serve_forever, daemon=True).start()
+    return started
 
+
+server = serve()
 report = json.loads(run(1))
 assert {it["key"] for it in report["failures"]} == {"damaged", "archived", "x/../y"}, report
 assert report["copied"] == 2 and "transitions" in str(report["warnings"]), report
 del OBJECTS["x/../y"]
 faults = set()
 assert json.loads(run(0))["read_bytes"] == 400_000
+subprocess.run("onefold fs mkdir /used; echo | onefold fs put - /used/a", shell=True, check=True)
+assert run(1, target="/used").count("would also apply to the other files") == len(DOCUMENTS)
+policy = DOCUMENTS.pop("policy")
+assert "the source has none" in run(1)
+DOCUMENTS["policy"] = policy
 faults = {"unlisted"}
-assert json.loads(run(0))["removed"] == 0
+assert "contradicts its answers for 4 keys" in run(1)
+assert "no such folder" in run(1, "s3://old/typo")
 faults = {"unlisted", "going"}
 assert "NoSuchBucket" in run(1)
-for key, content in OBJECTS.items():
+
+# Another store with a bucket of that name.
+faults, server, imported = set(), serve(), OBJECTS.copy()
+OBJECTS["good"] = OBJECTS.pop("damaged")
+assert [it["key"] for it in json.loads(run(1))["failures"]] == ["good"]
+for key, content in imported.items():
     assert subprocess.check_output(["onefold", "fs", "cat", f"/new/{key}"]) == content, key
