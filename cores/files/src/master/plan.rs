@@ -303,14 +303,15 @@ pub(super) fn balance(
 /// says nothing about the length while there are others, and stays if it reaches that far: what it
 /// has lost another one may have, and the other way round.
 ///
-/// When nobody is `silent` and none has a replica, as when none could be created, a chunk that no file
-/// refers to ends with nothing in it: it would wait for ever.
+/// When those that answer have no replica, a chunk that no file refers to ends with nothing in it. A leader
+/// that dies for good before it has created them leaves such a chunk, which must not wait for the `silent`.
+/// If the replicas were lost instead, the commit of their bytes is refused.
 pub(super) fn seal(
     record: &ChunkRecord,
     fenced: &[(NodeId, ReplicaReport)],
     silent: usize,
 ) -> Option<(u64, Vec<NodeId>)> {
-    if fenced.is_empty() && silent == 0 && record.committed_end == 0 {
+    if fenced.is_empty() && silent < record.replicas.len() && record.committed_end == 0 {
         return Some((0, record.replicas.clone()));
     }
     let has_all = |(_, report): &&(NodeId, ReplicaReport)| report.length >= record.committed_end;

@@ -117,3 +117,20 @@ async fn the_only_node_counts_what_it_has_lost() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unused_chunk_that_only_a_dead_node_may_have_does_not_stay_unavailable() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.set_leaving(&[1]);
+    let files = cluster.files(1);
+    let mut writer = files.create(BUCKET, "given up", CreateOptions::default()).await.unwrap();
+    writer.write(content(17 << 20, 2)).await.unwrap();
+    drop(writer);
+    cluster.stop(3).await;
+    replace_disks(&mut cluster, &[2]).await;
+    eventually("it is sealed as empty, and made anew", || async {
+        let is_made = !chunk_files(&cluster.folder(2)).is_empty();
+        (is_made && files.usage().await.ok()?.chunks_unavailable == 0).then_some(())
+    })
+    .await;
+}

@@ -270,7 +270,8 @@ fn a_seal_takes_the_shortest_replica_that_has_what_was_committed() {
     assert_eq!(seal(&record, &fenced(&[89]), 0), None);
     assert_eq!(seal(&record, &[], 0), None);
     let unused = ChunkRecord { committed_end: 0, ..record };
-    assert_eq!(seal(&unused, &[], 1), None, "one may have something");
+    assert_eq!(seal(&unused, &[], 3), None, "all may have something");
+    assert_eq!(seal(&unused, &[], 1), seal(&unused, &[], 0), "one has died meanwhile");
     assert_eq!(seal(&unused, &[], 0), Some((0, nodes(&[1, 2, 3]))), "none was ever made");
 }
 
