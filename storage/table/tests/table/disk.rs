@@ -261,6 +261,7 @@ fn every_snapshot_shows_its_own_values_while_the_cache_follows_flushes() {
         str::from_utf8(&value).unwrap().parse::<u32>().unwrap()
     };
     std::thread::scope(|scope| {
+        let mut before = (table.snapshot(), 0);
         let writer = scope.spawn(|| {
             for round in 1..=300 {
                 let mut batch = Batch::new();
@@ -272,7 +273,6 @@ fn every_snapshot_shows_its_own_values_while_the_cache_follows_flushes() {
                 assert_eq!(number(&table, "a"), round);
             }
         });
-        let mut before = (table.snapshot(), 0);
         while !writer.is_finished() {
             let now = table.snapshot();
             let seen = number(&*now, "a");
