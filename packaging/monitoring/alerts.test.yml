@@ -116,6 +116,24 @@ tests:
         eval_time: 5m
         exp_samples:
           - { labels: '{alertname="OnefoldDiskFull"}', value: 1 }
+  - name: disks for chunks
+    interval: 1m
+    input_series:
+      - { series: 'onefold_disk_out_of_service{job="onefold",node="1",disk="/a"}', values: 0x70 }
+      - { series: 'onefold_disk_size_bytes{job="onefold",node="1",disk="/a"}', values: 100x70 }
+      - { series: 'onefold_disk_free_bytes{job="onefold",node="1",disk="/a"}', values: 50x70 }
+      - { series: 'onefold_disk_out_of_service{job="onefold",node="1",disk="/b"}', values: 1x70 }
+      - { series: 'onefold_disk_size_bytes{job="onefold",node="1",disk="/b"}', values: 0x70 }
+      - { series: 'onefold_disk_free_bytes{job="onefold",node="1",disk="/b"}', values: 0x70 }
+      - { series: 'onefold_disk_out_of_service{job="onefold",node="1",disk="/c"}', values: 0x70 }
+      - { series: 'onefold_disk_size_bytes{job="onefold",node="1",disk="/c"}', values: 100x70 }
+      - { series: 'onefold_disk_free_bytes{job="onefold",node="1",disk="/c"}', values: 5x70 }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{alertname="OnefoldChunkDiskOutOfService"}', value: 1 }
+          - { labels: '{alertname="OnefoldChunkDiskFillsUp"}', value: 1 }
   - name: groups
     interval: 1m
     input_series:

@@ -91,6 +91,20 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} takes no new chunks, and stops when its log finds no room.
           description: Make room there, or add nodes.
+      - alert: OnefoldChunkDiskOutOfService
+        expr: onefold_disk_out_of_service == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk {{ $labels.disk }} of node {{ $labels.node }} is missing, hangs or has failed.
+          description: Its replicas are made anew. Run `onefold disk list` for the cause; mount or replace it.
+      - alert: OnefoldChunkDiskFillsUp
+        expr: onefold_disk_free_bytes / onefold_disk_size_bytes < 0.1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The disk {{ $labels.disk }} of node {{ $labels.node }} is nearly full.
+          description: Make room there, or add disks.
       - alert: OnefoldDiskDamagesData
         expr: max_over_time(onefold_files_replicas_damaged[1h]) > 0
         labels: { severity: warning }

@@ -350,6 +350,7 @@ test("a broken node is told of, with what to do", async () => {
   // A node that leads a group is linked there too.
   await page.getByRole("link", { name: "Node 1", exact: true }).first().click();
   await see("Raft groups");
+  await see("Disks");
   await look("node");
 });
 

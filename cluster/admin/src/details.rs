@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use onefold_files::DiskInfo;
 use onefold_transport::methods;
 use onefold_types::{ClusterId, NodeId, Timestamp};
 use onefold_worker::WorkerStatus;
@@ -21,6 +22,8 @@ methods! {
 pub struct StatusDetails {
     /// By node. One that does not answer, or runs an older release, is left out.
     pub workers: BTreeMap<NodeId, Vec<WorkerStatus>>,
+    /// The disks for chunks, of the same nodes.
+    pub disks: BTreeMap<NodeId, Vec<DiskInfo>>,
     /// How the cluster was forced, if it was.
     pub forced: Option<ForcedCluster>,
     /// What runs without any user's rights being checked.

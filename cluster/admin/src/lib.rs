@@ -12,6 +12,7 @@ mod buckets;
 mod cluster;
 mod console;
 mod details;
+mod disks;
 pub mod doctor;
 mod keys;
 mod logins;
@@ -39,6 +40,7 @@ pub use cluster::{
 };
 pub use console::{ConsoleLink, OpenConsole};
 pub use details::{ForcedCluster, GetStatusDetails, GetWorkers, Ownerless, StatusDetails};
+pub use disks::{AddDisk, DiskName, DrainDisk, GetDisks, RemoveDisk};
 pub use keys::{
     CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewAccountKey, NewS3Key,
     RemoveS3Key, S3Account, S3Key, S3KeyName, SetObjectOwnership,

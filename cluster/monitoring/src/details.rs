@@ -1,4 +1,4 @@
-//! The details of `onefold status`: background workers, a forced cluster, and work without an owner.
+//! The details of `onefold status`: background workers, disks, a forced cluster, and work without an owner.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -114,10 +114,12 @@ impl Details {
         let ask = |id, left| member.peers.ask::<GetWorkers>(id, &(), left);
         // Without a majority, the owners that were read last are shown.
         let owners = tokio::time::timeout(STATUS_TIMEOUT, self.read_owners());
-        let (others, _) = tokio::join!(ask_each(member.others(), STATUS_TIMEOUT, ask), owners);
+        let workers = ask_each(member.others(), STATUS_TIMEOUT, ask);
+        let (others, disks, _) = tokio::join!(workers, crate::disks::gather(&self.local), owners);
         let others = others.into_iter().filter_map(|(id, workers)| Some((id, workers.ok()?)));
         let mut details = StatusDetails::default();
         details.workers = others.chain([(member.id, self.workers())]).collect();
+        details.disks = disks;
         details.forced = self.forced();
         details.ownerless = self.ownerless();
         details

@@ -8,16 +8,18 @@
 //! overview, buckets the console's health, and the busiest buckets; `recent` shares such answers among callers
 //! doctor, machine   the facts that `onefold doctor` judges
 //! details           background workers, a forced cluster, work without an owner
+//! disks             passes the calls of `onefold disk` to the files of the node that they name
 //! status            `onefold status`, and what placement learns of this node
 //! ```
 //!
-//! This crate only reads the other parts. It must answer without a majority.
+//! Beyond that, this crate only reads the other parts. It must answer without a majority.
 //!
 //! Internal to Onefold: this crate has no stable API.
 
 pub mod buckets;
 pub mod bundle;
 pub mod details;
+pub mod disks;
 pub mod doctor;
 pub mod history;
 pub mod http;

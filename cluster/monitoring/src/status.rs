@@ -11,7 +11,7 @@ use onefold_admin::{
     NodeStatus, Role, ScrubFiles, StatusScope,
 };
 use onefold_data_dir::SharedDataDir;
-use onefold_files::{FileSystem, LocalFiles, Usage};
+use onefold_files::{Disks, FileSystem, LocalFiles, Usage};
 use onefold_keyspaces::ServedKeyspaces;
 use onefold_kv::{Keyspaces, LocalKv};
 use onefold_log::Log;
@@ -63,6 +63,8 @@ pub struct LocalStatus {
     pub pinned: Arc<PinnedLeaders>,
     /// Its file system.
     pub files: LocalFiles,
+    /// Its disks for chunks.
+    pub disks: Arc<Disks>,
     /// Its services, if it runs any.
     pub services: Option<ServicesNode>,
     /// Its log and table.

@@ -13,6 +13,7 @@ mod console;
 mod copying;
 mod demo;
 mod dev;
+mod disk;
 mod doctor;
 mod engine;
 mod etcd_options;
@@ -175,6 +176,9 @@ enum Command {
     /// List, add, drain and remove nodes.
     #[command(subcommand)]
     Node(node::NodeCommand),
+    /// List, add, drain and remove the disks on which nodes keep files' data.
+    #[command(subcommand)]
+    Disk(disk::DiskCommand),
     /// Turn a token into a login for an encrypted cluster.
     Login(security::login::LoginArgs),
     /// Add and remove users, and say what they may do.
@@ -313,6 +317,9 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         Command::Doctor(arguments) => return doctor::run(arguments, global).await,
         Command::Console => console::run(&global.client().await?, global.format()).await?,
         Command::Node(command) => node::run(command, global).await?,
+        Command::Disk(command) => {
+            disk::run(command, &global.client().await?, global.format()).await?
+        }
         Command::Login(arguments) => {
             security::login::run(arguments, global.login.as_deref(), global.format()).await?
         }

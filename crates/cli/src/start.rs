@@ -42,6 +42,11 @@ pub struct StartArgs {
     #[arg(long, env = "ONEFOLD_DATA_DIR", value_name = "DIR")]
     data_dir: PathBuf,
 
+    /// A folder for files' data, once for each disk [default: chunks in the data directory]. The node
+    /// remembers its disks until `onefold disk remove`. What the default folder holds moves to them.
+    #[arg(long, env = "ONEFOLD_CHUNK_DIR", value_name = "DIR,…", value_delimiter = ',')]
+    chunk_dir: Vec<PathBuf>,
+
     /// Where other nodes and `onefold` clients reach this node.
     #[arg(
         long,
@@ -287,6 +292,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         arguments.s3_key.iter().flat_map(|it| it.split_whitespace()).map(DeclaredKey::parse);
     let config = NodeConfig {
         data_dir: arguments.data_dir.clone(),
+        chunk_dirs: arguments.chunk_dir.clone(),
         listen: listen.clone(),
         advertise: arguments.advertise.clone().unwrap_or_else(|| listen.clone()),
         routes: arguments.route.iter().cloned().collect(),

@@ -23,6 +23,7 @@
 //! Retries are safe: what a client repeats travels with a session and a sequence number and is
 //! executed once.
 
+mod disks;
 mod doctor;
 mod logins;
 mod owners;

@@ -26,6 +26,8 @@ use onefold_types::{ClusterId, Location, NodeId};
 pub struct NodeConfig {
     /// Where it keeps its data.
     pub data_dir: PathBuf,
+    /// Its disks for chunks, beside those that it remembers.
+    pub chunk_dirs: Vec<PathBuf>,
     /// Where it listens for other nodes and for clients of the transport.
     pub listen: String,
     /// Where to dial other nodes instead of where they say that they are reached.

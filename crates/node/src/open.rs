@@ -100,6 +100,10 @@ pub(crate) async fn open(
 
     lifecycle.set(Phase::Opening("looking through the chunks"));
     let files = start_files(config, &data_dir, &member).await?;
+    if !config.chunk_dirs.is_empty() {
+        // An earlier release would not see these disks, and take their chunks for lost.
+        data_dir.raise_format(onefold_admin::LEVEL)?;
+    }
     let mapreduce = start_mapreduce(config, &data_dir, &member, security, &kv, &files).await?;
     let services = start_services(config, &data_dir, &member, security, &stores, &kv, &files);
     data_dir.close_to_others();
@@ -195,6 +199,8 @@ async fn start_files(
     let cluster = data_dir.chunk_cluster().unwrap_or(member.cluster);
     let config = FilesConfig {
         copy_bytes_per_second: config.copy_bytes_per_second,
+        chunk_dirs: config.chunk_dirs.clone(),
+        incarnation: data_dir.incarnation(),
         undelete_grace: config.undelete_grace,
         ..FilesConfig::new(member.id, cluster, data_dir.part("chunks"))
     };
@@ -217,11 +223,13 @@ async fn start_mapreduce(
     files: &FilesNode,
 ) -> Result<MapReduceNode, NodeError> {
     let authorizer = security.authorizer(&member.system, kv, files);
+    let disks = files.disks().clone();
     let (system, files) = (Arc::new(member.system.clone()), Arc::new(files.files()));
     let folder = data_dir.part("mapreduce");
     // Where everybody is believed, commands come from people who could read all anyway.
     let usual = if security.ports.peer.is_some() { Mode::Strict } else { Mode::Relaxed };
-    let sandbox = config.security.jobs.clone().map(|jobs| Arc::new(Sandbox::new(jobs, usual)));
+    let sandbox = config.security.jobs.clone().map(|jobs| Sandbox::new(jobs, usual));
+    let sandbox = sandbox.map(|it| Arc::new(it.hiding_disks(move || disks.folders())));
     let protection = Protection { vault: data_dir.vault().clone(), sandbox };
     Ok(MapReduceNode::start_authorized(
         protection,

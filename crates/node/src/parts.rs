@@ -89,6 +89,7 @@ impl Parts {
             served: Default::default(),
             pinned: Default::default(),
             files: systems.files.files(),
+            disks: systems.files.disks().clone(),
             services: systems.services.clone(),
             storage,
         });
@@ -144,6 +145,7 @@ impl Parts {
         onefold_import::server::register(systems.files.files(), self.access.for_s3(), &mut router);
 
         status::register(&monitoring.local, &self.placement, &mut router);
+        onefold_monitoring::disks::register(&monitoring.local, &mut router);
         monitoring.details.register(&mut router);
         monitoring.doctor.register(&mut router);
         onefold_monitoring::overview::register(

@@ -21,6 +21,7 @@ pub(crate) fn for_bundle(
         ("memory-bytes", onefold_sandbox::machine_memory_bytes().to_string()),
         ("connections", format!("{open_files:?}")),
         ("data-dir", config.data_dir.display().to_string()),
+        ("chunk-dir", format!("{:?}", config.chunk_dirs)),
         ("listen", config.listen.clone()),
         ("advertise", config.advertise.clone()),
         ("join", config.join.join(",")),

@@ -76,7 +76,19 @@ interface Member {
   location: { zone: string; rack: string };
   chunks_left: number | null;
 }
+interface ChunkDisk {
+  path: string;
+  state: string;
+  problem: string | null;
+  size_bytes: number;
+  free_bytes: number;
+  replicas: number;
+  replicas_damaged: number;
+  errors_total: number;
+}
+
 interface Health {
+  disks: ChunkDisk[] | null;
   findings: Finding[];
   members: Member[];
   groups: Record<number, { holds: number; leads: number }>;

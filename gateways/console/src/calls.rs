@@ -113,6 +113,7 @@ fn health(
 ) -> serde_json::Value {
     let mut findings = doctor::judge(&facts);
     findings.extend(doctor::judge_workers(&details));
+    findings.extend(doctor::judge_disks(&details));
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let (mut status, mut members) = (facts.status, facts.members);
     members.iter_mut().for_each(|member| member.groups.clear());
@@ -126,5 +127,8 @@ fn health(
     }
     let named = status.nodes.iter().flat_map(|report| &report.status).flat_map(|it| &it.groups);
     status.keyspaces = named.filter_map(|it| status.keyspaces.remove_entry(&it.group)).collect();
-    json!({ "findings": findings, "status": status, "members": members, "groups": groups })
+    let disks = shown.and_then(|node| details.disks.get(&node));
+    json!({
+        "findings": findings, "status": status, "members": members, "groups": groups, "disks": disks
+    })
 }

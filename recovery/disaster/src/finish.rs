@@ -120,15 +120,16 @@ async fn assess(
     views: BTreeMap<GroupId, SpaceView>,
 ) -> Result<Recovery, RecoveryError> {
     let catalog = member.catalog.read().await.map_err(RecoveryError::data)?;
-    let chunks = {
+    let open_chunks = {
         let data_dir = data_dir.lock();
         let cluster = data_dir.chunk_cluster().unwrap_or(member.cluster);
-        StoredChunks::new(data_dir.vault().clone(), data_dir.part("chunks"), cluster, member.id)
+        let (vault, folder, node) = (data_dir.vault().clone(), data_dir.part("chunks"), member.id);
+        move || StoredChunks::open(vault, &folder, cluster, node).map_err(RecoveryError::data)
     };
     let (missing, revisions) = blocking(move || {
         let held = views.keys().copied().collect();
         let namespace = Namespaces::of(&views, newest_entry).map_err(RecoveryError::data)?;
-        let missing = Missing::find(&catalog, &held, &namespace, &[chunks], FILES_NAMED)?;
+        let missing = Missing::find(&catalog, &held, &namespace, &[open_chunks()?], FILES_NAMED)?;
         Ok::<_, RecoveryError>((missing, revisions(&catalog, &views)?))
     })
     .await?;

@@ -27,6 +27,7 @@ pub(crate) struct StoppedNode {
     pub(crate) positions: Positions,
     pub(crate) newest_entry: Timestamp,
     views: BTreeMap<GroupId, SpaceView>,
+    chunks: StoredChunks,
     // The table has to be closed before its files are removed: fields are dropped in this order.
     _table: Arc<dyn Table>,
     _copy: TempDir,
@@ -52,12 +53,14 @@ impl StoppedNode {
         for (group, replica) in replicas {
             views.insert(group, replica.replay()?);
         }
-        Ok(Self { data_dir, positions, newest_entry, views, _table: table, _copy: copy })
+        let ReadOnlyDataDir { path, chunk_cluster, node, .. } = &data_dir;
+        let chunks = StoredChunks::open(vault.clone(), &path.join("chunks"), *chunk_cluster, *node)
+            .map_err(RecoveryError::data)?;
+        Ok(Self { data_dir, positions, newest_entry, views, chunks, _table: table, _copy: copy })
     }
 
     pub(crate) fn chunks(&self) -> StoredChunks {
-        let ReadOnlyDataDir { path, vault, chunk_cluster, node, .. } = &self.data_dir;
-        StoredChunks::new(vault.clone(), path.join("chunks"), *chunk_cluster, *node)
+        self.chunks.clone()
     }
 }
 

@@ -11,7 +11,7 @@
 //! groups/                  its Raft groups, here or at nodes that have a replica
 //! master.rs                the way to the root's leader, which places, seals, repairs and collects
 //! host.rs                  the core's exits: clock, calls, commands
-//! chunk/                   replicas on each node's disk, appends, fences
+//! chunk/                   replicas on each node's disks, appends, fences
 //! ```
 //!
 //! These are drivers: what they decide is in `onefold-files-core`.
@@ -70,16 +70,17 @@ use onefold_files_core::namespace;
 
 pub use api::{
     AppendRequest, Appended, Attributes, BucketInfo, ByteStream, Condition, CopyOptions,
-    CreateOptions, ErrorKind, FileInfo, FilePath, FileReader, FileSystem, FileWriter, FilesError,
-    FilesMetrics, FinishOptions, HeaderChanges, ListEntry, ListPage, ListRequest,
-    NamespaceGroupInfo, NativeFiles, PartInfo, PartPage, PlacedBucket, Quota, RangeSource,
-    RecordPage, Removal, RemoveCondition, RemoveTarget, Removed, RemovedInfo, Request, Response,
-    Scrub, ServerUsage, Setting, Split, SplitPage, SplitRequest, Totals, UploadInfo, UploadPage,
-    Usage, VERSION_HEADER, Version, VersionEntry, VersionPage, VersionedFiles, Versioning,
-    VersionsRequest, WriteTarget, image, import, limits, lock, validate_bucket_name, validate_key,
+    CreateOptions, DiskInfo, DiskState, ErrorKind, FileInfo, FilePath, FileReader, FileSystem,
+    FileWriter, FilesError, FilesMetrics, FinishOptions, HeaderChanges, ListEntry, ListPage,
+    ListRequest, NamespaceGroupInfo, NativeFiles, PartInfo, PartPage, PlacedBucket, Quota,
+    RangeSource, RecordPage, Removal, RemoveCondition, RemoveTarget, Removed, RemovedInfo, Request,
+    Response, Scrub, ServerUsage, Setting, Split, SplitPage, SplitRequest, Totals, UploadInfo,
+    UploadPage, Usage, VERSION_HEADER, Version, VersionEntry, VersionPage, VersionedFiles,
+    Versioning, VersionsRequest, WriteTarget, image, import, limits, lock, validate_bucket_name,
+    validate_key,
 };
 #[cfg(feature = "node")]
-pub use chunk::{ChunkError, StoreError, StoredChunks};
+pub use chunk::{ChunkError, Disks, StoreError, StoredChunks};
 #[cfg(feature = "node")]
 pub use commands::IsUpgraded;
 pub use content::{Content, Extent};

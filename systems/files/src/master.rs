@@ -11,7 +11,9 @@ use onefold_files_core::host::Host;
 use onefold_files_core::master::{Grant, Master};
 use onefold_files_core::router::Groups;
 use onefold_files_core::write::Allocator;
-use onefold_transport::{LeaderSearch, Method, Peers, RemoteCode, RemoteError, Router, methods};
+use onefold_transport::{
+    Class, LeaderSearch, Method, Peers, RemoteCode, RemoteError, Router, methods,
+};
 use onefold_types::{ChunkId, NodeId, Timestamp};
 
 use crate::api::{FilesError, FilesMetrics, NamespaceGroupInfo, Usage};
@@ -27,6 +29,8 @@ const SCRUB_TIMEOUT: Duration = Duration::from_secs(3);
 
 methods! {
     /// Chunkserver to leader, about every second. The answer is the leader's term.
+    /// The body is the number of its disks that take new chunks, 32 bits little-endian; 0.2.0 sends none, and
+    /// ignores it.
     144 pub(crate) Heartbeat "files.heartbeat" HeartbeatRequest => u64, Peer on Cluster;
     /// Writer's node to leader: a new chunk, please.
     145 pub(crate) Allocate "files.allocate" NodeId => Result<Grant, FilesError>, Peer on Cluster;
@@ -125,7 +129,7 @@ impl Leader {
         FilesMetrics {
             replicas,
             replica_bytes,
-            replicas_damaged: store.damaged(usize::MAX).len() as u64,
+            replicas_damaged: store.damaged(),
             copied_bytes: self.host.0.chunks.copied_bytes(),
             scrub_began_s: scrub.began.0 / 1000,
             scrub_verified_bytes: scrub.verified_bytes,
@@ -149,13 +153,17 @@ impl Leader {
                 _ = ticks.tick() => {}
                 Ok(()) = leadership.changed() => reporter = Reporter::default(),
             }
-            let (free_bytes, writing) = (chunks.free_bytes().await, writing());
-            let nodes = self.host.hosts().len();
-            let mut request =
-                reporter.report(&chunks.store().replicas(), nodes, free_bytes, writing);
+            let (nodes, writing) = (self.host.hosts().len(), writing());
+            let (mut request, disks) = {
+                let replicas = chunks.store().replicas();
+                (
+                    reporter.report(&replicas, nodes, replicas.free_bytes(), writing),
+                    replicas.writable_disks(),
+                )
+            };
             (request.served, request.scrub) = (chunks.served(), self.scrubber.progress());
             let sent = Instant::now();
-            match self.heartbeat(request).await {
+            match self.heartbeat(request, disks).await {
                 Ok(term) => {
                     chunks.renew_lease(sent, term);
                     if reporter.heard(term) {
@@ -168,21 +176,28 @@ impl Leader {
     }
 
     /// Sends a heartbeat once, and gives the leader's term; the next one comes soon.
-    async fn heartbeat(&self, request: HeartbeatRequest) -> Result<u64, FilesError> {
+    async fn heartbeat(&self, request: HeartbeatRequest, disks: u32) -> Result<u64, FilesError> {
         if self.master.term().is_ok() {
+            self.master.set_disks(request.node, disks);
             return self.master.heartbeat(request);
         }
         let unavailable = |reason: String| FilesError::Unavailable { reason };
         let leader = self.host.0.commands.root().leadership().borrow().leader;
         let leader = leader.ok_or_else(|| unavailable("the namespace has no leader".to_owned()))?;
-        let heard = self.peers.ask::<Heartbeat>(leader, &request, Reporter::TIMEOUT).await;
-        heard.map_err(|error| unavailable(error.to_string()))
+        let body = Bytes::copy_from_slice(&disks.to_le_bytes());
+        let heard = self
+            .peers
+            .call::<Heartbeat>(leader, Class::Call, &request, body, Reporter::TIMEOUT)
+            .await;
+        heard.map(|(term, _)| term).map_err(|error| unavailable(error.to_string()))
     }
 
     /// Enters the leader's methods into the node's router.
     pub(crate) fn register(&self, router: &mut Router) {
         let master = self.master.clone();
-        router.node_call::<Heartbeat, _, _>(move |_, request, _| {
+        router.node_call::<Heartbeat, _, _>(move |_, request, body| {
+            master
+                .set_disks(request.node, body.first_chunk().copied().map_or(1, u32::from_le_bytes));
             let answer = master.heartbeat(request);
             async move { leader_only(answer).map(|term| (term, Bytes::new())) }
         });

@@ -99,12 +99,29 @@ pub struct Sandbox {
     mode: Mode,
     /// What the kernel lacks, once that was tried.
     lack: OnceLock<Option<String>>,
+    disks: DiskFolders,
+}
+
+struct DiskFolders(Box<dyn Fn() -> Vec<PathBuf> + Send + Sync>);
+
+impl std::fmt::Debug for DiskFolders {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0().fmt(f)
+    }
 }
 
 impl Sandbox {
     /// Sandboxes as chosen, and else of the `usual` mode.
     pub fn new(config: Config, usual: Mode) -> Self {
-        Self { mode: config.mode.unwrap_or(usual), config, lack: OnceLock::new() }
+        let disks = DiskFolders(Box::new(Vec::new));
+        Self { mode: config.mode.unwrap_or(usual), config, lack: OnceLock::new(), disks }
+    }
+
+    /// Also hides the folders that `disks` names when a sandbox is made. They are not looked into, since
+    /// their disks may hang, so they should be absolute and without links.
+    #[must_use]
+    pub fn hiding_disks(self, disks: impl Fn() -> Vec<PathBuf> + Send + Sync + 'static) -> Self {
+        Self { disks: DiskFolders(Box::new(disks)), ..self }
     }
 
     /// The most that a job may ask for.
@@ -138,7 +155,7 @@ impl Sandbox {
         if self.mode == Mode::Off {
             return without("this node has --job-sandbox off");
         }
-        let plan = Plan::new(&self.config, self.mode, job)?;
+        let plan = Plan::new(&self.config, self.mode, self.disks.0(), job)?;
         match self.lack.get_or_init(|| self.probe(&plan)) {
             None => Ok(Some(plan)),
             Some(lack) if self.mode == Mode::Relaxed => without(lack),

@@ -83,17 +83,25 @@ pub(crate) struct Plan {
     pub(crate) shared: PathBuf,
     pub(crate) shown: Vec<PathBuf>,
     pub(crate) hidden: Vec<PathBuf>,
+    /// Hidden too, without being looked at.
+    pub(crate) disks: Vec<PathBuf>,
     pub(crate) limits: Limits,
     /// Files by which a process enters the cgroups that hold the limits.
     pub(crate) cgroups: Vec<PathBuf>,
 }
 
 impl Plan {
-    pub(crate) fn new(config: &Config, mode: Mode, job: &Job<'_>) -> Result<Self, String> {
+    pub(crate) fn new(
+        config: &Config,
+        mode: Mode,
+        disks: Vec<PathBuf>,
+        job: &Job<'_>,
+    ) -> Result<Self, String> {
         let asked = job.demands;
+        let has_disk = |folder: &PathBuf| disks.iter().any(|disk| disk.starts_with(folder));
         let neighbours = config.neighbours.iter().flat_map(|(parent, mark)| {
             let entries = parent.read_dir().into_iter().flatten().flatten();
-            entries.map(|it| it.path()).filter(move |it| it.join(mark).exists())
+            entries.map(|it| it.path()).filter(move |it| !has_disk(it) && it.join(mark).exists())
         });
         let hidden = config.hidden.iter().cloned().chain(neighbours);
         Ok(Self {
@@ -103,6 +111,7 @@ impl Plan {
             shared: job.shared.to_owned(),
             shown: config.shown.iter().cloned().chain([crate::program()]).collect(),
             hidden: hidden.filter_map(|it| it.canonicalize().ok()).collect(),
+            disks,
             limits: config.limits.grant(asked)?,
             cgroups: Vec::new(),
         })

@@ -21,7 +21,7 @@ const SYNCS_PER_SLOW_ONE: u64 = 100;
 /// What a disk without a cache that survives the power takes.
 const SYNC_MEAN_MS_MAX: f64 = 20.0;
 
-const FREE_PERCENT_MIN: u64 = 10;
+pub(super) const FREE_PERCENT_MIN: u64 = 10;
 /// A disk that is full within this time is named now.
 const FULL_WITHIN: Duration = Duration::from_secs(12 * 3600);
 

@@ -10,6 +10,7 @@
 
 mod backups;
 mod cluster;
+mod disks;
 mod facts;
 mod machines;
 mod status;
@@ -24,6 +25,7 @@ use std::fmt;
 use onefold_types::NodeId;
 use serde::Serialize;
 
+pub use disks::judge_disks;
 pub use facts::{
     Certificate, ClosedPort, Disk, Examined, Facts, GetBriefFacts, GetFacts, GetHealth,
     GetSupportBundle, Health, Machine, OpenFiles, SupportBundle, Syncs, Visitor,
@@ -87,7 +89,7 @@ pub enum Check {
     Replicas,
     /// On disks and within quotas.
     Space,
-    /// How long syncs take.
+    /// Whether disks are in service, and how long syncs take.
     Disk,
     /// How far they are apart.
     Clock,

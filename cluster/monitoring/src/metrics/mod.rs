@@ -4,6 +4,7 @@
 //! change. `docs/metrics.md` lists them all, and a test keeps that list true.
 
 mod backup;
+mod disks;
 mod files;
 mod kv;
 mod log;
@@ -23,7 +24,7 @@ use std::sync::Arc;
 use onefold_admin::doctor::Disk;
 use onefold_admin::{BackupSchedule, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport};
 use onefold_backup::scheduler::Scheduler;
-use onefold_files::{FilesDurations, FilesMetrics};
+use onefold_files::{DiskInfo, FilesDurations, FilesMetrics};
 use onefold_log::LogStatus;
 use onefold_membership::placement::{LocalNode, Placement};
 use onefold_metrics::{Scrape, process};
@@ -84,6 +85,7 @@ impl Metrics {
             names: self.local.keyspace_names(),
             keyspaces: self.local.keyspace_usage(),
             files: files.metrics(),
+            chunk_disks: self.local.disks.list(),
             file_durations: files.durations(),
             s3: Arc::clone(&self.s3),
             services: services.as_ref().map(ServicesNode::running).unwrap_or_default(),
@@ -119,6 +121,7 @@ struct Reading {
     /// The usage of the keyspaces on this node, the cluster's own included.
     keyspaces: Vec<KeyspaceUsage>,
     files: FilesMetrics,
+    chunk_disks: Vec<DiskInfo>,
     file_durations: FilesDurations,
     s3: Arc<Traffic>,
     /// The services that this node is the primary of.
@@ -170,6 +173,7 @@ fn collect(reading: &Reading) -> Scrape {
     replica::collect(scope, &reading.host, &reading.groups, &reading.names);
     kv::collect(scope, &reading.keyspaces, &reading.names);
     files::collect(scope, &reading.files, &reading.file_durations);
+    disks::collect(scope, &reading.chunk_disks);
     s3::collect(scope, &reading.s3);
     services::collect(scope, &reading.services, reading.compilations);
     services::collect_requests(scope, &reading.service_durations);

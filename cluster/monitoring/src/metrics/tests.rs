@@ -70,6 +70,7 @@ fn reading() -> Reading {
         disk: Some(Disk { size_bytes: 8, free_bytes: 7 }),
         log: LogStatus { bytes: 4096, is_poisoned: true, ..LogStatus::default() },
         table_bytes: 2,
+        chunk_disks: vec![DiskInfo::default()],
         host,
         groups,
         names: [(GroupId(78), "team-a".to_owned())].into(),

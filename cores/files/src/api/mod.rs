@@ -1,6 +1,7 @@
 //! What users of files name, ask for and are told: plain values.
 
 pub mod content;
+mod disks;
 mod error;
 mod groups;
 pub mod image;
@@ -12,6 +13,7 @@ mod metrics;
 mod path;
 mod versions;
 
+pub use disks::{DiskInfo, DiskState};
 pub use error::{ErrorKind, FilesError};
 pub use groups::{NamespaceGroupInfo, PlacedBucket};
 pub use info::{

@@ -131,6 +131,11 @@ impl From<ChunkError> for FilesError {
 }
 
 impl ChunkError {
+    /// What becomes of the work of a disk that is taken out of service.
+    pub fn disk_lost(chunk: ChunkId, node: NodeId) -> Self {
+        Self::Io { chunk, node, reason: "its disk is out of service".to_string() }
+    }
+
     /// Of the errors of two replicas, the one to act on: damage can be worked around, and says more
     /// than that another replica is missing.
     pub(crate) fn or(self, later: Self) -> Self {

@@ -1,9 +1,14 @@
 //! The room that chunks leave on a disk. It belongs to the node's log and table, without which the
 //! node stops: a full disk shall keep new data away, and nothing else.
 
+use onefold_types::limits::CHUNK_BYTES_MAX;
+
 /// Bytes that chunks leave free. The leader places no chunks from twice as much on, but those that
 /// are open may still grow.
 const LEFT_BYTES: u64 = 256 << 20;
+
+/// With no more than this free, a disk gets a new chunk only if no other one can.
+const SCARCE_BYTES: u64 = 2 * LEFT_BYTES;
 
 /// What chunks may still take, as far as is known: what was free when somebody looked, less what they
 /// took since.
@@ -28,9 +33,32 @@ impl FreeSpace {
     /// Takes room for a chunk's bytes; says whether there is as much.
     #[must_use]
     pub(super) fn take(&mut self, bytes: u64) -> bool {
-        let rest = self.free_bytes.checked_sub(bytes).filter(|rest| *rest >= LEFT_BYTES);
-        self.free_bytes = rest.unwrap_or(self.free_bytes);
-        rest.is_some()
+        let has_room = self.has(bytes);
+        if has_room {
+            self.free_bytes -= bytes;
+        }
+        has_room
+    }
+
+    pub(super) fn has(&self, bytes: u64) -> bool {
+        self.free_bytes.saturating_sub(bytes) >= LEFT_BYTES
+    }
+
+    pub(super) fn is_scarce(&self) -> bool {
+        self.free_bytes <= SCARCE_BYTES
+    }
+
+    /// What is free, in whole chunks.
+    pub(super) fn chunks(&self) -> u64 {
+        self.free_bytes / CHUNK_BYTES_MAX
+    }
+
+    /// The free bytes of several disks. The leader sets one reserve aside for a node, so those of the
+    /// other disks are left out: a dozen full ones must not add up to room.
+    pub(super) fn sum<'a>(disks: impl Iterator<Item = &'a Self> + Clone) -> u64 {
+        let free = disks.map(|disk| disk.free_bytes);
+        let reserve = free.clone().max().unwrap_or(0).min(SCARCE_BYTES);
+        free.map(|bytes| bytes.saturating_sub(SCARCE_BYTES)).fold(reserve, u64::saturating_add)
     }
 }
 

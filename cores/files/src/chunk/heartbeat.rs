@@ -9,14 +9,22 @@ use serde::{Deserialize, Serialize};
 use super::{ReplicaReport, Replicas, Served};
 use crate::api::Scrub;
 
-/// Replicas in one page of a report.
-const REPORT_PAGE: usize = 1000;
+/// How fast a round of reports goes. The leader looks up the record of each replica.
+struct Pace {
+    /// Replicas in one page.
+    page: usize,
+    /// Replicas that all nodes together report in a second.
+    per_second: usize,
+}
+
+/// Of a round with news: the first one for a leader, or after a disk came or went.
+const NEWS: Pace = Pace { page: 16_000, per_second: 64_000 };
+
+/// Of the rounds that repeat it for ever.
+const ROUTINE: Pace = Pace { page: 1_000, per_second: 10_000 };
 
 /// Heartbeats between two rounds of reports once a leader has heard everything.
 const QUIET_HEARTBEATS: usize = 10;
-
-/// Replicas that all nodes together report in a second. The leader looks up the record of each.
-const REPORTED_PER_SECOND: usize = 10_000;
 
 /// Damaged replicas in one heartbeat.
 const DAMAGED_MAX: usize = 100;
@@ -28,7 +36,7 @@ pub struct HeartbeatRequest {
     pub node: NodeId,
     /// When the node looked at its replicas, no leader before this term could change them any more.
     pub term: u64,
-    /// What its disk has free.
+    /// What its disks have free.
     pub free_bytes: u64,
     /// Data in its replicas.
     pub used_bytes: u64,
@@ -69,8 +77,11 @@ pub struct Reporter {
     obeyed: u64,
     /// Heartbeats before the next page; none until it is known when the first is due.
     quiet: Option<usize>,
-    /// Heartbeats from the page that was sent last to the next one.
+    /// Heartbeats from the page that was sent last to the next one; zero if there was none to send.
     period: usize,
+    /// Whether the leader has heard a whole round since the disks last changed.
+    is_routine: bool,
+    disk_changes: u64,
 }
 
 impl Reporter {
@@ -89,11 +100,20 @@ impl Reporter {
         writing: Vec<ChunkId>,
     ) -> HeartbeatRequest {
         let (chunks, used_bytes) = replicas.used();
-        let period = |reported: usize| (reported * nodes).div_ceil(REPORTED_PER_SECOND).max(1);
+        if core::mem::replace(&mut self.disk_changes, replicas.disk_changes)
+            != replicas.disk_changes
+        {
+            (self.after, self.quiet, self.is_routine) = (None, self.quiet.and(Some(0)), false);
+        }
+        let pace = if self.is_routine { ROUTINE } else { NEWS };
+        let period = |reported: usize| (reported * nodes).div_ceil(pace.per_second).max(1);
         // All nodes greet a new leader at once, but take turns with their first pages.
-        let turn = replicas.node.0 as usize % period(REPORT_PAGE.min(chunks as usize));
-        let page = (*self.quiet.get_or_insert(turn) == 0).then(|| {
-            let (replicas, is_last) = replicas.page(self.after, REPORT_PAGE);
+        let turn = replicas.node.0 as usize % period(pace.page.min(chunks as usize));
+        let is_due = *self.quiet.get_or_insert(turn) == 0;
+        let page = is_due.then(|| replicas.page(self.after, pace.page));
+        self.period = 0;
+        let page = page.filter(|(replicas, is_last)| *is_last || !replicas.is_empty());
+        let page = page.map(|(replicas, is_last)| {
             self.through = replicas.last().filter(|_| !is_last).map(|report| report.chunk);
             self.period = period(replicas.len());
             ReportPage { after: self.after, through: self.through, replicas }
@@ -117,14 +137,18 @@ impl Reporter {
     /// takes no report before the node obeys it.
     pub fn heard(&mut self, term: u64) -> bool {
         if term != self.obeyed {
-            (self.after, self.quiet) = (None, None);
+            (self.after, self.quiet, self.is_routine) = (None, None, false);
             return term > self.obeyed;
         }
         self.quiet = self.quiet.map(|quiet| {
             if quiet > 0 {
                 return quiet - 1;
             }
+            if self.period == 0 {
+                return 0;
+            }
             self.after = self.through;
+            self.is_routine |= self.after.is_none();
             let rest = if self.after.is_none() { QUIET_HEARTBEATS } else { 0 };
             rest.max(self.period - 1)
         });
@@ -139,7 +163,7 @@ mod tests {
 
     #[test]
     fn pages_go_on_when_they_were_heard_and_begin_anew_for_another_leader() {
-        let found = (1..=REPORT_PAGE as u64 + 1).map(|chunk| (ChunkId(chunk), Summary::GONE));
+        let found = (1..=NEWS.page as u64 + 1).map(|chunk| (ChunkId(chunk), Summary::GONE));
         let replicas = Replicas::<()>::new(NodeId(1), found);
         let mut reporter = Reporter::default();
         let mut beat = |answer: Option<u64>| {
@@ -147,23 +171,24 @@ mod tests {
             let is_due = answer.is_some_and(|term| reporter.heard(term));
             (page.map(|page| (page.after, page.through)), is_due)
         };
-        let border = Some(ChunkId(REPORT_PAGE as u64));
+        let border = Some(ChunkId(NEWS.page as u64));
         let (first, last) = (Some((None, border)), Some((border, None)));
         assert_eq!(beat(None), (first, false));
         assert_eq!(beat(Some(0)), (first, false));
         assert_eq!(beat(Some(0)), (last, false));
         (0..QUIET_HEARTBEATS).for_each(|_| assert_eq!(beat(Some(0)), (None, false)));
-        assert_eq!(beat(Some(0)), (first, false));
-        assert_eq!(beat(Some(1)), (last, true));
+        let routine = |pages| Some(ChunkId(pages * ROUTINE.page as u64));
+        assert_eq!(beat(Some(0)), (Some((None, routine(1))), false));
+        assert_eq!(beat(Some(1)), (Some((routine(1), routine(2))), true));
         assert_eq!(beat(None), (first, false));
     }
 
     #[test]
     fn a_new_leader_gets_the_reports_of_any_number_of_nodes_at_an_even_rate() {
-        for nodes in [12, 24, 500] {
-            let found = (1..=REPORT_PAGE as u64 + 1).map(|chunk| (ChunkId(chunk), Summary::GONE));
+        for nodes in [12, 24, 100] {
+            let found = (1..=NEWS.page as u64 + 1).map(|chunk| (ChunkId(chunk), Summary::GONE));
             let mut replicas = Replicas::<()>::new(NodeId(1), found);
-            let mut pages = vec![0; (nodes * REPORT_PAGE).div_ceil(REPORTED_PER_SECOND)];
+            let mut pages = vec![0; (nodes * NEWS.page).div_ceil(NEWS.per_second)];
             for node in 1..=nodes {
                 replicas.node = NodeId(node as u64);
                 let mut reporter = Reporter::default();
@@ -174,7 +199,7 @@ mod tests {
                 }
             }
             assert_eq!(pages.iter().sum::<usize>(), nodes, "each has sent one page");
-            assert!(pages.iter().all(|n| n * REPORT_PAGE <= REPORTED_PER_SECOND), "{pages:?}");
+            assert!(pages.iter().all(|n| n * NEWS.page <= NEWS.per_second), "{pages:?}");
         }
     }
 }

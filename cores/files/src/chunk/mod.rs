@@ -13,7 +13,11 @@
 //! where a chunk ends, is the namespace's decision; a replica only obeys the highest version.
 
 mod appends;
+mod copies;
 mod demand;
+mod disk;
+mod disks;
+mod drain;
 mod error;
 mod fetch;
 mod format;
@@ -26,8 +30,11 @@ mod replica;
 mod replicas;
 mod request;
 mod throttle;
+mod watchdog;
 
 pub use demand::{Demand, Served};
+pub use disk::{DiskId, DiskUsage};
+pub use disks::DiskEvent;
 pub use error::ChunkError;
 pub(crate) use fetch::around_damage;
 pub use fetch::fetch;
@@ -43,3 +50,4 @@ pub use request::{
     SealRequest, WriteRequest,
 };
 pub use throttle::Throttle;
+pub use watchdog::Watchdog;

@@ -21,7 +21,9 @@ use serde::{Deserialize, Serialize};
 
 use super::appends::{Appends, Refusal};
 use super::error::ChunkError;
-use super::request::Order;
+
+/// Why a replica is not open.
+pub(super) const TAKES_NO_APPENDS: &str = "it is sealed, or the node was restarted";
 
 /// What a replica has, for reports and decisions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +42,11 @@ impl Summary {
     /// Of a replica without anything in it that could be used.
     pub const GONE: Self =
         Self { version: ChunkVersion::ZERO, length: 0, sealed: false, damaged: true };
+
+    pub(super) fn report(self, chunk: ChunkId) -> ReplicaReport {
+        let Self { version, length, sealed, damaged } = self;
+        ReplicaReport { chunk, version, length, sealed, damaged }
+    }
 }
 
 /// One replica in a report to the leader.
@@ -139,7 +146,6 @@ pub(super) struct Replica<W> {
     /// Who else gets each append; `None` if another node is the primary.
     secondaries: Option<Vec<NodeId>>,
     orders: VecDeque<(Operation, Option<W>)>,
-    last_order: Order,
     running: Option<Running<W>>,
 }
 
@@ -159,7 +165,6 @@ impl<W> Replica<W> {
             appends: None,
             secondaries: None,
             orders: VecDeque::new(),
-            last_order: Order::default(),
             running: None,
         }
     }
@@ -194,29 +199,35 @@ impl<W> Replica<W> {
     /// that is being removed: neither is a replica that could be counted.
     pub(super) fn report_entry(&self) -> Option<ReplicaReport> {
         let is_here = self.exists || self.appends.is_some();
-        (is_here && !self.is_going()).then(|| self.report())
+        (is_here && !self.awaits(&Operation::Delete)).then(|| self.report())
     }
 
-    fn is_going(&self) -> bool {
-        let is_running = matches!(self.running, Some(Running::Order(Operation::Delete, _)));
-        is_running || self.orders.iter().any(|(order, _)| *order == Operation::Delete)
+    fn awaits(&self, operation: &Operation) -> bool {
+        let is_running = matches!(&self.running, Some(Running::Order(it, _)) if it == operation);
+        is_running || self.orders.iter().any(|(order, _)| order == operation)
+    }
+
+    pub(super) fn is_being_installed(&self) -> bool {
+        self.awaits(&Operation::Install)
+    }
+
+    /// Whether its file is being changed, or is about to be.
+    pub(super) fn is_busy(&self) -> bool {
+        self.running.is_some() || !self.orders.is_empty()
+    }
+
+    /// Whether its summary says all about it.
+    pub(super) fn is_at_rest(&self) -> bool {
+        self.appends.is_none() && !self.is_busy()
     }
 
     fn report(&self) -> ReplicaReport {
-        let Summary { version, length, sealed, damaged } = self.summary;
-        ReplicaReport { chunk: self.chunk, version, length, sealed, damaged }
+        self.summary.report(self.chunk)
     }
 
-    /// Notes an order of a leader; says whether no later one came before it.
-    pub(super) fn ordered(&mut self, order: Order) -> bool {
-        let is_last = order >= self.last_order;
-        self.last_order = order.max(self.last_order);
-        is_last
-    }
-
-    /// A checksum does not match; says whether that is new.
-    pub(super) fn damage(&mut self) -> bool {
-        !core::mem::replace(&mut self.summary.damaged, true)
+    /// A checksum does not match.
+    pub(super) fn damage(&mut self) {
+        self.summary.damaged = true;
     }
 
     fn not_writable(&self, reason: &str) -> ChunkError {
@@ -226,7 +237,7 @@ impl<W> Replica<W> {
 
     /// The appends, while the replica may take some.
     fn appends(&mut self) -> Result<&mut Appends<W>, ChunkError> {
-        let closed = self.not_writable("it is sealed, or the node was restarted");
+        let closed = self.not_writable(TAKES_NO_APPENDS);
         self.appends.as_deref_mut().ok_or(closed)
     }
 
@@ -344,7 +355,8 @@ impl<W> Replica<W> {
             (Running::Order(operation, to), _) => (operation, to),
         };
         match (&operation, &result) {
-            (Operation::Create { .. } | Operation::Install, Ok(_)) => self.exists = true,
+            (Operation::Create { .. }, Ok(_)) => self.exists = true,
+            (Operation::Install, Ok(_)) => (self.exists, self.appends) = (true, None),
             (Operation::Seal { .. }, Ok(_)) => self.appends = None,
             (Operation::Delete, Ok(_)) => self.exists = false,
             _ => {}
@@ -356,12 +368,15 @@ impl<W> Replica<W> {
         to.map(|to| (to, answer)).into_iter().collect()
     }
 
-    /// Tells everybody who still waits that there is no such replica.
-    pub(super) fn abandon(self) -> Answers<W> {
-        let missing = ChunkError::NotFound { chunk: self.chunk, node: self.node };
+    /// Tells everybody who still waits why the replica is gone.
+    pub(super) fn abandon(self, error: &ChunkError) -> Answers<W> {
         let appends = self.appends.map(|mut appends| appends.close("it is gone"));
-        let waiting = self.orders.into_iter().filter_map(|(_, to)| to);
+        let running = match self.running {
+            Some(Running::Order(_, to)) => to,
+            Some(Running::Append) | None => None,
+        };
+        let waiting = running.into_iter().chain(self.orders.into_iter().filter_map(|(_, to)| to));
         let waiting = waiting.chain(appends.into_iter().flatten());
-        waiting.map(|to| (to, Err(missing.clone()))).collect()
+        waiting.map(|to| (to, Err(error.clone()))).collect()
     }
 }

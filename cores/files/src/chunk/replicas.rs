@@ -7,26 +7,29 @@
 //! ```
 //!
 //! What the driver owes: it carries out every output, and steps the result of each [`Output::Persist`]
-//! and of each call of an [`Output::Forward`]. After a restart it begins anew with what the disk has.
+//! and of each call of an [`Output::Forward`]. After a restart it begins anew with what the disks have.
 
 use alloc::borrow::ToOwned;
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use onefold_types::{ChunkId, NodeId};
 
+use super::copies::{Copying, Purpose};
+use super::disk::{Disk, DiskId, reply};
+use super::disks::DiskEvent;
 use super::error::ChunkError;
-use super::free_space::FreeSpace;
 use super::primary::Lease;
-use super::replica::{Answer, Answers, Operation, Replica, ReplicaReport, Summary};
+use super::replica::{Answer, Operation, Replica, ReplicaReport, Summary, TAKES_NO_APPENDS};
 use super::request::{
     CopyRequest, CreateRequest, DeleteRequest, FenceRequest, Order, Request, SealRequest,
     WriteRequest,
 };
 
-/// Copies that a node makes at once.
-const COPIES_MAX: usize = 4;
+/// Most requests that wait for a header to be read.
+const STATS_MAX: usize = 4_096;
 
 /// Most chunks whose creation would come too late and that are remembered. It is late by seconds.
 const OVERTAKEN_MAX: usize = 10_000;
@@ -56,6 +59,8 @@ pub enum Input<W> {
     },
     /// The disk has done what it was asked to, or failed.
     Persisted {
+        /// The disk; nothing counts of one that was lost since.
+        disk: DiskId,
         /// The chunk.
         chunk: ChunkId,
         /// What the replica has then.
@@ -63,11 +68,8 @@ pub enum Input<W> {
     },
     /// A read found a checksum that does not match.
     Damaged(ChunkId),
-    /// Somebody has looked how much room the disk has.
-    Free {
-        /// Bytes that are free.
-        bytes: u64,
-    },
+    /// Something has happened to a disk.
+    Disk(DiskId, DiskEvent),
     /// A leader has answered a heartbeat that was sent at this time.
     LeaseRenewed {
         /// On the clock of [`Replicas::step`].
@@ -82,6 +84,8 @@ pub enum Input<W> {
 pub enum Output<W> {
     /// Do this to the replica's file. The disk is asked for one thing at a time for each replica.
     Persist {
+        /// Where the file is.
+        disk: DiskId,
         /// The chunk.
         chunk: ChunkId,
         /// What to do.
@@ -96,8 +100,17 @@ pub enum Output<W> {
         /// The piece.
         bytes: Bytes,
     },
-    /// Make a copy beside the replicas, every block of it verified.
+    /// Make a copy beside the replicas of [a disk](Replicas::disk_of_copy), every block of it verified.
     Copy(CopyRequest),
+    /// The same from the node's own replica, which is on a disk that drains.
+    Move(ReplicaReport),
+    /// Read the headers of these files, and step them as [`DiskEvent::Loaded`].
+    Load {
+        /// Where they are.
+        disk: DiskId,
+        /// Their chunks.
+        chunks: Vec<ChunkId>,
+    },
     /// Tell who waits.
     Reply(W, Result<Answer, ChunkError>),
 }
@@ -108,36 +121,44 @@ pub struct Replicas<W> {
     /// The newest leader's term: older leaders' orders are refused.
     term: u64,
     pub(super) lease: Lease,
-    replicas: BTreeMap<ChunkId, Replica<W>>,
-    copying: BTreeMap<ChunkId, (Order, W)>,
+    /// Those that are in service.
+    pub(super) disks: BTreeMap<DiskId, Disk<W>>,
+    /// Those that have yet to be listed after the start.
+    pub(super) expected: BTreeSet<DiskId>,
+    /// Rises when earlier reports become wrong about a whole disk.
+    pub(super) disk_changes: u64,
+    pub(super) copying: BTreeMap<ChunkId, Copying<W>>,
+    /// Who waits for a header to be read.
+    pub(super) stats: Vec<(ChunkId, W)>,
+    /// The number of the latest order of this term about each replica.
+    last_orders: BTreeMap<ChunkId, u64>,
     /// Chunks that were fenced or removed while there was no replica. An order to create one that
     /// arrives after that would make one that nobody has fenced.
     overtaken: BTreeSet<ChunkId>,
-    /// Replicas that the leader should replace.
-    damaged: BTreeSet<ChunkId>,
-    used_bytes: u64,
-    free_space: FreeSpace,
 }
 
 impl<W> Replicas<W> {
-    /// The replicas that were found on a node's disk.
-    pub fn new(node: NodeId, found: impl IntoIterator<Item = (ChunkId, Summary)>) -> Self {
-        let mut replicas = Self {
+    /// A node whose disks have yet to be [listed](DiskEvent::Listed).
+    pub fn without_disks(node: NodeId) -> Self {
+        Self {
             node,
             term: 0,
             lease: Lease::default(),
-            replicas: BTreeMap::new(),
+            disks: BTreeMap::new(),
+            expected: BTreeSet::new(),
+            disk_changes: 0,
             copying: BTreeMap::new(),
+            stats: Vec::new(),
+            last_orders: BTreeMap::new(),
             overtaken: BTreeSet::new(),
-            damaged: BTreeSet::new(),
-            used_bytes: 0,
-            free_space: FreeSpace::default(),
-        };
-        for (chunk, summary) in found {
-            replicas.replicas.insert(chunk, Replica::found(chunk, node, summary));
-            replicas.count(chunk, 0);
         }
-        replicas
+    }
+
+    /// A node with the one disk [`DiskId::FIRST`], on which these replicas were found.
+    pub fn new(node: NodeId, found: impl IntoIterator<Item = (ChunkId, Summary)>) -> Self {
+        let mut disk = Disk::listed(DiskId::FIRST, node, Vec::new());
+        found.into_iter().for_each(|(chunk, summary)| disk.record(chunk, summary, false));
+        Self { disks: [(disk.id, disk)].into(), ..Self::without_disks(node) }
     }
 
     /// Processes an input. `now_ms` is a clock that never goes back, the one that lease renewals
@@ -151,21 +172,16 @@ impl<W> Replicas<W> {
                     reply(replica.forwarded(offset, node, result), &mut outputs);
                 }
             }
-            Input::Copied { chunk, result } => {
-                let (order, to) = self.copying.remove(&chunk).expect("a copy was asked for");
-                match result {
-                    Ok(()) => {
-                        let node = self.node;
-                        let awaited = || Replica::awaited(chunk, node);
-                        self.replicas.entry(chunk).or_insert_with(awaited).ordered(order);
-                        self.ask(chunk, Operation::Install, Some(to), &mut outputs);
-                    }
-                    Err(error) => outputs.push(Output::Reply(to, Err(error))),
+            Input::Copied { chunk, result } => self.copied(chunk, result, &mut outputs),
+            Input::Persisted { disk, chunk, result } => {
+                self.persisted(disk, chunk, result, &mut outputs)
+            }
+            Input::Damaged(chunk) => {
+                if let Some(disk) = self.disk_of(chunk) {
+                    self.disk(disk).damage(chunk, &mut outputs);
                 }
             }
-            Input::Persisted { chunk, result } => self.persisted(chunk, result, &mut outputs),
-            Input::Damaged(chunk) => self.damaged(chunk, &mut outputs),
-            Input::Free { bytes } => self.free_space.seen(bytes),
+            Input::Disk(disk, event) => self.disk_event(disk, event, &mut outputs),
             Input::LeaseRenewed { sent_ms, term } => {
                 // An older leader's answer that comes late changes nothing.
                 if self.adopt_term(term).is_ok() {
@@ -177,6 +193,9 @@ impl<W> Replicas<W> {
     }
 
     fn request(&mut self, now_ms: u64, request: Request, to: W, outputs: &mut Vec<Output<W>>) {
+        if self.is_unread(request.chunk()) {
+            return self.load_for(&request, to, outputs);
+        }
         match request {
             Request::Append(at, bytes) => self.append(now_ms, at, bytes, to, outputs),
             Request::Write(WriteRequest { at, offset }, bytes) => {
@@ -196,14 +215,14 @@ impl<W> Replicas<W> {
             Request::Create(CreateRequest { order, at, secondaries }) => {
                 let may_create =
                     self.adopt_term(order.term).and_then(|()| self.check_absent(at.chunk));
-                match may_create.and_then(|()| self.reserve_space(at.chunk, 0)) {
-                    Ok(()) => {
+                match may_create.and_then(|()| self.place(at.chunk, 0)) {
+                    Ok(disk) => {
                         let is_primary = !secondaries.contains(&self.node);
                         let secondaries = is_primary.then_some(secondaries);
                         let new = Replica::open(at.chunk, self.node, at.version, secondaries);
-                        self.replicas.insert(at.chunk, new);
+                        self.disk(disk).insert(at.chunk, new);
                         let create = Operation::Create { version: at.version };
-                        self.ask(at.chunk, create, Some(to), outputs);
+                        self.disk(disk).ask(at.chunk, create, Some(to), outputs);
                     }
                     Err(error) => outputs.push(Output::Reply(to, Err(error))),
                 }
@@ -217,7 +236,7 @@ impl<W> Replicas<W> {
                 self.ordered(order, at.chunk, seal, to, outputs);
             }
             Request::Delete(DeleteRequest { order, chunk }) => {
-                if self.replicas.contains_key(&chunk) {
+                if self.has(chunk) {
                     self.ordered(order, chunk, Operation::Delete, to, outputs);
                 } else {
                     let obeyed = self.adopt_term(order.term).map(|()| self.overtake(chunk));
@@ -225,16 +244,52 @@ impl<W> Replicas<W> {
                 }
             }
             Request::Copy(request) => match self.begin_copy(&request) {
-                Ok(true) => {
-                    self.copying.insert(request.at.chunk, (request.order, to));
+                Ok(Some(target)) => {
+                    let purpose = Purpose::Ordered(request.order, to);
+                    self.copying.insert(request.at.chunk, Copying { target, purpose });
                     outputs.push(Output::Copy(request));
                 }
-                Ok(false) => outputs.push(Output::Reply(to, Ok(Answer::Done))),
+                Ok(None) => outputs.push(Output::Reply(to, Ok(Answer::Done))),
                 Err(error) => outputs.push(Output::Reply(to, Err(error))),
             },
             Request::Stat(chunk) => {
-                outputs.push(Output::Reply(to, Ok(Answer::Found(self.stat(chunk)))))
+                outputs.push(Output::Reply(to, self.found(chunk).map(Answer::Found)))
             }
+        }
+    }
+
+    /// Has the headers that a request needs read ahead of their turn.
+    fn load_for(&mut self, request: &Request, to: W, outputs: &mut Vec<Output<W>>) {
+        let chunk = request.chunk();
+        if self.stats.len() < STATS_MAX {
+            self.disks.values_mut().for_each(|disk| disk.load(vec![chunk], outputs));
+            if matches!(request, Request::Stat(_)) {
+                return self.stats.push((chunk, to));
+            }
+        }
+        outputs.push(Output::Reply(to, Err(self.not_read_yet(chunk))));
+    }
+
+    fn not_read_yet(&self, chunk: ChunkId) -> ChunkError {
+        ChunkError::Io {
+            chunk,
+            node: self.node,
+            reason: "its disks are still being read".to_owned(),
+        }
+    }
+
+    /// The error for a chunk that has no [disk](Self::disk_of).
+    pub fn missing(&self, chunk: ChunkId) -> ChunkError {
+        self.found(chunk).err().unwrap_or(ChunkError::NotFound { chunk, node: self.node })
+    }
+
+    /// What the node has of a chunk, if that can be told yet.
+    pub(super) fn found(&self, chunk: ChunkId) -> Result<Option<ReplicaReport>, ChunkError> {
+        match self.stat(chunk) {
+            None if !self.expected.is_empty() || self.is_unread(chunk) => {
+                Err(self.not_read_yet(chunk))
+            }
+            found => Ok(found),
         }
     }
 
@@ -244,17 +299,32 @@ impl<W> Replicas<W> {
     }
 
     /// Obeys no leader of an older term from now on.
-    fn adopt_term(&mut self, term: u64) -> Result<(), ChunkError> {
+    pub(super) fn adopt_term(&mut self, term: u64) -> Result<(), ChunkError> {
         if term < self.term {
             return Err(ChunkError::Deposed { node: self.node, current: self.term, asked: term });
+        }
+        if term > self.term {
+            self.last_orders.clear();
         }
         self.term = term;
         Ok(())
     }
 
+    fn has(&self, chunk: ChunkId) -> bool {
+        self.disks.values().any(|disk| disk.has(chunk))
+    }
+
+    /// The disk on which a replica is open or being changed.
+    fn writing_disk(&mut self, chunk: ChunkId) -> Result<&mut Disk<W>, ChunkError> {
+        match self.disks.values().find(|disk| disk.active.contains_key(&chunk)) {
+            Some(disk) => Ok(self.disk(disk.id)),
+            None if self.has(chunk) => Err(self.refuse(chunk, TAKES_NO_APPENDS)),
+            None => Err(self.missing(chunk)),
+        }
+    }
+
     pub(super) fn replica(&mut self, chunk: ChunkId) -> Result<&mut Replica<W>, ChunkError> {
-        let node = self.node;
-        self.replicas.get_mut(&chunk).ok_or(ChunkError::NotFound { chunk, node })
+        Ok(self.writing_disk(chunk)?.active.get_mut(&chunk).expect("it was just found there"))
     }
 
     pub(super) fn refuse(&self, chunk: ChunkId, reason: &str) -> ChunkError {
@@ -262,7 +332,7 @@ impl<W> Replicas<W> {
     }
 
     fn check_absent(&self, chunk: ChunkId) -> Result<(), ChunkError> {
-        if self.replicas.contains_key(&chunk) {
+        if self.has(chunk) {
             return Err(self.refuse(chunk, "it exists already"));
         }
         if self.overtaken.contains(&chunk) {
@@ -273,10 +343,10 @@ impl<W> Replicas<W> {
 
     pub(super) fn reserve_space(&mut self, chunk: ChunkId, bytes: u64) -> Result<(), ChunkError> {
         let missing = ChunkError::NoSpace { chunk, node: self.node };
-        self.free_space.take(bytes).then_some(()).ok_or(missing)
+        self.writing_disk(chunk)?.free_space.take(bytes).then_some(()).ok_or(missing)
     }
 
-    fn overtake(&mut self, chunk: ChunkId) {
+    pub(super) fn overtake(&mut self, chunk: ChunkId) {
         self.overtaken.insert(chunk);
         if self.overtaken.len() > OVERTAKEN_MAX {
             self.overtaken.pop_first();
@@ -296,134 +366,107 @@ impl<W> Replicas<W> {
             outputs.push(Output::Reply(to, Err(error)));
             return;
         }
-        let Some(replica) = self.replicas.get_mut(&chunk) else {
+        // Behind a file that is coming or going, if none counts.
+        let Some(disk) = self.disk_of(chunk).or_else(|| Some(self.writing_disk(chunk).ok()?.id))
+        else {
             self.overtake(chunk);
-            let missing = ChunkError::NotFound { chunk, node: self.node };
-            outputs.push(Output::Reply(to, Err(missing)));
-            return;
+            return outputs.push(Output::Reply(to, Err(self.missing(chunk))));
         };
-        let is_last = replica.ordered(order);
-        if operation == Operation::Delete && !is_last {
-            // The leader has given it up, and may count on the replica by now.
-            let error = self.refuse(chunk, "a later order about it came first");
-            outputs.push(Output::Reply(to, Err(error)));
-            return;
+        let is_last = self.note_order(chunk, order);
+        if operation == Operation::Delete {
+            if !is_last {
+                // The leader has given it up, and may count on the replica by now.
+                let error = self.refuse(chunk, "a later order about it came first");
+                return outputs.push(Output::Reply(to, Err(error)));
+            }
+            self.delete_except(chunk, disk, outputs);
+            let purpose = self.copying.get_mut(&chunk).map(|copy| &mut copy.purpose);
+            if let Some(Purpose::Move { is_deleted, .. }) = purpose {
+                *is_deleted = true;
+            }
         }
-        self.ask(chunk, operation, Some(to), outputs);
+        self.disk(disk).ask(chunk, operation, Some(to), outputs);
     }
 
-    fn ask(
-        &mut self,
-        chunk: ChunkId,
-        operation: Operation,
-        to: Option<W>,
-        outputs: &mut Vec<Output<W>>,
-    ) {
-        let replica = self.replicas.get_mut(&chunk).expect("the caller has looked for it");
-        reply(replica.ask(operation, to), outputs);
-        self.advance(chunk, outputs);
+    /// Notes an order of a leader; says whether no later one about the chunk came before it.
+    pub(super) fn note_order(&mut self, chunk: ChunkId, order: Order) -> bool {
+        if order.term < self.term {
+            return false;
+        }
+        let last = self.last_orders.entry(chunk).or_default();
+        *last = order.number.max(*last);
+        *last == order.number
     }
 
     /// Gives the disk the next thing to do to a replica, if it has none.
     pub(super) fn advance(&mut self, chunk: ChunkId, outputs: &mut Vec<Output<W>>) {
-        let operation = self.replicas.get_mut(&chunk).and_then(Replica::next);
-        outputs.extend(operation.map(|operation| Output::Persist { chunk, operation }));
-    }
-
-    /// Whether a copy has to be made; not when the node has the whole chunk already.
-    fn begin_copy(&mut self, request: &CopyRequest) -> Result<bool, ChunkError> {
-        self.adopt_term(request.order.term)?;
-        let chunk = request.at.chunk;
-        if let Some(ReplicaReport { length, sealed, damaged, .. }) = self.stat(chunk)
-            && sealed
-            && length == request.length
-            && !damaged
-        {
-            self.replica(chunk)?.ordered(request.order);
-            return Ok(false);
-        }
-        if self.copying.contains_key(&chunk) {
-            return Err(self.refuse(chunk, "it is being copied already"));
-        }
-        if self.copying.len() >= COPIES_MAX {
-            return Err(self.refuse(chunk, "this node makes as many copies as it may"));
-        }
-        self.reserve_space(chunk, request.length)?;
-        Ok(true)
+        self.disks.values_mut().for_each(|disk| disk.advance(chunk, outputs));
     }
 
     fn persisted(
         &mut self,
+        disk: DiskId,
         chunk: ChunkId,
         result: Result<Summary, ChunkError>,
         outputs: &mut Vec<Output<W>>,
     ) {
-        let is_corrupt = matches!(&result, Err(ChunkError::Corrupt { .. }));
-        let replica = self.replicas.get_mut(&chunk).expect("it stays while the disk is busy");
-        let length_before = replica.summary().length;
-        reply(replica.finished(result), outputs);
-        if replica.exists() {
-            self.count(chunk, length_before);
-            if is_corrupt {
-                self.damaged(chunk, outputs);
-            }
-            self.advance(chunk, outputs);
-            return;
-        }
-        let gone = self.replicas.remove(&chunk).expect("it was there just now");
-        self.used_bytes -= length_before;
-        self.damaged.remove(&chunk);
-        reply(gone.abandon(), outputs);
-    }
-
-    /// Takes up what a replica has now.
-    fn count(&mut self, chunk: ChunkId, length_before: u64) {
-        let Summary { length, damaged, .. } = self.replicas[&chunk].summary();
-        self.used_bytes = self.used_bytes - length_before + length;
-        if damaged {
-            self.damaged.insert(chunk);
-        } else {
-            self.damaged.remove(&chunk);
+        let Some(disk) = self.disks.get_mut(&disk) else { return };
+        let is_sealed = result.as_ref().is_ok_and(|summary| summary.sealed);
+        disk.persisted(chunk, result, outputs);
+        if !disk.has(chunk) && !self.has(chunk) {
+            self.last_orders.remove(&chunk);
+        } else if is_sealed {
+            self.drop_duplicates(chunk, outputs);
         }
     }
 
-    /// Notes that the leader should replace a replica; on disk too, since the damaged block may not
-    /// be read again.
-    fn damaged(&mut self, chunk: ChunkId, outputs: &mut Vec<Output<W>>) {
-        let Some(replica) = self.replicas.get_mut(&chunk) else { return };
-        if replica.damage() {
-            self.damaged.insert(chunk);
-            self.ask(chunk, Operation::MarkDamaged, None, outputs);
-        }
-    }
-
-    /// What the node has of a chunk.
+    /// What the node has of a chunk; nothing while it is [unread](Self::is_unread).
     pub fn stat(&self, chunk: ChunkId) -> Option<ReplicaReport> {
-        self.replicas.get(&chunk).and_then(Replica::report_entry)
+        let disk = self.holder(chunk)?;
+        // Writers ask too, and must not take an open replica for lost because it is evicted.
+        disk.report(chunk).filter(|report| report.sealed).or_else(|| disk.stat(chunk))
     }
 
-    /// The replicas after a chunk, at most `limit`, and whether that is all.
+    /// The replicas after a chunk, at most `limit`, and whether that is all. The page ends before the
+    /// first one that is unread, since the leader takes for lost what is left out.
     pub fn page(&self, after: Option<ChunkId>, limit: usize) -> (Vec<ReplicaReport>, bool) {
-        use core::ops::Bound::{Excluded, Unbounded};
-        let mut rest = self.replicas.range((after.map_or(Unbounded, Excluded), Unbounded));
-        let page =
-            rest.by_ref().filter_map(|(_, replica)| replica.report_entry()).take(limit).collect();
-        (page, rest.next().is_none())
+        let mut page = Vec::new();
+        if !self.expected.is_empty() {
+            return (page, false);
+        }
+        let mut rests: Vec<_> =
+            self.disks.values().map(|disk| (disk, disk.chunks_after(after).peekable())).collect();
+        while let Some(chunk) = rests.iter_mut().filter_map(|(_, rest)| rest.peek().copied()).min()
+        {
+            let mut holder = None;
+            for (disk, rest) in &mut rests {
+                if rest.next_if_eq(&chunk).is_none() {
+                    continue;
+                }
+                if page.len() == limit || disk.is_unread(chunk) {
+                    return (page, false);
+                }
+                holder = if holder.is_none() { Some(*disk) } else { self.holder(chunk) };
+            }
+            page.extend(holder.and_then(|disk| disk.report(chunk)));
+        }
+        (page, true)
     }
 
-    /// Damaged replicas, at most `limit`.
+    /// Replicas that the leader should replace, at most `limit`: the damaged ones, then the evicted.
     pub fn damaged_page(&self, limit: usize) -> Vec<ReplicaReport> {
-        self.damaged.iter().filter_map(|chunk| self.stat(*chunk)).take(limit).collect()
+        let damaged = self.disks.values().flat_map(|disk| &disk.damaged);
+        let evicted = self.disks.values().flat_map(|disk| &disk.drain).flat_map(|it| &it.evicted);
+        let known = damaged.chain(evicted).filter(|chunk| !self.is_unread(**chunk));
+        let reports = known.filter_map(|chunk| self.holder(*chunk)?.report(*chunk));
+        reports.filter(|report| report.damaged).take(limit).collect()
     }
 
     /// Replicas and the bytes of data in them.
     pub fn used(&self) -> (u64, u64) {
-        (self.replicas.len() as u64, self.used_bytes)
+        let all = self.disks.values().map(Disk::usage);
+        all.fold((0, 0), |(replicas, bytes), it| (replicas + it.replicas, bytes + it.bytes))
     }
-}
-
-fn reply<W>(answers: Answers<W>, outputs: &mut Vec<Output<W>>) {
-    outputs.extend(answers.into_iter().map(|(to, answer)| Output::Reply(to, answer)));
 }
 
 #[cfg(test)]

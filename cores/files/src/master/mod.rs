@@ -258,6 +258,13 @@ impl<H: Host> Master<H> {
         }
     }
 
+    /// Takes up how many disks of a node take new chunks. Comes before each of its heartbeats.
+    pub fn set_disks(&self, node: NodeId, count: u32) {
+        if let Some(term) = self.host.term() {
+            self.state(term).servers.set_disks(node, count);
+        }
+    }
+
     /// Takes up a chunkserver's heartbeat; answers the term.
     ///
     /// # Errors

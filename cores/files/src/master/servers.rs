@@ -33,6 +33,8 @@ pub(super) struct Server {
     free_bytes: u64,
     used_bytes: u64,
     chunks: u64,
+    /// Its disks that take new chunks.
+    disks: u32,
     scrub: Scrub,
     load: Load,
     /// Chunks there that are open or being allocated.
@@ -101,6 +103,11 @@ impl Servers {
     /// Takes up how far the node's replicas are verified.
     pub(super) fn verified(&mut self, node: NodeId, scrub: Scrub) {
         self.nodes.entry(node).or_default().scrub = scrub;
+    }
+
+    /// Takes up how many disks of the node take new chunks.
+    pub(super) fn set_disks(&mut self, node: NodeId, count: u32) {
+        self.nodes.entry(node).or_default().disks = count;
     }
 
     /// The node has taken a copy of so many bytes. Its next heartbeat tells so itself.

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
-use onefold_admin::doctor::{Check, Facts, Finding, Severity, judge, judge_workers};
+use onefold_admin::doctor::{Check, Facts, Finding, Severity, judge, judge_disks, judge_workers};
 use onefold_admin::{ServiceOwner, StatusDetails};
 use serde::Serialize;
 
@@ -88,6 +88,7 @@ impl Report {
         let mut findings = judge(facts);
         findings.extend(owners.iter().filter_map(ServiceOwner::finding));
         findings.extend(details.into_iter().flat_map(judge_workers));
+        findings.extend(details.into_iter().flat_map(judge_disks));
         findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
         let mut report = Self::new(subject, findings, checks);
         if details.is_none() {

@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use onefold_admin::doctor::{Finding, judge_status, judge_workers};
+use onefold_admin::doctor::{Finding, Severity, judge_disks, judge_status, judge_workers};
 use onefold_admin::words::duration;
 use onefold_admin::{ClusterStatus, ServiceInfo, ServiceState, StatusDetails, WorkerState};
 use onefold_client::{Client, ClientError};
@@ -126,6 +126,8 @@ pub async fn run(
     let placement = if arguments.placement { Some(placement?) } else { placement.ok() };
     let details = details(client, answer, &status).await;
     let mut troubles = judge_status(&status);
+    troubles
+        .extend(details.iter().flat_map(judge_disks).filter(|it| it.severity == Severity::Failure));
     placement.iter().for_each(|it| placement::heed_maintenance(&mut troubles, it));
     let code = if troubles.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     if !is_text {
@@ -154,6 +156,9 @@ pub async fn run(
     }
     if !is_large || arguments.all {
         nodes::print_table(&status)?;
+    }
+    if let Some(details) = &details {
+        crate::disk::print_status(&details.disks, arguments.all)?;
     }
     print_files(&status);
     print_services(&extras.services);
@@ -229,6 +234,7 @@ fn trouble_lines(
 /// What no node could report is `null`.
 fn add_details(value: &mut Value, status: &ClusterStatus, details: Option<&StatusDetails>) {
     for (place, report) in status.nodes.iter().enumerate() {
+        value["nodes"][place]["disks"] = json!(details.and_then(|it| it.disks.get(&report.node)));
         value["nodes"][place]["workers"] =
             json!(details.and_then(|it| it.workers.get(&report.node)));
     }
@@ -345,7 +351,7 @@ fn print_services(services: &[ServiceInfo]) {
 
 #[cfg(test)]
 mod tests {
-    use onefold_admin::doctor::{Check, Severity};
+    use onefold_admin::doctor::Check;
 
     use super::*;
 

@@ -11,6 +11,7 @@ mod console;
 mod demo;
 mod dev;
 mod disk;
+mod disks;
 mod doctor;
 mod encrypted;
 mod etcd_clients;

@@ -277,6 +277,27 @@ function upkeep({ node, member }, refresh) {
   return actions(button(verb, drain, "small"), button("Remove", remove, "small danger"));
 }
 
+/** @param {ChunkDisk[]} disks */
+function diskTable(disks) {
+  /** @param {ChunkDisk} disk */
+  const room = ({ size_bytes, free_bytes, state }) => {
+    const bar = meter(1 - free_bytes / size_bytes, "Share of the disk that is used", state === "full" ? "bad" : "info");
+    return h("span", { class: "measured" }, bar, muted(`${bytes(free_bytes)} of ${bytes(size_bytes)} free`));
+  };
+  return table(
+    [
+      ["Folder", (it) => it.path],
+      ["State", (it) => badge(it.problem ? "bad" : it.state === "active" ? "good" : "warn", it.state)],
+      ["Room", (it) => (it.size_bytes > 0 ? room(it) : muted(it.problem ?? "–"))],
+      ["Replicas", (it) => whole(it.replicas), "number wide"],
+      ["Damaged", (it) => whole(it.replicas_damaged), "number wide"],
+      ["Errors", (it) => whole(it.errors_total), "number wide"],
+    ],
+    disks,
+    "It has none, and takes no chunks.",
+  );
+}
+
 /** @param {Place} place */
 export function showNode({ root, query, signal, me }) {
   const id = Number(query.get("node"));
@@ -316,7 +337,11 @@ export function showNode({ root, query, signal, me }) {
       status?.groups ?? [],
       "It holds none, and passes requests on to the nodes that do.",
     );
-    return [card("Machine", about, operates(me) && upkeep(node, refresh)), status && card("Raft groups", groups)];
+    return [
+      card("Machine", about, operates(me) && upkeep(node, refresh)),
+      health.disks && card("Disks", diskTable(health.disks)),
+      status && card("Raft groups", groups),
+    ];
   });
   fill(root, heading(`Node ${id}`, [["Nodes", href("nodes")]]), content.element, historyCharts(id, signal));
 }

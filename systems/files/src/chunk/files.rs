@@ -1,10 +1,11 @@
-//! The files of a node's replicas: one for each in a folder, some kept open. Blocks the calling thread.
+//! The files of a disk's replicas: one for each in a folder, some kept open. Blocks the calling thread.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use onefold_cipher::Vault;
@@ -13,31 +14,21 @@ use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 use parking_lot::Mutex;
 
 use super::file::{ChunkFile, io_error};
-use super::folder::{StoreError, check_marker, is_bookkeeping};
+use super::folder::{Folder, path_of};
 use crate::durations::DiskHistograms;
 
-/// Most files that are kept open.
+/// Most files that are kept open, on all disks together.
 const FILES_OPEN_MAX: usize = 256;
 
-/// The chunk that a file's name says, and the extension, which says what the file is to it.
-fn named(path: &Path) -> Option<(ChunkId, &str)> {
-    let stem = path.file_stem()?.to_str().filter(|stem| stem.len() == 16)?;
-    Some((ChunkId(u64::from_str_radix(stem, 16).ok()?), path.extension()?.to_str()?))
-}
-
-/// The file of a chunk with this extension.
-pub(super) fn path_of(folder: &Path, chunk: ChunkId, extension: &str) -> PathBuf {
-    folder.join(format!("{:016x}.{extension}", chunk.0))
-}
-
-/// The files of one node's replicas.
+/// The files of one disk's replicas.
 pub(super) struct Files {
     vault: Vault,
-    folder: PathBuf,
+    folder: Folder,
     cluster: ClusterId,
     node: NodeId,
     open: Mutex<OpenFiles>,
-    pub(super) histograms: DiskHistograms,
+    open_max: AtomicUsize,
+    pub(super) histograms: Arc<DiskHistograms>,
 }
 
 /// Files that are open, with the turn of their last use.
@@ -48,85 +39,55 @@ struct OpenFiles {
 }
 
 impl Files {
-    /// Opens or creates the folder, reads the header of every chunk file in it, and answers what
-    /// there is.
-    ///
-    /// A damaged file is one replica less, which the leader replaces; it is kept aside until then
-    /// and tried again at each start. A file that cannot be judged refuses the start.
-    pub(super) fn open(
+    pub(super) fn new(
         vault: Vault,
-        folder: &Path,
+        folder: Folder,
         cluster: ClusterId,
         node: NodeId,
-    ) -> Result<(Self, BTreeMap<ChunkId, Summary>), StoreError> {
-        let io = |source| StoreError::Io { path: folder.to_owned(), source };
-        onefold_disk::create_folders(folder).map_err(io)?;
-        // The last process may have died between naming a replica and the sync of that name.
-        onefold_disk::sync_folder(folder).map_err(io)?;
-        let mut names = Vec::new();
-        for entry in fs::read_dir(folder).map_err(io)? {
-            names.push(entry.map_err(io)?.path());
-        }
-        // A disk that is mounted here has this from its formatting.
-        names.retain(|path| !path.ends_with("lost+found"));
-        let (open, histograms) = (Mutex::default(), DiskHistograms::default());
-        let files = Self { vault, folder: folder.to_owned(), cluster, node, open, histograms };
-        check_marker(folder, cluster, names.is_empty(), || files.count_own(&names))?;
-        let mut found = BTreeMap::new();
-        for path in names {
-            files.recover(&path, &mut found)?;
-        }
-        Ok((files, found))
+        histograms: Arc<DiskHistograms>,
+    ) -> Self {
+        let (open, open_max) = (Mutex::default(), FILES_OPEN_MAX.into());
+        Self { vault, folder, cluster, node, open, open_max, histograms }
     }
 
-    /// How many of the files are whole replicas of this cluster; nothing if others are among them.
-    fn count_own(&self, paths: &[PathBuf]) -> Option<usize> {
-        let mut count = 0;
-        for path in paths.iter().filter(|path| !is_bookkeeping(path)) {
-            match ChunkFile::open(&self.vault, self.identity(named(path)?.0), path) {
-                Ok(_) => count += 1,
-                Err(ChunkError::Corrupt { .. }) => {}
-                Err(_) => return None,
+    /// Reads the header of a file that was listed.
+    ///
+    /// A damaged file is kept aside until the leader has it replaced, and tried again at each listing.
+    pub(super) fn load(&self, chunk: ChunkId) -> Result<Summary, ChunkError> {
+        let (place, aside) = (self.path(chunk, "chunk"), || self.path(chunk, "damaged"));
+        match ChunkFile::open(&self.vault, self.identity(chunk), &place) {
+            Err(ChunkError::NotFound { .. }) => {
+                let file = ChunkFile::open(&self.vault, self.identity(chunk), &aside())?;
+                tracing::info!(%chunk, "a chunk replica that was damaged is readable again");
+                Ok(file.move_to(&place)?.summary())
             }
+            Err(error @ ChunkError::Corrupt { .. }) => {
+                fs::rename(&place, aside())
+                    .map_err(|it| io_error(chunk, self.node, &place, &it))?;
+                Err(error)
+            }
+            opened => opened.map(|file| file.summary()),
         }
-        Some(count)
     }
 
-    /// Takes up one file that was found at the start.
-    fn recover(
-        &self,
-        path: &Path,
-        found: &mut BTreeMap<ChunkId, Summary>,
-    ) -> Result<(), StoreError> {
-        let io = |source| StoreError::Io { path: path.to_owned(), source };
-        let Some((chunk, extension)) = named(path) else { return Ok(()) };
-        match extension {
-            // Never acknowledged to anybody.
-            "new" | "copy" => fs::remove_file(path).map_err(io)?,
-            "damaged" => {
-                let place = self.path(chunk, "chunk");
-                let is_replaced = place.try_exists().map_err(io)?;
-                match ChunkFile::open(&self.vault, self.identity(chunk), path) {
-                    Ok(file) if !is_replaced => {
-                        let file = file.move_to(&place).map_err(StoreError::Chunk)?;
-                        tracing::info!(%chunk, "a chunk replica that was damaged is readable again");
-                        found.insert(chunk, file.summary());
-                    }
-                    _ => drop(found.entry(chunk).or_insert(Summary::GONE)),
-                }
-            }
-            "chunk" => match ChunkFile::open(&self.vault, self.identity(chunk), path) {
-                Ok(file) => drop(found.insert(chunk, file.summary())),
-                Err(error @ ChunkError::Corrupt { .. }) => {
-                    tracing::error!(%error, "a chunk replica is damaged and will be replaced");
-                    fs::rename(path, path.with_extension("damaged")).map_err(io)?;
-                    found.entry(chunk).or_insert(Summary::GONE);
-                }
-                Err(error) => return Err(StoreError::Chunk(error)),
-            },
-            _ => {}
-        }
-        Ok(())
+    /// Comes before and after each new file, whose data would else land below an empty mount point.
+    pub(super) fn check_present(&self, chunk: ChunkId) -> Result<(), ChunkError> {
+        let present = self.folder.check_present();
+        present.map_err(|error| ChunkError::Io {
+            chunk,
+            node: self.node,
+            reason: error.to_string(),
+        })
+    }
+
+    /// Keeps only its share of files open, as one of so many disks. Does not block.
+    pub(super) fn share_open_files(&self, disks: usize) {
+        self.open_max.store(FILES_OPEN_MAX.div_ceil(disks), Ordering::Relaxed);
+    }
+
+    /// Lets go of the disk, so that it can be unmounted.
+    pub(super) fn close_all(&self) {
+        self.open.lock().files.clear();
     }
 
     /// The node whose replicas these are.
@@ -135,7 +96,7 @@ impl Files {
     }
 
     /// Where the files are.
-    pub(super) fn folder(&self) -> &Path {
+    pub(super) fn folder(&self) -> &Folder {
         &self.folder
     }
 
@@ -144,7 +105,7 @@ impl Files {
     }
 
     fn path(&self, chunk: ChunkId, extension: &str) -> PathBuf {
-        path_of(&self.folder, chunk, extension)
+        path_of(self.folder.path(), chunk, extension)
     }
 
     fn file(&self, chunk: ChunkId) -> Result<Arc<ChunkFile>, ChunkError> {
@@ -152,7 +113,7 @@ impl Files {
             return Ok(file);
         }
         let file = ChunkFile::open(&self.vault, self.identity(chunk), &self.path(chunk, "chunk"))?;
-        Ok(self.open.lock().cache(chunk, file))
+        Ok(self.open.lock().cache(chunk, file, &self.open_max))
     }
 
     /// Carries out one operation on a replica's file, and answers what the replica has then.
@@ -163,9 +124,11 @@ impl Files {
     ) -> Result<Summary, ChunkError> {
         match operation {
             Operation::Create { version } => {
+                self.check_present(chunk)?;
                 let path = self.path(chunk, "chunk");
                 let file = ChunkFile::create(&self.vault, self.identity(chunk), &path, version)?;
-                Ok(self.open.lock().cache(chunk, file).summary())
+                self.check_present(chunk)?;
+                Ok(self.open.lock().cache(chunk, file, &self.open_max).summary())
             }
             Operation::Install => self.install(chunk),
             Operation::Delete => self.delete(chunk),
@@ -181,21 +144,27 @@ impl Files {
         let _ = fs::remove_file(self.path(chunk, "damaged"));
         let mut open = self.open.lock();
         open.files.remove(&chunk);
-        Ok(open.cache(chunk, file).summary())
+        Ok(open.cache(chunk, file, &self.open_max).summary())
     }
 
     fn delete(&self, chunk: ChunkId) -> Result<Summary, ChunkError> {
         self.open.lock().files.remove(&chunk);
-        for extension in ["chunk", "damaged"] {
-            let path = self.path(chunk, extension);
-            match fs::remove_file(&path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(io_error(chunk, self.node, &path, &error));
-                }
-                _ => {}
-            }
-        }
+        self.remove(chunk, "chunk")?;
+        self.remove(chunk, "damaged")?;
+        // A reader may have opened it in between, and would keep its room taken.
+        self.open.lock().files.remove(&chunk);
         Ok(Summary::GONE)
+    }
+
+    /// Removes the file of a chunk with this extension, if there is one.
+    pub(super) fn remove(&self, chunk: ChunkId, extension: &str) -> Result<(), ChunkError> {
+        let path = self.path(chunk, extension);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(io_error(chunk, self.node, &path, &error))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Reads verified bytes from a replica that is not behind `version`.
@@ -259,7 +228,10 @@ impl Files {
         chunk: ChunkId,
         version: ChunkVersion,
     ) -> Result<ChunkFile, ChunkError> {
-        ChunkFile::start(&self.vault, self.identity(chunk), &self.path(chunk, "copy"), version)
+        self.check_present(chunk)?;
+        let path = self.path(chunk, "copy");
+        let copy = ChunkFile::start(&self.vault, self.identity(chunk), &path, version)?;
+        self.check_present(chunk).map(|()| copy)
     }
 }
 
@@ -273,18 +245,16 @@ impl OpenFiles {
 
     /// Keeps a file open for later use; the one unused for longest goes. Two readers may open the
     /// same file at once: all use the first handle, because it alone sees later changes.
-    fn cache(&mut self, chunk: ChunkId, file: ChunkFile) -> Arc<ChunkFile> {
+    fn cache(&mut self, chunk: ChunkId, file: ChunkFile, open_max: &AtomicUsize) -> Arc<ChunkFile> {
         if let Some(first) = self.find(chunk) {
             return first;
         }
         // A file in use stays, so that nobody opens it a second time while it changes; and so does
         // one that may change or has failed to, because only this handle knows what is durable.
         let is_idle = |file: &Arc<ChunkFile>| Arc::strong_count(file) == 1 && file.is_settled();
-        let idle = self.files.iter().filter(|(_, (file, _))| is_idle(file));
-        let oldest = idle.min_by_key(|(_, (_, turn))| *turn).map(|(chunk, _)| *chunk);
-        if self.files.len() >= FILES_OPEN_MAX
-            && let Some(oldest) = oldest
-        {
+        while self.files.len() >= open_max.load(Ordering::Relaxed) {
+            let idle = self.files.iter().filter(|(_, (file, _))| is_idle(file));
+            let Some((&oldest, _)) = idle.min_by_key(|(_, (_, turn))| *turn) else { break };
             self.files.remove(&oldest);
         }
         let file = Arc::new(file);

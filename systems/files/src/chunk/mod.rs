@@ -1,12 +1,16 @@
-//! A node's chunkserver: carries out what [`onefold_files_core::chunk`] decides, on disk (`store`) and
+//! A node's chunkserver: carries out what [`onefold_files_core::chunk`] decides, on its `disks` (`store`) and
 //! at other nodes (`server`).
 
+mod disk;
+mod disks;
+mod error;
 mod file;
 mod files;
 mod folder;
 pub(crate) mod methods;
 #[cfg(test)]
 mod power_loss;
+mod queue;
 mod scrub;
 mod server;
 mod store;
@@ -14,7 +18,9 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub use folder::StoreError;
+pub use disks::Disks;
+pub(crate) use disks::DisksConfig;
+pub use error::StoreError;
 pub use onefold_files_core::chunk::ChunkError;
 pub(crate) use scrub::{Scrubber, wall_time};
 pub(crate) use server::ChunkServer;

@@ -12,8 +12,8 @@ use onefold_crash::{Crash, Recording, scratch_folder};
 use onefold_files_core::chunk::{ChunkError, Operation, Summary};
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 
-use super::StoreError;
 use super::files::Files;
+use super::folder::{Folder, Label, read_label, write_label};
 
 const WRITTEN: ChunkId = ChunkId(1);
 const COPIED: ChunkId = ChunkId(2);
@@ -21,8 +21,24 @@ const VERSION: ChunkVersion = ChunkVersion(1);
 
 type Replicas = BTreeMap<ChunkId, Summary>;
 
-fn open(vault: &Vault, root: &Path) -> Result<(Files, Replicas), StoreError> {
-    Files::open(vault.clone(), &root.join("chunks"), ClusterId(7), NodeId(1))
+fn open(vault: &Vault, root: &Path) -> Result<(Files, Replicas), Box<dyn Error>> {
+    let (path, cluster) = (root.join("chunks"), ClusterId(7));
+    let label = Label { disk: 3, node: NodeId(1), incarnation: 5 };
+    onefold_disk::create_folders(&path)?;
+    if read_label(&path, cluster).is_err() {
+        assert_eq!(
+            super::folder::names(&path)?.count(),
+            0,
+            "the label is durable before any replica"
+        );
+        write_label(&path, cluster, label)?;
+    }
+    let folder = Folder::open(&path, cluster, label)?;
+    let chunks = folder.list(&|| ())?;
+    let files = Files::new(vault.clone(), folder, cluster, label.node, Default::default());
+    let found = chunks.into_iter().map(|chunk| Ok((chunk, files.load(chunk)?)));
+    let found = found.collect::<Result<_, ChunkError>>()?;
+    Ok((files, found))
 }
 
 /// The bytes that every chunk has in this range.

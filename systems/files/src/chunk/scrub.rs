@@ -1,13 +1,15 @@
-//! The scrub: a node reads and verifies all its replicas in rounds, so that what its disk has lost is
+//! The scrub: all replicas of each disk are read and verified in rounds, so that what the disk has lost is
 //! found while other replicas are good.
 //!
 //! What it finds is treated as if a reader had found it: the store notes it, the next heartbeat tells
 //! the leader, and the leader has the replica made anew.
 
+use std::convert::Infallible;
 use std::fs;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -17,16 +19,15 @@ use onefold_types::{ChunkId, Timestamp};
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use tokio::sync::Notify;
-use tokio_util::sync::CancellationToken;
 
+use super::disk::Disk;
 use super::folder::SCRUB;
 use super::methods::ScrubNow;
 use super::store::ChunkStore;
 use crate::api::Scrub;
 use crate::api::limits::PIECE_BYTES_MAX;
 
-/// A round takes no longer, however much the node holds. Until it ends, a second replica may be lost
+/// A round takes no longer, however much the disk holds. Until it ends, a second replica may be lost
 /// beside one that is damaged and not known to be.
 const ROUND_MS: u64 = 14 * 86_400_000;
 
@@ -46,11 +47,14 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(60);
 /// How often it is looked whether a round is due.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// One round over all replicas, by ascending chunk. Kept on disk, so that restarts do not bring it
+/// How often it is looked whether all headers of a disk are read.
+const UNREAD_INTERVAL: Duration = Duration::from_millis(100);
+
+/// One round over a disk, by ascending chunk. Kept on disk, so that restarts do not bring it
 /// back to its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Round {
-    progress: Scrub,
+pub(super) struct Round {
+    pub(super) progress: Scrub,
     /// All replicas up to this chunk were verified.
     after: Option<ChunkId>,
     /// Somebody asked for it, and waits.
@@ -58,6 +62,13 @@ struct Round {
 }
 
 impl Round {
+    /// Where the last one in a folder was. Without its file, or with one that a crash has cut off, a new
+    /// one is due. Blocks.
+    pub(super) fn read(folder: &Path) -> Self {
+        let bytes = fs::read(folder.join(SCRUB)).unwrap_or_default();
+        postcard::from_bytes(&bytes).unwrap_or_default()
+    }
+
     fn begin(now: Timestamp, bytes: u64, is_asked: bool) -> Self {
         let progress = Scrub { began: now, runs: true, bytes, ..Scrub::default() };
         Self { progress, after: None, is_asked }
@@ -86,16 +97,12 @@ impl Round {
     }
 }
 
-/// Verifies a node's replicas. Cheap to clone.
+/// The scrubs of a node's disks, as one. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Scrubber(Arc<Inner>);
-
-struct Inner {
+pub(crate) struct Scrubber {
     store: ChunkStore,
-    /// Where the round is written down.
-    path: PathBuf,
-    round: Mutex<Round>,
-    asked: Notify,
+    /// When the last round began that somebody asked for.
+    asked: Arc<Mutex<Timestamp>>,
 }
 
 /// What the system's clock shows.
@@ -105,30 +112,42 @@ pub(crate) fn wall_time() -> Timestamp {
 }
 
 impl Scrubber {
-    /// A scrubber of the replicas in a folder, which goes on where the last one was. Blocks.
-    pub(crate) fn open(store: ChunkStore, folder: &Path) -> Self {
-        let path = folder.join(SCRUB);
-        // Without it, or with one that a crash has cut off, a round begins.
-        let round = fs::read(&path).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
-        let round = Mutex::new(round.unwrap_or_default());
-        Self(Arc::new(Inner { store, path, round, asked: Notify::new() }))
+    pub(crate) fn new(store: ChunkStore) -> Self {
+        Self { store, asked: Arc::default() }
     }
 
-    /// How far the present round is, or the last one came.
+    /// How far the present rounds are, or the last ones came.
     pub(crate) fn progress(&self) -> Scrub {
-        self.0.round.lock().progress
+        let asked = self.asked.lock();
+        let all = self.store.disks().into_iter().map(|disk| disk.round.lock().progress);
+        let sum = all.reduce(|sum, it| Scrub {
+            began: sum.began.min(it.began),
+            runs: sum.runs || it.runs,
+            bytes: sum.bytes + it.bytes,
+            verified_bytes: sum.verified_bytes + it.verified_bytes,
+            damaged: sum.damaged + it.damaged,
+        });
+        let sum = sum.unwrap_or_default();
+        // Who has asked does not wait for a disk that came back later.
+        Scrub { began: sum.began.max(*asked), ..sum }
     }
 
-    /// Begins a fast round now, unless one runs. Answers when that round began.
+    /// Begins a fast round on each disk where none runs. Answers the time by which they are known.
     pub(crate) fn ask(&self) -> Timestamp {
-        let mut round = self.0.round.lock();
-        if !(round.progress.runs && round.is_asked) {
-            // Another time than the last round's, which may have begun in this millisecond.
-            let began = wall_time().max(round.progress.began.next());
-            *round = Round::begin(began, self.0.store.used().1, true);
-            self.0.asked.notify_one();
+        let mut asked = self.asked.lock();
+        let disks = self.store.disks();
+        // Another time than that of any round, which may have begun in this millisecond.
+        let later = disks.iter().map(|disk| disk.round.lock().progress.began.next());
+        *asked = later.fold(wall_time().max(asked.next()), Timestamp::max);
+        for disk in disks {
+            let bytes = self.store.replicas().disk_usage(disk.id).bytes;
+            let mut round = disk.round.lock();
+            if !(round.progress.runs && round.is_asked) {
+                *round = Round::begin(*asked, bytes, true);
+                disk.round_asked.notify_one();
+            }
         }
-        round.progress.began
+        *asked
     }
 
     /// Enters the scrubber's method into the node's router.
@@ -139,93 +158,107 @@ impl Scrubber {
             async move { Ok((began, Bytes::new())) }
         });
     }
+}
 
-    /// Works until shutdown.
-    pub(crate) async fn run(self, worker: Worker, shutdown: CancellationToken) {
-        let work = async {
-            let (mut saved, mut busy) = (Instant::now(), None);
-            loop {
-                let runs = self.progress().runs;
-                busy = runs.then(|| busy.take().unwrap_or_else(|| worker.busy()));
-                if runs {
-                    self.verify_next().await;
-                } else if self.0.round.lock().is_next_due(wall_time()) {
-                    let bytes = self.0.store.used().1;
-                    *self.0.round.lock() = Round::begin(wall_time(), bytes, false);
-                } else {
-                    let _ = tokio::time::timeout(IDLE, self.0.asked.notified()).await;
-                }
-                if saved.elapsed() >= SAVE_INTERVAL || (runs && !self.progress().runs) {
-                    saved = Instant::now();
-                    self.save().await;
-                }
-            }
-        };
-        shutdown.run_until_cancelled(work).await;
-        self.save().await;
+/// Scrubs a disk until this is dropped.
+pub(super) async fn run(store: &ChunkStore, disk: &Arc<Disk>, worker: &Worker) -> Infallible {
+    let usage = || store.replicas().disk_usage(disk.id);
+    let is_running = || disk.round.lock().progress.runs;
+    while usage().unread > 0 {
+        tokio::time::sleep(UNREAD_INTERVAL).await;
     }
-
-    /// Verifies the next replica of the round, or ends it.
-    async fn verify_next(&self) {
-        let Round { after, progress: Scrub { began, .. }, .. } = *self.0.round.lock();
-        let (page, _) = self.0.store.replicas().page(after, 1);
-        let Some(replica) = page.first() else {
-            let mut round = self.0.round.lock();
-            // Somebody may just have asked for another one.
-            if round.progress.began == began {
-                round.progress.runs = false;
-            }
-            let Scrub { verified_bytes, damaged, .. } = round.progress;
-            tracing::info!(verified_bytes, damaged, "all chunk replicas were verified");
-            return;
-        };
-        let is_damaged = replica.damaged || !self.verify(replica, began).await;
-        let mut round = self.0.round.lock();
-        if round.progress.began == began {
-            round.verified(replica.chunk, replica.length, is_damaged);
+    let (mut saved, mut busy) = (Instant::now(), None);
+    loop {
+        let runs = is_running();
+        busy = runs.then(|| busy.take().unwrap_or_else(|| worker.busy()));
+        if runs {
+            verify_next(store, disk).await;
+            // Empty and damaged replicas wait for nothing.
+            tokio::task::yield_now().await;
+        } else if disk.round.lock().is_next_due(wall_time()) {
+            let round = Round::begin(wall_time(), usage().bytes, false);
+            *disk.round.lock() = round;
+        } else {
+            let _ = tokio::time::timeout(IDLE, disk.round_asked.notified()).await;
+        }
+        if saved.elapsed() >= SAVE_INTERVAL || (runs && !is_running()) {
+            saved = Instant::now();
+            save(disk).await;
         }
     }
+}
 
-    /// Reads a replica at the round's pace; whether it is as it should be. One that cannot be read for
-    /// another reason than damage, as when it is removed meanwhile, is left to the next round.
-    async fn verify(&self, replica: &ReplicaReport, began: Timestamp) -> bool {
-        let mut at = 0;
-        while at < replica.length {
-            let round = *self.0.round.lock();
-            if round.progress.began != began {
+/// Verifies the next replica of the round, or ends it.
+async fn verify_next(store: &ChunkStore, disk: &Disk) {
+    let Round { after, progress: Scrub { began, .. }, .. } = *disk.round.lock();
+    let next = store.replicas().next_on(disk.id, after);
+    let Some(replica) = next else {
+        let mut round = disk.round.lock();
+        // Somebody may just have asked for another one.
+        if round.progress.began == began {
+            round.progress.runs = false;
+        }
+        let Scrub { verified_bytes, damaged, .. } = round.progress;
+        let folder = disk.files.folder().path().display();
+        tracing::info!(%folder, verified_bytes, damaged, "all chunk replicas were verified");
+        return;
+    };
+    let is_damaged = replica.damaged || !verify(store, disk, &replica, began).await;
+    let mut round = disk.round.lock();
+    if round.progress.began == began {
+        round.verified(replica.chunk, replica.length, is_damaged);
+    }
+}
+
+/// Reads a replica at the round's pace; whether it is as it should be. One that cannot be read for
+/// another reason than damage, as when it is removed meanwhile, is left to the next round.
+async fn verify(
+    store: &ChunkStore,
+    disk: &Disk,
+    replica: &ReplicaReport,
+    began: Timestamp,
+) -> bool {
+    let mut at = 0;
+    while at < replica.length {
+        let round = *disk.round.lock();
+        if round.progress.began != began {
+            return true;
+        }
+        let step = (replica.length - at).min(PIECE_BYTES_MAX as u64);
+        match store.verify(replica.chunk, at, step as usize).await {
+            Ok(()) => {}
+            Err(ChunkError::Corrupt { .. } | ChunkError::Foreign { .. }) => return false,
+            Err(ChunkError::NotFound { .. }) => {
+                return !store.report_if_lost(replica.chunk).await;
+            }
+            Err(error) => {
+                tracing::debug!(%error, "a chunk replica was not verified");
                 return true;
             }
-            let step = (replica.length - at).min(PIECE_BYTES_MAX as u64);
-            match self.0.store.verify(replica.chunk, at, step as usize).await {
-                Ok(()) => {}
-                Err(ChunkError::Corrupt { .. }) => return false,
-                Err(ChunkError::NotFound { .. }) => {
-                    return !self.0.store.report_if_lost(replica.chunk).await;
-                }
-                Err(error) => {
-                    tracing::debug!(%error, "a chunk replica was not verified");
-                    return true;
-                }
-            }
-            at += step;
-            let pause = step as f64 / round.bytes_per_second(wall_time()) as f64;
-            tokio::time::sleep(Duration::from_secs_f64(pause)).await;
         }
-        true
+        at += step;
+        let pause = step as f64 / round.bytes_per_second(wall_time()) as f64;
+        tokio::time::sleep(Duration::from_secs_f64(pause)).await;
     }
+    true
+}
 
-    async fn save(&self) {
-        let (round, path) = (*self.0.round.lock(), self.0.path.clone());
-        let write = move || -> io::Result<()> {
-            let bytes = postcard::to_stdvec(&round).map_err(io::Error::other)?;
-            // Not synced: what a crash takes away is work to be done again.
-            let fresh = path.with_extension("new");
-            fs::write(&fresh, bytes)?;
-            fs::rename(&fresh, &path)
-        };
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
-            tracing::warn!(%error, "it was not written down how far the chunk replicas are verified");
-        }
+/// Writes down where a disk's round is.
+pub(super) async fn save(disk: &Arc<Disk>) {
+    let (round, target) = (*disk.round.lock(), disk.clone());
+    let written = disk.queue.run(move |_| {
+        let folder = target.files.folder();
+        folder.check_present().map_err(io::Error::other)?;
+        let (path, bytes) =
+            (folder.path().join(SCRUB), postcard::to_stdvec(&round).map_err(io::Error::other)?);
+        // Not synced: what a crash takes away is work to be done again.
+        let fresh = path.with_extension("new");
+        fs::write(&fresh, bytes)?;
+        fs::rename(&fresh, &path)
+    });
+    if let Err(error) = written.await {
+        disk.is_suspect.store(true, Ordering::Relaxed);
+        tracing::warn!(%error, "it was not written down how far the chunk replicas are verified");
     }
 }
 

@@ -78,13 +78,6 @@ impl ChunkServer {
         &self.0.store
     }
 
-    /// Bytes that the disk has free.
-    pub(crate) async fn free_bytes(&self) -> u64 {
-        let bytes = self.0.store.free_bytes().await;
-        self.step(Input::Free { bytes });
-        bytes
-    }
-
     /// What other nodes read here since this was asked last.
     pub(crate) fn served(&self) -> Served {
         self.0.demand.lock().take()
@@ -117,18 +110,22 @@ impl ChunkServer {
                 Output::Copy(request) => {
                     drop(spawn(async move {
                         let (chunk, result) = (request.at.chunk, server.make_copy(&request).await);
-                        server.step(Input::Copied { chunk, result });
+                        server.0.store.end_copy(chunk, result).await;
                     }));
                 }
-                Output::Persist { .. } | Output::Reply(..) => {
+                Output::Persist { .. }
+                | Output::Load { .. }
+                | Output::Move(_)
+                | Output::Reply(..) => {
                     unreachable!("the store carries these out")
                 }
             }
         }
     }
 
-    /// Asks this node's replicas, at the first poll.
+    /// Asks this node's replicas, at the first poll unless the chunk's header has yet to be read.
     async fn answer(&self, request: Request) -> Result<Answer, ChunkError> {
+        self.0.store.until_read(request.chunk()).await;
         let (to, answer) = tokio::sync::oneshot::channel();
         self.step(Input::Request(request, to));
         answer.await.expect("the replicas answer everybody")

@@ -1,30 +1,31 @@
-//! All replicas of a node: executes the core's decisions on disk.
+//! All replicas of a node: executes the core's decisions on the disks that are in service.
 
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use onefold_cipher::Vault;
 use onefold_files_core::chunk::{
-    Answer, ChunkError, Input, Operation, Output, ReplicaReport, Replicas,
+    Answer, ChunkError, DiskEvent, DiskId, Input, Operation, Output, ReplicaReport, Replicas,
+    Request, Summary,
 };
-use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
+use onefold_types::{ChunkId, ChunkVersion, NodeId};
 use onefold_worker::spawn;
-use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use parking_lot::{Mutex, MutexGuard, RwLock};
+use tokio::sync::oneshot;
 
+use super::disk::Disk;
 use super::file::ChunkFile;
-use super::files::Files;
-use super::folder::StoreError;
+use super::queue::Progress;
 use crate::durations::DiskHistograms;
-
-/// Most disk operations of the store at once; each occupies a thread.
-const DISK_OPERATIONS_MAX: usize = 64;
 
 /// Up to this size, a read from the page cache costs less than handing it to another thread and back.
 const CACHED_READ_BYTES_MAX: usize = 128 << 10;
+
+/// What a move between two disks reads, writes and syncs at a time.
+const MOVE_STEP_BYTES: usize = 4 << 20;
 
 /// How long a replica that is being removed may still be known without its file.
 const REMOVAL_TIME: Duration = Duration::from_secs(1);
@@ -37,39 +38,40 @@ pub(super) type Waiter = oneshot::Sender<Result<Answer, ChunkError>>;
 pub(crate) struct ChunkStore(Arc<Inner>);
 
 struct Inner {
-    files: Files,
+    node: NodeId,
     /// Never locked across I/O.
     replicas: Mutex<Replicas<Waiter>>,
+    /// A disk is here before the replicas know of it, and until they have forgotten it.
+    disks: RwLock<BTreeMap<DiskId, Arc<Disk>>>,
+    next_disk: AtomicU64,
+    histograms: Arc<DiskHistograms>,
     /// What the clock of the replicas counts from.
     began: Instant,
-    disk: Arc<Semaphore>,
+}
+
+/// A copy that is not installed yet.
+pub(super) struct PendingCopy {
+    chunk: ChunkId,
+    disk: Arc<Disk>,
+    file: ChunkFile,
 }
 
 impl ChunkStore {
-    /// Opens or creates the folder and reads the header of every chunk file in it. Blocks.
-    ///
-    /// A damaged file is one replica less, which the leader replaces; it is kept aside until then
-    /// and tried again at each start. A file that cannot be judged refuses the start.
-    pub(crate) fn open(
-        vault: Vault,
-        folder: &Path,
-        cluster: ClusterId,
-        node: NodeId,
-    ) -> Result<Self, StoreError> {
-        let (files, found) = Files::open(vault, folder, cluster, node)?;
-        let replicas = Mutex::new(Replicas::new(node, found));
-        let disk = Arc::new(Semaphore::new(DISK_OPERATIONS_MAX));
-        Ok(Self(Arc::new(Inner { files, replicas, began: Instant::now(), disk })))
+    /// A store without disks.
+    pub(super) fn new(node: NodeId) -> Self {
+        let (replicas, began) = (Mutex::new(Replicas::without_disks(node)), Instant::now());
+        let (disks, next_disk, histograms) = Default::default();
+        Self(Arc::new(Inner { node, replicas, disks, next_disk, histograms, began }))
     }
 
     /// The node whose replicas these are.
     pub(crate) fn node(&self) -> NodeId {
-        self.0.files.node()
+        self.0.node
     }
 
     /// How long reads and fsyncs have taken.
-    pub(crate) fn histograms(&self) -> &DiskHistograms {
-        &self.0.files.histograms
+    pub(crate) fn histograms(&self) -> &Arc<DiskHistograms> {
+        &self.0.histograms
     }
 
     /// The replicas, to be looked at briefly.
@@ -77,31 +79,69 @@ impl ChunkStore {
         self.0.replicas.lock()
     }
 
+    pub(super) fn next_disk_id(&self) -> DiskId {
+        DiskId(self.0.next_disk.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// The disks that are in service.
+    pub(super) fn disks(&self) -> Vec<Arc<Disk>> {
+        self.0.disks.read().values().cloned().collect()
+    }
+
+    fn disk(&self, id: DiskId) -> Option<Arc<Disk>> {
+        self.0.disks.read().get(&id).cloned()
+    }
+
+    /// Brings a disk into service.
+    pub(super) fn attach(&self, disk: Arc<Disk>, listed: DiskEvent) {
+        self.0.disks.write().insert(disk.id, disk.clone());
+        let all = self.disks();
+        all.iter().for_each(|disk| disk.files.share_open_files(all.len()));
+        self.step(Input::Disk(disk.id, listed));
+    }
+
+    /// Takes a disk out of service, and fails all that waits for it.
+    pub(super) fn detach(&self, id: DiskId) {
+        self.step(Input::Disk(id, DiskEvent::Lost));
+        let Some(disk) = self.0.disks.write().remove(&id) else { return };
+        disk.lost.cancel();
+        // Closing may hang, too.
+        drop(disk.queue.clone().spawn(move |_| disk.files.close_all()));
+    }
+
     /// Has the replicas process an input, and carries out what they say; gives back what other nodes
     /// are needed for.
     pub(super) fn step(&self, input: Input<Waiter>) -> Vec<Output<Waiter>> {
-        let (elsewhere, operations) = self.step_for(input);
-        for (chunk, operation) in operations {
-            self.persist(chunk, operation);
-        }
-        elsewhere
+        self.decide(input).into_iter().filter_map(|output| self.carry_out(output)).collect()
     }
 
-    /// Processes an input and answers who waited; gives back the rest, first what is not for the
-    /// disk.
-    fn step_for(&self, input: Input<Waiter>) -> (Vec<Output<Waiter>>, Vec<(ChunkId, Operation)>) {
+    fn decide(&self, input: Input<Waiter>) -> Vec<Output<Waiter>> {
         let now_ms = self.clock_ms(Instant::now());
-        let outputs = self.replicas().step(now_ms, input);
-        let (mut elsewhere, mut operations) = (Vec::new(), Vec::new());
-        for output in outputs {
-            match output {
-                Output::Persist { chunk, operation } => operations.push((chunk, operation)),
-                // Who waited may have gone away.
-                Output::Reply(to, answer) => drop(to.send(answer)),
-                Output::Forward { .. } | Output::Copy(_) => elsewhere.push(output),
+        self.replicas().step(now_ms, input)
+    }
+
+    /// Nothing is left to do for a disk that was lost meanwhile.
+    fn carry_out(&self, output: Output<Waiter>) -> Option<Output<Waiter>> {
+        let store = self.clone();
+        match output {
+            Output::Persist { disk, chunk, operation } => {
+                let disk = self.disk(disk)?;
+                drop(
+                    disk.queue.clone().spawn(move |it| store.persist(&disk, chunk, operation, it)),
+                );
             }
+            Output::Load { disk, chunks } => {
+                let disk = self.disk(disk)?;
+                drop(disk.queue.clone().spawn(move |it| store.load(&disk, chunks, it)));
+            }
+            Output::Move(replica) => drop(spawn(async move {
+                store.end_copy(replica.chunk, store.copy_own(replica).await).await;
+            })),
+            // Who waited may have gone away.
+            Output::Reply(to, answer) => drop(to.send(answer)),
+            elsewhere => return Some(elsewhere),
         }
-        (elsewhere, operations)
+        None
     }
 
     /// The clock of the replicas.
@@ -110,34 +150,15 @@ impl ChunkStore {
         u64::try_from(passed.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Has the disk do something to a replica, on a thread that may wait.
-    fn persist(&self, chunk: ChunkId, operation: Operation) {
-        let store = self.clone();
-        match self.0.disk.clone().try_acquire_owned() {
-            Ok(permit) => drop(tokio::task::spawn_blocking(move || {
-                store.work(permit, chunk, operation);
-            })),
-            Err(_) => drop(spawn(async move {
-                let permit = store.0.disk.clone().acquire_owned().await;
-                let permit = permit.expect("the semaphore is never closed");
-                drop(tokio::task::spawn_blocking(move || store.work(permit, chunk, operation)));
-            })),
-        }
-    }
-
     /// Works for one replica until nothing waits for its disk: what came while something was
     /// written goes at once, and in one sync.
-    fn work(&self, permit: OwnedSemaphorePermit, chunk: ChunkId, operation: Operation) {
+    fn persist(&self, disk: &Disk, chunk: ChunkId, operation: Operation, progress: Progress<'_>) {
         let mut next = Some(operation);
         while let Some(operation) = next.take() {
             let is_append = matches!(&operation, Operation::Append { .. });
-            let files = AssertUnwindSafe(&self.0.files);
-            let result = catch_unwind(|| files.execute(chunk, operation));
-            // What a broken invariant leaves is one replica that failed; nobody waits for it in vain.
-            let result = result.unwrap_or_else(|_| {
-                let reason = "its invariants do not hold; see the panic in the log".to_owned();
-                Err(ChunkError::Io { chunk, node: self.node(), reason })
-            });
+            let result = disk
+                .attempt(chunk, |files| self.contain(chunk, || files.execute(chunk, operation)));
+            progress();
             match &result {
                 Err(error @ ChunkError::Corrupt { .. }) => {
                     tracing::error!(%error, "a chunk replica is damaged and will be replaced");
@@ -147,32 +168,68 @@ impl ChunkStore {
                 }
                 _ => {}
             }
-            let (elsewhere, operations) = self.step_for(Input::Persisted { chunk, result });
-            assert!(elsewhere.is_empty(), "what the disk has done concerns nobody else");
-            for (other, operation) in operations {
-                assert_eq!(other, chunk, "the disk has worked for this replica");
-                next = Some(operation);
+            for output in self.decide(Input::Persisted { disk: disk.id, chunk, result }) {
+                match output {
+                    Output::Persist { disk: on, chunk: of, operation }
+                        if (on, of) == (disk.id, chunk) && !disk.queue.has_backlog() =>
+                    {
+                        next = Some(operation)
+                    }
+                    other => {
+                        let elsewhere = self.carry_out(other);
+                        assert!(elsewhere.is_none(), "what the disk has done concerns nobody else");
+                    }
+                }
             }
-            // Others may wait for a thread.
-            if self.0.disk.available_permits() == 0 {
-                break;
-            }
-        }
-        drop(permit);
-        if let Some(operation) = next {
-            self.persist(chunk, operation);
         }
     }
 
-    async fn run<T: Send + 'static>(&self, work: impl FnOnce(&Files) -> T + Send + 'static) -> T {
-        let store = self.clone();
-        let _permit = self.0.disk.acquire().await.expect("the semaphore is never closed");
-        let done = tokio::task::spawn_blocking(move || work(&store.0.files)).await;
-        // Only a panic of the work, or a runtime that shuts down, ends it without a result.
-        done.unwrap_or_else(|error| match error.try_into_panic() {
-            Ok(panic) => std::panic::resume_unwind(panic),
-            Err(_) => panic!("the runtime is shutting down"),
+    /// What a broken invariant leaves is one replica that failed; nobody waits for it in vain.
+    fn contain(
+        &self,
+        chunk: ChunkId,
+        work: impl FnOnce() -> Result<Summary, ChunkError>,
+    ) -> Result<Summary, ChunkError> {
+        catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| {
+            let reason = "its invariants do not hold; see the panic in the log".to_owned();
+            Err(ChunkError::Io { chunk, node: self.node(), reason })
         })
+    }
+
+    /// Reads headers. A file that is of no use is one replica less, unless the fault is its whole disk's.
+    fn load(&self, disk: &Disk, chunks: Vec<ChunkId>, progress: Progress<'_>) {
+        let mut found = Vec::with_capacity(chunks.len());
+        for chunk in chunks {
+            let summary = disk.attempt(chunk, |files| self.contain(chunk, || files.load(chunk)));
+            if let Err(error) = &summary {
+                if disk.lost.is_cancelled() || disk.files.check_present(chunk).is_err() {
+                    return self.detach(disk.id);
+                }
+                tracing::error!(%error, "a chunk replica is damaged and will be replaced");
+            }
+            found.push((chunk, summary.unwrap_or(Summary::GONE)));
+            progress();
+        }
+        self.step(Input::Disk(disk.id, DiskEvent::Loaded(found)));
+    }
+
+    /// Has the chunk's header read ahead of its turn, unless it is known.
+    pub(super) async fn until_read(&self, chunk: ChunkId) {
+        if self.replicas().is_unread(chunk) {
+            let (to, answer) = oneshot::channel();
+            self.step(Input::Request(Request::Stat(chunk), to));
+            // What the caller asks next meets the same error.
+            let _ = answer.await;
+        }
+    }
+
+    fn disk_of(&self, chunk: ChunkId) -> Result<Arc<Disk>, ChunkError> {
+        let replicas = self.replicas();
+        replicas.disk_of(chunk).and_then(|id| self.disk(id)).ok_or_else(|| replicas.missing(chunk))
+    }
+
+    fn is_on(&self, disk: &Disk, chunk: ChunkId) -> bool {
+        self.replicas().disk_of(chunk) == Some(disk.id)
     }
 
     /// Reads verified bytes from a replica that is not behind `version`.
@@ -183,23 +240,28 @@ impl ChunkStore {
         offset: u64,
         length: usize,
     ) -> Result<Bytes, ChunkError> {
-        if self.replicas().stat(chunk).is_none() {
-            return Err(ChunkError::NotFound { chunk, node: self.node() });
-        }
         let began = Instant::now();
-        if length <= CACHED_READ_BYTES_MAX
-            && let Some(bytes) = self.0.files.read_cached(chunk, version, offset, length)
-        {
-            self.0.files.histograms.reads.add(began.elapsed());
-            return Ok(bytes);
+        self.until_read(chunk).await;
+        loop {
+            let disk = self.disk_of(chunk)?;
+            if length <= CACHED_READ_BYTES_MAX
+                && let Some(bytes) = disk.files.read_cached(chunk, version, offset, length)
+            {
+                self.0.histograms.reads.add(began.elapsed());
+                return Ok(bytes);
+            }
+            let read = disk.run(chunk, move |files| {
+                let read = files.read(chunk, version, offset, length);
+                // On the disk's thread: a reader polls for read-ahead only when it needs the bytes.
+                files.histograms.reads.add(began.elapsed());
+                read
+            });
+            let read = read.await;
+            // Else it has just moved to another disk, or is gone.
+            if read.is_ok() || self.is_on(&disk, chunk) {
+                return self.watch_damage(&disk, chunk, read);
+            }
         }
-        let read = self.run(move |files| {
-            let read = files.read(chunk, version, offset, length);
-            // On the disk's thread: a reader polls for read-ahead only when it needs the bytes.
-            files.histograms.reads.add(began.elapsed());
-            read
-        });
-        self.watch_damage(chunk, read.await)
     }
 
     /// Verifies a part of a replica as the disk has it, not as the system remembers it.
@@ -209,9 +271,11 @@ impl ChunkStore {
         offset: u64,
         length: usize,
     ) -> Result<(), ChunkError> {
+        let disk = self.disk_of(chunk)?;
         let is_sealed = self.stat(chunk).is_some_and(|replica| replica.sealed);
-        let verified = self.run(move |files| files.verify(chunk, is_sealed, offset, length)).await;
-        self.watch_damage(chunk, verified)
+        let verified =
+            disk.run(chunk, move |files| files.verify(chunk, is_sealed, offset, length)).await;
+        self.watch_damage(&disk, chunk, verified)
     }
 
     /// The file of a replica was not found: says whether somebody removed it behind this node's back, and
@@ -219,43 +283,83 @@ impl ChunkStore {
     pub(super) async fn report_if_lost(&self, chunk: ChunkId) -> bool {
         // Or the leader had it removed just now, and may even have had it made anew.
         tokio::time::sleep(REMOVAL_TIME).await;
+        let Ok(disk) = self.disk_of(chunk) else { return false };
         if !matches!(self.verify(chunk, 0, 1).await, Err(ChunkError::NotFound { .. })) {
             return false;
         }
         let (node, reason) = (self.node(), "its file is gone".to_owned());
         let lost = Err::<(), _>(ChunkError::Corrupt { chunk, node, reason });
-        self.stat(chunk).is_some() && self.watch_damage(chunk, lost).is_err()
+        self.is_on(&disk, chunk) && self.watch_damage(&disk, chunk, lost).is_err()
     }
 
-    /// Notes when a checksum did not match, so that the replica is reported and replaced.
+    /// Notes when a checksum did not match or the file is another chunk's, so that the replica is
+    /// reported and replaced.
     fn watch_damage<T>(
         &self,
+        disk: &Disk,
         chunk: ChunkId,
         result: Result<T, ChunkError>,
     ) -> Result<T, ChunkError> {
-        if let Err(error @ ChunkError::Corrupt { .. }) = &result {
+        if let Err(error @ (ChunkError::Corrupt { .. } | ChunkError::Foreign { .. })) = &result
+            && self.is_on(disk, chunk)
+        {
             tracing::error!(%error, "a chunk replica is damaged and will be replaced");
             self.step(Input::Damaged(chunk));
         }
         result
     }
 
-    /// Starts a copy of a sealed chunk, beside the replicas until it is complete.
+    fn disk_of_copy(&self, chunk: ChunkId) -> Result<Arc<Disk>, ChunkError> {
+        let id = self.replicas().disk_of_copy(chunk);
+        id.and_then(|id| self.disk(id)).ok_or_else(|| ChunkError::disk_lost(chunk, self.node()))
+    }
+
+    /// Starts a copy that the replicas have asked for, beside them until it is complete.
     pub(super) async fn start_copy(
         &self,
         chunk: ChunkId,
         version: ChunkVersion,
-    ) -> Result<Arc<ChunkFile>, ChunkError> {
-        self.run(move |files| files.start_copy(chunk, version)).await.map(Arc::new)
+    ) -> Result<Arc<PendingCopy>, ChunkError> {
+        let disk = self.disk_of_copy(chunk)?;
+        let file = disk.run(chunk, move |files| files.start_copy(chunk, version)).await?;
+        Ok(Arc::new(PendingCopy { chunk, disk, file }))
     }
 
     /// Extends or ends a copy, durably.
     pub(super) async fn change_copy(
         &self,
-        copy: Arc<ChunkFile>,
+        copy: Arc<PendingCopy>,
         operation: Operation,
     ) -> Result<(), ChunkError> {
-        self.run(move |files| copy.change(&operation, &files.histograms.fsyncs).map(drop)).await
+        let (disk, chunk) = (copy.disk.clone(), copy.chunk);
+        disk.run(chunk, move |files| {
+            copy.file.change(&operation, &files.histograms.fsyncs).map(drop)
+        })
+        .await
+    }
+
+    /// Has a copy installed, or gives back the room of one that failed.
+    pub(super) async fn end_copy(&self, chunk: ChunkId, result: Result<(), ChunkError>) {
+        if let Err(error) = &result
+            && let Ok(disk) = self.disk_of_copy(chunk)
+        {
+            tracing::debug!(%error, "a copy is discarded");
+            // Or else when the disk is next listed.
+            let _ = disk.run(chunk, move |files| files.remove(chunk, "copy")).await;
+        }
+        self.step(Input::Copied { chunk, result });
+    }
+
+    /// Copies one of the node's replicas to another of its disks.
+    async fn copy_own(&self, replica: ReplicaReport) -> Result<(), ChunkError> {
+        let ReplicaReport { chunk, version, length, .. } = replica;
+        let copy = self.start_copy(chunk, version).await?;
+        for offset in (0..length).step_by(MOVE_STEP_BYTES) {
+            let step = MOVE_STEP_BYTES.min((length - offset) as usize);
+            let pieces = vec![self.read(chunk, version, offset, step).await?];
+            self.change_copy(copy.clone(), Operation::Append { pieces }).await?;
+        }
+        self.change_copy(copy, Operation::Seal { version, length }).await
     }
 
     /// What the node has of a chunk.
@@ -263,26 +367,13 @@ impl ChunkStore {
         self.replicas().stat(chunk)
     }
 
-    /// Damaged replicas, at most `limit`.
-    pub(crate) fn damaged(&self, limit: usize) -> Vec<ReplicaReport> {
-        self.replicas().damaged_page(limit)
+    /// How many replicas were found damaged and are not replaced yet.
+    pub(crate) fn damaged(&self) -> u64 {
+        self.disks().iter().map(|disk| self.replicas().disk_usage(disk.id).damaged).sum()
     }
 
     /// Replicas and the bytes of data in them.
     pub(crate) fn used(&self) -> (u64, u64) {
         self.replicas().used()
-    }
-
-    /// Bytes that the disk has free for chunks.
-    pub(crate) async fn free_bytes(&self) -> u64 {
-        self.run(|files| match rustix::fs::statvfs(files.folder()) {
-            Ok(disk) => disk.f_bavail.saturating_mul(disk.f_frsize),
-            Err(error) => {
-                let folder = files.folder().display();
-                tracing::warn!(%folder, %error, "cannot see free space");
-                0
-            }
-        })
-        .await
     }
 }

@@ -1,30 +1,53 @@
-//! The replicas in a folder of chunks, read without a chunkserver. Writes nothing; blocks the calling thread.
+//! The replicas on a node's disks, read without a chunkserver. Writes nothing; blocks the calling thread.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use onefold_cipher::Vault;
 use onefold_files_core::chunk::{ChunkError, Identity, Image};
 use onefold_types::{ChunkId, ClusterId, NodeId};
 
+use super::StoreError;
+use super::disks::DiskList;
 use super::file::{Access, OnDisk, io_error};
-use super::files::path_of;
+use super::folder::{path_of, read_label};
 use crate::content::Extent;
 
-/// One node's folder of chunks.
+/// One node's folders of chunks.
 #[derive(Clone)]
 pub struct StoredChunks {
     vault: Vault,
-    folder: PathBuf,
+    folders: Vec<PathBuf>,
     cluster: ClusterId,
     node: NodeId,
 }
 
 impl StoredChunks {
-    /// The folder of this node, whose chunk files name this cluster.
-    pub fn new(vault: Vault, folder: PathBuf, cluster: ClusterId, node: NodeId) -> Self {
-        Self { vault, folder, cluster, node }
+    /// The disks of the node that has this default folder, whose chunk files name this cluster. One that
+    /// is not mounted or has failed holds nothing, and the log says so.
+    ///
+    /// # Errors
+    /// When the node's list of disks cannot be read.
+    pub fn open(
+        vault: Vault,
+        default: &Path,
+        cluster: ClusterId,
+        node: NodeId,
+    ) -> Result<Self, StoreError> {
+        let mut folders = DiskList::folders(default)?;
+        folders.retain(|folder| {
+            let problem = match read_label(folder, cluster) {
+                _ if folder == default => return true,
+                Ok(_) => return true,
+                Err(StoreError::Foreign { .. }) => StoreError::Missing(folder.clone()),
+                Err(problem) => problem,
+            };
+            tracing::error!("{problem}");
+            // Its replicas may have outlived its marker.
+            matches!(problem, StoreError::Missing(_))
+        });
+        Ok(Self { vault, folders, cluster, node })
     }
 
     /// The durable bytes of a chunk here; zero without a replica whose header verifies. Every replica
@@ -33,10 +56,15 @@ impl StoredChunks {
     /// # Errors
     /// When the file is there and cannot be judged.
     pub fn length(&self, chunk: ChunkId) -> Result<u64, ChunkError> {
-        match self.with_replica(chunk, |_, image| Ok(image.summary().length)) {
-            Err(ChunkError::NotFound { .. } | ChunkError::Corrupt { .. }) => Ok(0),
-            judged => judged,
+        let (mut longest, mut problem) = (0, None);
+        for folder in &self.folders {
+            match self.with_replica(folder, chunk, |_, image| Ok(image.summary().length)) {
+                Ok(length) => longest = longest.max(length),
+                Err(ChunkError::NotFound { .. } | ChunkError::Corrupt { .. }) => {}
+                Err(error) => problem = Some(error),
+            }
         }
+        problem.filter(|_| longest == 0).map_or(Ok(longest), Err)
     }
 
     /// The bytes of at most one piece, verified.
@@ -44,17 +72,27 @@ impl StoredChunks {
     /// # Errors
     /// When they are not here, or damaged.
     pub fn read(&self, piece: Extent) -> Result<Bytes, ChunkError> {
-        self.with_replica(piece.chunk, |file, image| {
-            image.read(file, piece.offset.into(), piece.length as usize)
-        })
+        let mut problem = ChunkError::NotFound { chunk: piece.chunk, node: self.node };
+        for folder in &self.folders {
+            let read = self.with_replica(folder, piece.chunk, |file, image| {
+                image.read(file, piece.offset.into(), piece.length as usize)
+            });
+            match read {
+                Ok(bytes) => return Ok(bytes),
+                Err(ChunkError::NotFound { .. }) => {}
+                Err(error) => problem = error,
+            }
+        }
+        Err(problem)
     }
 
     fn with_replica<T>(
         &self,
+        folder: &Path,
         chunk: ChunkId,
         read: impl FnOnce(&OnDisk<'_>, Image) -> Result<T, ChunkError>,
     ) -> Result<T, ChunkError> {
-        let path = path_of(&self.folder, chunk, "chunk");
+        let path = path_of(folder, chunk, "chunk");
         let failed = |error: io::Error| io_error(chunk, self.node, &path, &error);
         let file = self.vault.open_file(&path).map_err(failed)?;
         let file_bytes = file.size().map_err(failed)?;

@@ -14,8 +14,9 @@ use onefold_files_core::chunk::{
 use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 use proptest::prelude::*;
 
+use super::StoreError;
+use super::disks::tests::Node;
 use super::file::{ChunkFile, crc32c};
-use super::folder::StoreError;
 use super::store::ChunkStore;
 
 const CHUNK: ChunkId = ChunkId(7);
@@ -28,7 +29,7 @@ fn seal_at(length: u64) -> Operation {
     Operation::Seal { version: ChunkVersion(2), length }
 }
 
-fn bytes(length: usize, seed: u8) -> Bytes {
+pub(super) fn bytes(length: usize, seed: u8) -> Bytes {
     let mut state = u64::from(seed) + 1;
     let next = |_| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -272,29 +273,33 @@ fn a_replica_of_another_cluster_or_chunk_is_refused() {
     ));
 }
 
-fn open(folder: &Path) -> Result<ChunkStore, StoreError> {
-    ChunkStore::open(Vault::default(), folder, ClusterId(42), NodeId(1))
+async fn open(folder: &Path) -> Result<ChunkStore, StoreError> {
+    Node::new(folder).unwatched().await
 }
 
 fn file_of(folder: &Path, chunk: ChunkId) -> PathBuf {
     folder.join(format!("{:016x}.chunk", chunk.0))
 }
 
-async fn ask(store: &ChunkStore, request: Request) -> Result<Answer, ChunkError> {
+pub(super) async fn ask(store: &ChunkStore, request: Request) -> Result<Answer, ChunkError> {
     let (to, answer) = tokio::sync::oneshot::channel();
     assert!(store.step(Input::Request(request, to)).is_empty(), "no other node is needed");
     answer.await.unwrap()
 }
 
 /// Creates a replica whose only primary is this node, with a lease that does not end.
-async fn create(store: &ChunkStore, chunk: ChunkId) {
+pub(super) async fn create(store: &ChunkStore, chunk: ChunkId) {
     store.step(Input::LeaseRenewed { sent_ms: u64::MAX / 2, term: 0 });
     let request =
         CreateRequest { order: ORDER, at: At { chunk, version: V1 }, secondaries: vec![] };
     ask(store, Request::Create(request)).await.unwrap();
 }
 
-async fn append_to(store: &ChunkStore, chunk: ChunkId, data: Bytes) -> Result<u64, ChunkError> {
+pub(super) async fn append_to(
+    store: &ChunkStore,
+    chunk: ChunkId,
+    data: Bytes,
+) -> Result<u64, ChunkError> {
     ask(store, Request::Append(At { chunk, version: V1 }, data)).await.map(Answer::appended)
 }
 
@@ -320,7 +325,7 @@ async fn seal(store: &ChunkStore, version: u64, length: u64) -> Result<(), Chunk
 #[tokio::test]
 async fn concurrent_appends_each_get_their_own_place() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     create(&store, CHUNK).await;
     let appends = (0..64_u8).map(|seed| append(&store, bytes(1000, seed)));
     let offsets = futures::future::try_join_all(appends).await.unwrap();
@@ -334,7 +339,7 @@ async fn concurrent_appends_each_get_their_own_place() {
 #[tokio::test]
 async fn a_fenced_replica_acknowledges_nothing_under_the_old_version() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     create(&store, CHUNK).await;
     append(&store, bytes(10, 0)).await.unwrap();
     let report = fence(&store, CHUNK, 2).await.unwrap();
@@ -350,7 +355,7 @@ async fn a_fenced_replica_acknowledges_nothing_under_the_old_version() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_append_slips_past_a_fence() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     for chunk in (0..200).map(ChunkId) {
         create(&store, chunk).await;
         let appends = (0..8_u8).map(|seed| {
@@ -375,11 +380,11 @@ async fn no_append_slips_past_a_fence() {
 #[tokio::test]
 async fn a_restarted_node_serves_its_replicas_and_takes_no_old_appends() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     create(&store, CHUNK).await;
     append(&store, bytes(100_000, 0)).await.unwrap();
     drop(store);
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     assert_eq!(store.read(CHUNK, V1, 0, 100_000).await.unwrap(), bytes(100_000, 0));
     assert!(append(&store, bytes(10, 1)).await.is_err());
     assert_eq!(fence(&store, CHUNK, 2).await.unwrap().length, 100_000);
@@ -388,7 +393,7 @@ async fn a_restarted_node_serves_its_replicas_and_takes_no_old_appends() {
 #[tokio::test]
 async fn damage_is_reported_and_remembered() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     create(&store, CHUNK).await;
     append(&store, bytes(200_000, 0)).await.unwrap();
     fence(&store, CHUNK, 2).await.unwrap();
@@ -400,12 +405,12 @@ async fn damage_is_reported_and_remembered() {
     assert_eq!(store.read(CHUNK, v2, 0, 10).await.unwrap(), bytes(200_000, 0)[..10]);
     let read = store.read(CHUNK, v2, 99_000, 10_000).await;
     assert!(matches!(read, Err(ChunkError::Corrupt { chunk: CHUNK, node: NodeId(1), .. })));
-    let damaged = store.damaged(10);
+    let damaged = store.replicas().damaged_page(10);
     assert!(matches!(&damaged[..], [report] if report.damaged && report.chunk == CHUNK));
     // What is asked now comes after the mark on disk.
     fence(&store, CHUNK, 2).await.unwrap();
     drop(store);
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     assert!(store.stat(CHUNK).unwrap().damaged);
     ask(&store, Request::Delete(DeleteRequest { order: ORDER, chunk: CHUNK })).await.unwrap();
     assert!(!path.exists() && store.stat(CHUNK).is_none());
@@ -414,7 +419,7 @@ async fn damage_is_reported_and_remembered() {
 #[tokio::test]
 async fn a_replica_whose_file_somebody_removed_is_reported() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     create(&store, CHUNK).await;
     append(&store, bytes(100, 0)).await.unwrap();
     store.verify(CHUNK, 0, 100).await.unwrap();
@@ -423,14 +428,14 @@ async fn a_replica_whose_file_somebody_removed_is_reported() {
     let verified = store.verify(CHUNK, 0, 100).await;
     assert!(matches!(verified, Err(ChunkError::NotFound { .. })), "{verified:?}");
     assert!(store.report_if_lost(CHUNK).await);
-    assert_eq!(store.damaged(10).len(), 1);
+    assert_eq!(store.replicas().damaged_page(10).len(), 1);
     assert!(!store.report_if_lost(ChunkId(99)).await, "it was removed in order");
 }
 
 #[tokio::test]
 async fn a_file_that_cannot_be_opened_is_kept_aside_and_reported() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     create(&store, CHUNK).await;
     append(&store, bytes(100, 0)).await.unwrap();
     drop(store);
@@ -438,17 +443,17 @@ async fn a_file_that_cannot_be_opened_is_kept_aside_and_reported() {
     OpenOptions::new().write(true).open(&path).unwrap().set_len(5000).unwrap();
     std::fs::write(folder.path().join("0000000000000009.new"), b"").unwrap();
     for _ in 0..2 {
-        let store = open(folder.path()).unwrap();
-        assert!(store.damaged(10)[0].damaged);
+        let store = open(folder.path()).await.unwrap();
+        assert!(store.replicas().damaged_page(10)[0].damaged);
         assert!(path.with_extension("damaged").exists());
     }
     assert!(!folder.path().join("0000000000000009.new").exists());
 }
 
 #[tokio::test]
-async fn a_file_that_is_not_damaged_but_cannot_be_opened_refuses_the_start() {
+async fn a_file_that_is_not_damaged_but_cannot_be_opened_costs_only_its_replica() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     create(&store, CHUNK).await;
     append(&store, bytes(100, 0)).await.unwrap();
     drop(store);
@@ -459,29 +464,27 @@ async fn a_file_that_is_not_damaged_but_cannot_be_opened_refuses_the_start() {
     let checksum = crc_fast::crc32_iscsi(&newer[..32]);
     newer[32..36].copy_from_slice(&checksum.to_le_bytes());
     std::fs::write(&path, newer).unwrap();
-    let refused = open(folder.path()).err();
-    assert!(matches!(refused, Some(StoreError::Chunk(ChunkError::Foreign { .. }))));
-    // Opening a folder as a file fails as a broken disk does.
+    assert!(open(folder.path()).await.unwrap().stat(CHUNK).unwrap().damaged);
+    // Opening a folder as a file fails as a bad sector does.
     std::fs::remove_file(&path).unwrap();
     std::fs::create_dir(&path).unwrap();
-    let refused = open(folder.path()).err();
-    assert!(matches!(refused, Some(StoreError::Chunk(ChunkError::Io { .. }))));
+    assert!(open(folder.path()).await.unwrap().stat(CHUNK).unwrap().damaged);
     std::fs::remove_dir(&path).unwrap();
     std::fs::write(&path, whole).unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     assert_eq!(store.read(CHUNK, V1, 0, 100).await.unwrap(), bytes(100, 0));
 }
 
 #[tokio::test]
 async fn a_replica_that_was_set_aside_is_tried_again_at_the_next_start() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     create(&store, CHUNK).await;
     append(&store, bytes(100, 0)).await.unwrap();
     drop(store);
     let path = file_of(folder.path(), CHUNK);
     std::fs::rename(&path, path.with_extension("damaged")).unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     assert!(!store.stat(CHUNK).unwrap().damaged);
     assert_eq!(store.read(CHUNK, V1, 0, 100).await.unwrap(), bytes(100, 0));
     assert!(path.exists() && !path.with_extension("damaged").exists());
@@ -490,36 +493,44 @@ async fn a_replica_that_was_set_aside_is_tried_again_at_the_next_start() {
 #[tokio::test]
 async fn a_lost_or_damaged_marker_is_written_anew_where_the_replicas_are_this_clusters() {
     let folder = tempfile::tempdir().unwrap();
-    let store = open(folder.path()).unwrap();
+    let store = open(folder.path()).await.unwrap();
     create(&store, CHUNK).await;
     append(&store, bytes(100, 0)).await.unwrap();
     drop(store);
     let marker = folder.path().join("chunks.format");
     let whole = std::fs::read(&marker).unwrap();
     let mut another_cluster = whole.clone();
-    *another_cluster.iter_mut().rev().nth(1).unwrap() ^= 1;
-    for damaged in [None, Some(Vec::new()), Some(vec![0xff; 9]), Some(another_cluster)] {
+    let through_cluster = "onefold chunks 1\ncluster \n".len() + 16;
+    another_cluster[through_cluster - 3] ^= 1;
+    let of_last_release = whole[..through_cluster].to_vec();
+    for damaged in
+        [None, Some(Vec::new()), Some(vec![0xff; 9]), Some(another_cluster), Some(of_last_release)]
+    {
         match damaged {
             Some(bytes) => std::fs::write(&marker, bytes).unwrap(),
             None => std::fs::remove_file(&marker).unwrap(),
         }
-        let store = open(folder.path()).unwrap();
+        let store = open(folder.path()).await.unwrap();
         assert_eq!(store.read(CHUNK, V1, 0, 100).await.unwrap(), bytes(100, 0));
-        assert_eq!(std::fs::read(&marker).unwrap(), whole);
+        let written = std::fs::read(&marker).unwrap();
+        assert_eq!(
+            (&written[..through_cluster], written.len()),
+            (&whole[..through_cluster], whole.len())
+        );
     }
 }
 
 #[tokio::test]
 async fn a_folder_of_another_cluster_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    open(folder.path()).unwrap();
-    let other = ChunkStore::open(Vault::default(), folder.path(), ClusterId(43), NodeId(1));
+    open(folder.path()).await.unwrap();
+    let other = Node { cluster: ClusterId(43), ..Node::new(folder.path()) }.unwatched().await;
     assert!(matches!(other, Err(StoreError::OtherCluster { .. })));
     std::fs::remove_file(folder.path().join("chunks.format")).unwrap();
     std::fs::write(folder.path().join("x"), b"").unwrap();
-    assert!(matches!(open(folder.path()), Err(StoreError::Foreign { .. })));
+    assert!(matches!(open(folder.path()).await, Err(StoreError::Foreign { .. })));
     std::fs::write(folder.path().join("chunks.format"), "onefold chunks 2\n").unwrap();
-    assert!(matches!(open(folder.path()), Err(StoreError::Newer { .. })));
+    assert!(matches!(open(folder.path()).await, Err(StoreError::Newer { .. })));
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use onefold_files_core::chunk::{
-    self as today, At, ChunkError, CopyRequest, CreateRequest, DeleteRequest, FenceRequest,
-    Operation, ReplicaReport, Request, SealRequest, Summary, WriteRequest,
+    self as today, At, ChunkError, CopyRequest, CreateRequest, DeleteRequest, DiskEvent, DiskId,
+    FenceRequest, Operation, ReplicaReport, Request, SealRequest, Summary, WriteRequest,
 };
 use onefold_types::{ChunkId, NodeId};
 
@@ -104,6 +104,9 @@ pub enum Output<W> {
 /// All replicas of one node. `W` is whoever waits for the answer to a request.
 pub struct Replicas<W>(today::Replicas<W>);
 
+// As in 0.1.0, whatever `W` is.
+impl<W> Unpin for Replicas<W> {}
+
 impl<W> Replicas<W> {
     /// The replicas that were found on a node's disk.
     pub fn new(node: NodeId, found: impl IntoIterator<Item = (ChunkId, Summary)>) -> Self {
@@ -156,9 +159,11 @@ impl<W> Input<W> {
                 Today::Forwarded { chunk, offset, node, result }
             }
             Self::Copied { chunk, result } => Today::Copied { chunk, result },
-            Self::Persisted { chunk, result } => Today::Persisted { chunk, result },
+            Self::Persisted { chunk, result } => {
+                Today::Persisted { disk: DiskId::FIRST, chunk, result }
+            }
             Self::Damaged(chunk) => Today::Damaged(chunk),
-            Self::Free { bytes } => Today::Free { bytes },
+            Self::Free { bytes } => Today::Disk(DiskId::FIRST, DiskEvent::Free(bytes)),
             Self::LeaseRenewed { sent_ms, term } => Today::LeaseRenewed { sent_ms, term },
         }
     }
@@ -174,9 +179,10 @@ impl<W> Output<W> {
             today::Answer::Found(_) => unreachable!("no input of this interface is a `Stat`"),
         };
         match output {
-            Today::Persist { chunk, operation } => Self::Persist { chunk, operation },
+            Today::Persist { chunk, operation, .. } => Self::Persist { chunk, operation },
             Today::Forward { to, request, bytes } => Self::Forward { to, request, bytes },
             Today::Copy(request) => Self::Copy(request),
+            Today::Move(_) | Today::Load { .. } => unreachable!("this interface has one disk"),
             Today::Reply(waiter, result) => Self::Reply(waiter, result.map(answer)),
         }
     }

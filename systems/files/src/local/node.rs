@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_cipher::Vault;
@@ -18,7 +19,7 @@ use tokio_util::task::TaskTracker;
 
 use super::LocalFiles;
 use super::service::RemoteService;
-use crate::chunk::{ChunkServer, ChunkStore, Scrubber, StoreError};
+use crate::chunk::{ChunkServer, Disks, DisksConfig, Scrubber, StoreError};
 use crate::commands::{Commands, IsUpgraded};
 use crate::groups::{NamespaceGroups, work};
 use crate::host::NodeHost;
@@ -46,8 +47,13 @@ pub struct FilesConfig {
     pub node: NodeId,
     /// The cluster whose chunks the folder holds.
     pub cluster: ClusterId,
-    /// The folder for chunks; created if it does not exist.
+    /// The default folder for chunks, which is the one disk of a node that is given no others. The list of
+    /// those lies beside it.
     pub folder: PathBuf,
+    /// Folders that are disks, beside those that the node remembers.
+    pub chunk_dirs: Vec<PathBuf>,
+    /// The number of the data directory, by which disks know their node.
+    pub incarnation: u64,
     /// How long bytes stay that no file refers to and no reader or writer holds any more.
     pub garbage_grace: Duration,
     /// How long files can be brought back after they were removed, while there is room for them.
@@ -75,6 +81,8 @@ impl FilesConfig {
             node,
             cluster,
             folder,
+            chunk_dirs: Vec::new(),
+            incarnation: node.0,
             garbage_grace: Self::GARBAGE_GRACE,
             undelete_grace: Duration::from_secs(3600 * u64::from(Self::UNDELETE_HOURS)),
             compact_bytes_min: 256 << 20,
@@ -87,6 +95,7 @@ impl FilesConfig {
 pub struct FilesNode {
     files: LocalFiles,
     host: NodeHost,
+    disks: Arc<Disks>,
     scrubber: Scrubber,
     remote: RemoteService,
     workers: [Worker; 7],
@@ -99,7 +108,7 @@ impl FilesNode {
     /// The methods have to be registered before the node's server serves.
     ///
     /// # Errors
-    /// When the folder cannot be used or is not this cluster's.
+    /// When a new disk is not this node's to use, or the default folder is its only one and cannot be used.
     pub async fn start(
         config: FilesConfig,
         group: Group,
@@ -124,24 +133,28 @@ impl FilesNode {
         let FilesConfig { node, cluster, folder, garbage_grace, undelete_grace, .. } = config;
         let compact_bytes_min = config.compact_bytes_min;
         let copy_bytes_per_second = config.copy_bytes_per_second;
-        let path = folder.clone();
-        let opening = tokio::task::spawn_blocking(move || {
-            let store = ChunkStore::open(vault, &folder, cluster, node)?;
-            Ok((store.clone(), Scrubber::open(store, &folder)))
-        });
-        let (store, scrubber) = opening.await.unwrap_or_else(|error| {
-            Err(StoreError::Io { path, source: std::io::Error::other(error) })
-        })?;
+        let workers = WORKERS.map(Worker::new);
+        let [repair, scrub, compaction, transfers, tidying, balancer, audit] = workers.clone();
+        let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
+        let of_disks = DisksConfig {
+            vault,
+            cluster,
+            node,
+            incarnation: config.incarnation,
+            default: folder,
+            scrub,
+            tasks: tasks.clone(),
+            shutdown: shutdown.clone(),
+        };
+        let disks = Disks::start(of_disks, config.chunk_dirs).await?;
+        let (store, scrubber) = (disks.store().clone(), Scrubber::new(disks.store().clone()));
         let chunks = ChunkServer::new(store, peers.clone(), copy_bytes_per_second);
         let commands = Commands::new(NamespaceGroups::new(node, group, peers.clone(), is_upgraded));
-        let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
         let host = NodeHost::new(commands.clone(), chunks, tasks.clone(), shutdown.clone());
         let master = Master::new(host.clone(), MasterConfig { garbage_grace, undelete_grace });
         let leader =
             Leader { master, host: host.clone(), scrubber: scrubber.clone(), peers: peers.clone() };
         let (pools, reader) = (Pools::new(leader.clone()), ChunkReader::new(host.clone()));
-        let workers = WORKERS.map(Worker::new);
-        let [repair, scrub, compaction, transfers, tidying, balancer, audit] = workers.clone();
         host.spawn(run_master(leader.master.clone(), repair));
         let writers = pools.clone();
         host.spawn(leader.clone().heartbeats(move || writers.writing()));
@@ -163,8 +176,7 @@ impl FilesNode {
             caller_reads_settings: false,
         };
         let remote = RemoteService::new(files.clone());
-        let started = Self { files, host, scrubber, remote, workers, tasks, shutdown };
-        started.tasks.spawn(boxed(started.scrubber.clone().run(scrub, started.shutdown.clone())));
+        let started = Self { files, host, disks, scrubber, remote, workers, tasks, shutdown };
         started.tasks.spawn(boxed(touch(
             started.files.clone(),
             garbage_grace,
@@ -190,6 +202,11 @@ impl FilesNode {
     /// The file system, for gateways on this node.
     pub fn files(&self) -> LocalFiles {
         self.files.clone()
+    }
+
+    /// The disks that hold its chunks.
+    pub fn disks(&self) -> &Arc<Disks> {
+        &self.disks
     }
 
     /// Its background workers.

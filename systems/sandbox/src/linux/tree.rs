@@ -7,6 +7,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
+use rustix::io::Errno;
 use rustix::mount::{
     MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind_recursive, mount_change,
     unmount,
@@ -73,6 +74,9 @@ pub(super) fn enter(plan: &Plan) -> Result<(), String> {
         tree.populate(&plan.shown).during("showing installed programs")?;
     }
     tree.empty_folder(Path::new("/dev/shm")).during("making /dev/shm")?;
+    for path in plan.disks.iter().flat_map(|it| aliases(it, &plan.shown)) {
+        tree.hide_disk(&path).during(format_args!("hiding {}", path.display()))?;
+    }
     for path in plan.hidden.iter().flat_map(|it| aliases(it, &plan.shown)) {
         tree.hide(&path).during(format_args!("hiding {}", path.display()))?;
     }
@@ -156,6 +160,17 @@ impl Tree {
             place if place.is_dir() => self.empty_folder(path),
             place if place.exists() => Ok(mount_bind_recursive("/dev/null", place)?),
             _ => Ok(()),
+        }
+    }
+
+    /// Covers a folder without asking its file system anything about it.
+    fn hide_disk(&self, path: &Path) -> io::Result<()> {
+        match mount("tmpfs", self.place(path), "tmpfs", MountFlags::RDONLY, None) {
+            // The command cannot get there either.
+            Err(Errno::NOENT | Errno::NOTDIR | Errno::ACCESS) => Ok(()),
+            // The disk has failed.
+            Err(Errno::IO | Errno::UCLEAN | Errno::NOTCONN | Errno::STALE) => Ok(()),
+            mounted => Ok(mounted?),
         }
     }
 

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures::channel::oneshot;
 use onefold_files_core::{
     chunk::{
-        Answer, At, ChunkError, CopyRequest, DATA_AT, Image, Input, Medium, Operation, Output,
-        ReadRequest, Reporter, Request, Summary, WriteRequest, fetch,
+        Answer, At, ChunkError, CopyRequest, DATA_AT, DiskEvent, DiskId, Image, Input, Medium,
+        Operation, Output, ReadRequest, Reporter, Request, Summary, WriteRequest, fetch,
     },
     host::Host,
 };
@@ -95,7 +95,7 @@ impl Process {
             for output in running.replicas.step(now_ms, input) {
                 let process = self.clone();
                 match output {
-                    Output::Persist { chunk, operation } => {
+                    Output::Persist { chunk, operation, .. } => {
                         let work = process.persist(chunk, operation);
                         world.begin(self.owner(), Box::pin(work));
                     }
@@ -111,6 +111,7 @@ impl Process {
                     Output::Copy(request) => {
                         world.begin(self.owner(), Box::pin(process.make_copy(request)));
                     }
+                    Output::Move(_) | Output::Load { .. } => unreachable!("its one disk is read"),
                     Output::Reply(waiter, answer) => {
                         if let (Some(append), Ok(Answer::Appended(offset))) =
                             (&waiter.append, &answer)
@@ -168,7 +169,7 @@ impl Process {
         if let Some(operation) = named {
             self.world().explain(|| format!("n{} {operation} {chunk}: {result:?}", self.id));
         }
-        self.step(Input::Persisted { chunk, result });
+        self.step(Input::Persisted { disk: DiskId::FIRST, chunk, result });
     }
 
     async fn carry_out(&self, chunk: ChunkId, operation: Operation) -> Result<Summary, ChunkError> {
@@ -367,7 +368,7 @@ pub(super) async fn heartbeats(process: Process) {
     let (mut reporter, mut greeted) = (Reporter::default(), None);
     loop {
         let free_bytes = process.world().node(process.id).disk.free_bytes();
-        process.step(Input::Free { bytes: free_bytes });
+        process.step(Input::Disk(DiskId::FIRST, DiskEvent::Free(free_bytes)));
         let nodes = process.world().nodes.len();
         let mut beat = process.with(|running| {
             if greeted.replace(running.leader) != Some(running.leader) {

@@ -47,6 +47,7 @@ impl Node {
                 format!("forward {} to {to:?}", request.offset)
             }
             Output::Copy(request) => format!("copy {}", request.length),
+            Output::Move(_) | Output::Load { .. } => unreachable!("its one disk is read"),
             Output::Reply(to, Ok(answer)) => format!("{to} {answer:?}"),
             Output::Reply(to, Err(error)) => format!("{to} fails: {error}"),
         });
@@ -58,7 +59,7 @@ impl Node {
     }
 
     fn persisted(&mut self, result: Result<Summary, ChunkError>) -> Vec<String> {
-        self.step(Input::Persisted { chunk: CHUNK, result })
+        self.step(Input::Persisted { disk: DiskId::FIRST, chunk: CHUNK, result })
     }
 
     fn forwarded(&mut self, offset: u64, node: NodeId) -> Vec<String> {

@@ -1,0 +1,66 @@
+//! Each disk that holds chunks.
+
+use onefold_files::{DiskInfo, DiskState};
+use onefold_types::NodeId;
+
+use super::Severity::{Failure, Note, Warning};
+use super::machines::FREE_PERCENT_MIN;
+use super::{Check, Finding};
+use crate::StatusDetails;
+use crate::words::bytes;
+
+/// The disks that are out of service, short of room, being emptied, or not disks of their own.
+pub fn judge_disks(details: &StatusDetails) -> Vec<Finding> {
+    let all = details.disks.iter().flat_map(|(node, disks)| disks.iter().map(|disk| (*node, disk)));
+    all.filter_map(|(node, disk)| Some(judge(node, disk)?.at(node))).collect()
+}
+
+fn judge(node: NodeId, disk: &DiskInfo) -> Option<Finding> {
+    let DiskInfo { path, free_bytes, size_bytes, replicas, replicas_damaged, .. } = disk;
+    if let Some(problem) = &disk.problem {
+        let (problem, remedy) = problem.rsplit_once("; ").unwrap_or((problem, "replace it"));
+        return Some(Finding::new(Failure, Check::Disk, format!("node {node}: {problem}"), remedy));
+    }
+    let is_short =
+        disk.state == DiskState::Full || *free_bytes < size_bytes / 100 * FREE_PERCENT_MIN;
+    let (severity, check, how, remedy) = if disk.state == DiskState::Drained {
+        (Note, Check::Disk, "is drained".to_owned(), "run `onefold disk remove`")
+    } else if disk.state == DiskState::Draining {
+        let remedy = "if that number stays, no other disk or node can take them: add one";
+        (Note, Check::Disk, format!("is draining, with {replicas} replicas left"), remedy)
+    } else if disk.is_default && disk.shares_with.is_some() {
+        // It is judged with its machine.
+        return None;
+    } else if *replicas_damaged > 0 {
+        let remedy = "they are repaired; if it happens again, replace the disk";
+        (Warning, Check::Disk, format!("has {replicas_damaged} damaged replicas"), remedy)
+    } else if is_short {
+        let how = format!("has only {} of {} free", bytes(*free_bytes), bytes(*size_bytes));
+        (Warning, Check::Space, how, "make room there, or add disks")
+    } else {
+        let how = format!("is on the same file system as {}", disk.shares_with.as_ref()?);
+        (Note, Check::Disk, how, "they fill and fail together; check that its disk is mounted")
+    };
+    Some(Finding::new(severity, check, format!("the disk {path} of node {node} {how}"), remedy))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_gets_its_worst_finding_and_a_healthy_one_none() {
+        let verdict = |disk: &DiskInfo| judge(NodeId(2), disk).map(|it| (it.severity, it.check));
+        let mut disk = DiskInfo::default();
+        (disk.state, disk.size_bytes, disk.free_bytes) = (DiskState::Active, 1000, 500);
+        assert_eq!(verdict(&disk), None);
+        disk.shares_with = Some("/data".to_owned());
+        assert_eq!(verdict(&disk), Some((Note, Check::Disk)));
+        disk.free_bytes = 99;
+        assert_eq!(verdict(&disk), Some((Warning, Check::Space)));
+        disk.is_default = true;
+        assert_eq!(verdict(&disk), None);
+        disk.problem = Some("it is gone; mount it".to_owned());
+        assert_eq!(verdict(&disk), Some((Failure, Check::Disk)));
+    }
+}

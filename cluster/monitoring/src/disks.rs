@@ -1,0 +1,86 @@
+//! The calls of `onefold disk`. They need no majority: each node keeps the list of its own disks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use onefold_admin::{AddDisk, DrainDisk, GetDisks, RemoveDisk};
+use onefold_files::{DiskInfo, StoreError};
+use onefold_membership::STATUS_TIMEOUT;
+use onefold_membership::fan_out::ask_each;
+use onefold_transport::{CallError, Method, RemoteCode, RemoteError, Router};
+use onefold_types::NodeId;
+
+use crate::status::LocalStatus;
+
+/// Longer than it takes to find out that a disk hangs.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(50);
+
+/// Enters the methods into the node's router.
+pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
+    router.answer(GetDisks, local, async |local, node| list(&local, node, STATUS_TIMEOUT).await);
+    router.answer(AddDisk, local, async |local, disk| {
+        if disk.node != local.member.id {
+            return pass_on::<AddDisk>(&local, disk.node, &disk, CHANGE_TIMEOUT).await;
+        }
+        if !local.member.level.confirm_latest().await {
+            let reason = "the release before would not see a further disk; when all nodes are upgraded, \
+                          run `onefold upgrade finish`";
+            return Err(RemoteError::new(RemoteCode::Conflict, reason));
+        }
+        local.disks.add(disk.path.into()).await.map_err(refused)
+    });
+    router.answer(DrainDisk, local, async |local, (disk, undo)| {
+        if disk.node != local.member.id {
+            return pass_on::<DrainDisk>(&local, disk.node, &(disk, undo), CHANGE_TIMEOUT).await;
+        }
+        local.disks.drain(disk.path.into(), !undo).await.map_err(refused)
+    });
+    router.answer(RemoveDisk, local, async |local, (disk, force)| {
+        if disk.node != local.member.id {
+            return pass_on::<RemoveDisk>(&local, disk.node, &(disk, force), CHANGE_TIMEOUT).await;
+        }
+        local.disks.remove(disk.path.into(), force).await.map_err(refused)
+    });
+}
+
+/// The disks of all nodes that answer.
+pub(crate) async fn gather(local: &LocalStatus) -> BTreeMap<NodeId, Vec<DiskInfo>> {
+    let others = ask_each(local.member.others(), STATUS_TIMEOUT, |id, left| list(local, id, left));
+    let others = others.await.into_iter().filter_map(|(id, disks)| Some((id, disks.ok()?)));
+    others.chain([(local.member.id, local.disks.list())]).collect()
+}
+
+async fn list(
+    local: &LocalStatus,
+    node: NodeId,
+    timeout: Duration,
+) -> Result<Vec<DiskInfo>, RemoteError> {
+    if node == local.member.id {
+        return Ok(local.disks.list());
+    }
+    pass_on::<GetDisks>(local, node, &node, timeout).await
+}
+
+async fn pass_on<M: Method>(
+    local: &LocalStatus,
+    node: NodeId,
+    request: &M::Request,
+    timeout: Duration,
+) -> Result<M::Response, RemoteError> {
+    if !local.member.registry.get().state(node).is_some_and(|state| state.is_member()) {
+        let reason = format!("the cluster has no node {node}; `onefold node list` names them");
+        return Err(RemoteError::new(RemoteCode::NotFound, reason));
+    }
+    local.member.peers.ask::<M>(node, request, timeout).await.map_err(|error| match error {
+        CallError::Remote(error) => error,
+        error => {
+            let reason = format!("node {node} does not answer ({error}); only it knows its disks");
+            RemoteError::new(RemoteCode::Unavailable, reason)
+        }
+    })
+}
+
+fn refused(error: StoreError) -> RemoteError {
+    RemoteError::new(RemoteCode::Conflict, error.to_string())
+}

@@ -1,0 +1,238 @@
+//! `onefold disk`: the disks on which nodes keep files' data.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, bail};
+use clap::{Args, Subcommand};
+use onefold_admin::DiskName;
+use onefold_client::Client;
+use onefold_files::{DiskInfo, DiskState};
+use onefold_types::NodeId;
+use serde::Serialize;
+
+use crate::output::{Format, Progress, Unit, bytes, plain, print_outcome, print_rows, time};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+
+/// How long the node of a draining disk may be silent, as for a restart.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+
+/// After so long without progress, a drain says what it may be waiting for.
+const STALLED_AFTER: Duration = Duration::from_secs(45);
+
+/// Up to so many disks, `onefold status` lists each one.
+const STATUS_ROWS_MAX: usize = 24;
+
+type ByNode = BTreeMap<NodeId, Vec<DiskInfo>>;
+
+/// The verbs.
+#[derive(Subcommand)]
+pub enum DiskCommand {
+    /// List the disks, with their states, room and replicas.
+    List {
+        /// Only those of this node.
+        node: Option<u64>,
+    },
+    /// Give a running node another disk: an empty folder, or a disk that it had before. Mount it first.
+    Add(DiskArgs),
+    /// Move all replicas off a disk, to the node's other disks or else to other nodes.
+    Drain {
+        #[command(flatten)]
+        disk: DiskArgs,
+        /// Have the disk take new chunks again.
+        #[arg(long)]
+        undo: bool,
+        /// Return as soon as the node has noted it.
+        #[arg(long)]
+        no_wait: bool,
+    },
+    /// Have a node forget a disk, after draining it if it is in service.
+    Remove {
+        #[command(flatten)]
+        disk: DiskArgs,
+        /// Don't drain it: its replicas count as lost, and are made anew from others. Its files stay.
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+/// Which disk.
+#[derive(Args)]
+pub struct DiskArgs {
+    /// The node's number.
+    node: u64,
+    /// The disk's folder on that node's machine, as an absolute path.
+    #[arg(value_name = "DIR")]
+    path: String,
+}
+
+impl DiskArgs {
+    fn name(&self) -> DiskName {
+        DiskName::new(NodeId(self.node), self.path.clone())
+    }
+
+    fn find(&self, disks: Vec<DiskInfo>) -> anyhow::Result<DiskInfo> {
+        let Self { node, path } = self;
+        let found = disks.into_iter().find(|disk| Path::new(&disk.path) == Path::new(path));
+        found.with_context(|| {
+            format!("node {node} has no disk {path}; `onefold disk list` names them")
+        })
+    }
+
+    fn print(&self, format: Format, state: &str, hint: &str) -> anyhow::Result<()> {
+        let Self { node, path } = self;
+        let text = plain(format!("the disk {path} of node {node} is {state}; {hint}"));
+        print_outcome(
+            format,
+            &serde_json::json!({ "node": node, "path": path, "state": state }),
+            &text,
+        )
+    }
+}
+
+/// Runs the verb.
+pub async fn run(command: DiskCommand, client: &Client, format: Format) -> anyhow::Result<()> {
+    match command {
+        DiskCommand::List { node } => list(client, node.map(NodeId), format).await,
+        DiskCommand::Add(disk) => {
+            client.add_disk(disk.name()).await?;
+            let added = disk.find(client.disks(NodeId(disk.node)).await?)?;
+            let hint = match added.shares_with {
+                Some(other) => format!("it is on the same file system as {other}"),
+                None => format!("it has {} free", bytes(added.free_bytes)),
+            };
+            disk.print(format, added.state.name(), &hint)
+        }
+        DiskCommand::Drain { disk, undo, no_wait } => {
+            client.drain_disk(disk.name(), undo).await?;
+            if undo {
+                return disk.print(format, "active", "it takes new chunks again");
+            }
+            if no_wait {
+                return disk.print(format, "draining", "`onefold disk list` shows what is left");
+            }
+            until_drained(client, &disk).await?;
+            disk.print(format, "drained", "remove it, or use it again with `--undo`")
+        }
+        DiskCommand::Remove { disk, force } => {
+            let state = disk.find(client.disks(NodeId(disk.node)).await?)?.state;
+            if !force && !state.is_out_of_service() && state != DiskState::Drained {
+                client.drain_disk(disk.name(), false).await?;
+                until_drained(client, &disk).await?;
+            }
+            client.remove_disk(disk.name(), force).await?;
+            disk.print(format, "removed", "it can be unmounted, and taken out of --chunk-dir")
+        }
+    }
+}
+
+async fn list(client: &Client, node: Option<NodeId>, format: Format) -> anyhow::Result<()> {
+    let disks = match node {
+        Some(node) => [(node, client.disks(node).await?)].into(),
+        None => {
+            let (details, nodes) = tokio::join!(client.status_details(), client.nodes());
+            let disks = details?.disks;
+            let members =
+                nodes.iter().flatten().filter(|it| it.state.is_member()).map(|it| it.node);
+            for node in members.filter(|node| !disks.contains_key(node)) {
+                eprintln!(
+                    "! node {node} is left out: it does not answer, or runs an older release"
+                );
+            }
+            disks
+        }
+    };
+    print_table(&disks, format)?;
+    for Row { node, disk } in rows(&disks).filter(|_| format == Format::Table) {
+        disk.problem
+            .iter()
+            .for_each(|problem| println!("! node {node}: {}", plain(problem.clone())));
+    }
+    Ok(())
+}
+
+async fn until_drained(client: &Client, disk: &DiskArgs) -> anyhow::Result<()> {
+    let mut progress = Progress::new("draining", Unit::Items, 0);
+    let (mut most, mut left, mut answered, mut moved) = (0, 0, Instant::now(), Instant::now());
+    loop {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let found = match client.disks(NodeId(disk.node)).await {
+            Ok(disks) => disk.find(disks)?,
+            Err(error) if answered.elapsed() > SILENCE_MAX => return Err(error.into()),
+            Err(_) => continue,
+        };
+        answered = Instant::now();
+        match (found.state, found.problem) {
+            (DiskState::Drained, _) => break,
+            (DiskState::Draining | DiskState::Opening, _) => {}
+            (_, Some(problem)) => bail!("the drain goes on when the disk is back: {problem}"),
+            (_, None) => bail!("somebody else has taken the drain back"),
+        }
+        if found.replicas != left {
+            (most, left, moved) = (most.max(found.replicas), found.replicas, answered);
+        }
+        progress.rename(match moved.elapsed() < STALLED_AFTER {
+            true => "draining",
+            false => "waiting for a disk or a node that can take the rest",
+        });
+        progress.set(most - left, most);
+    }
+    progress.finish();
+    Ok(())
+}
+
+#[derive(Serialize)]
+struct Row<'a> {
+    node: NodeId,
+    #[serde(flatten)]
+    disk: &'a DiskInfo,
+}
+
+fn rows(disks: &ByNode) -> impl Iterator<Item = Row<'_>> {
+    disks.iter().flat_map(|(node, disks)| disks.iter().map(|disk| Row { node: *node, disk }))
+}
+
+fn print_table(disks: &ByNode, format: Format) -> anyhow::Result<()> {
+    let head = ["node", "disk", "state", "errors", "used", "free", "replicas", "scrub"];
+    print_rows(format, &head, &Vec::from_iter(rows(disks)), |Row { node, disk }| {
+        let (state, errors) = (disk.state.name().to_owned(), disk.errors_total.to_string());
+        let mut row = vec![node.to_string(), disk.path.clone(), state, errors];
+        if disk.size_bytes > 0 {
+            let scrub = match disk.scrub {
+                _ if disk.replicas_unread > 0 => {
+                    format!("{} headers to read", disk.replicas_unread)
+                }
+                it if it.runs => format!("{} of {}", bytes(it.verified_bytes), bytes(it.bytes)),
+                it if it.began.get() == 0 => String::new(),
+                it => time(it.began.get()),
+            };
+            row.extend([
+                bytes(disk.replica_bytes),
+                bytes(disk.free_bytes),
+                disk.replicas.to_string(),
+                scrub,
+            ]);
+        }
+        row
+    })
+}
+
+/// The disks in `onefold status`; nothing where every node has only its default folder.
+pub fn print_status(disks: &ByNode, shows_all: bool) -> anyhow::Result<()> {
+    if rows(disks).all(|row| row.disk.is_default) {
+        return Ok(());
+    }
+    let count = rows(disks).count();
+    if shows_all || count <= STATUS_ROWS_MAX {
+        print_table(disks, Format::Table)?;
+        println!();
+    }
+    let mut states = BTreeMap::<_, usize>::new();
+    rows(disks).for_each(|row| *states.entry(row.disk.state).or_default() += 1);
+    let states: Vec<_> =
+        states.iter().map(|(state, count)| format!("{count} {}", state.name())).collect();
+    println!("{count} disks: {}", states.join(", "));
+    Ok(())
+}

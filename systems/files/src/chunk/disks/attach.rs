@@ -1,0 +1,160 @@
+//! Finding out which disk is at a path, and opening it if it is the node's. Runs on the disk's threads.
+
+use std::path::{Path, PathBuf};
+
+use onefold_files_core::chunk::{ChunkError, Identity};
+use onefold_types::ChunkId;
+
+use super::list::Entry;
+use super::{Disks, DisksConfig, SlotId, State, overlap};
+use crate::chunk::StoreError;
+use crate::chunk::file::ChunkFile;
+use crate::chunk::files::Files;
+use crate::chunk::folder::{self, Folder, Label, Room};
+use crate::chunk::queue::Progress;
+
+/// Headers that are read to tell whose a folder without a marker is.
+const SAMPLED_MAX: usize = 100;
+
+impl Disks {
+    /// The files of a slot's disk, the chunks that they are of, and its room.
+    pub(super) fn open(
+        &self,
+        id: SlotId,
+        path: &Path,
+        progress: Progress<'_>,
+    ) -> Result<(Files, Vec<ChunkId>, Room), StoreError> {
+        let DisksConfig { ref vault, cluster, node, incarnation, .. } = self.config;
+        let io = StoreError::io(path);
+        let is_new = self.may_label(id, path);
+        if is_new {
+            onefold_disk::create_folders(path).map_err(io)?;
+        }
+        let found = self.identify(path, is_new, progress)?;
+        let label =
+            Label { disk: found.map_or_else(rand::random, |it| it.disk), node, incarnation };
+        let real_path = path.canonicalize().map_err(io)?;
+        self.state.lock().claim(id, path, (real_path, label.disk), is_new)?;
+        if let Some(former) = found.filter(|found| found.incarnation != incarnation) {
+            folder::set_aside(path, former.node, progress).map_err(io)?;
+        }
+        if found != Some(label) {
+            folder::write_label(path, cluster, label).map_err(io)?;
+        }
+        let folder = Folder::open(path, cluster, label)?;
+        folder.probe()?;
+        // Before its first chunk, or the next start could take its empty mount point for a new disk.
+        self.state.lock().remember(id, label.disk);
+        self.save()?;
+        let (chunks, room) = (folder.list(progress)?, folder.room()?);
+        let files =
+            Files::new(vault.clone(), folder, cluster, node, self.store.histograms().clone());
+        Ok((files, chunks, room))
+    }
+
+    /// Whether a folder without a label may get one. The default folder of a node without a list may
+    /// also when it was emptied while the node ran, but not when its file system was unmounted.
+    fn may_label(&self, id: SlotId, path: &Path) -> bool {
+        let device = folder::place_of(path).ok().map(|(device, _)| device);
+        let state = self.state.lock();
+        let Some(slot) = state.slots.get(&id) else { return false };
+        slot.entry.id.is_none() || !state.is_listed && slot.device == device
+    }
+
+    /// The label of a disk of this node; none for a folder that can become one.
+    fn identify(
+        &self,
+        path: &Path,
+        is_new: bool,
+        progress: Progress<'_>,
+    ) -> Result<Option<Label>, StoreError> {
+        let is_default = path == self.config.default;
+        match folder::read_label(path, self.config.cluster) {
+            Ok(Some(label)) if self.state.lock().incarnations.contains(&label.incarnation) => {
+                Ok(Some(label))
+            }
+            // It is the node's by where it lies.
+            Ok(Some(_)) if is_new && is_default => Ok(None),
+            Ok(Some(label)) => Err(StoreError::OtherNode(path.to_owned(), label.node)),
+            Ok(None) | Err(StoreError::Foreign { .. }) if !is_new => {
+                Err(StoreError::Missing(path.to_owned()))
+            }
+            // What the replicas say counts for more than a marker that was lost or damaged.
+            Err(problem @ (StoreError::Foreign { .. } | StoreError::OtherCluster { .. }))
+                if is_new =>
+            {
+                let is_unmarked = matches!(problem, StoreError::Foreign { .. });
+                match self.sample(path, progress) {
+                    Some((0, 0)) if is_unmarked => Ok(None),
+                    Some((own, _)) if own > 0 || is_unmarked && is_default => {
+                        tracing::warn!(
+                            "chunks.format of {} was lost or damaged, and is written anew",
+                            path.display()
+                        );
+                        Ok(None)
+                    }
+                    _ => Err(problem),
+                }
+            }
+            other => other,
+        }
+    }
+
+    /// How many of the first files are whole replicas of this cluster, and how many are damaged; nothing
+    /// if there are others.
+    fn sample(&self, path: &Path, progress: Progress<'_>) -> Option<(usize, usize)> {
+        let DisksConfig { ref vault, cluster, node, .. } = self.config;
+        let (mut own, mut damaged) = (0, 0);
+        for name in folder::names(path).ok()?.take(SAMPLED_MAX) {
+            let name = name.ok()?;
+            let identity = Identity { chunk: folder::named(&name)?.0, cluster, node };
+            match ChunkFile::open(vault, identity, &path.join(name)) {
+                Ok(_) => own += 1,
+                Err(ChunkError::Corrupt { .. }) => damaged += 1,
+                Err(_) => return None,
+            }
+            progress();
+        }
+        Some((own, damaged))
+    }
+}
+
+impl State {
+    /// Reserves a disk for one slot, before anything is written there.
+    fn claim(
+        &mut self,
+        id: SlotId,
+        path: &Path,
+        (real_path, disk): (PathBuf, u64),
+        is_new: bool,
+    ) -> Result<(), StoreError> {
+        let is_same = |(path, other): &(PathBuf, u64)| *other == disk || overlap(path, &real_path);
+        if let Some(other) = self.slots.values().find(|it| it.claim.as_ref().is_some_and(is_same)) {
+            return Err(StoreError::Twice(other.entry.path.clone(), path.to_owned()));
+        }
+        if self.retired.iter().any(|(other, queue)| *other == Some(disk) && queue.pending() > 0) {
+            let reason =
+                "is still busy with work from before its removal; add it when that has ended";
+            return Err(StoreError::Refused(path.to_owned(), reason));
+        }
+        let is_expected = is_new || self.slots.values().any(|slot| slot.entry.id == Some(disk));
+        let slot = self.slots.get_mut(&id).filter(|_| is_expected);
+        slot.ok_or_else(|| StoreError::Missing(path.to_owned()))?.claim =
+            Some((real_path.clone(), disk));
+        self.real_paths.insert(real_path);
+        Ok(())
+    }
+
+    /// Notes which disk a slot has. Disks whose mount points were swapped swap their entries.
+    fn remember(&mut self, id: SlotId, disk: u64) {
+        let Some(mut entry) = self.slots.get(&id).map(|slot| slot.entry.clone()) else { return };
+        if entry.id.is_some_and(|before| before != disk)
+            && let Some(other) = self.slots.values_mut().find(|slot| slot.entry.id == Some(disk))
+        {
+            other.entry.id = entry.id;
+            std::mem::swap(&mut other.entry.is_draining, &mut entry.is_draining);
+        }
+        self.removed.remove(&entry.path);
+        self.slots.entry(id).and_modify(|slot| slot.entry = Entry { id: Some(disk), ..entry });
+    }
+}

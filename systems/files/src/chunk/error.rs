@@ -1,0 +1,93 @@
+//! Why a disk cannot be used or changed.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use onefold_files_core::chunk::Watchdog;
+use onefold_types::{ClusterId, NodeId};
+use thiserror::Error;
+
+/// Why a folder of chunks is not served, or a change of a node's disks is refused.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum StoreError {
+    /// The folder cannot be read or written.
+    #[error("cannot use the chunk folder {path}: {source}; check its permissions and the disk")]
+    Io {
+        /// The file or folder.
+        path: PathBuf,
+        /// What the system said.
+        source: io::Error,
+    },
+    /// The disk that the node knows is not there.
+    #[error(
+        "the disk of the chunk folder {0} is not there; mount it, or give it up with `onefold disk \
+         remove` and add another"
+    )]
+    Missing(PathBuf),
+    /// An operation does not end.
+    #[error(
+        "the disk of the chunk folder {0} has not finished an operation for {seconds} s; look for \
+         errors in the kernel's log",
+        seconds = Watchdog::HANG_TICKS
+    )]
+    Hanging(PathBuf),
+    /// The folder belongs to another cluster.
+    #[error(
+        "the chunk folder {path} belongs to cluster {found}, and this node to {expected}; give it back \
+         to its own cluster, or empty it"
+    )]
+    OtherCluster {
+        /// The folder.
+        path: PathBuf,
+        /// Whose it is.
+        found: String,
+        /// Whose it should be.
+        expected: ClusterId,
+    },
+    /// The folder belongs to another node of the cluster.
+    #[error(
+        "the chunk folder {0} is a disk of node {1}; put it back there, or empty it and add it anew"
+    )]
+    OtherNode(PathBuf, NodeId),
+    /// Two paths lead to one disk.
+    #[error("the chunk folders {0} and {1} are the same disk; name each disk once")]
+    Twice(PathBuf, PathBuf),
+    /// A newer version wrote the folder.
+    #[error(
+        "the chunk folder {path} has format {found}; start the newer version that wrote it. If none \
+         ever ran here, its file chunks.format is damaged: delete that file, and start the node again"
+    )]
+    Newer {
+        /// The folder.
+        path: PathBuf,
+        /// Its format.
+        found: String,
+    },
+    /// The folder does not say whose it is, and what is in it does not, either.
+    #[error(
+        "the chunk folder {path} does not say whose it is ({reason}), and has files that are no \
+         replicas of this node; move them away, or name an empty folder"
+    )]
+    Foreign {
+        /// The folder.
+        path: PathBuf,
+        /// What is wrong.
+        reason: String,
+    },
+    /// The list of the node's disks cannot be read or written.
+    #[error(
+        "cannot use the list of disks {0}: {1}; if it is damaged, delete it, mount all disks, and start \
+         the node with a --chunk-dir for each"
+    )]
+    List(PathBuf, io::Error),
+    /// What an operator asked for cannot be done to this folder; with the reason and the remedy.
+    #[error("the chunk folder {0} {1}")]
+    Refused(PathBuf, &'static str),
+}
+
+impl StoreError {
+    pub(super) fn io(path: &Path) -> impl Fn(io::Error) -> Self + Copy {
+        |source| Self::Io { path: path.to_owned(), source }
+    }
+}
