@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use onefold_files::DiskInfo;
+use onefold_files::storage::Redundancy;
 use onefold_transport::methods;
 use onefold_types::{ClusterId, NodeId, Timestamp};
 use onefold_worker::WorkerStatus;
@@ -24,6 +25,8 @@ pub struct StatusDetails {
     pub workers: BTreeMap<NodeId, Vec<WorkerStatus>>,
     /// The disks for chunks, of the same nodes.
     pub disks: BTreeMap<NodeId, Vec<DiskInfo>>,
+    /// How file data is kept, and what it survives, if the leader of the files says.
+    pub redundancy: Option<Redundancy>,
     /// How the cluster was forced, if it was.
     pub forced: Option<ForcedCluster>,
     /// What runs without any user's rights being checked.

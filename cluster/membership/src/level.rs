@@ -36,7 +36,7 @@ pub struct Level {
     seen: Arc<AtomicU32>,
     /// Whether this process founded the cluster.
     is_founding: bool,
-    is_raised: watch::Sender<Option<bool>>,
+    known: watch::Sender<Option<u32>>,
 }
 
 impl Level {
@@ -47,8 +47,8 @@ impl Level {
         registry: Arc<WatchedRecords<NodeRecord>>,
         is_founding: bool,
     ) -> Self {
-        let (seen, is_raised) = (Arc::new(FIRST_LEVEL.into()), watch::Sender::new(None));
-        Self { node, peers, system, registry, seen, is_founding, is_raised }
+        let (seen, known) = (Arc::new(FIRST_LEVEL.into()), watch::Sender::new(None));
+        Self { node, peers, system, registry, seen, is_founding, known }
     }
 
     /// Answers `onefold upgrade`.
@@ -72,9 +72,9 @@ impl Level {
         self.is_latest() || Box::pin(self.refresh(false)).await.is_ok_and(|level| level >= LEVEL)
     }
 
-    /// Whether the cluster uses level 2 or a later one; none until the leader has answered once.
-    pub fn is_raised(&self) -> watch::Receiver<Option<bool>> {
-        self.is_raised.subscribe()
+    /// The level as far as this node has heard; none until the leader has answered once.
+    pub fn known(&self) -> watch::Receiver<Option<u32>> {
+        self.known.subscribe()
     }
 
     /// The level that the cluster uses.
@@ -130,7 +130,7 @@ impl Level {
     /// Asks the nearest replica; and the leader, until that has answered once.
     async fn poll(&self) -> Result<u32, RemoteError> {
         let level = self.refresh(true).await?;
-        let is_known = self.is_raised.borrow().is_some();
+        let is_known = self.known.borrow().is_some();
         if is_known { Ok(level) } else { self.refresh(false).await }
     }
 
@@ -141,8 +141,8 @@ impl Level {
         }
         // A replica that lags may not have heard of it.
         if level >= LEVEL_2 || !serializable {
-            self.is_raised.send_if_modified(|known| {
-                let now = (*known).max(Some(level >= LEVEL_2));
+            self.known.send_if_modified(|known| {
+                let now = (*known).max(Some(level));
                 std::mem::replace(known, now) != now
             });
         }

@@ -115,11 +115,14 @@ impl Details {
         // Without a majority, the owners that were read last are shown.
         let owners = tokio::time::timeout(STATUS_TIMEOUT, self.read_owners());
         let workers = ask_each(member.others(), STATUS_TIMEOUT, ask);
-        let (others, disks, _) = tokio::join!(workers, crate::disks::gather(&self.local), owners);
+        let redundancy = tokio::time::timeout(STATUS_TIMEOUT, self.local.files.redundancy());
+        let (others, disks, redundancy, _) =
+            tokio::join!(workers, crate::disks::gather(&self.local), redundancy, owners);
         let others = others.into_iter().filter_map(|(id, workers)| Some((id, workers.ok()?)));
         let mut details = StatusDetails::default();
         details.workers = others.chain([(member.id, self.workers())]).collect();
         details.disks = disks;
+        details.redundancy = redundancy.ok().and_then(Result::ok);
         details.forced = self.forced();
         details.ownerless = self.ownerless();
         details

@@ -16,7 +16,7 @@ use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
 
 use crate::api::FilesError;
 use crate::chunk::{Answer, ChunkError, ReadRequest, Request};
-use crate::namespace::{ChunkRecord, Command, Query, Reply};
+use crate::namespace::{Command, Layout, Query, Reply};
 
 /// What the tasks of a host share.
 pub(crate) type Shared<H, T> = Arc<Mutex<<H as Host>::Lock, T>>;
@@ -28,6 +28,9 @@ pub trait Host: Clone + Send + Sync + 'static {
 
     /// The name under which one command is carried out once, however often it is proposed.
     type Turn: Send + Sync;
+
+    /// Bytes of a cell of a coded chunk. Only a simulator, whose files are tiny, has others.
+    const CELL_BYTES: u32 = crate::erasure::CELL_BYTES;
 
     /// This node.
     fn node(&self) -> NodeId;
@@ -71,16 +74,16 @@ pub trait Host: Clone + Send + Sync + 'static {
     /// A state of the namespace that shows everything acknowledged before the call.
     fn fresh_view(&self) -> impl Future<Output = Result<SpaceView, FilesError>> + Send;
 
-    /// The record of a chunk: with `is_latest` one that shows everything acknowledged before the call, else
+    /// The layout of a chunk: with `is_latest` one that shows everything acknowledged before the call, else
     /// whichever is at hand. A node without a replica of the namespace asks for it.
     fn chunk(
         &self,
         chunk: ChunkId,
         is_latest: bool,
-    ) -> impl Future<Output = Result<Option<ChunkRecord>, FilesError>> + Send {
+    ) -> impl Future<Output = Result<Option<Layout>, FilesError>> + Send {
         async move {
             let view = if is_latest { self.fresh_view().await? } else { self.view() };
-            Query(&view).chunk(chunk)
+            Query(&view).layout(chunk)
         }
     }
 
@@ -125,6 +128,14 @@ pub trait Host: Clone + Send + Sync + 'static {
         node: NodeId,
         request: Request,
     ) -> impl Future<Output = Result<Answer, ChunkError>> + Send;
+
+    /// The checksum of the first `length` bytes of a node's fragment, which it has without reading them.
+    fn checksum(
+        &self,
+        node: NodeId,
+        file: ChunkId,
+        length: u64,
+    ) -> impl Future<Output = Result<u32, ChunkError>> + Send;
 
     /// Verified bytes of a node's replica; another node has [`ReadRequest::TIMEOUT`] for them.
     fn read(

@@ -14,6 +14,8 @@ extern crate alloc;
 pub mod api;
 #[cfg(feature = "node")]
 pub mod chunk;
+#[cfg(feature = "node")]
+pub mod erasure;
 pub mod etag;
 #[cfg(feature = "node")]
 pub mod host;

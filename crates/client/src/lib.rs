@@ -29,6 +29,7 @@ mod logins;
 mod owners;
 mod placement;
 mod services;
+mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

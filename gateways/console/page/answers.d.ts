@@ -87,7 +87,13 @@ interface ChunkDisk {
   errors_total: number;
 }
 
+interface Redundancy {
+  tolerance: { disks: number; nodes: number; racks: number; zones: number } | null;
+  classes: { storage: string; code: string | null; target: string | null; bytes: number }[];
+}
+
 interface Health {
+  redundancy: Redundancy | null;
   disks: ChunkDisk[] | null;
   findings: Finding[];
   members: Member[];

@@ -114,6 +114,7 @@ fn health(
     let mut findings = doctor::judge(&facts);
     findings.extend(doctor::judge_workers(&details));
     findings.extend(doctor::judge_disks(&details));
+    findings.extend(doctor::judge_redundancy(&details));
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let (mut status, mut members) = (facts.status, facts.members);
     members.iter_mut().for_each(|member| member.groups.clear());
@@ -129,6 +130,7 @@ fn health(
     status.keyspaces = named.filter_map(|it| status.keyspaces.remove_entry(&it.group)).collect();
     let disks = shown.and_then(|node| details.disks.get(&node));
     json!({
-        "findings": findings, "status": status, "members": members, "groups": groups, "disks": disks
+        "findings": findings, "status": status, "members": members, "groups": groups, "disks": disks,
+        "redundancy": details.redundancy
     })
 }

@@ -10,8 +10,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use onefold_files::StoredChunks;
 use onefold_files::image::{BucketEntry, Slot};
+use onefold_files::{Query, StoredChunks};
 use onefold_image::methods::ReadRequest;
 use onefold_image::records::Unfinished;
 use onefold_image::server::{self, Contents, Head, contents};
@@ -145,19 +145,15 @@ impl Source for StoppedImage {
 
     async fn blob(&self, blob: Blob) -> Result<Bytes, ImageError> {
         let data_dirs = Arc::clone(&self.chunks);
+        let (root, piece) =
+            (self.nodes.namespace.views[&GroupId::NAMESPACE].clone(), blob.extent());
         blocking(move || {
-            let mut problems = Vec::new();
-            for data_dir in data_dirs.iter() {
-                match data_dir.read(blob.extent()) {
-                    Ok(bytes) => return Ok(bytes),
-                    Err(error) => problems.push(error.to_string()),
-                }
-            }
-            Err(format!(
-                "{}; add another node's directory, or move the damaged file away, so that its chunk \
-                 counts as missing",
-                problems.join("; ")
-            ))
+            let layout = Query(&root).layout(piece.chunk).map_err(|error| error.to_string())?;
+            let layout = layout.ok_or_else(|| format!("there is no chunk {}", piece.chunk))?;
+            StoredChunks::read_among(&data_dirs, &layout, piece).map_err(|error| format!(
+"{error}; add another node's directory, or move the damaged file away, so that its \
+                     chunk counts as missing"
+))
         })
         .await
     }

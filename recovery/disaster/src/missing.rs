@@ -97,14 +97,11 @@ impl ShortChunks {
             for chunk in page {
                 let record = query.chunk(chunk).map_err(RecoveryError::data)?;
                 let needed = record.filter(|it| it.references > 0).map_or(0, |it| it.committed_end);
-                let mut length = 0;
                 // Readers find no chunk that the root has not heard of.
-                let is_known = root.chunk(chunk).map_err(RecoveryError::data)?.is_some();
-                for data_dir in data_dirs {
-                    if is_known && length < needed {
-                        length = length.max(data_dir.length(chunk).map_err(RecoveryError::data)?);
-                    }
-                }
+                let layout =
+                    root.layout(chunk).map_err(RecoveryError::data)?.filter(|_| needed > 0);
+                let length = layout.map_or(Ok(0), |it| StoredChunks::length_among(data_dirs, &it));
+                let length = length.map_err(RecoveryError::data)?;
                 if length < needed {
                     self.0.insert(chunk, length);
                 }

@@ -1,6 +1,7 @@
 //! Talking to the namespace: commands exactly once, reads as fresh as they must be.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -17,7 +18,7 @@ use tokio::time::Instant;
 use crate::api::FilesError;
 use crate::durations::{OperationHistograms, Timer};
 use crate::groups::NamespaceGroups;
-use crate::namespace::{ChunkRecord, Command, Found, Lookup, Query, Reply};
+use crate::namespace::{Command, Found, Layout, Lookup, Query, ROOT, Reply, StorageCommand};
 use crate::sessions::Once;
 
 /// How long a command or a read may take, leader elections included.
@@ -28,8 +29,11 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(15);
 const CHUNKS_CACHED_MAX: usize = 16 << 10;
 const CHUNK_CACHE_TIME: Duration = Duration::from_secs(60);
 
-/// Whether the cluster uses the commands of this release; nothing while the node does not know yet.
-pub type IsUpgraded = watch::Receiver<Option<bool>>;
+/// The format level that the cluster uses; nothing while the node does not know yet.
+pub type FormatLevel = watch::Receiver<Option<u32>>;
+
+/// The level of this release.
+pub(crate) const LEVEL_3: u32 = 3;
 
 /// The namespace as a node reaches it. Cheap to clone.
 #[derive(Clone)]
@@ -41,14 +45,24 @@ pub(crate) struct Commands {
 
 struct Inner {
     groups: Arc<NamespaceGroups>,
-    chunks: Cache<ChunkId, (Instant, ChunkRecord)>,
+    chunks: Cache<ChunkId, (Instant, Layout)>,
     histograms: OperationHistograms,
+    /// The root is known to give new buckets a storage setting.
+    has_storage: AtomicBool,
 }
 
 impl Commands {
     pub(crate) fn new(groups: NamespaceGroups) -> Self {
         let (chunks, histograms) = (Cache::new(CHUNKS_CACHED_MAX), OperationHistograms::default());
-        Self { inner: Arc::new(Inner { groups: Arc::new(groups), chunks, histograms }), once: None }
+        Self {
+            inner: Arc::new(Inner {
+                groups: Arc::new(groups),
+                chunks,
+                histograms,
+                has_storage: false.into(),
+            }),
+            once: None,
+        }
     }
 
     /// Where this node records how long its operations take.
@@ -90,11 +104,12 @@ impl Commands {
         command: &'a Command,
     ) -> BoxFuture<'a, Result<Reply, FilesError>> {
         Box::pin(async move {
-            let spans_groups = command.foreign_source().is_some()
-                || matches!(
-                    command,
-                    Command::CreateBucket { .. } | Command::CreateBucketWith { .. }
-                );
+            let creates_bucket =
+                matches!(command, Command::CreateBucket { .. } | Command::CreateBucketWith { .. });
+            if creates_bucket {
+                self.enable_storage().await?;
+            }
+            let spans_groups = creates_bucket || command.foreign_source().is_some();
             if !spans_groups || !self.groups().has_several() {
                 return self.run_here(command).await;
             }
@@ -103,6 +118,21 @@ impl Commands {
             let ran = spawn(async move { own.run_here(&command).await }).await;
             ran.unwrap_or_else(|error| Err(FilesError::Unknown { reason: error.to_string() }))
         })
+    }
+
+    /// Has new buckets get `auto`, once all nodes know what that is.
+    async fn enable_storage(&self) -> Result<(), FilesError> {
+        if self.groups().level().await? < LEVEL_3 || self.inner.has_storage.load(Ordering::Relaxed)
+        {
+            return Ok(());
+        }
+        let enabled = self.router().run_in(ROOT, &StorageCommand::Enable.into(), None).await;
+        enabled.map_err(|error| match error {
+            FilesError::Unknown { reason } => FilesError::Unavailable { reason },
+            error => error,
+        })?;
+        self.inner.has_storage.store(true, Ordering::Relaxed);
+        Ok(())
     }
 
     async fn run_here(&self, command: &Command) -> Result<Reply, FilesError> {
@@ -178,22 +208,22 @@ impl Commands {
         self.groups().root.own_view().await
     }
 
-    /// The record of a chunk: the latest, or one that may be older.
+    /// The layout of a chunk: the latest, or one that may be older.
     pub(crate) async fn chunk(
         &self,
         chunk: ChunkId,
         is_latest: bool,
-    ) -> Result<Option<ChunkRecord>, FilesError> {
+    ) -> Result<Option<Layout>, FilesError> {
         let (is_local, chunks) = (self.root().is_local(), &self.inner.chunks);
         if !is_latest && is_local {
-            return Query(&self.root().replica().view()).chunk(chunk);
+            return Query(&self.root().replica().view()).layout(chunk);
         }
         let cached = chunks.get(&chunk).filter(|(at, _)| at.elapsed() < CHUNK_CACHE_TIME);
         if let Some((_, record)) = cached.filter(|_| !is_latest) {
             return Ok(Some(record));
         }
         let consistency = if is_latest { Consistency::Linearizable } else { Consistency::Local };
-        let record: Option<ChunkRecord> = self.look_up(Lookup::Chunk(chunk), consistency).await?;
+        let record: Option<Layout> = self.look_up(Lookup::Chunk(chunk), consistency).await?;
         if let Some(record) = record.as_ref().filter(|_| !is_local) {
             chunks.insert(chunk, (Instant::now(), record.clone()));
         }

@@ -21,7 +21,7 @@ use tokio_util::task::TaskTracker;
 use crate::api::FilesError;
 use crate::chunk::{ChunkServer, wall_time};
 use crate::commands::Commands;
-use crate::namespace::{ChunkRecord, Command, Lookup, Query, Reply};
+use crate::namespace::{Command, Layout, Lookup, Query, Reply};
 
 /// This node, to the core. Cheap to clone.
 #[derive(Clone)]
@@ -124,11 +124,7 @@ impl Host for NodeHost {
         self.0.commands.root_view().await
     }
 
-    async fn chunk(
-        &self,
-        chunk: ChunkId,
-        is_latest: bool,
-    ) -> Result<Option<ChunkRecord>, FilesError> {
+    async fn chunk(&self, chunk: ChunkId, is_latest: bool) -> Result<Option<Layout>, FilesError> {
         self.0.commands.chunk(chunk, is_latest).await
     }
 
@@ -157,6 +153,10 @@ impl Host for NodeHost {
 
     async fn ask(&self, node: NodeId, request: Request) -> Result<Answer, ChunkError> {
         self.0.chunks.ask(node, request).await
+    }
+
+    async fn checksum(&self, node: NodeId, file: ChunkId, length: u64) -> Result<u32, ChunkError> {
+        self.0.chunks.checksum_at(node, file, length).await
     }
 
     async fn read(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {

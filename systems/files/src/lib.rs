@@ -64,6 +64,7 @@ mod versioned;
 #[cfg(feature = "node")]
 mod write;
 
+pub use onefold_files_core::api::storage;
 pub use onefold_files_core::etag;
 #[cfg(feature = "node")]
 use onefold_files_core::namespace;
@@ -82,7 +83,7 @@ pub use api::{
 #[cfg(feature = "node")]
 pub use chunk::{ChunkError, Disks, StoreError, StoredChunks};
 #[cfg(feature = "node")]
-pub use commands::IsUpgraded;
+pub use commands::FormatLevel;
 pub use content::{Content, Extent};
 #[cfg(feature = "node")]
 pub use durations::FilesDurations;
@@ -93,8 +94,8 @@ pub use groups::{GroupPlace, NamespaceGroups};
 pub use local::{FilesConfig, FilesNode, LocalFiles};
 #[cfg(feature = "node")]
 pub use namespace::{
-    ChunkRecord, ChunkState, Command, GroupCommand, GroupState, Namespace, NamespaceGroup, Query,
-    TransferId, finished, unfinished,
+    ChunkRecord, ChunkState, Command, GroupCommand, GroupState, Layout, Namespace, NamespaceGroup,
+    Query, TransferId, finished, unfinished,
 };
 pub use onefold_files_core::content::pieces;
 pub use remote::{RemoteFiles, methods, vouchers};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use onefold_files_core::chunk::{HeartbeatRequest, Reporter};
 use onefold_files_core::host::Host;
-use onefold_files_core::master::{Grant, Master};
+use onefold_files_core::master::{Grant, Master, Stock};
 use onefold_files_core::router::Groups;
 use onefold_files_core::write::Allocator;
 use onefold_transport::{
@@ -20,6 +20,8 @@ use crate::api::{FilesError, FilesMetrics, NamespaceGroupInfo, Usage};
 use crate::chunk::Scrubber;
 use crate::chunk::methods::ScrubNow;
 use crate::host::NodeHost;
+use crate::namespace::Layout;
+use crate::storage::{Storage, StorageInfo};
 
 /// How long the leader is looked for.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(12);
@@ -42,6 +44,14 @@ methods! {
     148 pub(crate) ScrubAll "files.scrub" () => BTreeMap<NodeId, Timestamp>, Peer on Cluster;
     /// Any node to leader, which knows the requests of each bucket.
     152 DescribeGroups "files.describe_groups" () => Result<Vec<NamespaceGroupInfo>, FilesError>, Peer on Cluster;
+    /// As `Allocate`, for buckets with another setting than copies.
+    154 AllocateFor "files.allocate_for" (NodeId, Storage) => Result<Grant, FilesError>, Peer on Cluster;
+    /// Writer's node to leader: a chunk that is coded while it is written, if there can be one now.
+    155 AllocateCoded "files.allocate_coded" (NodeId, Storage) => Result<Option<Layout>, FilesError>, Peer on Cluster;
+    /// Any node to leader, which knows the nodes' disks.
+    156 DescribeStorage "files.describe_storage" Storage => Result<StorageInfo, FilesError>, Peer on Cluster;
+    /// Any node to leader: as `GetUsage`, with codes and the chunks that cannot be read.
+    157 GetStock "files.stock" () => Result<Stock, FilesError>, Peer on Cluster;
 }
 
 /// The leader as any node reaches it.
@@ -72,7 +82,7 @@ impl Leader {
     pub(crate) fn usage(&self) -> BoxFuture<'_, Result<Usage, FilesError>> {
         Box::pin(async move {
             let usage = match self.master.term() {
-                Ok(_) => self.master.usage().await?,
+                Ok(_) => self.master.stock().await?.usage,
                 Err(_) => self.call::<GetUsage>(&()).await??,
             };
             let commands = &self.host.0.commands;
@@ -82,6 +92,23 @@ impl Leader {
                 Ok(usage)
             }
         })
+    }
+
+    /// What is stored, and how well.
+    pub(crate) async fn stock(&self) -> Result<Stock, FilesError> {
+        if self.master.term().is_ok() {
+            return self.master.stock().await;
+        }
+        self.host.0.commands.groups().require_latest("the report on redundancy").await?;
+        self.call::<GetStock>(&()).await?
+    }
+
+    /// What a setting means in the cluster as it is now.
+    pub(crate) async fn describe(&self, storage: Storage) -> Result<StorageInfo, FilesError> {
+        match self.master.term() {
+            Ok(_) => self.master.describe(storage).await,
+            Err(_) => self.call::<DescribeStorage>(&storage).await?,
+        }
     }
 
     /// The groups of the namespace, with their nodes and buckets.
@@ -125,7 +152,7 @@ impl Leader {
         let store = self.host.0.chunks.store();
         let (replicas, replica_bytes) = store.used();
         let scrub = self.scrubber.progress();
-        let stock = self.master.cached_usage().unwrap_or_default();
+        let stock = self.master.cached_stock().unwrap_or_default().usage;
         FilesMetrics {
             replicas,
             replica_bytes,
@@ -201,13 +228,23 @@ impl Leader {
             let answer = master.heartbeat(request);
             async move { leader_only(answer).map(|term| (term, Bytes::new())) }
         });
-        self.route::<Allocate, _>(router, async |own, _, writer| own.master.allocate(writer).await);
+        self.route::<Allocate, _>(router, async |own, _, writer| {
+            own.master.allocate(writer, Storage::Copies).await
+        });
+        self.route::<AllocateFor, _>(router, async |own, _, (writer, storage)| {
+            own.master.allocate(writer, storage).await
+        });
+        self.route::<AllocateCoded, _>(router, async |own, _, (writer, storage)| {
+            own.master.allocate_coded(writer, storage).await
+        });
+        self.route::<DescribeStorage, _>(router, async |own, _, it| own.master.describe(it).await);
+        self.route::<GetStock, _>(router, async |own, _, ()| own.master.stock().await);
         self.route::<SealChunks, _>(router, async |own, _, chunks| {
             chunks.into_iter().for_each(|chunk| own.master.seal_soon(chunk));
         });
         self.route::<ScrubAll, _>(router, async |own, term, ()| own.scrub_all(term).await);
         self.route::<DescribeGroups, _>(router, async |own, _, ()| own.describe_groups().await);
-        self.route::<GetUsage, _>(router, async |own, _, ()| own.master.usage().await);
+        self.route::<GetUsage, _>(router, async |own, _, ()| Ok(own.master.stock().await?.usage));
     }
 
     /// Enters a method that is answered only while this node leads.
@@ -224,26 +261,43 @@ impl Leader {
     }
 }
 
-impl Allocator for Leader {
+/// The leader, to the writers of buckets with one setting.
+#[derive(Clone)]
+pub(crate) struct ChunkAllocator {
+    pub(crate) leader: Leader,
+    pub(crate) storage: Storage,
+}
+
+impl Allocator for ChunkAllocator {
     type Host = NodeHost;
 
     fn host(&self) -> &NodeHost {
-        &self.host
+        &self.leader.host
     }
 
     async fn allocate(&self) -> Result<Grant, FilesError> {
-        if self.master.term().is_ok() {
-            return self.master.allocate(self.host.node()).await;
+        let (leader, node) = (&self.leader, self.host().node());
+        match (leader.master.term(), self.storage) {
+            (Ok(_), storage) => leader.master.allocate(node, storage).await,
+            (Err(_), Storage::Copies) => leader.call::<Allocate>(&node).await?,
+            (Err(_), storage) => leader.call::<AllocateFor>(&(node, storage)).await?,
         }
-        self.call::<Allocate>(&self.host.node()).await?
+    }
+
+    async fn allocate_coded(&self) -> Result<Option<Layout>, FilesError> {
+        let (leader, node) = (&self.leader, self.host().node());
+        match leader.master.term() {
+            Ok(_) => leader.master.allocate_coded(node, self.storage).await,
+            Err(_) => leader.call::<AllocateCoded>(&(node, self.storage)).await?,
+        }
     }
 
     async fn seal(&self, chunk: ChunkId) -> Result<(), FilesError> {
-        if self.master.term().is_ok() {
-            self.master.seal_soon(chunk);
+        if self.leader.master.term().is_ok() {
+            self.leader.master.seal_soon(chunk);
             return Ok(());
         }
-        self.call::<SealChunks>(&vec![chunk]).await
+        self.leader.call::<SealChunks>(&vec![chunk]).await
     }
 }
 

@@ -13,6 +13,7 @@ mod cluster;
 mod disks;
 mod facts;
 mod machines;
+mod redundancy;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ pub use facts::{
     GetSupportBundle, Health, Machine, OpenFiles, SupportBundle, Syncs, Visitor,
 };
 pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, SLOW_SYNC, judge_machine};
+pub use redundancy::judge_redundancy;
 pub use status::judge_status;
 pub use workers::judge_workers;
 

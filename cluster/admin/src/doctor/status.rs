@@ -66,8 +66,11 @@ fn chunks(files: Option<&Usage>) -> Option<Finding> {
         ),
         Some(files) if files.chunks_unavailable > 0 => (
             Failure,
-            format!("{} chunks have no replica on a running node", files.chunks_unavailable),
-            "start the nodes that hold them; if those run or are gone for good, restore the files from a backup",
+            format!(
+                "{} chunks have no replica on a running node, or too few fragments",
+                files.chunks_unavailable
+            ),
+            "start the nodes that hold them; if those run or are gone for good, restore the files from a backup. `onefold fs unavailable` lists them",
         ),
         Some(files) if files.chunks_under_replicated > 0 => (
             Warning,

@@ -10,6 +10,7 @@ mod kv;
 mod log;
 mod node;
 mod placement;
+mod redundancy;
 mod replica;
 mod s3;
 mod services;
@@ -24,6 +25,7 @@ use std::sync::Arc;
 use onefold_admin::doctor::Disk;
 use onefold_admin::{BackupSchedule, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport};
 use onefold_backup::scheduler::Scheduler;
+use onefold_files::storage::Redundancy;
 use onefold_files::{DiskInfo, FilesDurations, FilesMetrics};
 use onefold_log::LogStatus;
 use onefold_membership::placement::{LocalNode, Placement};
@@ -86,6 +88,8 @@ impl Metrics {
             keyspaces: self.local.keyspace_usage(),
             files: files.metrics(),
             chunk_disks: self.local.disks.list(),
+            redundancy: files.cached_redundancy(),
+            degraded_reads: files.degraded_reads(),
             file_durations: files.durations(),
             s3: Arc::clone(&self.s3),
             services: services.as_ref().map(ServicesNode::running).unwrap_or_default(),
@@ -122,6 +126,9 @@ struct Reading {
     keyspaces: Vec<KeyspaceUsage>,
     files: FilesMetrics,
     chunk_disks: Vec<DiskInfo>,
+    /// On the leader of the files.
+    redundancy: Option<Redundancy>,
+    degraded_reads: u64,
     file_durations: FilesDurations,
     s3: Arc<Traffic>,
     /// The services that this node is the primary of.
@@ -173,6 +180,7 @@ fn collect(reading: &Reading) -> Scrape {
     replica::collect(scope, &reading.host, &reading.groups, &reading.names);
     kv::collect(scope, &reading.keyspaces, &reading.names);
     files::collect(scope, &reading.files, &reading.file_durations);
+    redundancy::collect(scope, reading.redundancy.as_ref(), reading.degraded_reads);
     disks::collect(scope, &reading.chunk_disks);
     s3::collect(scope, &reading.s3);
     services::collect(scope, &reading.services, reading.compilations);

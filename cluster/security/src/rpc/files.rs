@@ -107,6 +107,10 @@ impl UserCall<'_> {
         match call.method {
             Call::ID => return self.on_namespace(call).await,
             OpenWriter::ID => self.require_target(&call.request::<OpenWriter>()?.0).await?,
+            GetStorage::ID => {
+                let bucket = call.request::<GetStorage>()?;
+                self.require_files(Needed::OnBucket(s3::Action::LIST_BUCKET, &bucket, "")).await?;
+            }
             ResumeWriter::ID => {
                 let ResumeCall { target, checkpoint, .. } = call.request::<ResumeWriter>()?;
                 self.require_target(&target).await?;

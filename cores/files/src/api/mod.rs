@@ -11,6 +11,7 @@ pub mod limits;
 pub mod lock;
 mod metrics;
 mod path;
+pub mod storage;
 mod versions;
 
 pub use disks::{DiskInfo, DiskState};

@@ -5,7 +5,9 @@ use alloc::vec::Vec;
 use onefold_types::ChunkId;
 
 use super::replica::Replica;
-use super::{ChunkError, CopyRequest, DiskId, Operation, Order, Output, ReplicaReport, Replicas};
+use super::{
+    Answer, ChunkError, CopyRequest, DiskId, Operation, Order, Output, ReplicaReport, Replicas,
+};
 
 /// Copies that a node makes for the leader at once.
 const COPIES_MAX: usize = 4;
@@ -40,11 +42,25 @@ impl<W> Replicas<W> {
         self.copying.contains_key(&chunk) || active.any(Replica::is_being_installed)
     }
 
-    /// The disk for a copy; none when the node has the whole chunk already.
-    pub(super) fn begin_copy(
+    /// Whether the copy is to be made now; if not, the leader has its answer.
+    pub(super) fn accept_copy(
         &mut self,
         request: &CopyRequest,
-    ) -> Result<Option<DiskId>, ChunkError> {
+        to: W,
+        outputs: &mut Vec<Output<W>>,
+    ) -> bool {
+        let placed = self.begin_copy(request);
+        let Ok(Some(target)) = placed else {
+            outputs.push(Output::Reply(to, placed.map(|_| Answer::Done)));
+            return false;
+        };
+        let purpose = Purpose::Ordered(request.order, to);
+        self.copying.insert(request.at.chunk, Copying { target, purpose });
+        true
+    }
+
+    /// The disk for a copy; none when the node has the whole chunk already.
+    fn begin_copy(&mut self, request: &CopyRequest) -> Result<Option<DiskId>, ChunkError> {
         self.adopt_term(request.order.term)?;
         let chunk = request.at.chunk;
         if let Some(ReplicaReport { length, sealed, damaged, .. }) = self.stat(chunk)

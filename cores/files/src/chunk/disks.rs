@@ -8,13 +8,13 @@
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
-use core::ops::RangeInclusive;
 
 use onefold_types::ChunkId;
 
 use super::disk::{Disk, DiskId, DiskUsage, reply};
 use super::free_space::FreeSpace;
 use super::{Answer, ChunkError, Operation, Output, ReplicaReport, Replicas, Summary};
+use crate::erasure::FragmentId;
 
 /// What happens to one disk.
 #[derive(Debug)]
@@ -38,11 +38,6 @@ pub enum DiskEvent {
     Draining(bool),
     /// It has failed, hangs, or was taken away. It may be listed again once nothing runs on it any more.
     Lost,
-}
-
-/// The fragments of the same stripe, if the chunk is one. No disk gets two of them.
-fn siblings(chunk: ChunkId) -> Option<RangeInclusive<ChunkId>> {
-    (chunk.0 >> 63 == 1).then_some(ChunkId(chunk.0 & !0xff)..=ChunkId(chunk.0 | 0xff))
 }
 
 impl<W> Replicas<W> {
@@ -125,10 +120,10 @@ impl<W> Replicas<W> {
     }
 
     /// Chooses the disk for a new file, and takes room there: the one that writes the fewest chunks, and
-    /// of these the one with most room. A damaged file is replaced where it is.
+    /// of these the one with most room. A damaged file is replaced where it is. No disk gets two fragments of one stripe.
     pub(super) fn place(&mut self, chunk: ChunkId, bytes: u64) -> Result<DiskId, ChunkError> {
         let has_sibling = |disk: &Disk<W>| {
-            siblings(chunk).is_some_and(|stripe| {
+            FragmentId::of_file(chunk).map(FragmentId::siblings).is_some_and(|stripe| {
                 let mut all = disk.chunks_in(stripe.clone()).chain(self.copies_to(disk.id));
                 all.any(|other| other != chunk && stripe.contains(&other))
             })

@@ -138,7 +138,8 @@ impl ChunkError {
 
     /// Of the errors of two replicas, the one to act on: damage can be worked around, and says more
     /// than that another replica is missing.
-    pub(crate) fn or(self, later: Self) -> Self {
+    #[must_use]
+    pub fn or(self, later: Self) -> Self {
         if matches!(self, Self::Corrupt { .. }) { self } else { later }
     }
 }

@@ -231,6 +231,16 @@ impl Image {
         Ok(Bytes::from(bytes).slice(start..start + length))
     }
 
+    /// One checksum of the first `length` bytes: that of the checksums of their blocks.
+    ///
+    /// # Errors
+    /// When they are not all there, or a last block that is not full cannot be read.
+    pub fn checksum(&self, file: &impl Medium, length: u64) -> Result<u32, ChunkError> {
+        let tail = (self.crc32c)(0, &self.tail(file, length)?);
+        let blocks = self.table[..(length / CHUNK_BLOCK_BYTES) as usize].iter().chain([&tail]);
+        Ok((self.crc32c)(0, &Vec::from_iter(blocks.flat_map(|crc| crc.to_le_bytes()))))
+    }
+
     /// Takes bytes into length and checksums.
     fn extend(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {

@@ -132,7 +132,7 @@ impl Image {
     }
 
     /// The bytes between the last full block before `length` and there.
-    fn tail(&self, file: &impl Medium, length: u64) -> Result<Bytes, ChunkError> {
+    pub(super) fn tail(&self, file: &impl Medium, length: u64) -> Result<Bytes, ChunkError> {
         let partial = length % CHUNK_BLOCK_BYTES;
         self.read(file, length - partial, partial as usize)
     }

@@ -10,6 +10,7 @@
 //! and of each call of an [`Output::Forward`]. After a restart it begins anew with what the disks have.
 
 use alloc::borrow::ToOwned;
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 use alloc::vec::Vec;
@@ -27,6 +28,7 @@ use super::request::{
     CopyRequest, CreateRequest, DeleteRequest, FenceRequest, Order, Request, SealRequest,
     WriteRequest,
 };
+use crate::erasure::BuildRequest;
 
 /// Most requests that wait for a header to be read.
 const STATS_MAX: usize = 4_096;
@@ -102,6 +104,8 @@ pub enum Output<W> {
     },
     /// Make a copy beside the replicas of [a disk](Replicas::disk_of_copy), every block of it verified.
     Copy(CopyRequest),
+    /// The same for a file that is computed from others.
+    Build(Box<BuildRequest>),
     /// The same from the node's own replica, which is on a disk that drains.
     Move(ReplicaReport),
     /// Read the headers of these files, and step them as [`DiskEvent::Loaded`].
@@ -243,15 +247,16 @@ impl<W> Replicas<W> {
                     outputs.push(Output::Reply(to, obeyed.map(|()| Answer::Done)));
                 }
             }
-            Request::Copy(request) => match self.begin_copy(&request) {
-                Ok(Some(target)) => {
-                    let purpose = Purpose::Ordered(request.order, to);
-                    self.copying.insert(request.at.chunk, Copying { target, purpose });
+            Request::Copy(request) => {
+                if self.accept_copy(&request, to, outputs) {
                     outputs.push(Output::Copy(request));
                 }
-                Ok(None) => outputs.push(Output::Reply(to, Ok(Answer::Done))),
-                Err(error) => outputs.push(Output::Reply(to, Err(error))),
-            },
+            }
+            Request::Build(request) => {
+                if self.accept_copy(&request.copy, to, outputs) {
+                    outputs.push(Output::Build(request));
+                }
+            }
             Request::Stat(chunk) => {
                 outputs.push(Output::Reply(to, self.found(chunk).map(Answer::Found)))
             }

@@ -1,11 +1,14 @@
 //! What chunkservers are asked, and how long their answers are waited for.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
 use serde::{Deserialize, Serialize};
+
+use crate::erasure::BuildRequest;
 
 /// What the [`Replicas`](super::Replicas) of a node answer. Reads go to the files directly.
 #[derive(Clone, Debug)]
@@ -26,6 +29,8 @@ pub enum Request {
     Delete(DeleteRequest),
     /// The leader wants to know what there is of a chunk.
     Stat(ChunkId),
+    /// The leader wants a fragment made, or a replica from fragments.
+    Build(Box<BuildRequest>),
 }
 
 impl Request {
@@ -39,6 +44,7 @@ impl Request {
             | Self::Seal(SealRequest { at, .. })
             | Self::Copy(CopyRequest { at, .. }) => at.chunk,
             Self::Delete(DeleteRequest { chunk, .. }) | Self::Stat(chunk) => *chunk,
+            Self::Build(build) => build.copy.at.chunk,
         }
     }
 
@@ -52,7 +58,7 @@ impl Request {
             Self::Append(..) => 7,
             // The slowest pace that can be chosen, for four at once. A node that dies meanwhile is
             // noticed sooner.
-            Self::Copy(_) => 600,
+            Self::Copy(_) | Self::Build(_) => 600,
         })
     }
 }

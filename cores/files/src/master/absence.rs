@@ -12,6 +12,7 @@ use super::Master;
 use super::schedule::Chunks;
 use super::servers::DEAD_AFTER_MS;
 use crate::api::FilesError;
+use crate::erasure::chunk_of;
 use crate::host::Host;
 
 /// Silence from which a node counts towards an outage. Heartbeats are a second apart, so all nodes that
@@ -162,7 +163,7 @@ impl<H: Host> Master<H> {
 fn holds_data(chunks: &dyn Chunks, node: NodeId, time: Timestamp) -> Result<bool, FilesError> {
     let sample = chunks.on(node, None, SAMPLE)?;
     for chunk in &sample {
-        if chunks.record(*chunk)?.is_some_and(|record| !record.is_gone(time)) {
+        if chunks.layout(chunk_of(*chunk))?.is_some_and(|it| !it.record.is_gone(time)) {
             return Ok(true);
         }
     }

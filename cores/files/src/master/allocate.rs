@@ -14,9 +14,10 @@ use serde::{Deserialize, Serialize};
 use super::Master;
 use super::servers::NoPlace;
 use crate::api::FilesError;
+use crate::api::storage::{Code, Storage, StorageInfo};
 use crate::chunk::{At, ChunkError, CreateRequest, Request};
 use crate::host::Host;
-use crate::namespace::{Command, Reply};
+use crate::namespace::{Coding, Command, Holders, Layout, Reply, StorageCommand};
 
 /// Placements that are tried for one chunk.
 const PLACEMENTS_MAX: usize = 4;
@@ -58,17 +59,68 @@ impl<H: Host> Master<H> {
     ///
     /// # Errors
     /// When this node does not lead, or too few nodes answer and have room.
-    pub async fn allocate(&self, writer: NodeId) -> Result<Grant, FilesError> {
+    pub async fn allocate(&self, writer: NodeId, storage: Storage) -> Result<Grant, FilesError> {
         let mut problem = None;
         for _ in 0..PLACEMENTS_MAX {
             let term = self.term()?;
             let reservation = self.place(term, writer).await?;
-            match self.try_allocate(term, writer, reservation).await? {
-                Ok(grant) => return Ok(grant),
+            match self.try_allocate(writer, (storage, None), reservation).await? {
+                Ok(Layout { chunk, record, .. }) => {
+                    return Ok(Grant {
+                        at: At { chunk, version: record.version },
+                        primary: record.primary,
+                    });
+                }
                 Err(error) => problem = Some(error),
             }
         }
         Err(problem.expect("at least one placement is tried").into())
+    }
+
+    /// Places a new chunk that is coded while it is written, and creates its fragments. There is none if the setting
+    /// means copies here, or too few nodes answer and have room.
+    ///
+    /// # Errors
+    /// When this node does not lead.
+    pub async fn allocate_coded(
+        &self,
+        writer: NodeId,
+        storage: Storage,
+    ) -> Result<Option<Layout>, FilesError> {
+        for _ in 0..PLACEMENTS_MAX {
+            let term = self.term()?;
+            let (nodes, now) = (self.nodes(term), self.now());
+            let Some(code) = nodes.target((storage, None), false) else { break };
+            let reservation = {
+                let mut state = self.state(term);
+                let candidates = state.servers.candidates_for(now, writer, &nodes.leaving);
+                let Some(nodes) = nodes.place(Some(code), &candidates) else { break };
+                state.servers.reserve(&nodes);
+                Reservation { master: self, term: state.term, nodes }
+            };
+            if let Ok(layout) =
+                self.try_allocate(writer, (storage, Some(code)), reservation).await?
+            {
+                return Ok(Some(layout));
+            }
+        }
+        Ok(None)
+    }
+
+    /// What a setting means in the cluster as it is now.
+    ///
+    /// # Errors
+    /// When this node does not lead.
+    pub async fn describe(&self, storage: Storage) -> Result<StorageInfo, FilesError> {
+        let term = self.term()?;
+        let info = self.nodes(term).describe(storage);
+        let led_for = Duration::from_millis(self.now().saturating_sub(self.state(term).since_ms));
+        if info.problem.is_none() {
+            return Ok(info);
+        }
+        // A new leader has yet to hear of the nodes' disks.
+        self.host.sleep(SERVERS_WAIT.saturating_sub(led_for)).await;
+        Ok(self.nodes(term).describe(storage))
     }
 
     /// Nodes for a new chunk. A new leader first has to hear of them.
@@ -114,12 +166,19 @@ impl<H: Host> Master<H> {
 
     async fn try_allocate(
         &self,
-        term: u64,
         writer: NodeId,
+        (storage, code): (Storage, Option<Code>),
         reservation: Reservation<'_, H>,
-    ) -> Result<Result<Grant, ChunkError>, FilesError> {
-        let replicas = reservation.nodes.clone();
-        let command = Command::Allocate { replicas: replicas.clone(), writer };
+    ) -> Result<Result<Layout, ChunkError>, FilesError> {
+        let (term, replicas) = (reservation.term, reservation.nodes.clone());
+        let coding = code.map(|code| Coding::new(code, H::CELL_BYTES, &replicas));
+        let command = if storage == Storage::Copies {
+            Command::Allocate { replicas: replicas.clone(), writer }
+        } else {
+            let holders =
+                coding.clone().map_or(Holders::Replicas(replicas.clone()), Holders::Fragments);
+            StorageCommand::Allocate { holders, writer, storage }.into()
+        };
         let Reply::Chunk { chunk, record: Some(record), .. } = self.host.run(&command).await?
         else {
             let reason = "allocation answered no chunk".to_owned();
@@ -132,15 +191,18 @@ impl<H: Host> Master<H> {
             state.servers.opened(now, chunk, &replicas, 0);
         }
         drop(reservation);
-        let at = At { chunk, version: record.version };
-        let creations = replicas.iter().map(|node| {
-            let secondaries = replicas[1..].to_vec();
+        let layout = Layout { chunk, record, storage, coding };
+        let files = layout.files();
+        let creations = files.iter().map(|(file, node)| {
+            let at = At { chunk: *file, version: layout.record.version };
+            // Fragments have no primary.
+            let secondaries = replicas[usize::from(code.is_none())..].to_vec();
             let request = CreateRequest { order: self.order(term), at, secondaries };
             self.host.ask(*node, Request::Create(request))
         });
         let created = join_all(creations).await;
         let mut problem = None;
-        for (node, result) in replicas.iter().zip(created) {
+        for ((_, node), result) in files.iter().zip(created) {
             if let Err(error) = result {
                 self.host
                     .warn(format_args!("a chunk is placed elsewhere node={node} error={error}"));
@@ -149,7 +211,7 @@ impl<H: Host> Master<H> {
             }
         }
         match problem {
-            None => Ok(Ok(Grant { at, primary: record.primary })),
+            None => Ok(Ok(layout)),
             Some(error) => {
                 self.seal_soon(chunk);
                 Ok(Err(error))

@@ -16,6 +16,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use futures_util::future::join_all;
 use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, NodeId};
 
@@ -29,6 +30,7 @@ use super::schedule::{Chunks, Round};
 use super::servers::DEAD_AFTER_MS;
 use crate::api::FilesError;
 use crate::chunk::{At, CopyRequest, Request};
+use crate::erasure::chunk_of;
 use crate::host::Host;
 use crate::namespace::{Command, Query, Reply};
 
@@ -93,14 +95,17 @@ impl<H: Host> Master<H> {
         self.observe_absences(term, &Query(&view))?;
         let (nodes, time) = (self.nodes(term), self.host.wall_time());
         for chunk in self.suspects(term, &view, &nodes)? {
-            let Some(record) = Query(&view).chunk(chunk)? else { continue };
+            let Some(layout) = Query(&view).layout(chunk)? else { continue };
+            let record = &layout.record;
             let is_leaving = record.replicas.iter().any(|node| nodes.leaving.contains(node));
             if record.is_gone(time) && !is_leaving {
                 continue;
             }
-            if let Some(need) = plan::need(chunk, &record, &nodes) {
+            if let Some(need) = plan::need_of(&layout, &nodes) {
                 self.state(term).scheduler.need(self.now(), chunk, need);
-            } else if let Some(node) = plan::surplus(chunk, &record, &nodes) {
+            } else if layout.coding.is_none()
+                && let Some(node) = plan::surplus(chunk, record, &nodes)
+            {
                 let version = record.version;
                 self.decide(term, Command::DropReplica { chunk, version, node }).await?;
             }
@@ -128,7 +133,7 @@ impl<H: Host> Master<H> {
         let known = state.servers.members(&nodes.members);
         let lost = known.difference(&nodes.alive).chain(&nodes.leaving).copied().collect();
         suspects.extend(state.copies.lost.next(&query, &lost)?);
-        Ok(suspects)
+        Ok(suspects.into_iter().map(chunk_of).collect())
     }
 
     /// Enters chunks that are read much on a node that serves far more than another one, when nothing
@@ -165,8 +170,6 @@ impl<H: Host> Master<H> {
 
     /// Starts the most urgent copies for which there is room. Comes here soon after one has ended.
     fn start_copies(&self, term: u64) -> Result<(), FilesError> {
-        // What it shows may be overtaken; then the command that enters the copy changes nothing.
-        let view = self.host.view();
         let (nodes, now, time) = (self.nodes(term), self.now(), self.host.wall_time());
         let leads = self.host.term() == Some(term);
         let (copies, seals, outcome) = {
@@ -174,6 +177,8 @@ impl<H: Host> Master<H> {
             if !leads || state.term != term {
                 return Ok(());
             }
+            // Taken with the state locked, it shows the outcome of all copies that have ended.
+            let view = self.host.view();
             let mut round = Round {
                 now,
                 time,
@@ -189,14 +194,19 @@ impl<H: Host> Master<H> {
         };
         copies.into_iter().for_each(|(need, repair)| self.start_copy(term, need, repair));
         seals.into_iter().for_each(|chunk| self.seal_soon(chunk));
-        outcome
+        outcome.and_then(|()| self.start_recodes(term))
     }
 
     fn start_copy(&self, term: u64, need: Need, repair: Repair) {
-        let Repair { chunk, target, length, .. } = repair;
+        let Repair { target, length, .. } = repair;
+        let chunk = chunk_of(repair.chunk);
+        let is_replica = chunk == repair.chunk;
         let (master, began) = (self.clone(), self.now());
         self.host.spawn(async move {
-            let outcome = master.copy(term, &repair, need.is_urgent()).await;
+            let outcome = match is_replica {
+                true => master.copy(term, &repair, need.is_urgent()).await,
+                false => master.copy_fragment(term, &repair, need.is_urgent()).await,
+            };
             let now = master.now();
             {
                 let mut state = master.state(term);
@@ -212,14 +222,25 @@ impl<H: Host> Master<H> {
                     }
                     Err(error) => {
                         master.host.warn(format_args!("a chunk was not copied; trying again chunk={chunk} target={target} error={error}"));
-                        state.servers.suspect(target);
+                        // A fragment more often fails for one of its many sources.
+                        if is_replica {
+                            state.servers.suspect(target);
+                        }
                         state.scheduler.retries.failed(chunk, now);
                     }
                 }
-                if core::mem::replace(&mut state.copies.is_round_due, true) {
-                    return;
-                }
             }
+            master.start_round_soon(term);
+        });
+    }
+
+    /// A copy has ended, so there is room for the next one.
+    pub(super) fn start_round_soon(&self, term: u64) {
+        if core::mem::replace(&mut self.state(term).copies.is_round_due, true) {
+            return;
+        }
+        let master = self.clone();
+        self.host.spawn(async move {
             let nodes = master.nodes(term).alive.len() as u32;
             master.host.sleep(ROUND_PAUSE_PER_NODE * nodes).await;
             master.state(term).copies.is_round_due = false;
@@ -249,18 +270,30 @@ impl<H: Host> Master<H> {
         let add = Command::AddReplica { chunk, version, node, instead_of };
         let entered = self.decide(term, add).await?;
         self.host.info(format_args!("a chunk has a new replica chunk={chunk} node={node}"));
-        if let Reply::Chunk { changed: true, .. } = entered
-            && let Some(old) = instead_of.filter(|old| nodes.alive.contains(old))
-        {
-            match self.delete_replica(term, old, chunk).await {
-                Ok(()) => self.state(term).servers.removed(old, length),
-                Err(error) => {
-                    self.host.info(format_args!(
-                        "its old replica is removed later chunk={chunk} node={old} error={error}"
-                    ));
-                }
-            }
+        if let Reply::Chunk { changed: true, .. } = entered {
+            self.delete_replaced(term, instead_of.map(|old| (chunk, old)).as_slice(), length).await;
         }
         Ok(())
+    }
+
+    /// Removes files of this length that no record lists. Those that stay are found by the reports.
+    pub(super) async fn delete_replaced(
+        &self,
+        term: u64,
+        files: &[(ChunkId, NodeId)],
+        length: u64,
+    ) {
+        let (nodes, mut files) = (self.nodes(term), files.to_vec());
+        files.iter().for_each(|(file, node)| self.state(term).repaired(*file, *node));
+        files.retain(|(_, node)| nodes.alive.contains(node));
+        let delete = |(file, node)| async move {
+            match self.delete_replica(term, node, file).await {
+                Ok(()) => self.state(term).servers.removed(node, length),
+                Err(error) => self.host.info(format_args!(
+                    "an old replica is removed later chunk={file} node={node} error={error}"
+                )),
+            }
+        };
+        join_all(files.into_iter().map(delete)).await;
     }
 }

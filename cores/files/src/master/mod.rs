@@ -9,6 +9,7 @@
 mod absence;
 mod allocate;
 mod balance;
+mod coding;
 mod collect;
 mod copies;
 pub mod deprecated;
@@ -24,7 +25,7 @@ mod seal;
 mod servers;
 mod survey;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod usage;
 
 use alloc::borrow::ToOwned;
@@ -39,7 +40,8 @@ use onefold_types::{ChunkId, NodeId, Term, Timestamp};
 
 pub use self::allocate::Grant;
 use self::servers::Servers;
-use crate::api::{ErrorKind, FilesError, Usage};
+pub use self::usage::Stock;
+use crate::api::{ErrorKind, FilesError};
 use crate::chunk::{HeartbeatRequest, Order};
 use crate::host::{Host, Shared};
 use crate::namespace::{Command, Reply};
@@ -64,6 +66,8 @@ pub struct MasterConfig {
     pub garbage_grace: Duration,
     /// How long what was removed can be brought back.
     pub undelete_grace: Duration,
+    /// How long a silent node is waited for before its fragments are rebuilt.
+    pub fragment_grace: Duration,
 }
 
 /// The leader's side of the file system; it runs on every node and acts on the one that leads.
@@ -102,12 +106,18 @@ struct State {
     copies: copies::State,
     scheduler: schedule::Scheduler,
     survey: survey::State,
+    recode: coding::recode::State,
     /// What there was when stock was taken last.
-    cached_usage: Option<Usage>,
+    stock: Option<Stock>,
     stock_ticks: u64,
 }
 
 impl State {
+    /// Whether work on the files of a chunk may begin: none is under way, or has just failed.
+    fn may_change(&self, now: u64, chunk: ChunkId) -> bool {
+        self.scheduler.may_begin(now, chunk) && !self.repair.removing.contains(&chunk)
+    }
+
     /// Notes that a replica does not hold all that it should; whether that is news.
     fn damaged(&mut self, chunk: ChunkId, node: NodeId) -> bool {
         let is_news = self.damaged.len() < DAMAGED_MAX && !self.damaged.contains(&(chunk, node));
@@ -116,6 +126,17 @@ impl State {
             Arc::make_mut(&mut self.damaged).insert((chunk, node));
         }
         is_news
+    }
+
+    /// Keeps all other work off the files of a chunk, unless some is under way.
+    fn lock_files(&mut self, term: u64, chunk: ChunkId) -> bool {
+        self.term == term && !self.scheduler.is_copying(chunk) && self.repair.removing.insert(chunk)
+    }
+
+    fn unlock_files(&mut self, term: u64, chunk: ChunkId) {
+        if self.term == term {
+            self.repair.removing.remove(&chunk);
+        }
     }
 
     /// Notes that a replica is whole.
@@ -156,7 +177,22 @@ impl<H: Host> Master<H> {
         let mut state = self.state(term);
         awaited.extend(state.outages.nodes());
         let (alive, damaged) = (state.servers.alive(now), state.damaged.clone());
-        let nodes = Arc::new(plan::Nodes { alive, members, leaving, awaited, locations, damaged });
+        let is_recent = |node: &&NodeId| {
+            let since = state.servers.heard_ms(**node).max(state.since_ms);
+            Duration::from_millis(now.saturating_sub(since)) < self.config.fragment_grace
+        };
+        let recent = members.difference(&alive).filter(is_recent).copied().collect();
+        let disks = state.servers.disk_counts();
+        let nodes = Arc::new(plan::Nodes {
+            alive,
+            recent,
+            disks,
+            members,
+            leaving,
+            awaited,
+            locations,
+            damaged,
+        });
         state.nodes = Some((now, nodes.clone()));
         nodes
     }

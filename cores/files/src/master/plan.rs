@@ -1,16 +1,17 @@
 //! What should be done about replicas: decisions without I/O, from the namespace's records, the
 //! chunkservers' reports, and who is alive.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use onefold_types::limits::CHUNK_REPLICAS;
 use onefold_types::{ChunkId, ChunkVersion, Locations, NodeId};
 
+use super::coding;
 use super::queue::Need;
 use crate::chunk::ReplicaReport;
-use crate::namespace::{ChunkRecord, ChunkState};
+use crate::namespace::{ChunkRecord, ChunkState, Layout};
 
 /// How long a seal waits for a second replica, if the first cannot be copied instead.
 const SEAL_WAIT_MS: u64 = 60_000;
@@ -45,6 +46,10 @@ pub(super) struct Nodes {
     pub(super) leaving: BTreeSet<NodeId>,
     /// Those that are expected back if they are silent: see [`absence`](super::absence).
     pub(super) awaited: BTreeSet<NodeId>,
+    /// Silent ones that may only be rebooting. Their fragments wait, since rebuilding one takes K reads.
+    pub(super) recent: BTreeSet<NodeId>,
+    /// How many disks each has; one if it is not known.
+    pub(super) disks: BTreeMap<NodeId, u32>,
     /// Where they stand.
     pub(super) locations: Arc<Locations>,
     /// Replicas that do not hold all that they should. They stay in their chunks' records until a
@@ -55,17 +60,27 @@ pub(super) struct Nodes {
 
 impl Nodes {
     /// Those that replicas can count on.
-    fn staying(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub(super) fn staying(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.alive.iter().copied().filter(|node| !self.leaving.contains(node))
     }
 
-    fn stays(&self, node: NodeId) -> bool {
+    pub(super) fn stays(&self, node: NodeId) -> bool {
         self.alive.contains(&node) && !self.leaving.contains(&node)
     }
 
     /// Whether the node is silent and expected back.
     pub(super) fn is_awaited(&self, node: NodeId) -> bool {
         self.awaited.contains(&node) && !self.alive.contains(&node) && !self.leaving.contains(&node)
+    }
+
+    /// Whether the node is silent, and its fragments wait for it.
+    pub(super) fn may_return(&self, node: NodeId) -> bool {
+        self.is_awaited(node) || self.recent.contains(&node) && !self.leaving.contains(&node)
+    }
+
+    /// Whether all of a replica or fragment can be read there, as far as is known.
+    pub(super) fn is_readable(&self, file: ChunkId, node: NodeId) -> bool {
+        self.alive.contains(&node) && !self.is_damaged(file, node)
     }
 
     pub(super) fn is_damaged(&self, chunk: ChunkId, node: NodeId) -> bool {
@@ -121,8 +136,9 @@ pub(super) fn examine(
 }
 
 /// Whether the record counts on a replica that does not hold all that it should.
-pub(super) fn is_faulty(node: NodeId, report: &ReplicaReport, record: &ChunkRecord) -> bool {
-    record.replicas.contains(&node) && (report.damaged || report.length < record.length)
+pub(super) fn is_faulty(node: NodeId, report: &ReplicaReport, layout: &Layout) -> bool {
+    (report.damaged || report.length < layout.file_bytes())
+        && layout.files().contains(&(report.chunk, node))
 }
 
 /// The good replicas of a chunk on nodes that stay.
@@ -145,9 +161,18 @@ pub(super) fn need(chunk: ChunkId, record: &ChunkRecord, nodes: &Nodes) -> Optio
     (counted < nodes.wanted()).then_some(need)
 }
 
+/// The same for a chunk that may be coded.
+pub(super) fn need_of(layout: &Layout, nodes: &Nodes) -> Option<Need> {
+    match layout.coded() {
+        Some(coded) => coding::plan::missing(coded, nodes).map(|(need, _)| need),
+        None => need(layout.chunk, &layout.record, nodes),
+    }
+}
+
 /// One copy to be made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Repair {
+    /// The chunk, or one of its fragments.
     pub(super) chunk: ChunkId,
     pub(super) version: ChunkVersion,
     pub(super) length: u64,

@@ -10,9 +10,12 @@ use alloc::vec::Vec;
 use onefold_types::limits::CHUNK_REPLICAS;
 use onefold_types::{Distance, Locations, NodeId};
 
+use crate::api::storage::Code;
+
 /// One more than the zones, racks or nodes that a chunk's replicas can rule out. For a while a chunk
 /// may have a replica too many.
 const BEST: usize = CHUNK_REPLICAS + 2;
+const BEST_FOR_FRAGMENTS: usize = (Code::DATA_MAX + Code::PARITY_MAX) as usize + 1;
 
 /// Nodes that are listed of each zone and rack: the first may hold the replica that is to go.
 const BEST_OF_GROUP: usize = 2;
@@ -115,6 +118,23 @@ impl Ranking {
     /// A few candidates, best first, among which is the best one for any chunk.
     pub(super) fn shortlist(&self) -> &[NodeId] {
         &self.shortlist
+    }
+
+    /// The same for the fragments of a chunk, which rule out more: a few nodes of each of the best racks.
+    pub(super) fn longlist(&self) -> Vec<NodeId> {
+        let of = |groups: &Groups| {
+            let heads = groups.heads.values().take(BEST_FOR_FRAGMENTS);
+            let each = (BEST_FOR_FRAGMENTS / groups.heads.len().max(1)).max(1) + 1;
+            Vec::from_iter(heads.flat_map(|group| groups.members[group].iter().take(each)).copied())
+        };
+        let best = self
+            .all
+            .iter()
+            .take(BEST_FOR_FRAGMENTS)
+            .copied()
+            .chain(of(&self.zones))
+            .chain(of(&self.racks));
+        best.collect::<BTreeSet<_>>().into_iter().map(|rank| rank.node).collect()
     }
 
     /// Changes the cost of a node, if it is a candidate.

@@ -6,13 +6,14 @@ use alloc::vec::Vec;
 use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, NodeId};
 
-use super::Master;
 use super::plan::{self, Action};
-use super::queue::Need;
+use super::{Master, coding};
+
 use crate::api::FilesError;
 use crate::chunk::{At, ChunkError, DeleteRequest, ReplicaReport, ReportPage, Request};
+use crate::erasure::chunk_of;
 use crate::host::Host;
-use crate::namespace::{ChunkRecord, Command, Query};
+use crate::namespace::{Command, Layout, Query};
 
 /// Chunks of each kind that are looked at in one tick.
 pub(super) const PAGE: usize = 1000;
@@ -28,7 +29,7 @@ const UNNEEDED_MAX: usize = 10_000;
 pub(super) struct State {
     /// Nodes whose reports are being worked through.
     examining: BTreeSet<NodeId>,
-    /// Chunks of which a replica is being removed: none is made meanwhile.
+    /// Chunks of which a replica is being removed or taken up: none is made meanwhile.
     pub(super) removing: BTreeSet<ChunkId>,
     /// Replicas that nothing needs, since when.
     unneeded: BTreeMap<(NodeId, ChunkId), u64>,
@@ -82,8 +83,8 @@ impl<H: Host> Master<H> {
         }
         let reported = page.map_or_else(Vec::new, |page| page.replicas);
         for report in damaged.iter().chain(&reported) {
-            let record = Query(&view).chunk(report.chunk)?;
-            self.examine(term, node, report, record.as_ref()).await?;
+            let layout = Query(&view).layout(chunk_of(report.chunk))?;
+            self.examine(term, node, report, layout.as_ref()).await?;
         }
         Ok(())
     }
@@ -94,45 +95,46 @@ impl<H: Host> Master<H> {
         term: u64,
         node: NodeId,
         report: &ReplicaReport,
-        record: Option<&ChunkRecord>,
+        layout: Option<&Layout>,
     ) -> Result<(), FilesError> {
-        let chunk = report.chunk;
+        let (chunk, record) = (report.chunk, layout.map(|layout| &layout.record));
         let at = At { chunk, version: record.map_or(report.version, |record| record.version) };
-        let action = plan::examine(node, report, record, &self.nodes(term));
+        let action = match layout.filter(|it| it.coding.is_some() || it.chunk != chunk) {
+            Some(layout) => coding::plan::examine(node, report, layout, &self.nodes(term)),
+            None => plan::examine(node, report, record, &self.nodes(term)),
+        };
         if action != Action::Delete {
             self.state(term).repair.unneeded.remove(&(node, chunk));
         }
         // Also where nothing can be done about it: the chunk then counts as unavailable.
-        if !record.is_some_and(|record| plan::is_faulty(node, report, record)) {
+        let is_faulty = layout.is_some_and(|layout| plan::is_faulty(node, report, layout));
+        if !is_faulty || !self.is_listed(chunk, node)? {
             self.state(term).repaired(chunk, node);
         } else if self.state(term).damaged(chunk, node) {
             self.host
                 .warn(format_args!("a replica is damaged or incomplete chunk={chunk} node={node}"));
         }
-        let is_busy = {
-            let state = self.state(term);
-            state.scheduler.is_copying(chunk) || state.repair.removing.contains(&chunk)
-        };
+
         match action {
             Action::None => {}
-            Action::Close => self.seal_soon(chunk),
+            Action::Close => self.seal_soon(chunk_of(chunk)),
             Action::Restore => {
-                let record = Query(&self.host.view()).chunk(chunk)?;
-                let nodes = self.nodes(term);
-                let left = record.map_or(0, |record| plan::good(chunk, &record, &nodes));
-                self.state(term).scheduler.need(self.now(), chunk, Need::Repair(left));
+                let layout = Query(&self.host.view()).layout(chunk_of(chunk))?;
+                if let Some(need) = layout.and_then(|it| plan::need_of(&it, &self.nodes(term))) {
+                    self.state(term).scheduler.need(self.now(), chunk_of(chunk), need);
+                }
             }
             // A copy enters itself, and knows which dead replica it replaces; and what is being
             // removed is gone soon.
-            Action::Adopt { .. } if is_busy => {}
-            Action::Adopt { length } => match self.seal_replica(term, node, at, length).await {
-                Ok(()) => self.adopt_replica(term, at, node).await?,
-                Err(error) => {
+            Action::Adopt { .. } if !self.state(term).lock_files(term, chunk_of(chunk)) => {}
+            Action::Adopt { length } => {
+                if let Err(error) = self.adopt_replica(term, at, node, length).await {
                     self.host.info(format_args!(
                         "a replica is taken up later chunk={chunk} node={node} error={error}"
                     ));
                 }
-            },
+                self.state(term).unlock_files(term, chunk_of(chunk));
+            }
             Action::Seal { length } => {
                 if let Err(error) = self.seal_replica(term, node, at, length).await {
                     self.host.info(format_args!(
@@ -145,13 +147,18 @@ impl<H: Host> Master<H> {
         Ok(())
     }
 
-    /// Enters a whole replica that the record lacks.
+    /// Enters a whole replica or fragment that the record lacks.
     async fn adopt_replica(
         &self,
         term: u64,
-        At { chunk, version }: At,
+        at @ At { chunk, version }: At,
         node: NodeId,
+        length: u64,
     ) -> Result<(), FilesError> {
+        self.seal_replica(term, node, at, length).await?;
+        if chunk != chunk_of(chunk) {
+            return self.enter_fragment(term, (chunk, node), length).await;
+        }
         let add = Command::AddReplica { chunk, version, node, instead_of: None };
         self.decide(term, add).await?;
         self.host
@@ -166,20 +173,17 @@ impl<H: Host> Master<H> {
             let now = self.now();
             let mut state = self.state(term);
             let is_due = damaged || state.repair.is_unneeded(node, chunk, now);
-            let is_copying = state.scheduler.is_copying(chunk);
-            if !is_due || is_copying || !state.repair.removing.insert(chunk) {
+            if !is_due || !state.lock_files(term, chunk_of(chunk)) {
                 return;
             }
         }
         // It may have been entered since the report was looked at; from now on it can't be.
-        let record = Query(&self.host.view()).chunk(chunk);
-        let is_counted =
-            record.map_or(true, |record| record.is_some_and(|it| it.replicas.contains(&node)));
+        let is_counted = self.is_listed(chunk, node).unwrap_or(true);
         if !is_counted && let Err(error) = self.delete_replica(term, node, chunk).await {
             self.host.info(format_args!("a replica that nothing needs is removed later chunk={chunk} node={node} error={error}"));
         }
         let mut state = self.state(term);
-        state.repair.removing.remove(&chunk);
+        state.unlock_files(term, chunk_of(chunk));
         state.repair.unneeded.remove(&(node, chunk));
     }
 
@@ -192,30 +196,36 @@ impl<H: Host> Master<H> {
         node: NodeId,
         chunk: ChunkId,
     ) -> Result<bool, FilesError> {
-        let Some(record) = Query(view).chunk(chunk)? else { return Ok(true) };
+        let Some(layout) = Query(view).layout(chunk_of(chunk))? else { return Ok(true) };
         let Ok(answer) = self.host.ask(node, Request::Stat(chunk)).await else { return Ok(false) };
         let nothing = ReplicaReport {
             chunk,
-            version: record.version,
+            version: layout.record.version,
             length: 0,
             sealed: false,
             damaged: true,
         };
         let report = answer.found().unwrap_or(nothing);
-        self.examine(term, node, &report, Some(&record)).await?;
+        self.examine(term, node, &report, Some(&layout)).await?;
         Ok(true)
     }
 
     /// Forgets the damage of replicas that no record lists any more. No report does that for those
     /// that are missing.
     pub(super) fn forget_unlisted_damage(&self, term: u64) -> Result<(), FilesError> {
-        let (damaged, view) = (self.state(term).damaged.clone(), self.host.view());
+        let damaged = self.state(term).damaged.clone();
         for &(chunk, node) in damaged.iter() {
-            if !Query(&view).chunk(chunk)?.is_some_and(|record| record.replicas.contains(&node)) {
+            if !self.is_listed(chunk, node)? {
                 self.state(term).repaired(chunk, node);
             }
         }
         Ok(())
+    }
+
+    /// Whether a chunk counts on this replica or fragment now.
+    pub(super) fn is_listed(&self, file: ChunkId, node: NodeId) -> Result<bool, FilesError> {
+        let layout = Query(&self.host.view()).layout(chunk_of(file))?;
+        Ok(layout.is_some_and(|layout| layout.files().contains(&(file, node))))
     }
 
     pub(super) async fn delete_replica(

@@ -10,14 +10,15 @@ use onefold_types::{ChunkId, NodeId, Timestamp};
 
 use super::absence::LeftOut;
 use super::balance::{Balance, Disks, Search};
-use super::load;
 use super::plan::{self, Nodes, Repair};
 use super::queue::{Need, Queue};
 use super::ranking::{Domains, Ranking};
 use super::retries::Retries;
 use super::servers::Servers;
+use super::{coding, load};
 use crate::api::FilesError;
-use crate::namespace::{ChunkRecord, ChunkState, Query};
+use crate::erasure::chunk_of;
+use crate::namespace::{ChunkState, Layout, Query};
 
 /// Copies to one node at once. A chunk with a single good replica may take one more.
 pub(super) const COPIES_TO_ONE_MAX: u64 = 3;
@@ -35,9 +36,9 @@ const TRIES_IN_PLACE: u32 = 3;
 
 /// The namespace's records of chunks.
 pub(super) trait Chunks {
-    fn record(&self, chunk: ChunkId) -> Result<Option<ChunkRecord>, FilesError>;
+    fn layout(&self, chunk: ChunkId) -> Result<Option<Layout>, FilesError>;
 
-    /// Chunks with a replica on the node, after a chunk.
+    /// The replicas and fragments on the node, after one.
     fn on(
         &self,
         node: NodeId,
@@ -47,8 +48,8 @@ pub(super) trait Chunks {
 }
 
 impl Chunks for Query<'_> {
-    fn record(&self, chunk: ChunkId) -> Result<Option<ChunkRecord>, FilesError> {
-        self.chunk(chunk)
+    fn layout(&self, chunk: ChunkId) -> Result<Option<Layout>, FilesError> {
+        Query::layout(self, chunk)
     }
 
     fn on(
@@ -81,6 +82,7 @@ pub(super) struct Round<'a> {
 pub(super) struct Scheduler {
     queue: Queue,
     running: BTreeMap<ChunkId, Running>,
+    recoding: BTreeSet<ChunkId>,
     slots: BTreeMap<NodeId, Slots>,
     domains: Domains,
     pub(super) retries: Retries,
@@ -130,12 +132,34 @@ impl Scheduler {
         !need.is_urgent() && self.left_out.is_awaited(chunk)
     }
 
-    fn may_begin(&self, now: u64, chunk: ChunkId) -> bool {
+    pub(super) fn may_begin(&self, now: u64, chunk: ChunkId) -> bool {
         !self.is_copying(chunk) && self.retries.next_ms(chunk) <= now
     }
 
     pub(super) fn is_copying(&self, chunk: ChunkId) -> bool {
-        self.running.contains_key(&chunk)
+        self.running.contains_key(&chunk) || self.recoding.contains(&chunk)
+    }
+
+    /// Whether chunks wait for a copy.
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.queue.is_empty()
+    }
+
+    /// Recoding leaves each node room for a repair.
+    pub(super) fn may_recode_to(&self, node: NodeId) -> bool {
+        self.slots(node).incoming + 1 < COPIES_TO_ONE_MAX
+    }
+
+    /// These nodes make new files of a chunk, each one at a time.
+    pub(super) fn begin_recode(&mut self, chunk: ChunkId, targets: &[NodeId]) {
+        assert!(!self.is_copying(chunk), "a chunk has one copy under way at a time");
+        self.recoding.insert(chunk);
+        targets.iter().for_each(|node| self.slots.entry(*node).or_default().incoming += 1);
+    }
+
+    pub(super) fn end_recode(&mut self, chunk: ChunkId, targets: &[NodeId]) {
+        assert!(self.recoding.remove(&chunk), "recoding ends once");
+        targets.iter().for_each(|node| self.slots.entry(*node).or_default().incoming -= 1);
     }
 
     /// Whether chunks that are only in the wrong place may be entered.
@@ -145,7 +169,7 @@ impl Scheduler {
 
     /// Whether any chunk is being copied.
     pub(super) fn has_running(&self) -> bool {
-        !self.running.is_empty()
+        !self.running.is_empty() || !self.recoding.is_empty()
     }
 
     /// Whether no chunk is being copied or waits for it.
@@ -204,19 +228,29 @@ impl Scheduler {
         let mut blocked = Vec::new();
         while blocked.len() < BLOCKED_MAX + BLOCKED_PER_NODE * candidates.len() {
             let Some((chunk, need)) = self.queue.take() else { break };
-            let Some(record) = round.chunks.record(chunk)? else { continue };
-            let found = match need {
-                Need::Repair(_) => {
-                    let elsewhere = self.retries.failures(chunk) >= TRIES_IN_PLACE;
-                    plan::repair(chunk, &record, nodes, targets.shortlist(), elsewhere)
+            let layout = round.chunks.layout(chunk)?.filter(|_| !self.is_copying(chunk));
+            let Some(layout) = layout else { continue };
+            let record = &layout.record;
+            let elsewhere = self.retries.failures(chunk) >= TRIES_IN_PLACE;
+            let found = match (need, layout.coded()) {
+                (Need::Repair(_), Some(coded)) => {
+                    coding::plan::repair(coded, nodes, &targets.longlist(), elsewhere)
                 }
-                Need::Spread => plan::spread(chunk, &record, nodes, targets.shortlist()),
-                Need::Relief => {
+                (Need::Repair(_), None) => {
+                    plan::repair(chunk, record, nodes, targets.shortlist(), elsewhere)
+                }
+                (Need::Spread, Some(coded)) => {
+                    coding::plan::spread(coded, nodes, &targets.longlist())
+                }
+                (Need::Spread, None) => plan::spread(chunk, record, nodes, targets.shortlist()),
+                // Its reads go to K nodes as it is.
+                (Need::Relief, Some(_)) => None,
+                (Need::Relief, None) => {
                     let loads = round.servers.loads(round.now, &nodes.leaving);
                     let disks = self.disks(round.now, round.servers, nodes);
-                    load::offload(chunk, &record, nodes, (&loads, &disks), &candidates)
+                    load::offload(chunk, record, nodes, (&loads, &disks), &candidates)
                 }
-                Need::Balance => unreachable!("moves for balance do not wait in the queue"),
+                (Need::Balance, _) => unreachable!("moves for balance do not wait in the queue"),
             };
             let Some(repair) = found else { continue };
             let target = repair.target;
@@ -245,12 +279,13 @@ impl Scheduler {
         });
         let source = *repair.sources.first().expect("a copy is planned from a live replica");
         let has_room = !is_busy(source) && self.slots(target).incoming < COPIES_TO_ONE_MAX + extra;
-        if !has_room || round.removing.contains(&chunk) {
+        if !has_room || round.removing.contains(&chunk_of(chunk)) {
             return false;
         }
         self.slots.entry(source).or_default().outgoing += 1;
         self.slots.entry(target).or_default().incoming += 1;
-        let before = self.running.insert(chunk, Running { need, source, target, from, length });
+        let before =
+            self.running.insert(chunk_of(chunk), Running { need, source, target, from, length });
         assert!(before.is_none(), "a chunk has one copy under way at a time");
         if let Some(from) = from {
             round.servers.load_moves(chunk, from, target);
@@ -279,7 +314,7 @@ impl Scheduler {
                 continue;
             }
             self.balance.moved(from, chunk);
-            self.running[&chunk].count_in(&mut disks);
+            self.running[&chunk_of(chunk)].count_in(&mut disks);
             for node in [from, target] {
                 targets.set_cost(node, disks[&node].fullness());
             }
@@ -298,17 +333,25 @@ impl Scheduler {
         search: Search,
         from: NodeId,
         disks: &Disks,
-        targets: &Ranking,
+        ranking: &Ranking,
     ) -> Result<Option<Repair>, FilesError> {
-        let targets = search.targets(from, disks, targets.shortlist());
+        let targets = search.targets(from, disks, ranking.shortlist());
         if targets.is_empty() {
             return Ok(None);
         }
         while let Some(after) = self.balance.cursor(from) {
             let next = round.chunks.on(from, after, 1)?.pop();
-            if let Some(chunk) = next.filter(|chunk| self.may_begin(round.now, *chunk))
-                && let Some(record) = round.chunks.record(chunk)?
-                && !record.is_gone(round.time)
+            let free = next.map(chunk_of).filter(|chunk| self.may_begin(round.now, *chunk));
+            let layout = free.map(|chunk| round.chunks.layout(chunk)).transpose()?.flatten();
+            let layout = layout.filter(|it| !it.record.is_gone(round.time));
+            if let Some(fragment) =
+                layout.as_ref().zip(next).and_then(|(it, file)| it.fragment(file))
+            {
+                let targets = search.targets(from, disks, &ranking.longlist());
+                if let Some(repair) = coding::plan::balance(fragment, round.nodes, &targets) {
+                    return Ok(Some(repair));
+                }
+            } else if let Some(Layout { chunk, record, .. }) = layout
                 && let Some(target) = plan::balance(chunk, &record, round.nodes, from, &targets)
             {
                 if record.state == ChunkState::Sealed {

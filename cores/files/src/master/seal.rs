@@ -13,10 +13,10 @@ use super::retries::Retries;
 use super::servers::DEAD_AFTER_MS;
 use super::{Master, plan};
 use crate::api::FilesError;
-use crate::chunk::{At, ChunkError, FenceRequest, LEASE_MS, Request, SealRequest};
+use crate::chunk::{At, ChunkError, FenceRequest, LEASE_MS, ReplicaReport, Request, SealRequest};
 use crate::content::{Content, Extent, pieces};
 use crate::host::Host;
-use crate::namespace::{ChunkRecord, ChunkState, Command, Query, Reply};
+use crate::namespace::{ChunkRecord, ChunkState, Command, Layout, Query, Reply};
 use crate::read;
 
 /// Most chunks that are sealed at once: so many, or so many for each node if that is more. At most half
@@ -27,6 +27,9 @@ const SEALING_PER_NODE: usize = 4;
 /// An open chunk is sealed when its writer has not been heard of for this long: its primary has
 /// stopped by itself before.
 pub(super) const ABANDONED_AFTER_MS: u64 = LEASE_MS + 2_000;
+
+/// An open chunk that should be coded is sealed for that when no file has got bytes of it for this long.
+const CODED_AFTER_IDLE_MS: u64 = 30_000;
 
 /// Open chunks that are looked at in one step.
 const OPEN_PAGE: usize = 500;
@@ -83,6 +86,7 @@ impl<H: Host> Master<H> {
         let query = Query(&view);
         let leaving = self.host.leaving();
         let candidates = self.state(term).servers.candidates(self.now(), &leaving);
+        let (nodes, mut targets) = (self.nodes(term), BTreeMap::new());
         let (mut after, mut open, mut due) = (None, BTreeSet::new(), Vec::new());
         loop {
             let chunks = query.open_chunks(after, OPEN_PAGE)?;
@@ -90,7 +94,13 @@ impl<H: Host> Master<H> {
             let is_last = chunks.len() < OPEN_PAGE;
             for chunk in chunks {
                 open.insert(chunk);
-                let Some(record) = query.chunk(chunk)? else { continue };
+                let Some(layout) = query.layout(chunk)? else { continue };
+                let (record, mut class) = (&layout.record, layout.class());
+                if layout.coding.is_some() {
+                    // It grows by whole stripes, so it will not be too short.
+                    class.0 = layout.storage;
+                }
+                let target = *targets.entry(class).or_insert_with(|| nodes.target(class, false));
                 let now = self.now();
                 let mut state = self.state(term);
                 state.servers.opened(now, chunk, &record.replicas, record.committed_end);
@@ -101,9 +111,15 @@ impl<H: Host> Master<H> {
                 let lost_one = may_be_dead
                     && record.replicas.iter().any(|node| !state.servers.is_alive(*node, now));
                 let loses_one = record.replicas.iter().any(|node| leaving.contains(node));
-                let may_have_more = record.replicas.len() < CHUNK_REPLICAS
+                let may_have_more = layout.coding.is_none()
+                    && record.replicas.len() < CHUNK_REPLICAS
                     && candidates.iter().any(|node| !record.replicas.contains(node));
-                let is_ill_placed = lost_one || loses_one || may_have_more;
+                // The root does not see other groups' writes; their writers let go of idle chunks.
+                let is_idle = record.referenced_bytes > 0
+                    && state.servers.idle_ms(chunk, now) >= CODED_AFTER_IDLE_MS;
+                let needs_recoding =
+                    may_be_dead && target != class.1 && (is_idle || class.1.is_some());
+                let is_ill_placed = lost_one || loses_one || may_have_more || needs_recoding;
                 if record.state == ChunkState::Sealing || is_abandoned || is_ill_placed {
                     due.push((state.seals.retries.next_ms(chunk), chunk));
                 }
@@ -153,18 +169,24 @@ impl<H: Host> Master<H> {
 
     async fn seal(&self, term: u64, chunk: ChunkId) -> Result<(), FilesError> {
         let begun = self.host.run(&Command::BeginSeal { chunk }).await?;
-        let Reply::Chunk { record: Some(mut record), .. } = begun else { return Ok(()) };
+        let Reply::Chunk { record: Some(record), .. } = begun else { return Ok(()) };
         if record.state == ChunkState::Sealed {
             return Ok(());
         }
-        let at = At { chunk, version: record.version };
-        let fences = record.replicas.iter().map(|node| {
+        let Some(layout) = Query(&self.leader_view(term).await?).layout(chunk)? else {
+            return Ok(());
+        };
+        let mut layout = Layout { record, ..layout };
+        let (files, version) = (layout.files(), layout.record.version);
+        let fences = files.iter().map(|(file, node)| {
+            let at = At { chunk: *file, version };
             self.host.ask(*node, Request::Fence(FenceRequest { order: self.order(term), at }))
         });
         let results = join_all(fences).await;
-        record.committed_end = record.committed_end.max(self.host.close_pins(chunk).await?);
+        let pinned_end = self.host.close_pins(chunk).await?;
+        layout.record.committed_end = layout.record.committed_end.max(pinned_end);
         let (mut fenced, mut silent) = (Vec::new(), Vec::new());
-        for (node, result) in record.replicas.iter().zip(results) {
+        for ((_, node), result) in files.iter().zip(results) {
             match result {
                 Ok(answer) => fenced.push((*node, answer.fenced())),
                 Err(error) => {
@@ -178,16 +200,41 @@ impl<H: Host> Master<H> {
                 }
             }
         }
-        let Some((length, survivors)) = plan::seal(&record, &fenced, silent.len()) else {
+        let finish = match layout.coded() {
+            Some(coded) => self.coded_seal(coded, &fenced, silent.len()).await?,
+            None => self.replicated_seal(term, &layout, &fenced, &silent).await?,
+        };
+        let finished = self.host.run(&finish).await?;
+        {
+            let mut state = self.state(term);
+            state.leases.remove(&chunk);
+            state.servers.closed(chunk);
+        }
+        // If another leader has sealed it, it may have other files by now.
+        if let Reply::Chunk { record: Some(record), changed: true, .. } = finished {
+            self.notify_sealed(term, &Layout { record, ..layout }).await;
+        }
+        Ok(())
+    }
+
+    /// The command that ends the sealing of a chunk with copies.
+    async fn replicated_seal(
+        &self,
+        term: u64,
+        &Layout { chunk, ref record, .. }: &Layout,
+        fenced: &[(NodeId, ReplicaReport)],
+        silent: &[NodeId],
+    ) -> Result<Command, FilesError> {
+        let Some((length, survivors)) = plan::seal(record, fenced, silent.len()) else {
             let reason = format!("no replica with all committed bytes of chunk {chunk} answers");
             return Err(FilesError::Unavailable { reason });
         };
         let now = self.now();
         let since = *self.state(term).seals.answered.entry(chunk).or_insert(now);
         let tried_for_ms = now.saturating_sub(since);
-        let may_finish = plan::may_finish(&record, survivors.len(), silent.len(), tried_for_ms)
-            || self.is_copy_sooner(term, survivors[0], &silent)
-                && self.is_readable(survivors[0], chunk, &record, length).await;
+        let may_finish = plan::may_finish(record, survivors.len(), silent.len(), tried_for_ms)
+            || self.is_copy_sooner(term, survivors[0], silent)
+                && self.is_readable(survivors[0], chunk, record, length).await;
         if !may_finish {
             let reason = format!("only one replica of chunk {chunk} answers; waiting for others");
             return Err(FilesError::Unavailable { reason });
@@ -196,20 +243,7 @@ impl<H: Host> Master<H> {
         if let [node] = silent[..] {
             self.state(term).scheduler.left_out.insert(chunk, node);
         }
-        let version = record.version;
-        let finish = Command::FinishSeal { chunk, version, length, survivors };
-        let finished = self.host.run(&finish).await?;
-        {
-            let mut state = self.state(term);
-            state.leases.remove(&chunk);
-            state.servers.closed(chunk);
-        }
-        if let Reply::Chunk { record: Some(record), .. } = finished
-            && record.state == ChunkState::Sealed
-        {
-            self.notify_sealed(term, chunk, &record).await;
-        }
-        Ok(())
+        Ok(Command::FinishSeal { chunk, version: record.version, length, survivors })
     }
 
     /// Whether a copy of the only replica that answers gives a second one sooner than waiting does: the
@@ -241,10 +275,12 @@ impl<H: Host> Master<H> {
     }
 
     /// Tells the replicas where their chunk ends. One that does not hear it is told when it reports.
-    async fn notify_sealed(&self, term: u64, chunk: ChunkId, record: &ChunkRecord) {
-        let at = At { chunk, version: record.version };
-        let seals =
-            record.replicas.iter().map(|node| self.seal_replica(term, *node, at, record.length));
+    async fn notify_sealed(&self, term: u64, layout: &Layout) {
+        let (chunk, version, length) = (layout.chunk, layout.record.version, layout.file_bytes());
+        let seals = layout
+            .files()
+            .into_iter()
+            .map(|(chunk, node)| self.seal_replica(term, node, At { chunk, version }, length));
         for result in join_all(seals).await {
             if let Err(error) = result {
                 self.host.info(format_args!(

@@ -155,6 +155,25 @@ impl Servers {
         self.nodes.get(&node).is_some_and(|server| server.is_alive(now))
     }
 
+    /// How many disks each node has that take new chunks.
+    pub(super) fn disk_counts(&self) -> BTreeMap<NodeId, u32> {
+        self.nodes.iter().map(|(node, server)| (*node, server.disks.max(1))).collect()
+    }
+
+    /// The [`candidates`](Self::candidates), and first the writer's own node unless it is overfull: what stays there
+    /// need not travel.
+    pub(super) fn candidates_for(
+        &self,
+        now: u64,
+        writer: NodeId,
+        without: &BTreeSet<NodeId>,
+    ) -> Vec<NodeId> {
+        let mut candidates = self.candidates(now, without);
+        let all = Disk::sum(self.usable(now, without).map(|(_, server)| server.disk()));
+        candidates.sort_by_key(|node| *node != writer || self.nodes[node].disk().is_overfull(all));
+        candidates
+    }
+
     /// When the node was heard of last; zero if never.
     pub(super) fn heard_ms(&self, node: NodeId) -> u64 {
         self.nodes.get(&node).map_or(0, |server| server.heard_ms)
@@ -185,12 +204,8 @@ impl Servers {
         without: &BTreeSet<NodeId>,
         locations: &Locations,
     ) -> Result<Vec<NodeId>, NoPlace> {
-        let candidates = self.candidates(now, without);
-        let all = Disk::sum(self.usable(now, without).map(|(_, server)| server.disk()));
-        let own = candidates.iter().find(|node| **node == writer);
-        let own = own.filter(|node| !self.nodes[*node].disk().is_overfull(all));
-        let mut chosen: Vec<_> = own.or(candidates.first()).copied().into_iter().collect();
-        chosen.extend(locations.choose(&chosen, &candidates, CHUNK_REPLICAS - 1));
+        let mut chosen =
+            locations.choose(&[], &self.candidates_for(now, writer, without), CHUNK_REPLICAS);
         // Overfull or not, it may be needed for want of other nodes, or for its zone.
         chosen.sort_by_key(|node| *node != writer);
         if chosen.len() >= needed {
@@ -280,6 +295,11 @@ impl Servers {
     /// Whether the chunk is open, and no file has got bytes of it lately.
     pub(super) fn is_idle(&self, chunk: ChunkId) -> bool {
         self.open.get(&chunk).is_some_and(|open| open.is_idle)
+    }
+
+    /// For how long no file has got bytes of an open chunk.
+    pub(super) fn idle_ms(&self, chunk: ChunkId, now: u64) -> u64 {
+        self.open.get(&chunk).map_or(0, |open| now.saturating_sub(open.changed_ms))
     }
 
     /// For status: these nodes and all that were heard of.

@@ -1,16 +1,18 @@
 //! The survey: a slow look through all chunks, for what no report and no dead node points at. It
 //! moves replicas that could be kept better apart, and lets spare ones go.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 use onefold_types::ChunkId;
 
-use super::Master;
 use super::plan::{self, Nodes};
 use super::queue::Need;
 use super::repair::{PAGE, next_cursor};
 use super::servers::DEAD_AFTER_MS;
+use super::{Master, coding};
 use crate::api::FilesError;
+use crate::api::storage::Tolerance;
 use crate::host::Host;
 use crate::namespace::{ChunkState, Command, Query};
 
@@ -26,6 +28,8 @@ pub(super) struct State {
     /// Another round follows this one at once.
     again: bool,
     pause_ticks: u32,
+    /// A chunk for each tolerance that was seen, so that status finds the weakest without reading all.
+    pub(super) examples: BTreeMap<Tolerance, ChunkId>,
 }
 
 impl State {
@@ -71,14 +75,25 @@ impl<H: Host> Master<H> {
             let candidates = state.servers.candidates(now, &nodes.leaving);
             state.scheduler.targets(&nodes, &candidates)
         };
+        let longlist = targets.longlist();
         for &chunk in &page {
-            let Some(record) = Query(&view).chunk(chunk)? else { continue };
-            if let Some(node) = plan::surplus(chunk, &record, &nodes) {
+            let Some(layout) = Query(&view).layout(chunk)? else { continue };
+            let record = &layout.record;
+            self.state(term)
+                .survey
+                .examples
+                .extend(super::usage::tolerance(&layout, &nodes).map(|it| (it, chunk)));
+            if layout.coding.is_none()
+                && let Some(node) = plan::surplus(chunk, record, &nodes)
+            {
                 let version = record.version;
                 self.decide(term, Command::DropReplica { chunk, version, node }).await?;
                 continue;
             }
-            let is_near = plan::spread(chunk, &record, &nodes, targets.shortlist()).is_some();
+            let is_near = match layout.coded() {
+                Some(coded) => coding::plan::spread(coded, &nodes, &longlist).is_some(),
+                None => plan::spread(chunk, record, &nodes, targets.shortlist()).is_some(),
+            };
             if is_near && record.state == ChunkState::Sealed {
                 self.state(term).scheduler.need(now, chunk, Need::Spread);
             } else if is_near {

@@ -17,13 +17,13 @@ use super::repair::PAGE;
 use super::schedule::{COPIES_FROM_ONE_MAX, COPIES_TO_ONE_MAX, Chunks, Round, Scheduler};
 use super::servers::{Servers, scramble};
 use crate::api::FilesError;
-use crate::namespace::{ChunkRecord, ChunkState};
+use crate::namespace::{ChunkRecord, ChunkState, Layout};
 
 const SIZES: [u64; 3] = [12, 24, 500];
 const DISK_BYTES: u64 = 1 << 40;
 
 /// A whole chunk of 64 MiB.
-pub(super) fn sealed(replicas: &[NodeId]) -> ChunkRecord {
+pub(crate) fn sealed(replicas: &[NodeId]) -> ChunkRecord {
     ChunkRecord {
         version: ChunkVersion(2),
         state: ChunkState::Sealed,
@@ -71,9 +71,9 @@ impl Records {
 }
 
 impl Chunks for Records {
-    fn record(&self, chunk: ChunkId) -> Result<Option<ChunkRecord>, FilesError> {
+    fn layout(&self, chunk: ChunkId) -> Result<Option<Layout>, FilesError> {
         self.reads.set(self.reads.get() + 1);
-        Ok(self.all.get(&chunk).cloned())
+        Ok(self.all.get(&chunk).map(|record| Layout::of_copies(chunk, record.clone())))
     }
 
     fn on(

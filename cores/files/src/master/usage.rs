@@ -1,15 +1,22 @@
 //! What is stored, and how well: for people who look at the cluster.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
 
 use onefold_table_core::SpaceView;
 use onefold_types::limits::CHUNK_REPLICAS;
+use onefold_types::{ChunkId, NodeId};
+use serde::{Deserialize, Serialize};
 
 use super::balance::bytes_to_move;
-use super::{Master, State, plan};
+use super::coding::recode::is_evacuating;
+use super::plan::Nodes;
+use super::{Master, State, coding, plan};
+use crate::api::storage::{ClassUsage, Redundancy, Storage, Tolerance};
 use crate::api::{FilesError, Usage};
+use crate::erasure::chunk_of;
 use crate::host::Host;
-use crate::namespace::{ChunkState, Query};
+use crate::namespace::{ChunkState, Layout, Query};
 
 /// Most chunks of each kind that are counted for one answer.
 const COUNTED_MAX: usize = 100_000;
@@ -17,17 +24,77 @@ const COUNTED_MAX: usize = 100_000;
 /// Ticks between two stock-takings.
 const STOCK_EVERY: u64 = 15;
 
+/// Chunks of each class that are asked what they survive, beside all that have lost something.
+const SAMPLE: usize = 200;
+
+/// What is stored, and how well.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Stock {
+    /// The totals.
+    pub usage: Usage,
+    /// Codes, and what may fail.
+    pub redundancy: Redundancy,
+    /// The chunks that cannot be read.
+    pub unavailable: BTreeSet<ChunkId>,
+}
+
+/// The node of each of a chunk's files that can be read.
+fn readable(layout: &Layout, nodes: &Nodes) -> Vec<NodeId> {
+    let files = layout.files().into_iter();
+    files.filter(|(file, node)| nodes.is_readable(*file, *node)).map(|(_, node)| node).collect()
+}
+
+/// What a chunk still survives, if files refer to it.
+pub(super) fn tolerance(layout: &Layout, nodes: &Nodes) -> Option<Tolerance> {
+    (layout.record.references > 0).then(|| {
+        coding::policy::tolerance(&readable(layout, nodes), layout.files_needed(), &nodes.locations)
+    })
+}
+
+/// `examples` are chunks that may survive less than the others of their class.
+fn redundancy(
+    query: &Query<'_>,
+    nodes: &Nodes,
+    mut examples: Vec<ChunkId>,
+) -> Result<Redundancy, FilesError> {
+    let (counters, is_evacuating) = (query.counters()?, is_evacuating(query, nodes)?);
+    let (mut all, mut settings) = (Redundancy::default(), BTreeSet::new());
+    let mut rest = counters.live_bytes + counters.garbage_bytes;
+    for (class @ (storage, code), totals) in query.classes()? {
+        let target = nodes.target(class, is_evacuating);
+        all.classes.push(ClassUsage { storage, code, target, bytes: totals.bytes });
+        rest = rest.saturating_sub(totals.bytes);
+        settings.insert(storage);
+        examples.extend(query.chunks_of_class(class, None, SAMPLE)?);
+    }
+    all.classes.push(ClassUsage {
+        storage: Storage::Copies,
+        code: None,
+        target: None,
+        bytes: rest,
+    });
+    all.classes.retain(|class| class.bytes > 0);
+    examples.extend(query.chunks(None, SAMPLE)?);
+    examples.extend(query.open_chunks(None, SAMPLE)?);
+    for chunk in examples {
+        let found = query.layout(chunk)?.and_then(|layout| tolerance(&layout, nodes));
+        all.tolerance = all.tolerance.into_iter().chain(found).reduce(Tolerance::and);
+    }
+    all.problems = settings.into_iter().filter_map(|it| nodes.describe(it).problem).collect();
+    Ok(all)
+}
+
 impl<H: Host> Master<H> {
     /// What is stored, and how well.
     ///
     /// # Errors
     /// When this node does not lead, or cannot read the namespace.
-    pub async fn usage(&self) -> Result<Usage, FilesError> {
+    pub async fn stock(&self) -> Result<Stock, FilesError> {
         let term = self.term()?;
-        self.usage_in(term, &self.host.fresh_view().await?)
+        self.stock_in(term, &self.host.fresh_view().await?)
     }
 
-    fn usage_in(&self, term: u64, view: &SpaceView) -> Result<Usage, FilesError> {
+    fn stock_in(&self, term: u64, view: &SpaceView) -> Result<Stock, FilesError> {
         let (query, time) = (Query(view), self.host.wall_time());
         let counters = query.users_counters()?;
         let (nodes, now) = (self.nodes(term), self.now());
@@ -57,26 +124,27 @@ impl<H: Host> Master<H> {
             leaving.insert(node, chunks.len() as u64);
             weak.extend(chunks);
         }
-        let (mut under, mut unavailable, mut missing_bytes) = (0, 0, 0);
-        for chunk in weak {
-            let record = query.chunk(chunk)?.filter(|record| !record.is_gone(time));
-            let Some(record) = record else { continue };
-            let is_there = |node: &&_| {
-                nodes.alive.contains(*node)
-                    && !dead.contains(*node)
-                    && !nodes.damaged.contains(&(chunk, **node))
-            };
-            let good = record.replicas.iter().filter(is_there).count();
-            under += u64::from(good < wanted);
-            let is_empty = record.state == ChunkState::Sealed && record.length == 0;
-            unavailable += u64::from(good == 0 && !is_empty);
+        let nodes = Nodes { alive: &nodes.alive - &dead, ..Nodes::clone(&nodes) };
+        let (mut under, mut missing_bytes) = (0, 0);
+        let (mut unavailable, mut weakest) = (BTreeSet::new(), BTreeMap::new());
+        for chunk in BTreeSet::from_iter(weak.into_iter().map(chunk_of)) {
+            let layout = query.layout(chunk)?.filter(|it| !it.record.is_gone(time));
+            let Some(layout) = layout else { continue };
+            let (good, width) =
+                (readable(&layout, &nodes).len(), layout.coding.as_ref().map(|it| it.code.width()));
+            under += u64::from(good < width.unwrap_or(wanted));
+            let is_empty = layout.record.state == ChunkState::Sealed && layout.record.length == 0;
+            unavailable.extend((good < layout.files_needed() && !is_empty).then_some(chunk));
+            weakest.extend(tolerance(&layout, &nodes).map(|it| (it, chunk)));
             // Only what there is a node for can be copied, and what waits for its node is not.
-            let need = plan::need(chunk, &record, &nodes);
+            let need = plan::need_of(&layout, &nodes);
             if need.is_some_and(|need| !self.state(term).scheduler.may_wait(chunk, need)) {
-                missing_bytes += nodes.wanted().saturating_sub(good) as u64 * record.length;
+                let possible =
+                    layout.coding.as_ref().map_or(nodes.wanted(), |it| nodes.places(it.code));
+                missing_bytes += possible.saturating_sub(good) as u64 * layout.file_bytes();
             }
         }
-        Ok(Usage {
+        let usage = Usage {
             buckets: counters.buckets,
             files: counters.used.files,
             file_bytes: counters.used.bytes,
@@ -85,7 +153,7 @@ impl<H: Host> Master<H> {
             live_bytes: counters.live_bytes,
             garbage_bytes: counters.garbage_bytes,
             chunks_under_replicated: under,
-            chunks_unavailable: unavailable,
+            chunks_unavailable: unavailable.len() as u64,
             repairs_running,
             moves_running,
             missing_bytes,
@@ -93,7 +161,10 @@ impl<H: Host> Master<H> {
             copied_bytes_per_second,
             leaving,
             servers,
-        })
+        };
+        let mut examples = Vec::from_iter(weakest.into_values());
+        examples.extend(self.state(term).survey.examples.values());
+        Ok(Stock { usage, redundancy: redundancy(&query, &nodes, examples)?, unavailable })
     }
 
     /// Takes stock for the metrics page.
@@ -105,14 +176,14 @@ impl<H: Host> Master<H> {
         };
         if is_due {
             self.forget_unlisted_damage(term)?;
-            let usage = self.usage_in(term, &self.leader_view(term).await?)?;
-            self.state(term).cached_usage = Some(usage);
+            let stock = self.stock_in(term, &self.leader_view(term).await?)?;
+            self.state(term).stock = Some(stock);
         }
         Ok(())
     }
 
     /// What there was when stock was taken last, if this node leads.
-    pub fn cached_usage(&self) -> Option<Usage> {
-        self.state(self.host.term()?).cached_usage.clone()
+    pub fn cached_stock(&self) -> Option<Stock> {
+        self.state(self.host.term()?).stock.clone()
     }
 }

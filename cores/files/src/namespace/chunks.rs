@@ -6,6 +6,7 @@
 //! shortest of the survivors.
 
 use alloc::format;
+use alloc::vec;
 use alloc::vec::Vec;
 
 use onefold_table_core::{KeyRange, Order, TableError, View};
@@ -18,6 +19,7 @@ use super::groups::ROOT;
 use super::keys;
 use super::records::{ChunkRecord, ChunkState, Content, Extent, corrupt, decode, encode};
 use super::state::{Applied, Change};
+use super::storage::layout_of;
 use crate::api::FilesError;
 
 pub(super) fn get_chunk(
@@ -123,6 +125,9 @@ impl Change<'_> {
         self.table.delete(keys::open_chunk(chunk));
         self.index_under_replicated(chunk, &record);
         let record = self.set_length(chunk, record, length);
+        let layout = layout_of(&self.table, chunk, record.clone())?;
+        assert!(layout.coding.is_none(), "a coded chunk is sealed with its checksums");
+        self.enter_class(&layout)?;
         Ok(Reply::Chunk { chunk, record: Some(record), changed: true })
     }
 
@@ -183,7 +188,7 @@ impl Change<'_> {
         })
     }
 
-    /// Changes the replicas of a sealed chunk that still has the version.
+    /// Changes the replicas of a sealed chunk that still has the version, and is not coded.
     fn change_replicas(
         &mut self,
         chunk: ChunkId,
@@ -196,6 +201,7 @@ impl Change<'_> {
         let before = record.replicas.clone();
         let changed = record.state == ChunkState::Sealed
             && record.version == version
+            && layout_of(&self.table, chunk, record.clone())?.coding.is_none()
             && change(&mut record.replicas);
         if !changed {
             record.replicas = before;
@@ -249,13 +255,18 @@ impl Change<'_> {
             let record = record.ok_or_else(|| corrupt("garbage", "a chunk without a record"))?;
             assert!(record.references == 0, "garbage has no references");
             self.leave_garbage(chunk, &record);
-            for node in &record.replicas {
-                self.table.delete(keys::replica(*node, chunk));
-            }
-            self.table.delete(keys::under_replicated(record.replicas.len(), chunk));
+            let layout = layout_of(&self.table, chunk, record)?;
+            self.forget_layout(&layout)?;
             self.table.delete(keys::chunk(chunk));
             self.counters.chunks -= 1;
-            collected.push((chunk, record.replicas));
+            match layout.coding {
+                Some(_) => collected.extend(layout.files().iter().map(|it| (it.0, vec![it.1]))),
+                None => collected.push((chunk, layout.record.replicas)),
+            }
+            // The answer has to stay small.
+            if collected.len() >= COMMAND_CHUNKS_MAX {
+                break;
+            }
         }
         if self.group == ROOT {
             return Ok(Reply::Collected(collected));
@@ -333,7 +344,9 @@ impl Change<'_> {
             self.enter_garbage(chunk, &mut record);
         }
         self.put_chunk(chunk, &record);
-        Ok(())
+        // A pin has no bytes.
+        let has_group_left = bytes == 0 || record.referenced_bytes == 0;
+        if has_group_left { self.settle_claims(chunk, None) } else { Ok(()) }
     }
 
     /// Keeps the list of sparse chunks when one becomes so or ceases to be.
@@ -349,7 +362,7 @@ impl Change<'_> {
         self.table.put(keys::chunk(chunk), encode(record));
     }
 
-    fn index_under_replicated(&mut self, chunk: ChunkId, record: &ChunkRecord) {
+    pub(super) fn index_under_replicated(&mut self, chunk: ChunkId, record: &ChunkRecord) {
         if record.replicas.len() < CHUNK_REPLICAS {
             self.table.put(keys::under_replicated(record.replicas.len(), chunk), Vec::new());
         }

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::groups::{Arrived, Declined, GroupCommand, Pin};
 use super::records::{ChunkRecord, Content, Extent};
+use super::storage::StorageCommand;
 use crate::api::image::Load;
 use crate::api::import::Import;
 use crate::api::{
@@ -250,6 +251,7 @@ pub enum Command {
     Group(GroupCommand),
     /// Of format level 3.
     Import(Import),
+    Storage(StorageCommand),
 }
 
 /// What a command answers when it was carried out.
@@ -272,7 +274,7 @@ pub enum Reply {
         record: Option<ChunkRecord>,
         changed: bool,
     },
-    /// The chunks that are gone and where their replicas were.
+    /// The chunks that are gone and where their replicas were; for a coded one, each of its fragments.
     Collected(Vec<(ChunkId, Vec<NodeId>)>),
     /// For each target what became of it.
     RemovedVersions(Vec<Result<Removed, FilesError>>),
@@ -319,6 +321,9 @@ impl Command {
     pub(crate) fn is_of_user(&self) -> bool {
         if let Self::Group(command) = self {
             return command.is_of_user();
+        }
+        if let Self::Storage(command) = self {
+            return matches!(command, StorageCommand::Set { .. });
         }
         !matches!(
             self,

@@ -135,7 +135,8 @@ impl Change<'_> {
             return Err(FilesError::BucketExists { bucket: bucket.to_owned() }.into());
         }
         self.check_name_is_here(bucket)?;
-        self.add_bucket(bucket)
+        self.add_bucket(bucket)?;
+        self.set_default_storage(bucket).map(|()| Reply::Done)
     }
 
     pub(super) fn create_bucket_with(

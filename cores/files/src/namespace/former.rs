@@ -5,7 +5,8 @@ use alloc::format;
 use super::Command;
 use crate::api::{FilesError, Setting};
 
-fn not_yet(what: &str) -> FilesError {
+/// The refusal of what needs a higher format level than the cluster has.
+pub fn not_yet(what: &str) -> FilesError {
     let reason = format!(
         "{what} is off, so that nodes can go back to the release before; when all are upgraded, run \
          `onefold upgrade finish`"

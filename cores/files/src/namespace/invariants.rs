@@ -17,6 +17,7 @@ use super::records::{
     BucketRecord, ChunkRecord, ChunkState, Content, Counters, Directory, Entry, FileRecord,
     PartRecord, RemovedEntry, RemovedRecord, SharedId, decode,
 };
+use super::storage::{Class, indexed_class, layout_of};
 use super::tree::find_file;
 use super::versions::{VersionRecord, sequence_of};
 use crate::api::{Totals, Version};
@@ -157,6 +158,7 @@ impl Checker<'_> {
         let Recount { mut expected, mut references, .. } = found;
         let (mut garbage, mut replicas, mut open, mut under_replicated, mut sparse) =
             (0, 0, 0, 0, 0);
+        let mut classes = BTreeMap::<Class, Totals>::new();
         let mut pins = BTreeMap::<ChunkId, u64>::new();
         for (_, pin) in self.with_tag::<Pin>(b'p') {
             *pins.entry(pin.chunk).or_default() += 1;
@@ -187,18 +189,28 @@ impl Checker<'_> {
             assert!(in_garbage.is_some() || !sealed || live, "an unreferenced chunk is garbage");
             open += usize::from(!sealed);
             assert_eq!(self.table.get(&keys::open_chunk(id)).expect(READABLE).is_some(), !sealed);
-            let wants = sealed && !is_pinned && chunk.replicas.len() < CHUNK_REPLICAS;
+            let layout = layout_of(self.table, id, chunk.clone()).expect(READABLE);
+            if let Some(class) = indexed_class(&layout) {
+                let totals = classes.entry(class).or_default();
+                *totals = *totals + Totals { files: 1, bytes: chunk.length };
+                assert!(self.table.get(&keys::class_member(class, id)).expect(READABLE).is_some());
+            }
+            let wants = sealed
+                && !is_pinned
+                && layout.coding.is_none()
+                && chunk.replicas.len() < CHUNK_REPLICAS;
             under_replicated += usize::from(wants);
             let listed =
                 self.table.get(&keys::under_replicated(chunk.replicas.len(), id)).expect(READABLE);
             assert_eq!(listed.is_some(), wants, "under-replicated chunks are indexed");
-            for node in &chunk.replicas {
+            for (file, node) in layout.files() {
                 replicas += 1;
-                assert!(self.table.get(&keys::replica(*node, id)).expect(READABLE).is_some());
+                assert!(self.table.get(&keys::replica(node, file)).expect(READABLE).is_some());
             }
         }
         assert!(references.is_empty(), "files refer to chunks without records: {references:?}");
         assert!(pins.is_empty(), "chunks without records are pinned: {pins:?}");
+        self.check_classes(classes);
         let counts = [b'G', b'R', b'O', b'W', b'H'].map(|tag| self.keys_of(tag).len());
         assert_eq!(
             counts,
@@ -208,6 +220,17 @@ impl Checker<'_> {
         let counters = Query(self.table).counters().expect(READABLE);
         expected.last_id = counters.last_id;
         assert_eq!(counters, expected, "the totals equal the records");
+    }
+
+    fn check_classes(&self, classes: BTreeMap<Class, Totals>) {
+        let query = Query(self.table);
+        let members: u64 = classes.values().map(|totals| totals.files).sum();
+        assert_eq!(self.keys_of(b'k').len() as u64, members, "classes have no stale members");
+        assert_eq!(BTreeMap::from_iter(query.classes().expect(READABLE)), classes);
+        for key in self.keys_of(b'c') {
+            let record = query.chunk(ChunkId(leading_number(&key))).expect(READABLE);
+            assert!(record.is_some(), "a layout goes with its chunk");
+        }
     }
 
     /// What the list of versions says of files, and that each null version is where it is said to be.

@@ -16,7 +16,7 @@
 //! | `N` | | [`Counters`](super::records::Counters) |
 //! | `O` | chunk | chunks that are not sealed yet |
 //! | `P` | upload, part number | [`PartRecord`](super::records::PartRecord) |
-//! | `R` | node, chunk | replicas by node |
+//! | `R` | node, chunk or fragment | replicas and fragments by node |
 //! | `S` | bucket, setting | a setting of the bucket, as it was given |
 //! | `T` | time, number | [`RemovedRecord`](super::records::RemovedRecord): removed, since when |
 //! | `U` | bucket, key (escaped), upload | [`UploadRecord`](super::records::UploadRecord) |
@@ -25,9 +25,13 @@
 //! | `X` | layer or run | nobody owns it any more: its rows are to be removed |
 //! | `Y` | bucket, key (escaped), number | when it was removed: where in `T` it is |
 //! | `Z` | bucket | it is gone, and what was removed from it can be given up |
+//! | `a` | | how often a storage setting was changed; in the root also that new buckets get `auto` |
+//! | `c` | chunk | what its [`Layout`](super::Layout) has beside its record, and the claims of groups |
 //! | `g` | | in the root: the [other groups](super::groups::Enrolled) |
 //! | `i` | | [`GroupState`](super::groups::GroupState): transfers that are under way |
 //! | `j` | journal, number | a [part](super::groups::Scope) of a bucket that has changed while it moves |
+//! | `k` | [class](super::Class), chunk | sealed chunks that are coded, or may have to be |
+//! | `n` | class | how many these are, and their bytes |
 //! | `p` | chunk, group | [`Pin`](super::groups::Pin) |
 //! | `r` | bucket name | in the root: its [`Route`](super::groups::Route) |
 
@@ -36,13 +40,18 @@ use alloc::vec::Vec;
 
 use onefold_types::{ChunkId, GroupId, NodeId, Timestamp};
 
-use super::records::{BucketId, SharedId, UploadId};
+use super::Class;
+use super::records::{BucketId, SharedId, UploadId, encode};
 use crate::api::Setting;
 
 pub(super) const COUNTERS: &[u8] = b"N";
 pub(super) const FENCE: &[u8] = b"F";
 pub(super) const GROUPS: &[u8] = b"g";
 pub(super) const GROUP_STATE: &[u8] = b"i";
+pub(super) const STORAGE: &[u8] = b"a";
+
+/// What the keys of the totals of all classes start with.
+pub(super) const CLASSES: &[u8] = b"n";
 
 /// What the keys of all pins start with.
 pub(super) const PINS: &[u8] = b"p";
@@ -197,6 +206,23 @@ pub(super) fn chunks() -> Vec<u8> {
     key(b'C', &[], b"")
 }
 
+pub(super) fn layout(chunk: ChunkId) -> Vec<u8> {
+    key(b'c', &[chunk.0], b"")
+}
+
+pub(super) fn class(class: Class) -> Vec<u8> {
+    key(CLASSES[0], &[], &encode(&class))
+}
+
+pub(super) fn class_member(class: Class, chunk: ChunkId) -> Vec<u8> {
+    [&class_members(class)[..], &chunk.0.to_be_bytes()].concat()
+}
+
+/// What the keys of all chunks of a class start with.
+pub(super) fn class_members(class: Class) -> Vec<u8> {
+    key(b'k', &[], &encode(&class))
+}
+
 pub(super) fn open_chunk(chunk: ChunkId) -> Vec<u8> {
     key(b'O', &[chunk.0], b"")
 }
@@ -295,6 +321,11 @@ pub(super) fn null_version(bucket: BucketId, name: &str) -> Vec<u8> {
 
 pub(super) fn setting(bucket: BucketId, setting: Setting) -> Vec<u8> {
     key(b'S', &[bucket.0], &[setting as u8])
+}
+
+/// A setting with a number that no [`Setting`] has: that type is released, and gets no further variant.
+pub(super) fn storage_setting(bucket: BucketId) -> Vec<u8> {
+    key(b'S', &[bucket.0], &[128])
 }
 
 /// What the keys of all settings of a bucket start with.

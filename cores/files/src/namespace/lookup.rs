@@ -1,7 +1,7 @@
 //! The reads of the namespace, as values: a node without a replica sends them to one that has it.
 
 use alloc::borrow::ToOwned;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -15,8 +15,11 @@ use super::groups::{Access, pins_of};
 use super::state::Stop;
 use super::{
     BucketSummary, ChunkRecord, Content, Counters, Declined, Enrolled, Export, FileRecord,
-    GroupState, Located, Page, Pin, Query, Route, Scope, Selection, SplitFiles, TransferId, Work,
+    GroupState, Layout, Located, Page, Pin, Query, Route, Scope, Selection, SplitFiles, TransferId,
+    Work,
 };
+use crate::api::image::BucketPlace;
+use crate::api::storage::{FilesPage, Storage};
 use crate::api::{
     BucketInfo, FilePath, FilesError, Setting, SplitRequest, Version, VersionPage, Versioning,
     VersionsRequest,
@@ -40,7 +43,7 @@ pub enum Lookup {
     Settings(String, Vec<Setting>),
     /// The buckets of one group, each with a setting.
     Buckets(Option<Setting>),
-    /// Whether a write would be taken, and whether its bucket encrypts by default.
+    /// Whether a write would be taken, and then what `WriteSettings` finds.
     Target(WriteTarget),
     /// Whether a bucket encrypts by default; false if there is none.
     Encrypts(String),
@@ -48,7 +51,7 @@ pub enum Lookup {
     Parts(String, String, String),
     /// A file with the key of its record.
     Row(String, String),
-    /// The record of a chunk.
+    /// The layout of a chunk.
     Chunk(ChunkId),
     /// Those of the chunks that wait for garbage collection.
     Garbage(Vec<ChunkId>),
@@ -84,6 +87,12 @@ pub enum Lookup {
     Frozen(String),
     /// Settings of a bucket, and a file of it if there is one.
     SettingsAndFile(String, Vec<Setting>, String),
+    /// Whether a bucket encrypts by default, and its storage setting.
+    WriteSettings(String),
+    /// Those of a group's claims that the root does not have.
+    NewClaims(GroupId, Vec<(ChunkId, Storage)>),
+    /// The files of a bucket that have bytes in these chunks, from a place on.
+    FilesIn(String, BTreeSet<ChunkId>, Option<BucketPlace>),
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -130,7 +139,7 @@ found! {
     Encrypts(bool),
     Parts(BTreeMap<u16, Content>),
     Row(Option<(Bytes, FileRecord)>),
-    Chunk(Option<ChunkRecord>),
+    Chunk(Option<Layout>),
     Chunks(Vec<ChunkId>),
     Open(()),
     Names(Vec<String>),
@@ -148,6 +157,9 @@ found! {
     Journal((Vec<Scope>, u64)),
     Bucket(BucketInfo),
     SettingsAndFile((Vec<Option<Bytes>>, Option<FileRecord>)),
+    WriteSettings((bool, Storage)),
+    Claims(Vec<(ChunkId, Storage)>),
+    Files(FilesPage),
 }
 
 impl Found {
@@ -174,9 +186,11 @@ impl Lookup {
             Self::Change(file, ..) => Access::key(file.bucket(), file.key()),
             Self::Versions(request) => Access::prefix(&request.bucket, &request.prefix),
             Self::SplitFiles(request) => Access::prefix(&request.bucket, &request.prefix),
-            Self::Versioning(bucket) | Self::Settings(bucket, _) | Self::Encrypts(bucket) => {
-                Access::settings(bucket)
-            }
+            Self::Versioning(bucket)
+            | Self::Settings(bucket, _)
+            | Self::Encrypts(bucket)
+            | Self::WriteSettings(bucket)
+            | Self::FilesIn(bucket, ..) => Access::settings(bucket),
             Self::Export(Export { bucket, scopes, selection: Selection::Version(_), .. }) => {
                 Access::key(bucket, scopes.first()?.start())
             }
@@ -195,6 +209,7 @@ impl Lookup {
             | Self::State
             | Self::Export(_)
             | Self::Journal(..)
+            | Self::NewClaims(..)
             | Self::Frozen(_) => return None,
         })
     }
@@ -215,8 +230,7 @@ impl Lookup {
                 checked => checked?,
             }
         }
-        let encrypts =
-            |bucket: &str| matches!(query.setting(bucket, Setting::Encryption), Ok(Some(_)));
+        let settings = |bucket: &str| query.write_settings(bucket).unwrap_or_default();
         Ok(match self {
             Self::Request(request) => {
                 let Work::Question(ask) = request.clone().into() else {
@@ -235,14 +249,19 @@ impl Lookup {
             Self::Buckets(setting) => Found::Buckets(buckets_with(&query, *setting)?),
             Self::Target(target) => {
                 target.check(&query)?;
-                Found::Encrypts(self.bucket().is_some_and(encrypts))
+                Found::WriteSettings(self.bucket().map(settings).unwrap_or_default())
             }
-            Self::Encrypts(bucket) => Found::Encrypts(encrypts(bucket)),
+            Self::Encrypts(bucket) => Found::Encrypts(settings(bucket).0),
+            Self::WriteSettings(bucket) => Found::WriteSettings(query.write_settings(bucket)?),
+            Self::NewClaims(group, claims) => Found::Claims(query.new_claims(*group, claims)?),
+            Self::FilesIn(bucket, chunks, from) => {
+                Found::Files(query.files_in(bucket, chunks, from.as_ref())?)
+            }
             Self::Parts(bucket, key, upload) => {
                 Found::Parts(query.part_contents((bucket, key, upload))?)
             }
             Self::Row(bucket, key) => Found::Row(query.row(bucket, key)?),
-            Self::Chunk(chunk) => Found::Chunk(query.chunk(*chunk)?),
+            Self::Chunk(chunk) => Found::Chunk(query.layout(*chunk)?),
             Self::Garbage(chunks) => Found::Chunks(query.garbage_among(chunks)?),
             Self::Open => Found::Open(query.check_open()?),
             Self::BucketsBeingRestored => Found::Names(query.buckets_being_restored()?),

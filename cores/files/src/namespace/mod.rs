@@ -13,6 +13,7 @@
 //!                   ├─ uploads  multipart
 //!                   ├─ load     copies of another cluster's buckets
 //!                   ├─ groups   routes, pins and transfers between the groups
+//!                   ├─ storage  copies or fragments: what buckets want, and what chunks have
 //!                   └─ chunks   allocate, seal, references, garbage
 //! Lookup ─▶ query, walk         stat, list, splits: reads, never through the log
 //! ```
@@ -46,6 +47,7 @@ mod replace;
 mod snapshot;
 mod splits;
 mod state;
+mod storage;
 mod target;
 #[cfg(test)]
 mod tests;
@@ -58,6 +60,7 @@ mod work;
 
 pub(crate) use chores::Chore;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
+pub use former::not_yet;
 pub use groups::{
     Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,
     GroupState, Intent, IntentKind, Item, Located, Page, Pin, Prepare, ROOT, Route, Scope,
@@ -70,4 +73,5 @@ pub use records::{ChunkRecord, ChunkState, Content, Counters, Extent, FileRecord
 pub use relocate::Users;
 pub use splits::SplitFiles;
 pub use state::{Namespace, NamespaceGroup, apply, apply_in, is_final};
+pub use storage::{Class, Coded, Coding, Fragment, Holders, Layout, StorageCommand};
 pub use work::{Question, Work};

@@ -70,7 +70,7 @@ impl Query<'_> {
         Ok(self.bucket_record(bucket)?.tree)
     }
 
-    fn bucket_id(&self, bucket: &str) -> Answer<BucketId> {
+    pub(super) fn bucket_id(&self, bucket: &str) -> Answer<BucketId> {
         Ok(self.bucket_record(bucket)?.id)
     }
 
@@ -364,7 +364,7 @@ impl Query<'_> {
         Ok(get_chunk(self.0, chunk)?)
     }
 
-    fn chunks_in(
+    pub(super) fn chunks_in(
         &self,
         prefix: &[u8],
         after: Option<ChunkId>,

@@ -244,6 +244,7 @@ impl Change<'_> {
             Command::Import(import) => self.import_versions(import),
             Command::Load(load) => self.load(load),
             Command::Group(command) => self.dispatch_group(command),
+            Command::Storage(command) => self.dispatch_storage(command),
             Command::Settle => Ok(Reply::Done),
             Command::Relocate { row, moves } => self.relocate(row, moves),
             Command::Append { bucket, key, extents, lengths, options, offset } => {

@@ -57,9 +57,15 @@ impl HedgePolicy {
     /// Whether a further request may be made: they are few, so that a time in which all is slow does
     /// not double the load.
     pub(super) fn may_hedge(&mut self) -> bool {
-        let may = self.credit >= READS_FOR_ONE;
+        self.may_hedge_with(1)
+    }
+
+    /// The same for so many at once.
+    pub(super) fn may_hedge_with(&mut self, requests: u32) -> bool {
+        let cost = requests.min(SAVED_MAX) * READS_FOR_ONE;
+        let may = self.credit >= cost;
         if may {
-            self.credit -= READS_FOR_ONE;
+            self.credit -= cost;
         }
         may
     }

@@ -1,5 +1,6 @@
-//! Reading pieces of files: each from the nearest replica that has it.
+//! Reading pieces of files: each from the nearest replica that has it, or from its fragment.
 
+mod fragments;
 mod hedge;
 mod open_files;
 mod race;
@@ -53,8 +54,7 @@ impl<H: Host> ChunkReader<H> {
         for round in 0..ROUNDS_MAX {
             // A record that lags is nearly always enough: where bytes are changes rarely, and no replica
             // serves wrong ones.
-            let record = self.host.chunk(piece.chunk, round > 0).await?;
-            let Some(record) = record else {
+            let Some(layout) = self.host.chunk(piece.chunk, round > 0).await? else {
                 if round == 0 {
                     continue;
                 }
@@ -62,7 +62,14 @@ impl<H: Host> ChunkReader<H> {
                 let reason = format!("chunk {chunk} is gone: its file was removed or replaced");
                 return Err(FilesError::Unavailable { reason });
             };
-            match self.read_any(&record.replicas, request(piece, &record)).await {
+            let read = match layout.coded() {
+                Some(coded) => self.read_coded(coded, piece).await,
+                None => {
+                    let request = request(piece, &layout.record);
+                    self.read_any(&layout.record.replicas, request).await.map_err(FilesError::from)
+                }
+            };
+            match read {
                 Ok(bytes) => return Ok(bytes),
                 Err(error) => problem = Some(error),
             }
@@ -71,7 +78,7 @@ impl<H: Host> ChunkReader<H> {
                 pause *= 2;
             }
         }
-        Err(problem.expect("the last round found a record").into())
+        Err(problem.expect("the last round found a record"))
     }
 }
 

@@ -25,13 +25,15 @@ const SMALL_BYTES_MAX: u32 = 64 << 10;
 pub(super) struct State {
     /// Until when nodes are asked last.
     avoided: BTreeMap<NodeId, Duration>,
+    /// Until when the fragments of nodes that did not answer are decoded from others.
+    pub(super) silent: BTreeMap<NodeId, Duration>,
     small: HedgePolicy,
     large: HedgePolicy,
-    counts: Counts,
+    pub(super) counts: Counts,
 }
 
 impl State {
-    fn hedge(&mut self, request: ReadRequest) -> &mut HedgePolicy {
+    pub(super) fn hedge(&mut self, request: ReadRequest) -> &mut HedgePolicy {
         if request.length > SMALL_BYTES_MAX { &mut self.large } else { &mut self.small }
     }
 }
@@ -45,6 +47,8 @@ pub struct Counts {
     pub hedged: u64,
     /// Pieces that it gave first.
     pub hedges_won: u64,
+    /// Pieces that were decoded from other fragments than their own.
+    pub degraded: u64,
 }
 
 impl<H: Host> ChunkReader<H> {

@@ -15,7 +15,7 @@ use onefold_types::ChunkId;
 use crate::api::FilesError;
 use crate::chunk::Request;
 use crate::host::Host;
-use crate::namespace::{ChunkRecord, ChunkState, Extent};
+use crate::namespace::{ChunkState, Extent, Layout};
 
 /// Chunks that are asked about at once.
 const CHUNKS_AT_ONCE: usize = 32;
@@ -84,21 +84,31 @@ async fn confirm_chunk(host: &impl Host, chunk: ChunkId, end: u64) -> Result<(),
     outcome
 }
 
-/// Asks all replicas of the record at once, until one has the chunk up to `end`.
+/// Asks all holders at once, until a replica or K fragments have the chunk up to `end`.
 async fn find_replica(
     host: &impl Host,
     chunk: ChunkId,
-    record: Option<ChunkRecord>,
+    layout: Option<Layout>,
     end: u64,
 ) -> Result<(), Unconfirmed> {
-    let record = record.filter(|it| it.state != ChunkState::Sealed || it.length >= end);
-    let replicas = record.map_or_else(Vec::new, |record| record.replicas);
-    let mut answers: FuturesUnordered<_> =
-        replicas.into_iter().map(|node| host.ask(node, Request::Stat(chunk))).collect();
+    let layout =
+        layout.filter(|it| it.record.state != ChunkState::Sealed || it.record.length >= end);
+    let layout = layout.ok_or(Unconfirmed::Lost(chunk))?;
+    let mut answers: FuturesUnordered<_> = layout
+        .files()
+        .into_iter()
+        .map(|(file, node)| host.ask(node, Request::Stat(file)))
+        .collect();
+    let mut needed = layout.files_needed();
     let mut problem = Unconfirmed::Lost(chunk);
     while let Some(answer) = answers.next().await {
         match answer.map(|answer| answer.found()) {
-            Ok(Some(replica)) if !replica.damaged && replica.length >= end => return Ok(()),
+            Ok(Some(file)) if !file.damaged && layout.covered_by(file.length) >= end => {
+                needed -= 1;
+                if needed == 0 {
+                    return Ok(());
+                }
+            }
             Ok(_) => {}
             Err(error) => problem = Unconfirmed::Unreachable(error.into()),
         }

@@ -7,6 +7,7 @@ mod confirm;
 mod held;
 mod pieces;
 mod pool;
+mod stripes;
 #[cfg(test)]
 mod tests;
 
@@ -16,9 +17,11 @@ pub use self::confirm::{Unconfirmed, confirm};
 pub use self::held::HeldChunks;
 pub use self::pieces::PieceWriter;
 pub use self::pool::{ChunkPool, OwnedChunk};
+pub use self::stripes::StripeWriters;
 use crate::api::FilesError;
 use crate::host::Host;
 use crate::master::Grant;
+use crate::namespace::Layout;
 
 /// The master as a node's writers reach it, wherever it is. Cheap to clone.
 pub trait Allocator: Clone + Send + Sync + 'static {
@@ -30,6 +33,11 @@ pub trait Allocator: Clone + Send + Sync + 'static {
 
     /// Gets a new chunk.
     fn allocate(&self) -> impl Future<Output = Result<Grant, FilesError>> + Send;
+
+    /// Gets a new chunk that is coded while it is written, unless the writers are to use copies now.
+    fn allocate_coded(&self) -> impl Future<Output = Result<Option<Layout>, FilesError>> + Send {
+        async { Ok(None) }
+    }
 
     /// Says that a chunk gets no more appends.
     fn seal(&self, chunk: ChunkId) -> impl Future<Output = Result<(), FilesError>> + Send;

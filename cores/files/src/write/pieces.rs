@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -14,6 +15,7 @@ use onefold_types::ChunkId;
 use super::confirm::{Unconfirmed, confirm};
 use super::held::{HeldChunks, Holder};
 use super::pool::{ChunkPool, OwnedChunk};
+use super::stripes::{Next, StripeWriters, Striper};
 use super::{Allocator, Lock};
 use crate::api::FilesError;
 use crate::api::limits::PIECE_BYTES_MAX;
@@ -24,6 +26,9 @@ use crate::namespace::{Content, Extent};
 /// Pieces of one file that are on their way to disk at once.
 const PIECES_AHEAD: usize = 4;
 
+/// The same for pieces in stripes, of which at least two are on their way.
+const CELLS_AHEAD: usize = 8;
+
 /// Pieces of one file that may be overtaken on their way to a primary on another node. Each makes more
 /// extents, which all have to fit into one command, so further pieces go there one at a time.
 pub(super) const OVERTAKEN_MAX: usize = 10_000;
@@ -32,7 +37,7 @@ pub(super) const OVERTAKEN_MAX: usize = 10_000;
 /// A short write so commits without asking the replicas again.
 const CONFIRMED_FOR: Duration = Duration::from_secs(1);
 
-type Append = BoxFuture<'static, (Bytes, ChunkId, Result<Extent, ChunkError>)>;
+type Append = BoxFuture<'static, (Vec<Bytes>, ChunkId, Result<Extent, ChunkError>)>;
 
 /// Writes pieces behind each other, and holds their chunks until it is dropped.
 pub struct PieceWriter<A: Allocator> {
@@ -47,6 +52,9 @@ pub struct PieceWriter<A: Allocator> {
     appended_at: BTreeMap<ChunkId, Duration>,
     /// Pieces that lie behind a later one in their chunk.
     overtaken: usize,
+    striper: Option<Striper<A>>,
+    /// Pieces that wait for the rest of their stripe.
+    gathered: Vec<Bytes>,
 }
 
 impl<A: Allocator> PieceWriter<A> {
@@ -54,7 +62,24 @@ impl<A: Allocator> PieceWriter<A> {
     pub fn new(pool: ChunkPool<A>, held: &HeldChunks<Lock<A>>) -> Self {
         let (chunk, full, appends) = (None, None, FuturesOrdered::new());
         let (content, holder, appended_at) = (Content::default(), held.holder(), BTreeMap::new());
-        Self { pool, chunk, full, appends, content, holder, appended_at, overtaken: 0 }
+        Self {
+            pool,
+            chunk,
+            full,
+            appends,
+            content,
+            holder,
+            appended_at,
+            overtaken: 0,
+            striper: None,
+            gathered: Vec::new(),
+        }
+    }
+
+    /// The same writer, which codes whole stripes at once where the master has a code for them.
+    #[must_use]
+    pub fn coding(self, writers: StripeWriters) -> Self {
+        Self { striper: Some(Striper::new(writers)), ..self }
     }
 
     /// Takes over what another writer of the same file has stored; pieces go behind it.
@@ -83,6 +108,49 @@ impl<A: Allocator> PieceWriter<A> {
     /// Starts the append of a piece, once there are not too many under way.
     pub async fn submit(&mut self, piece: Bytes) -> Result<(), FilesError> {
         assert!(piece.len() <= PIECE_BYTES_MAX, "a piece is not longer than a read may be");
+        let is_cell = piece.len() == <A::Host as Host>::CELL_BYTES as usize;
+        self.gathered.push(piece);
+        while let Some(striper) = self.striper.as_mut().filter(|_| is_cell) {
+            match striper.next(&self.pool, self.gathered.len()).await {
+                Next::Gather => return Ok(()),
+                Next::Stripe(cells) => self.submit_stripe(cells).await?,
+                Next::Copy => break,
+            }
+        }
+        self.flush().await
+    }
+
+    /// Whether pieces wait for the rest of their stripe.
+    pub fn is_gathering(&self) -> bool {
+        !self.gathered.is_empty()
+    }
+
+    /// Starts the appends of those pieces to a chunk with copies.
+    pub async fn flush(&mut self) -> Result<(), FilesError> {
+        for piece in core::mem::take(&mut self.gathered) {
+            self.submit_copied(piece).await?;
+        }
+        Ok(())
+    }
+
+    async fn submit_stripe(&mut self, cells: usize) -> Result<(), FilesError> {
+        while self.appends.len() >= (CELLS_AHEAD / cells).max(2) {
+            self.settle_one().await?;
+        }
+        let striper = self.striper.as_ref().expect("it has made a stripe of them");
+        // Its chunk may have failed meanwhile.
+        if !striper.is_ready() {
+            return Ok(());
+        }
+        let cells = Vec::from_iter(self.gathered.drain(..cells));
+        let (chunk, written) = striper.write(cells.clone());
+        self.holder.hold(chunk);
+        self.appended_at.insert(chunk, self.pool.host().now());
+        self.appends.push_back(Box::pin(async move { (cells, chunk, written.await) }));
+        Ok(())
+    }
+
+    async fn submit_copied(&mut self, piece: Bytes) -> Result<(), FilesError> {
         let must_keep_order = self.overtaken >= OVERTAKEN_MAX
             && self.chunk.as_ref().is_some_and(|chunk| !chunk.is_local());
         while self.appends.len() >= if must_keep_order { 1 } else { PIECES_AHEAD } {
@@ -104,7 +172,7 @@ impl<A: Allocator> PieceWriter<A> {
         let pool = self.pool.clone();
         let mut append: Append = Box::pin(async move {
             let result = pool.append_to(grant, piece.clone()).await;
-            (piece, grant.at.chunk, result)
+            (vec![piece], grant.at.chunk, result)
         });
         // The first poll places the piece: so pieces lie in the chunk in the order of the file.
         if let Some(done) = poll_immediate(&mut append).await {
@@ -123,25 +191,22 @@ impl<A: Allocator> PieceWriter<A> {
         Ok(())
     }
 
-    /// Waits for the oldest append; if it failed, its piece goes elsewhere.
+    /// Waits for the oldest append; if it failed, its pieces go into another chunk, which has copies.
     async fn settle_one(&mut self) -> Result<(), FilesError> {
-        let Some((piece, chunk, result)) = self.appends.next().await else { return Ok(()) };
+        let Some((pieces, chunk, result)) = self.appends.next().await else { return Ok(()) };
         // Appends end in order: with the first to another chunk, those to the full one are done.
         self.full.take_if(|full| full.id() != chunk);
-        let extent = match result {
-            Ok(extent) => extent,
-            Err(error) => {
-                self.appended_at.remove(&chunk);
-                match self.chunk.take_if(|own| own.id() == chunk) {
-                    Some(own) => own.retire(),
-                    None => self.pool.retire(chunk),
-                }
-                let (extent, chunk) = self.pool.append_elsewhere(piece, error).await?;
-                self.chunk.get_or_insert(chunk);
-                extent
-            }
-        };
-        self.add(extent);
+        let Err(error) = result.map(|extent| self.add(extent)) else { return Ok(()) };
+        self.appended_at.remove(&chunk);
+        match self.chunk.take_if(|own| own.id() == chunk) {
+            Some(own) => own.retire(),
+            None => self.pool.retire(chunk),
+        }
+        for piece in pieces {
+            let (extent, chunk) = self.pool.append_elsewhere(piece, error.clone()).await?;
+            self.chunk.get_or_insert(chunk);
+            self.add(extent);
+        }
         Ok(())
     }
 
@@ -181,6 +246,7 @@ impl<A: Allocator> PieceWriter<A> {
 
     /// Has everything on disk and says where, without asking replicas whether it is still there.
     pub async fn settle_unconfirmed(&mut self) -> Result<Content, FilesError> {
+        self.flush().await?;
         while !self.appends.is_empty() {
             self.settle_one().await?;
         }

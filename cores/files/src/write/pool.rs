@@ -12,6 +12,7 @@ use lock_api::{Mutex, MutexGuard};
 use onefold_types::ChunkId;
 use onefold_types::limits::CHUNK_BYTES_MAX;
 
+use super::stripes;
 use super::{Allocator, Lock};
 use crate::api::FilesError;
 use crate::api::limits::PIECE_BYTES_MAX;
@@ -42,7 +43,8 @@ struct Inner<A: Allocator> {
 }
 
 #[derive(Default)]
-struct State {
+pub(super) struct State {
+    pub(super) stripes: stripes::State,
     shared: Vec<Shared>,
     /// Chunks that writers have for themselves.
     owned: BTreeSet<ChunkId>,
@@ -100,12 +102,16 @@ impl<A: Allocator> ChunkPool<A> {
         self.0.master.host()
     }
 
-    fn state(&self) -> MutexGuard<'_, Lock<A>, State> {
+    pub(super) fn master(&self) -> &A {
+        &self.0.master
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, Lock<A>, State> {
         self.0.state.lock()
     }
 
     /// Has the leader seal a chunk, and does not wait for that.
-    fn seal(&self, chunk: ChunkId) {
+    pub(super) fn seal(&self, chunk: ChunkId) {
         let master = self.0.master.clone();
         self.0.master.host().spawn(async move {
             if let Err(error) = master.seal(chunk).await {
@@ -131,7 +137,10 @@ impl<A: Allocator> ChunkPool<A> {
     pub fn writing(&self) -> Vec<ChunkId> {
         let state = self.state();
         let shared = state.shared.iter().map(|shared| shared.chunk.id());
-        shared.chain(state.owned.iter().copied()).collect()
+        shared
+            .chain(state.owned.iter().copied())
+            .chain(state.stripes.open.iter().copied())
+            .collect()
     }
 
     /// Appends a piece to one chunk.
@@ -276,10 +285,11 @@ impl<A: Allocator> ChunkPool<A> {
 
     /// A replica of this chunk does not answer. Its node may hold the other shared chunks too, and a writer that
     /// tried them in turn would wait for it each time. A chunk that is retired already tells nothing new.
-    fn retire_shared_beside(&self, failed: ChunkId) {
+    pub(super) fn retire_shared_beside(&self, failed: ChunkId) {
         if !self.writing().contains(&failed) {
             return;
         }
+        self.retire_idle_coded();
         let shared: Vec<_> = self.state().shared.iter().map(|shared| shared.chunk.id()).collect();
         shared.into_iter().filter(|chunk| *chunk != failed).for_each(|chunk| self.retire(chunk));
     }

@@ -125,6 +125,9 @@ impl Host for Cluster {
     async fn propose(&self, _: &Command, (): &()) -> Result<Reply, FilesError> {
         unreachable!()
     }
+    async fn checksum(&self, _: NodeId, _: ChunkId, _: u64) -> Result<u32, ChunkError> {
+        unreachable!()
+    }
     async fn read(&self, _: NodeId, _: ReadRequest) -> Result<Bytes, ChunkError> {
         unreachable!()
     }

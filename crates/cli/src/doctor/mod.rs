@@ -9,7 +9,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
-use onefold_admin::doctor::{Check, Facts, Finding, Severity, judge, judge_disks, judge_workers};
+use onefold_admin::doctor::{
+    Check, Facts, Finding, Severity, judge, judge_disks, judge_redundancy, judge_workers,
+};
 use onefold_admin::{ServiceOwner, StatusDetails};
 use serde::Serialize;
 
@@ -89,6 +91,7 @@ impl Report {
         findings.extend(owners.iter().filter_map(ServiceOwner::finding));
         findings.extend(details.into_iter().flat_map(judge_workers));
         findings.extend(details.into_iter().flat_map(judge_disks));
+        findings.extend(details.into_iter().flat_map(judge_redundancy));
         findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
         let mut report = Self::new(subject, findings, checks);
         if details.is_none() {

@@ -10,6 +10,7 @@ mod paths;
 mod records;
 mod remove;
 pub mod shell;
+pub mod storage;
 mod sync;
 pub mod uri;
 
@@ -234,6 +235,17 @@ pub enum FsCommand {
         #[arg(long)]
         no_wait: bool,
     },
+    /// Show or set how a bucket's data is kept: as copies, or erasure-coded.
+    Storage {
+        /// /BUCKET. Without one: how much of all data has which code.
+        bucket: Option<String>,
+        /// copies (three), auto (a code that follows the size of the cluster), or K+M such as 4+2. The data
+        /// follows in the background.
+        #[arg(value_parser = storage::parse)]
+        setting: Option<onefold_files::storage::Storage>,
+    },
+    /// List the files that cannot be read now, because too many nodes or disks are missing.
+    Unavailable,
     /// Show which Raft group has the names of which buckets, or move a bucket.
     Groups(groups::GroupsArgs),
 }
@@ -259,6 +271,7 @@ impl FsCommand {
             | Self::Write { path, .. }
             | Self::Truncate { path, .. }
             | Self::Undelete { path, .. }
+            | Self::Storage { bucket: Some(path), .. }
             | Self::Quota { bucket: path, .. } => (vec![path], 0),
             Self::Snapshot { source, target } => (vec![source, target], 1),
             _ => (Vec::new(), 0),
@@ -347,6 +360,11 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
         FsCommand::Stat { path } => list::stat(&native, &path, format).await,
         FsCommand::Du { paths } => list::sums(&files, &native, &paths, format).await,
         FsCommand::Groups(arguments) => groups::run(client, arguments, format).await,
+        FsCommand::Storage { bucket: Some(bucket), setting } => {
+            storage::of_bucket(client, &bucket, setting, format).await
+        }
+        FsCommand::Storage { bucket: None, .. } => storage::of_cluster(client, format).await,
+        FsCommand::Unavailable => storage::unavailable(client, format).await,
         FsCommand::Df => disks::df(&files, format).await,
         FsCommand::Scrub { no_wait } => disks::scrub(client, no_wait, format).await,
     }

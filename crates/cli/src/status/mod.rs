@@ -161,6 +161,8 @@ pub async fn run(
         crate::disk::print_status(&details.disks, arguments.all)?;
     }
     print_files(&status);
+    let redundancy = details.as_ref().and_then(|it| it.redundancy.as_ref());
+    redundancy.and_then(crate::fs::storage::summary).inspect(|line| println!("{line}"));
     print_services(&extras.services);
     extras.sites.iter().for_each(|sites| println!("{sites}"));
     details.iter().flat_map(notices).for_each(|line| println!("{line}"));
@@ -233,6 +235,7 @@ fn trouble_lines(
 
 /// What no node could report is `null`.
 fn add_details(value: &mut Value, status: &ClusterStatus, details: Option<&StatusDetails>) {
+    value["redundancy"] = json!(details.and_then(|it| it.redundancy.as_ref()));
     for (place, report) in status.nodes.iter().enumerate() {
         value["nodes"][place]["disks"] = json!(details.and_then(|it| it.disks.get(&report.node)));
         value["nodes"][place]["workers"] =

@@ -14,6 +14,7 @@ mod disk;
 mod disks;
 mod doctor;
 mod encrypted;
+mod erasure;
 mod etcd_clients;
 mod etcd_programs;
 mod etcdctl;

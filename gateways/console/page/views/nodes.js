@@ -109,6 +109,29 @@ export function repairs(files, ...offered) {
   return card("Repair", content, offered);
 }
 
+/** @param {Redundancy} redundancy */
+function storage({ tolerance, classes }) {
+  const margin =
+    tolerance &&
+    facts([
+      ["Disks that may fail", whole(tolerance.disks)],
+      ["Or nodes", whole(tolerance.nodes)],
+      tolerance.racks > 0 && ["Or racks", whole(tolerance.racks)],
+      tolerance.zones > 0 && ["Or zones", whole(tolerance.zones)],
+    ]);
+  const codes = table(
+    [
+      ["Setting", (it) => it.storage],
+      ["Stored as", (it) => it.code ?? "copies"],
+      ["Becomes", (it) => (it.target === it.code ? muted("–") : (it.target ?? "copies"))],
+      ["Sealed data", (it) => bytes(it.bytes), "number"],
+    ],
+    classes,
+    "No chunk is sealed yet.",
+  );
+  return card("Redundancy", [margin, codes]);
+}
+
 /** The latest events that the page shows. */
 const EVENTS_SHOWN = 20;
 
@@ -242,6 +265,7 @@ export function showNodes({ root, signal, me }) {
         ),
       health.status.files &&
         repairs(health.status.files, operates(me) && button("Verify all replicas", verify, "small")),
+      health.redundancy && storage(health.redundancy),
       placement && moves(placement),
       placement && busiestGroups(placement),
       buckets && busiestBuckets(buckets),

@@ -157,6 +157,11 @@ impl ChunkFile {
         self.image().read(&OnDisk { access: Access::Cached, ..self.medium() }, offset, length).ok()
     }
 
+    /// One checksum of the first `length` bytes.
+    pub(super) fn checksum(&self, length: u64) -> Result<u32, ChunkError> {
+        self.image().checksum(&self.medium(), length)
+    }
+
     /// Has every write fail from now on, or none.
     #[cfg(test)]
     pub(super) fn set_failing(&mut self, is_failing: bool) {

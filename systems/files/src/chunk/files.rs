@@ -167,6 +167,11 @@ impl Files {
         }
     }
 
+    /// One checksum of the first `length` bytes of a file.
+    pub(super) fn checksum(&self, chunk: ChunkId, length: u64) -> Result<u32, ChunkError> {
+        self.file(chunk)?.checksum(length)
+    }
+
     /// Reads verified bytes from a replica that is not behind `version`.
     pub(super) fn read(
         &self,

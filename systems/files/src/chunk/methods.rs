@@ -4,6 +4,7 @@ use onefold_files_core::chunk::{
     At, CopyRequest, CreateRequest, DeleteRequest, FenceRequest, ReadRequest, ReplicaReport,
     SealRequest, WriteRequest,
 };
+use onefold_files_core::erasure::BuildRequest;
 use onefold_transport::methods;
 use onefold_types::{ChunkId, Timestamp};
 
@@ -28,4 +29,8 @@ methods! {
     136 pub(crate) Stat "chunk.stat" ChunkId => Option<ReplicaReport>, Peer on Cluster;
     /// Leader to chunkserver: verify all replicas now; answers when that began.
     137 pub(crate) ScrubNow "chunk.scrub" () => Timestamp, Peer on Cluster;
+    /// Leader to a node: make a fragment, or a replica from fragments.
+    138 pub(crate) Build "chunk.build" Box<BuildRequest> => (), Peer on Cluster;
+    /// Leader to holder: the checksum of the first bytes of a file.
+    139 pub(crate) Checksum "chunk.checksum" (ChunkId, u64) => u32, Peer on Cluster;
 }

@@ -5,21 +5,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, ready, try_join_all};
 use futures::stream::FuturesUnordered;
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, StreamExt};
 use onefold_files_core::chunk::{
     Answer, At, ChunkError, CopyRequest, Demand, Input, Operation, Output, ReadRequest, Request,
     Served, Throttle, WriteRequest, fetch,
 };
+use onefold_files_core::erasure::BuildRequest;
 use onefold_transport::{CallError, Method, Peers, RemoteCode, RemoteError, Router};
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, NodeId};
 use onefold_worker::spawn;
 use parking_lot::Mutex;
 
-use super::methods::{Append, Copy, Create, Delete, Fence, Read, Seal, Stat, Write};
-use super::store::{ChunkStore, Waiter};
+use super::methods::{
+    Append, Build, Checksum, Copy, Create, Delete, Fence, Read, Seal, Stat, Write,
+};
+use super::store::{ChunkStore, PendingCopy, Waiter};
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::content::class;
 
@@ -107,6 +110,13 @@ impl ChunkServer {
                 Output::Forward { to, request, bytes } => {
                     drop(spawn(async move { server.forward(&to, &request, &bytes).await }));
                 }
+                Output::Build(request) => drop(spawn(async move {
+                    server
+                        .0
+                        .store
+                        .end_copy(request.copy.at.chunk, server.build(&request).await)
+                        .await;
+                })),
                 Output::Copy(request) => {
                     drop(spawn(async move {
                         let (chunk, result) = (request.at.chunk, server.make_copy(&request).await);
@@ -154,6 +164,7 @@ impl ChunkServer {
                 }
                 Request::Seal(head) => self.call::<Seal>(to, &head, empty).await.map(done),
                 Request::Copy(head) => self.call::<Copy>(to, &head, empty).await.map(done),
+                Request::Build(head) => self.call::<Build>(to, &head, empty).await.map(done),
                 Request::Delete(head) => self.call::<Delete>(to, &head, empty).await.map(done),
                 Request::Stat(head) => self.call::<Stat>(to, &head, empty).await.map(Answer::Found),
             };
@@ -223,29 +234,73 @@ impl ChunkServer {
         self.0.store.read(chunk, version, offset, length as usize).await
     }
 
-    /// Fetches the pieces of a chunk from the sources, every block of it verified where it is read,
-    /// into a file that is ready to take its place.
-    async fn make_copy(&self, request: &CopyRequest) -> Result<(), ChunkError> {
-        let At { chunk, version } = request.at;
-        let copy = self.0.store.start_copy(chunk, version).await?;
-        let pieces = request.pieces(PIECE_BYTES_MAX).map(|piece| self.fetch(request, piece));
-        let batches = futures::stream::iter(pieces).buffered(COPY_AHEAD);
-        let mut batches = batches.try_chunks(COPY_AHEAD);
-        while let Some(batch) = batches.next().await {
-            let pieces = batch.map_err(|error| error.1)?;
-            self.0.store.change_copy(copy.clone(), Operation::Append { pieces }).await?;
+    /// The checksum of the first bytes of a file on a node, this one or another.
+    pub(crate) async fn checksum_at(
+        &self,
+        node: NodeId,
+        file: ChunkId,
+        length: u64,
+    ) -> Result<u32, ChunkError> {
+        if node == self.0.store.node() {
+            return self.0.store.checksum(file, length).await;
         }
-        self.0.store.change_copy(copy, Operation::Seal { version, length: request.length }).await
+        let answer = self
+            .call::<Checksum>((node, ReadRequest::TIMEOUT), &(file, length), Bytes::new())
+            .await;
+        answer.map_err(|error| chunk_error(file, node, &error))
     }
 
-    /// A piece of a copy, no sooner than the node's pace allows unless it is urgent.
-    async fn fetch(&self, copy: &CopyRequest, piece: ReadRequest) -> Result<Bytes, ChunkError> {
+    /// Fetches the pieces of a chunk from the sources, every block of it verified where it is read.
+    async fn make_copy(&self, request: &CopyRequest) -> Result<(), ChunkError> {
+        let read = |source, piece| self.read_paced(request, source, piece);
+        let piece = |piece| fetch(self.0.store.node(), &request.sources, piece, read).boxed();
+        self.write_copy(request, PIECE_BYTES_MAX, &piece).await.map(drop)
+    }
+
+    /// Computes a fragment, or a replica from fragments.
+    async fn build(&self, request: &BuildRequest) -> Result<(), ChunkError> {
+        let node = self.0.store.node();
+        let read = |source, piece| self.read_paced(&request.copy, source, piece).boxed();
+        let piece = |piece| request.piece(node, piece, &read).boxed();
+        let copy = self.write_copy(&request.copy, request.cell_bytes as usize, &piece).await?;
+        request.verify(node, copy.checksum().await?)
+    }
+
+    /// Writes the pieces into a file that is then ready to take its place.
+    async fn write_copy<'a>(
+        &self,
+        request: &CopyRequest,
+        piece_bytes: usize,
+        piece: &(dyn Fn(ReadRequest) -> BoxFuture<'a, Result<Bytes, ChunkError>> + Sync),
+    ) -> Result<Arc<PendingCopy>, ChunkError> {
+        let (At { chunk, version }, store) = (request.at, &self.0.store);
+        let copy = store.start_copy(chunk, version).await?;
+        let mut writing = ready(Ok(())).boxed();
+        for batch in Vec::from_iter(request.pieces(piece_bytes)).chunks(COPY_AHEAD) {
+            let reads = Vec::from_iter(batch.iter().copied().map(piece));
+            let (written, pieces) = tokio::join!(writing, try_join_all(reads));
+            let pieces = written.and(pieces)?;
+            writing = store.change_copy(copy.clone(), Operation::Append { pieces }).boxed();
+        }
+        writing.await?;
+        store
+            .change_copy(copy.clone(), Operation::Seal { version, length: request.length })
+            .await?;
+        Ok(copy)
+    }
+
+    /// Reads for a copy, no sooner than the node's pace allows unless it is urgent.
+    async fn read_paced(
+        &self,
+        copy: &CopyRequest,
+        source: NodeId,
+        piece: ReadRequest,
+    ) -> Result<Bytes, ChunkError> {
         if !copy.is_urgent {
             let wait = self.0.pace.lock().take(self.0.began.elapsed(), piece.length.into());
             tokio::time::sleep(wait).await;
         }
-        let read = |source, request| self.read_from(source, request);
-        let bytes = fetch(self.0.store.node(), &copy.sources, piece, read).await?;
+        let bytes = self.read_from(source, piece).await?;
         self.0.copied_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         Ok(bytes)
     }
@@ -263,8 +318,12 @@ impl ChunkServer {
         self.route::<Fence>(router, |head, _| Request::Fence(head), Answer::fenced);
         self.route::<Seal>(router, |head, _| Request::Seal(head), drop);
         self.route::<Copy>(router, |head, _| Request::Copy(head), drop);
+        self.route::<Build>(router, |head, _| Request::Build(head), drop);
         self.route::<Delete>(router, |head, _| Request::Delete(head), drop);
         self.route::<Stat>(router, |head, _| Request::Stat(head), Answer::found);
+        router.answer_node(Checksum, self, async |server, _, (file, length)| {
+            server.0.store.checksum(file, length).await.map_err(remote)
+        });
         let server = self.clone();
         router.node_call::<Read, _, _>(move |_, request, _| {
             let server = server.clone();

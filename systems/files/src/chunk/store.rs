@@ -56,6 +56,14 @@ pub(super) struct PendingCopy {
     file: ChunkFile,
 }
 
+impl PendingCopy {
+    /// One checksum of all that it holds.
+    pub(super) async fn checksum(self: Arc<Self>) -> Result<u32, ChunkError> {
+        let (disk, length) = (self.disk.clone(), self.file.summary().length);
+        disk.run(self.chunk, move |_| self.file.checksum(length)).await
+    }
+}
+
 impl ChunkStore {
     /// A store without disks.
     pub(super) fn new(node: NodeId) -> Self {
@@ -262,6 +270,14 @@ impl ChunkStore {
                 return self.watch_damage(&disk, chunk, read);
             }
         }
+    }
+
+    /// One checksum of the first `length` bytes of a file.
+    pub(super) async fn checksum(&self, chunk: ChunkId, length: u64) -> Result<u32, ChunkError> {
+        self.until_read(chunk).await;
+        let disk = self.disk_of(chunk)?;
+        let checksum = disk.run(chunk, move |files| files.checksum(chunk, length)).await;
+        self.watch_damage(&disk, chunk, checksum)
     }
 
     /// Verifies a part of a replica as the disk has it, not as the system remembers it.

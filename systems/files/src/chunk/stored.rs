@@ -1,11 +1,14 @@
 //! The replicas on a node's disks, read without a chunkserver. Writes nothing; blocks the calling thread.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use futures::future::{FutureExt, ready};
 use onefold_cipher::Vault;
-use onefold_files_core::chunk::{ChunkError, Identity, Image};
+use onefold_files_core::chunk::{ChunkError, Identity, Image, ReadRequest};
+use onefold_files_core::erasure::Fragments;
 use onefold_types::{ChunkId, ClusterId, NodeId};
 
 use super::StoreError;
@@ -13,6 +16,7 @@ use super::disks::DiskList;
 use super::file::{Access, OnDisk, io_error};
 use super::folder::{path_of, read_label};
 use crate::content::Extent;
+use crate::namespace::Layout;
 
 /// One node's folders of chunks.
 #[derive(Clone)]
@@ -84,6 +88,39 @@ impl StoredChunks {
             }
         }
         Err(problem)
+    }
+
+    /// How many bytes of a chunk can be read from some nodes together.
+    ///
+    /// # Errors
+    /// When a file is there and cannot be judged.
+    pub fn length_among(nodes: &[Self], layout: &Layout) -> Result<u64, ChunkError> {
+        let mut lengths = Vec::new();
+        for file in BTreeSet::from_iter(layout.files().into_iter().map(|(file, _)| file)) {
+            lengths
+                .push(nodes.iter().try_fold(0, |most, it| it.length(file).map(|it| it.max(most)))?);
+        }
+        lengths.sort_unstable();
+        Ok(layout.covered_by(lengths[lengths.len() - layout.files_needed()]))
+    }
+
+    /// At most one piece of a chunk, from whichever of the nodes have a replica or fragments.
+    ///
+    /// # Errors
+    /// When too few of them do.
+    pub fn read_among(nodes: &[Self], layout: &Layout, piece: Extent) -> Result<Bytes, ChunkError> {
+        let from_any = |node, piece: Extent| {
+            let missing = Err(ChunkError::NotFound { chunk: piece.chunk, node });
+            nodes.iter().fold(missing, |read, next| {
+                read.or_else(|first| next.read(piece).map_err(|it| first.or(it)))
+            })
+        };
+        let Some(coded) = layout.coded() else { return from_any(layout.record.primary, piece) };
+        let read = |node, ReadRequest { at, offset, length }| {
+            ready(from_any(node, Extent { chunk: at.chunk, offset: offset as u32, length })).boxed()
+        };
+        let fragments = Fragments { coded, order: coded.indexes().collect(), read: &read };
+        futures::executor::block_on(fragments.read(piece.offset.into()..piece.end()))
     }
 
     fn with_replica<T>(

@@ -182,6 +182,7 @@ impl<W> Output<W> {
             Today::Persist { chunk, operation, .. } => Self::Persist { chunk, operation },
             Today::Forward { to, request, bytes } => Self::Forward { to, request, bytes },
             Today::Copy(request) => Self::Copy(request),
+            Today::Build(_) => unreachable!("no input of this interface is a `Build`"),
             Today::Move(_) | Today::Load { .. } => unreachable!("this interface has one disk"),
             Today::Reply(waiter, result) => Self::Reply(waiter, result.map(answer)),
         }

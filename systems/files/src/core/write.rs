@@ -169,6 +169,7 @@ impl Host for DriverHost {
         fn turn() -> ();
         async fn fresh_view() -> Result<SpaceView, FilesError>;
         async fn propose(&Command, &()) -> Result<Reply, FilesError>;
+        async fn checksum(NodeId, ChunkId, u64) -> Result<u32, ChunkError>;
         async fn read(NodeId, ReadRequest) -> Result<Bytes, ChunkError>;
     }
 }

@@ -8,6 +8,7 @@
 //! work    what this node does for the groups that it leads
 //! ```
 
+mod census;
 mod group;
 mod holders;
 mod load;
@@ -35,8 +36,10 @@ use self::holders::{LookUp, LookUpMany, Propose};
 pub(crate) use self::load::Load;
 use crate::api::FilesError;
 use crate::chunk::wall_time;
-use crate::commands::{DEADLINE, IsUpgraded};
-use crate::namespace::{Command, Declined, Found, Located, Lookup, ROOT, Reply, decode_answer};
+use crate::commands::{DEADLINE, FormatLevel, LEVEL_3};
+use crate::namespace::{
+    Command, Declined, Found, Located, Lookup, ROOT, Reply, decode_answer, not_yet,
+};
 use crate::sessions::{Once, sessions};
 
 /// Routes that a node remembers: more than there may be buckets.
@@ -72,18 +75,13 @@ pub struct NamespaceGroups {
     has_several: AtomicBool,
     routes: Cache<String, (Located, Duration)>,
     pub(crate) sessions: Sessions,
-    is_upgraded: IsUpgraded,
+    level: FormatLevel,
     pub(crate) load: Load,
     began: Instant,
 }
 
 impl NamespaceGroups {
-    pub(crate) fn new(
-        node: NodeId,
-        routed: RoutedGroup,
-        peers: Peers,
-        is_upgraded: IsUpgraded,
-    ) -> Self {
+    pub(crate) fn new(node: NodeId, routed: RoutedGroup, peers: Peers, level: FormatLevel) -> Self {
         Self {
             node,
             root: Arc::new(GroupAccess::root(routed.clone(), peers.clone())),
@@ -94,7 +92,7 @@ impl NamespaceGroups {
             has_several: false.into(),
             routes: Cache::new(ROUTES_CACHED_MAX),
             sessions: sessions(),
-            is_upgraded,
+            level,
             load: Load::default(),
             began: Instant::now(),
         }
@@ -224,19 +222,34 @@ impl NamespaceGroups {
         load::register(self, router);
     }
 
+    /// The cluster's format level, as soon as this node has heard of it.
+    pub(crate) async fn level(&self) -> Result<u32, FilesError> {
+        if let Some(level) = *self.level.borrow() {
+            return Ok(level);
+        }
+        let mut level = self.level.clone();
+        let known = async { *level.wait_for(Option::is_some).await.ok()? };
+        tokio::time::timeout(DEADLINE, known).await.ok().flatten().ok_or_else(|| {
+            let reason = "the group system has had no leader since this node started".to_owned();
+            FilesError::Unavailable { reason }
+        })
+    }
+
+    /// Whether all nodes know the commands of this release, as far as this node has heard.
+    pub(crate) fn is_latest(&self) -> bool {
+        *self.level.borrow() >= Some(LEVEL_3)
+    }
+
+    /// Refuses the feature `what` unless they do.
+    pub(crate) async fn require_latest(&self, what: &str) -> Result<(), FilesError> {
+        if self.level().await? >= LEVEL_3 { Ok(()) } else { Err(not_yet(what)) }
+    }
+
     /// A command in a form that every node knows.
     async fn encode(&self, command: &Command) -> Result<Bytes, FilesError> {
-        if *self.is_upgraded.borrow() == Some(true) {
-            return Ok(command.encode());
-        }
-        let mut is_upgraded = self.is_upgraded.clone();
-        let known = async { *is_upgraded.wait_for(Option::is_some).await.ok()? };
-        match tokio::time::timeout(DEADLINE, known).await {
-            Ok(Some(true)) => Ok(command.encode()),
-            Ok(Some(false)) => Ok(command.clone().into_former()?.encode()),
-            _ => Err(FilesError::Unavailable {
-                reason: "the group system has had no leader since this node started".to_owned(),
-            }),
+        match self.level().await? {
+            1 => Ok(command.clone().into_former()?.encode()),
+            _ => Ok(command.encode()),
         }
     }
 }

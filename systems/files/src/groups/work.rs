@@ -1,4 +1,4 @@
-//! What a node does for the groups that it leads. With one group, none of it sends anything.
+//! What a node does for the groups that it leads. An idle cluster with one group sends nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use onefold_types::GroupId;
 use onefold_worker::Worker;
 use tokio::time::sleep;
 
-use super::{NamespaceGroups, load};
+use super::{NamespaceGroups, census, load};
 use crate::api::FilesError;
 use crate::namespace::{Query, ROOT};
 
@@ -26,6 +26,7 @@ pub(crate) struct Workers {
     pub(crate) tidying: Worker,
     pub(crate) balancer: Worker,
     pub(crate) audit: Worker,
+    pub(crate) census: Worker,
 }
 
 /// Never ends.
@@ -35,6 +36,7 @@ pub(crate) async fn run(groups: Arc<NamespaceGroups>, graces: Graces, workers: W
         tidy(&groups, graces, &workers.tidying),
         balance(&groups, &workers.balancer),
         audit(&groups, &workers.audit),
+        census::run(&groups, &workers.census),
         load::report(&groups),
     );
 }

@@ -181,8 +181,10 @@ impl LocalFiles {
     ) -> Result<u64, FilesError> {
         let mut bytes = 0;
         for extents in extents.chunks(MOVES_MAX) {
+            let layout = self.commands.chunk(extents[0].chunk, false).await?;
+            let storage = layout.map(|it| it.storage).unwrap_or_default();
             // Holds the new chunks until the file refers to them.
-            let mut writer = PieceWriter::new(self.pools.of_group(group), &self.held);
+            let mut writer = PieceWriter::new(self.pools.of_group(group, storage), &self.held);
             let mut moves = Vec::with_capacity(extents.len());
             for extent in extents {
                 let known = moved.lock().get(extent).cloned();

@@ -29,8 +29,11 @@ use crate::namespace::{Command, Content, FileRecord, Found, Lookup, Query, Reply
 use crate::read::{ChunkReader, Counts, LocalSource, OpenFiles};
 use crate::remote::methods::{Append, AppendCall};
 use crate::sessions::Once;
+use crate::storage::Storage;
 use crate::versioned::{Hosted, RECENT};
-use crate::write::{Appender, Appenders, HeldChunks, LocalWriter, Pools, check_append};
+use crate::write::{
+    Appender, Appenders, HeldChunks, LocalWriter, PieceWriter, Pools, check_append,
+};
 
 /// The longest that a client waits for a change with one call: less than it waits for an answer.
 const WAIT_MAX: Duration = Duration::from_secs(20);
@@ -104,7 +107,7 @@ impl LocalFiles {
 
     /// Numbers of this node.
     pub fn metrics(&self) -> FilesMetrics {
-        let Counts { reads, hedged, hedges_won } = self.reader.counts();
+        let Counts { reads, hedged, hedges_won, .. } = self.reader.counts();
         FilesMetrics { reads, reads_hedged: hedged, hedges_won, ..self.leader.metrics() }
     }
 
@@ -147,7 +150,7 @@ impl LocalFiles {
             _ => self.settings_consistency(),
         };
         // The command checks it again; this is so that nobody sends bytes in vain.
-        let encrypts: bool =
+        let (encrypts, storage): (bool, Storage) =
             self.commands.look_up(Lookup::Target(target.clone()), consistency).await?;
         let key = match (&mut target, key) {
             (WriteTarget::File { options, .. }, Some(key)) => {
@@ -164,20 +167,13 @@ impl LocalFiles {
             }
             _ => None,
         };
-        let mut writer = self.new_writer(target);
+        let pieces = self.pools.writer(bucket_of(&target), storage, &self.held);
+        let mut writer = LocalWriter::new(self.commands.clone(), pieces, target);
         if key.is_some() {
             // The caller sees the plaintext, and supplies the ETag.
             writer.skip_md5();
         }
         Ok((writer, key))
-    }
-
-    fn new_writer(&self, target: WriteTarget) -> LocalWriter {
-        let (WriteTarget::File { bucket, .. }
-        | WriteTarget::Part { bucket, .. }
-        | WriteTarget::Record { bucket, .. }) = &target;
-        let pool = self.pools.of_bucket(bucket);
-        LocalWriter::new(self.commands.clone(), pool, &self.held, target)
     }
 
     /// This node, to the core.
@@ -240,6 +236,13 @@ impl LocalFiles {
     }
 }
 
+fn bucket_of(target: &WriteTarget) -> &str {
+    let (WriteTarget::File { bucket, .. }
+    | WriteTarget::Part { bucket, .. }
+    | WriteTarget::Record { bucket, .. }) = target;
+    bucket
+}
+
 #[async_trait]
 impl FileSystem for LocalFiles {
     async fn call(&self, request: Request) -> Result<Response, FilesError> {
@@ -294,7 +297,8 @@ impl Hosted for LocalFiles {
         target: WriteTarget,
     ) -> Result<Box<dyn FileWriter>, FilesError> {
         target.validate()?;
-        Ok(Box::new(self.new_writer(target)))
+        let pieces = PieceWriter::new(self.pools.of_bucket(bucket_of(&target)).await, &self.held);
+        Ok(Box::new(LocalWriter::new(self.commands.clone(), pieces, target)))
     }
 
     async fn run(&self, command: Command) -> Result<Reply, FilesError> {

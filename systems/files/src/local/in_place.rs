@@ -63,7 +63,7 @@ impl LocalFiles {
         bytes: Bytes,
     ) -> BoxFuture<'a, Result<Vec<Extent>, FilesError>> {
         Box::pin(async move {
-            let mut pieces = PieceWriter::new(self.pools.of_bucket(bucket), &self.held);
+            let mut pieces = PieceWriter::new(self.pools.of_bucket(bucket).await, &self.held);
             pieces.submit_all(bytes).await?;
             Ok(pieces.settle().await?.extents)
         })

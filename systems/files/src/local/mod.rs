@@ -6,6 +6,7 @@ mod image;
 mod in_place;
 mod node;
 mod service;
+mod storage;
 mod uploads;
 
 pub use files::LocalFiles;

@@ -20,7 +20,7 @@ use tokio_util::task::TaskTracker;
 use super::LocalFiles;
 use super::service::RemoteService;
 use crate::chunk::{ChunkServer, Disks, DisksConfig, Scrubber, StoreError};
-use crate::commands::{Commands, IsUpgraded};
+use crate::commands::{Commands, FormatLevel, LEVEL_3};
 use crate::groups::{NamespaceGroups, work};
 use crate::host::NodeHost;
 use crate::master::Leader;
@@ -30,7 +30,7 @@ use crate::write::{Appender, HeldChunks, Pools};
 /// How often within the grace period the namespace hears which chunks writers and readers still need.
 const TOUCHES_PER_GRACE: u32 = 10;
 
-const WORKERS: [&str; 7] = [
+const WORKERS: [&str; 8] = [
     "chunk-repair",
     "chunk-scrub",
     "chunk-compaction",
@@ -38,6 +38,7 @@ const WORKERS: [&str; 7] = [
     "namespace-cleanup",
     "bucket-balancer",
     "pin-audit",
+    "storage-census",
 ];
 
 /// Settings of a node's files.
@@ -58,6 +59,8 @@ pub struct FilesConfig {
     pub garbage_grace: Duration,
     /// How long files can be brought back after they were removed, while there is room for them.
     pub undelete_grace: Duration,
+    /// How long a silent node is waited for before its fragments are rebuilt.
+    pub fragment_grace: Duration,
     /// Space is only won back from chunks that files still use when it is at least this much.
     pub compact_bytes_min: u64,
     /// Bytes of replicas that the node takes from others in a second, when no chunk is in danger; zero
@@ -85,6 +88,7 @@ impl FilesConfig {
             incarnation: node.0,
             garbage_grace: Self::GARBAGE_GRACE,
             undelete_grace: Duration::from_secs(3600 * u64::from(Self::UNDELETE_HOURS)),
+            fragment_grace: Duration::from_secs(600),
             compact_bytes_min: 256 << 20,
             copy_bytes_per_second: Self::COPY_BYTES_PER_SECOND,
         }
@@ -98,7 +102,7 @@ pub struct FilesNode {
     disks: Arc<Disks>,
     scrubber: Scrubber,
     remote: RemoteService,
-    workers: [Worker; 7],
+    workers: [Worker; 8],
     tasks: TaskTracker,
     shutdown: CancellationToken,
 }
@@ -114,8 +118,8 @@ impl FilesNode {
         group: Group,
         peers: Peers,
     ) -> Result<Self, StoreError> {
-        let (_, is_upgraded) = tokio::sync::watch::channel(Some(true));
-        Self::start_in(Vault::default(), is_upgraded, config, RoutedGroup::new(group), peers).await
+        let (_, level) = tokio::sync::watch::channel(Some(LEVEL_3));
+        Self::start_in(Vault::default(), level, config, RoutedGroup::new(group), peers).await
     }
 
     /// As [`Self::start`], for chunks that are kept in a vault, in a cluster that may have older nodes, and
@@ -125,7 +129,7 @@ impl FilesNode {
     /// As [`start`](Self::start).
     pub async fn start_in(
         vault: Vault,
-        is_upgraded: IsUpgraded,
+        level: FormatLevel,
         config: FilesConfig,
         group: RoutedGroup,
         peers: Peers,
@@ -134,7 +138,8 @@ impl FilesNode {
         let compact_bytes_min = config.compact_bytes_min;
         let copy_bytes_per_second = config.copy_bytes_per_second;
         let workers = WORKERS.map(Worker::new);
-        let [repair, scrub, compaction, transfers, tidying, balancer, audit] = workers.clone();
+        let [repair, scrub, compaction, transfers, tidying, balancer, audit, census] =
+            workers.clone();
         let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
         let of_disks = DisksConfig {
             vault,
@@ -149,9 +154,12 @@ impl FilesNode {
         let disks = Disks::start(of_disks, config.chunk_dirs).await?;
         let (store, scrubber) = (disks.store().clone(), Scrubber::new(disks.store().clone()));
         let chunks = ChunkServer::new(store, peers.clone(), copy_bytes_per_second);
-        let commands = Commands::new(NamespaceGroups::new(node, group, peers.clone(), is_upgraded));
+        let commands = Commands::new(NamespaceGroups::new(node, group, peers.clone(), level));
         let host = NodeHost::new(commands.clone(), chunks, tasks.clone(), shutdown.clone());
-        let master = Master::new(host.clone(), MasterConfig { garbage_grace, undelete_grace });
+        let master = Master::new(
+            host.clone(),
+            MasterConfig { garbage_grace, fragment_grace: config.fragment_grace, undelete_grace },
+        );
         let leader =
             Leader { master, host: host.clone(), scrubber: scrubber.clone(), peers: peers.clone() };
         let (pools, reader) = (Pools::new(leader.clone()), ChunkReader::new(host.clone()));
@@ -159,7 +167,7 @@ impl FilesNode {
         let writers = pools.clone();
         host.spawn(leader.clone().heartbeats(move || writers.writing()));
         let graces = Graces { undelete: undelete_grace, pin: garbage_grace / TOUCHES_PER_GRACE };
-        let of_groups = work::Workers { transfers, tidying, balancer, audit };
+        let of_groups = work::Workers { transfers, tidying, balancer, audit, census };
         host.spawn(work::run(commands.groups().clone(), graces, of_groups));
         let held = HeldChunks::default();
         let appender = Appender::new(commands.clone(), pools.clone(), held.clone(), reader.clone());
@@ -196,6 +204,7 @@ impl FilesNode {
         self.scrubber.register(router);
         self.files.leader.register(router);
         self.files.commands.groups().register(router);
+        self.files.register_storage(router);
         self.remote.register(router);
     }
 

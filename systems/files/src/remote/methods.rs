@@ -1,4 +1,4 @@
-//! The calls of a client of the file system. Numbers 160 to 175.
+//! The calls of a client of the file system. Numbers 158 to 175.
 
 use bytes::Bytes;
 use onefold_transport::methods;
@@ -10,10 +10,16 @@ use crate::api::{
     Request, Response, WriteTarget,
 };
 use crate::content::{Content, Extent};
+use crate::image::BucketPlace;
 use crate::sessions::Once;
+use crate::storage::{FilesPage, Redundancy, Storage, StorageInfo};
 
 /// Most bytes of a piece that travels between client and node.
 pub(crate) const TRANSFER_BYTES_MAX: usize = 4 << 20;
+
+/// Most bytes between two checkpoints. One is made where a piece and a stripe end together, which happens within
+/// seven pieces for codes of up to eight data fragments. Else a part of a stripe is written as copies.
+pub(crate) const CHECKPOINT_BYTES_MAX: usize = 7 * TRANSFER_BYTES_MAX;
 
 /// Most extents in one call that reads or keeps them.
 pub(crate) const CALL_EXTENTS_MAX: usize = 8192;
@@ -105,6 +111,10 @@ pub struct WriteAtCall {
 }
 
 methods! {
+    /// How file data is kept, and what it survives.
+    158 pub GetRedundancy "files.redundancy" () => Result<Redundancy, FilesError>, Monitor on Cluster;
+    /// The files of a bucket that cannot be read now, from a place on.
+    159 pub ListUnavailable "files.unavailable" (String, Option<BucketPlace>) => Result<FilesPage, FilesError>, Administer on Cluster;
     /// Everything that carries no file content.
     160 pub Call "files.call" (Request, Once) => Answer, Own on Files;
     /// Starts a file, to become visible by the command of this name; answers the writer's number.
@@ -133,4 +143,8 @@ methods! {
     172 pub ListGroups "files.list_groups" () => Result<Vec<NamespaceGroupInfo>, FilesError>, Administer on Cluster;
     /// Moves a bucket to a group of the namespace, and answers when it is there.
     173 pub MoveBucket "files.move_bucket" (String, GroupId) => Result<(), FilesError>, Administer on Cluster;
+    /// A bucket's storage setting, and what it means now.
+    174 pub GetStorage "files.storage" String => Result<StorageInfo, FilesError>, Read on Files;
+    /// Changes it; the data follows in the background.
+    175 pub SetStorage "files.set_storage" (String, Storage) => Result<StorageInfo, FilesError>, Administer on Cluster;
 }

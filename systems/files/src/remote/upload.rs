@@ -12,8 +12,8 @@ use onefold_transport::{Attempts, CallError, Class, Method, Peers, RemoteCode, T
 use super::client::{RemoteFiles, SMALL, ask_any_release, files_error};
 use super::failover::{PIECE_TIMEOUT, Retries, TRANSFER, is_transient};
 use super::methods::{
-    AbortWriter, Advance, Checkpoint, FinishWriter, OpenWriter, Piece, ResumeCall, ResumeWriter,
-    Resumed, Settle, StorePiece, WritePiece,
+    AbortWriter, Advance, CHECKPOINT_BYTES_MAX, Checkpoint, FinishWriter, OpenWriter, Piece,
+    ResumeCall, ResumeWriter, Resumed, Settle, StorePiece, TRANSFER_BYTES_MAX, WritePiece,
 };
 use super::vouchers::{VOUCHER_BYTES, Wallet};
 use crate::api::{FileInfo, FilesError, FinishOptions, WriteTarget};
@@ -21,8 +21,8 @@ use crate::encryption::FileKey;
 use crate::sessions::Once;
 
 /// Most pieces behind the checkpoint that are kept. Only nodes of older releases, which make no
-/// checkpoints, let more than two gather; a longer file then depends on its node.
-const PENDING_MAX: usize = 4;
+/// checkpoints, let more gather; a longer file then depends on its node.
+const PENDING_MAX: usize = CHECKPOINT_BYTES_MAX / TRANSFER_BYTES_MAX + 2;
 
 pub(super) struct Upload {
     files: RemoteFiles,

@@ -128,7 +128,8 @@ impl Appender {
     ) -> Result<Appended, FilesError> {
         let _timer = Timer::start(&self.0.commands.histograms().appends);
         let tail = self.tail(&request);
-        let mut pieces = PieceWriter::new(self.0.pools.of_bucket(&request.bucket), &self.0.held);
+        let mut pieces =
+            PieceWriter::new(self.0.pools.of_bucket(&request.bucket).await, &self.0.held);
         let (before, on_its_way) = {
             let mut state = tail.lock().await;
             if std::mem::replace(&mut state.is_busy, true) {
@@ -184,7 +185,7 @@ impl Appender {
         if short.len() <= SHORT_EXTENTS_MAX {
             return Ok(());
         }
-        let mut pieces = PieceWriter::new(self.0.pools.of_bucket(bucket), &self.0.held);
+        let mut pieces = PieceWriter::new(self.0.pools.of_bucket(bucket).await, &self.0.held);
         pieces.go_on(None).await?;
         let mut moves = Vec::new();
         for extent in short {

@@ -18,10 +18,10 @@ use onefold_files_core::write;
 pub(crate) use self::append::{Appender, check as check_append};
 pub(crate) use self::pools::Pools;
 pub(crate) use self::writer::LocalWriter;
-use crate::master::Leader;
+use crate::master::ChunkAllocator;
 pub(crate) use appenders::Appenders;
 
-pub(crate) type ChunkPool = write::ChunkPool<Leader>;
+pub(crate) type ChunkPool = write::ChunkPool<ChunkAllocator>;
 pub(crate) type HeldChunks = write::HeldChunks<parking_lot::RawMutex>;
-pub(crate) type PieceWriter = write::PieceWriter<Leader>;
-type OwnedChunk = write::OwnedChunk<Leader>;
+pub(crate) type PieceWriter = write::PieceWriter<ChunkAllocator>;
+type OwnedChunk = write::OwnedChunk<ChunkAllocator>;

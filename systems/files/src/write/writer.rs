@@ -6,13 +6,14 @@ use bytes::{Bytes, BytesMut};
 use futures::future::BoxFuture;
 use onefold_files_core::write::Unconfirmed;
 
-use super::{ChunkPool, HeldChunks, PieceWriter};
+use super::PieceWriter;
 use crate::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PART_BYTES_MAX, PIECE_BYTES_MAX};
 use crate::api::{FileInfo, FileWriter, FilesError, FinishOptions, WriteTarget};
 use crate::commands::Commands;
 use crate::durations::Timer;
 use crate::hasher::{self, Hasher};
 use crate::namespace::{Content, Extent};
+use crate::remote::methods::CHECKPOINT_BYTES_MAX;
 
 /// A file that has grown beyond this gets buffers of a whole piece.
 const SMALL_BYTES_MAX: u64 = 256 << 10;
@@ -28,18 +29,24 @@ pub(crate) struct LocalWriter {
     /// Bytes that do not fill a piece yet.
     buffer: BytesMut,
     pieces: PieceWriter,
+    /// Bytes before the last checkpoint.
+    checkpointed: u64,
 }
 
 impl LocalWriter {
-    pub(crate) fn new(
-        commands: Commands,
-        pool: ChunkPool,
-        held: &HeldChunks,
-        target: WriteTarget,
-    ) -> Self {
+    pub(crate) fn new(commands: Commands, pieces: PieceWriter, target: WriteTarget) -> Self {
         let (hasher, buffer) = (Hasher::new(), BytesMut::new());
-        let pieces = PieceWriter::new(pool, held);
-        Self { commands, target, hasher, skips_md5: false, size: 0, buffer, pieces }
+
+        Self {
+            commands,
+            target,
+            hasher,
+            skips_md5: false,
+            size: 0,
+            buffer,
+            pieces,
+            checkpointed: 0,
+        }
     }
 
     /// Goes on behind the extents that another writer stored and `hasher` has taken in.
@@ -50,17 +57,25 @@ impl LocalWriter {
     ) -> Result<(), Unconfirmed> {
         assert_eq!(self.size, 0, "a writer resumes before it writes");
         self.size = extents.iter().map(|extent| u64::from(extent.length)).sum();
+        self.checkpointed = self.size;
         self.hasher = hasher;
         self.pieces.adopt(extents).await
     }
 
     /// Writes, and answers the MD5 state and the content of all that came *before* these bytes, once
     /// that is on disk. The new bytes are still on their way then, so the disks are not left idle.
-    /// There is no answer if the earlier bytes do not end where a piece does.
+    /// There is no answer if the earlier bytes do not end where a piece and a stripe do.
     pub(crate) async fn write_after_checkpoint(
         &mut self,
         bytes: Bytes,
     ) -> Result<Option<(Bytes, &Content)>, FilesError> {
+        if self.pieces.is_gathering() {
+            if self.size - self.checkpointed < CHECKPOINT_BYTES_MAX as u64 {
+                return self.write(bytes).await.map(|()| None);
+            }
+            Box::pin(self.pieces.flush()).await?;
+        }
+        self.checkpointed = self.size;
         let (size, digest) = (self.size, self.hasher.state().await?);
         self.write(bytes).await?;
         let stored = self.pieces.settle_first(size).await?;

@@ -4,6 +4,7 @@
 
 mod chaos;
 mod cluster;
+mod erasure;
 mod keeping_whole;
 mod lost_chunks;
 mod records;

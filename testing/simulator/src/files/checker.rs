@@ -7,6 +7,7 @@ use bytes::Bytes;
 use onefold_files_core::{
     api::{FilePath, FilesError},
     chunk::{At, DATA_AT, LEASE_MS, Summary},
+    erasure::chunk_of,
     namespace::{ChunkRecord, ChunkState, Command, Extent, Query, Reply},
 };
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
@@ -19,16 +20,16 @@ use super::{
 
 /// What is known of one chunk.
 #[derive(Debug, Default)]
-struct Known {
+pub(super) struct Known {
     /// By offset.
-    acknowledged: BTreeMap<u64, Bytes>,
+    pub(super) acknowledged: BTreeMap<u64, Bytes>,
     /// The end of the last of them.
-    end: u64,
+    pub(super) end: u64,
     /// All its bytes, once it is sealed.
-    sealed: Option<Bytes>,
+    pub(super) sealed: Option<Bytes>,
     /// Nodes whose replicas were harmed on purpose, and whether a read can notice it: headers are read
     /// at the start only, and a part of them means nothing.
-    harmed: BTreeMap<NodeId, bool>,
+    pub(super) harmed: BTreeMap<NodeId, bool>,
     /// Versions that replicas have accepted.
     fenced: BTreeMap<NodeId, ChunkVersion>,
 }
@@ -38,7 +39,8 @@ struct Known {
 pub(super) struct Checker {
     /// The content of each file, by key.
     files: BTreeMap<String, Bytes>,
-    chunks: BTreeMap<ChunkId, Known>,
+    /// By replica or fragment.
+    pub(super) chunks: BTreeMap<ChunkId, Known>,
     pub(super) appends: u64,
     pub(super) bytes: u64,
     pub(super) changes: u64,
@@ -93,6 +95,11 @@ impl World {
 
     /// Whether a replica may be harmed: another one that counts has to stay.
     pub(super) fn may_harm(&self, node: NodeId, chunk: ChunkId) -> bool {
+        if let Some(layout) =
+            self.layout(chunk).filter(|it| it.coding.is_some() || it.chunk != chunk)
+        {
+            return self.may_harm_fragment(&layout, chunk);
+        }
         let Some(record) = self.record(chunk) else { return true };
         let others = self.sound(chunk, &record).into_iter().filter(|other| *other != node);
         let others = others.filter(|other| self.node(*other).disk.files.contains_key(&chunk));
@@ -175,6 +182,7 @@ impl World {
 
     /// A new file is in its place.
     pub(super) fn placed(&mut self, id: NodeId, chunk: ChunkId) {
+        self.fragment_placed(id, chunk);
         if let Some(known) = self.checker.chunks.get_mut(&chunk) {
             known.harmed.remove(&id);
         }
@@ -244,6 +252,9 @@ impl World {
                     format!("{chunk} is left with {:?}", record.replicas)
                 });
             }
+            (Command::Storage(command), Reply::Chunk { chunk, changed: true, .. }) => {
+                self.layout_changed(*chunk, command)
+            }
             (_, Reply::Collected(chunks)) => self.collected(chunks),
             _ => {}
         }
@@ -260,6 +271,10 @@ impl World {
             let (chunk, length) = (extent.chunk, extent.length as usize);
             let part = bytes.slice(at..at + length);
             at += length;
+            if self.layout(chunk).is_some_and(|layout| layout.coding.is_some()) {
+                self.refers_to_coded(extent, &part);
+                continue;
+            }
             let has_it = |node| self.has(node, chunk, extent.offset.into(), &part);
             let is_stored = self.ids().into_iter().any(has_it);
             self.ensure(
@@ -337,7 +352,7 @@ impl World {
             let holders = self.nodes.iter().filter(|node| {
                 let held = node.running.as_ref().map(|running| running.held.chunks());
                 let is_calm = now.saturating_sub(node.disturbed_at) > grace;
-                is_calm && held.is_some_and(|held| held.contains(chunk))
+                is_calm && held.is_some_and(|held| held.contains(&chunk_of(*chunk)))
             });
             let holder = holders.map(|node| node.id).next();
             self.ensure(holder.is_none(), "what a writer needs is not collected", || {

@@ -12,6 +12,7 @@ use onefold_files_core::{
         Answer, At, ChunkError, CopyRequest, DATA_AT, DiskEvent, DiskId, Image, Input, Medium,
         Operation, Output, ReadRequest, Reporter, Request, Summary, WriteRequest, fetch,
     },
+    erasure::BuildRequest,
     host::Host,
 };
 use onefold_types::{ChunkId, NodeId};
@@ -46,22 +47,18 @@ fn image_of(id: NodeId, chunk: ChunkId, file: &mut File) -> Option<Image> {
 }
 
 /// What a start finds on a node's disk.
-pub(super) fn recover(
-    world: &mut World,
-    id: NodeId,
-) -> (BTreeMap<ChunkId, Image>, Vec<(ChunkId, Summary)>) {
+pub(super) fn recover(world: &mut World, id: NodeId) -> BTreeMap<ChunkId, Image> {
     let files = &mut world.node_mut(id).disk.files;
     let images = files.iter_mut().map(|(chunk, file)| (*chunk, image_of(id, *chunk, file)));
     let images: Vec<_> = images.collect();
-    let mut found = Vec::new();
+
     for (chunk, image) in &images {
         let summary = image.as_ref().map_or(Summary::GONE, Image::summary);
-        found.push((*chunk, summary));
+
         world.recovered(id, *chunk, summary);
     }
     world.check_missing(id);
-    let images = images.into_iter().filter_map(|(chunk, image)| Some((chunk, image?)));
-    (images.collect(), found)
+    images.into_iter().filter_map(|(chunk, image)| Some((chunk, image?))).collect()
 }
 
 impl World {
@@ -95,8 +92,8 @@ impl Process {
             for output in running.replicas.step(now_ms, input) {
                 let process = self.clone();
                 match output {
-                    Output::Persist { chunk, operation, .. } => {
-                        let work = process.persist(chunk, operation);
+                    Output::Persist { disk, chunk, operation } => {
+                        let work = process.persist(disk, chunk, operation);
                         world.begin(self.owner(), Box::pin(work));
                     }
                     Output::Forward { to, request, bytes } => {
@@ -109,9 +106,16 @@ impl Process {
                         }
                     }
                     Output::Copy(request) => {
-                        world.begin(self.owner(), Box::pin(process.make_copy(request)));
+                        world.begin(self.owner(), Box::pin(process.make_copy(request, None)));
                     }
-                    Output::Move(_) | Output::Load { .. } => unreachable!("its one disk is read"),
+                    Output::Build(build) => {
+                        let work = process.make_copy(build.copy.clone(), Some(*build));
+                        world.begin(self.owner(), Box::pin(work));
+                    }
+                    Output::Load { disk, chunks } => {
+                        world.begin(self.owner(), Box::pin(process.load(disk, chunks)))
+                    }
+                    Output::Move(_) => unreachable!("no disk is drained"),
                     Output::Reply(waiter, answer) => {
                         if let (Some(append), Ok(Answer::Appended(offset))) =
                             (&waiter.append, &answer)
@@ -162,41 +166,80 @@ impl Process {
         self.step(Input::Forwarded { chunk, offset, node: to, result });
     }
 
-    async fn persist(self, chunk: ChunkId, operation: Operation) {
+    /// Brings a disk into service.
+    pub(super) fn attach(&self, disk: DiskId) {
+        let chunks = self.world().node(self.id).disk.files_on(disk);
+        let free_bytes = self.world().node(self.id).disk.free_bytes();
+        self.step(Input::Disk(disk, DiskEvent::Listed { chunks, free_bytes, is_draining: false }));
+    }
+
+    async fn load(self, disk: DiskId, chunks: Vec<ChunkId>) {
+        let delay = self.world().disk_delay(self.id);
+        self.wait(delay).await;
+        let summary =
+            |chunk| self.with(|it| it.images.get(&chunk).map_or(Summary::GONE, Image::summary));
+        let found = chunks.into_iter().map(|chunk| (chunk, summary(chunk))).collect();
+        self.step(Input::Disk(disk, DiskEvent::Loaded(found)));
+    }
+
+    /// Waits for a disk, which may be replaced meanwhile.
+    async fn wait_for(
+        &self,
+        disk: DiskId,
+        chunk: ChunkId,
+        delay: Micros,
+    ) -> Result<(), ChunkError> {
+        self.wait(delay).await;
+        let is_there = self.world().node(self.id).disk.in_service.contains(&disk);
+        is_there.then_some(()).ok_or(ChunkError::disk_lost(chunk, self.id))
+    }
+
+    async fn persist(self, disk: DiskId, chunk: ChunkId, operation: Operation) {
         let is_append = matches!(operation, Operation::Append { .. });
         let named = if is_append { None } else { Some(format!("{operation:?}")) };
-        let result = self.carry_out(chunk, operation).await;
+        let result = self.carry_out(disk, chunk, operation).await;
         if let Some(operation) = named {
             self.world().explain(|| format!("n{} {operation} {chunk}: {result:?}", self.id));
         }
-        self.step(Input::Persisted { disk: DiskId::FIRST, chunk, result });
+        self.step(Input::Persisted { disk, chunk, result });
     }
 
-    async fn carry_out(&self, chunk: ChunkId, operation: Operation) -> Result<Summary, ChunkError> {
+    async fn carry_out(
+        &self,
+        disk: DiskId,
+        chunk: ChunkId,
+        operation: Operation,
+    ) -> Result<Summary, ChunkError> {
         let id = self.id;
         match operation {
             Operation::Append { .. } | Operation::Fence { .. } => {
-                self.change(chunk, &operation).await
+                self.change(disk, chunk, &operation).await
             }
             Operation::Seal { length, .. } => {
-                let summary = self.change(chunk, &operation).await?;
+                let summary = self.change(disk, chunk, &operation).await?;
                 self.world().open(id, chunk)?.0.cut(DATA_AT + length);
                 Ok(summary)
             }
             Operation::MarkDamaged => {
                 self.world().coverage.hit(Branch::DamageFound);
-                self.change(chunk, &operation).await
+                self.change(disk, chunk, &operation).await
             }
             Operation::Create { .. } | Operation::Install | Operation::Delete => {
                 let delay = self.world().disk_delay(id);
-                self.wait(delay).await;
-                self.change_folder(chunk, &operation)
+                self.wait_for(disk, chunk, delay).await?;
+                self.change_folder(disk, chunk, &operation)
             }
         }
     }
 
-    fn change_folder(&self, chunk: ChunkId, operation: &Operation) -> Result<Summary, ChunkError> {
+    fn change_folder(
+        &self,
+        place: DiskId,
+        chunk: ChunkId,
+        operation: &Operation,
+    ) -> Result<Summary, ChunkError> {
         let mut world = self.world();
+        let is_crowded = world.sabotage == Some(Sabotage::FragmentsOnOneDisk);
         let disk = &mut world.node_mut(self.id).disk;
         let mut file = match operation {
             Operation::Create { .. } if disk.is_full => {
@@ -220,6 +263,7 @@ impl Process {
         let image = image_of(self.id, chunk, &mut file).expect("it was made just now");
         let summary = image.summary();
         disk.place(chunk, file);
+        disk.places.insert(chunk, if is_crowded { disk.in_service[0] } else { place });
         world.placed(self.id, chunk);
         world.running(self).expect("its task goes on").images.insert(chunk, image);
         Ok(summary)
@@ -227,7 +271,12 @@ impl Process {
 
     /// Makes a change durable, if there is anything to change. When that fails the replica is what
     /// it was before.
-    async fn change(&self, chunk: ChunkId, operation: &Operation) -> Result<Summary, ChunkError> {
+    async fn change(
+        &self,
+        disk: DiskId,
+        chunk: ChunkId,
+        operation: &Operation,
+    ) -> Result<Summary, ChunkError> {
         let id = self.id;
         let (change, delay) = {
             let mut world = self.world();
@@ -261,7 +310,7 @@ impl Process {
             }
             (change, delay)
         };
-        self.wait(delay).await;
+        self.wait_for(disk, chunk, delay).await?;
         let mut world = self.world();
         let is_failing = std::mem::take(&mut world.node_mut(id).disk.is_failing);
         if is_failing {
@@ -306,32 +355,66 @@ impl Process {
         result
     }
 
-    async fn make_copy(self, request: CopyRequest) {
-        let (chunk, result) = (request.at.chunk, self.copy_pieces(&request).await);
+    pub(super) async fn serve_checksum(
+        self,
+        chunk: ChunkId,
+        length: u64,
+    ) -> Result<u32, ChunkError> {
+        let result = self
+            .world()
+            .open(self.id, chunk)
+            .and_then(|(file, image)| image.checksum(&Opened(self.id, chunk, file), length));
+        if let Err(ChunkError::Corrupt { .. }) = result {
+            self.step(Input::Damaged(chunk));
+        }
+        result
+    }
+
+    async fn make_copy(self, request: CopyRequest, build: Option<BuildRequest>) {
+        let (chunk, result) = (request.at.chunk, self.copy_pieces(&request, build.as_ref()).await);
         self.step(Input::Copied { chunk, result });
     }
 
-    async fn copy_pieces(&self, request: &CopyRequest) -> Result<(), ChunkError> {
+    async fn copy_pieces(
+        &self,
+        request: &CopyRequest,
+        build: Option<&BuildRequest>,
+    ) -> Result<(), ChunkError> {
         let (At { chunk, version }, id) = (request.at, self.id);
         let mut image = Image::new(version, Opened::CRC32C);
         let mut file = File::new(image.header(chunk, CLUSTER));
+        let sabotage = self.world().sabotage.filter(|_| build.is_some());
         let mut change = |operation| {
             let change = image.plan(&mut Opened(id, chunk, &mut file), &operation)?;
             let change = change.expect("each step changes the copy");
             if !file.write_all(&change.writes, self.world().node(id).disk.is_full) {
                 return Err(ChunkError::NoSpace { chunk, node: id });
             }
-            file.sync();
+            if sabotage != Some(Sabotage::SwitchBeforeSync) {
+                file.sync();
+            }
             image = change.next;
             Ok(())
         };
-        for piece in request.pieces(COPY_PIECE_BYTES) {
-            let pieces = vec![self.fetch(&request.sources, piece).await?];
+        for piece in request.pieces(build.map_or(COPY_PIECE_BYTES, |it| it.cell_bytes as usize)) {
+            let pieces = vec![match build {
+                Some(build) => self.build_piece(build, piece).await?,
+                None => self.fetch(&request.sources, piece).await?,
+            }];
             let delay = self.world().disk_delay(id);
             self.wait(delay).await;
             change(Operation::Append { pieces })?;
         }
         change(Operation::Seal { version, length: request.length })?;
+        if let Some(build) = build.filter(|_| sabotage != Some(Sabotage::WrongDecoding)) {
+            let verified =
+                build.verify(id, image.checksum(&Opened(id, chunk, &mut file), request.length)?);
+            self.world().ensure(
+                verified.is_ok(),
+                "a rebuilt fragment has the checksum on record",
+                || format!("{verified:?}"),
+            );
+        }
         self.world().node_mut(id).disk.copies.insert(chunk, file);
         Ok(())
     }
@@ -368,7 +451,9 @@ pub(super) async fn heartbeats(process: Process) {
     let (mut reporter, mut greeted) = (Reporter::default(), None);
     loop {
         let free_bytes = process.world().node(process.id).disk.free_bytes();
-        process.step(Input::Disk(DiskId::FIRST, DiskEvent::Free(free_bytes)));
+        let disks = process.world().node(process.id).disk.in_service.clone();
+        disks.into_iter().for_each(|it| process.step(Input::Disk(it, DiskEvent::Free(free_bytes))));
+        let disks = process.with(|running| running.replicas.writable_disks());
         let nodes = process.world().nodes.len();
         let mut beat = process.with(|running| {
             if greeted.replace(running.leader) != Some(running.leader) {
@@ -379,7 +464,10 @@ pub(super) async fn heartbeats(process: Process) {
         process.world().spoil_report(&mut beat);
         let (sent, obeyed) = (process.world().now, beat.term);
         let sent_ms = process.world().clock_ms(process.id);
-        let hear = move |leader: Process| async move { leader.master()?.heartbeat(beat).ok() };
+        let hear = move |leader: Process| async move {
+            leader.master()?.set_disks(beat.node, disks);
+            leader.master()?.heartbeat(beat).ok()
+        };
         let heard = process.call_leader(micros(Reporter::TIMEOUT), "beats", hear).await.flatten();
         let is_renewed = heard.is_some_and(|term| term >= obeyed);
         process.world().disturbed(process.id, !is_renewed);

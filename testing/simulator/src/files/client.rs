@@ -88,7 +88,7 @@ impl Process {
 
     /// Pieces behind each other, with pauses that may be longer than garbage is kept.
     async fn write_big(&self, path: FilePath) -> Result<(), FilesError> {
-        let mut writer = self.writer();
+        let mut writer = self.writer().coding(Default::default());
         let (pieces, pause_max) = {
             let world = &mut *self.world();
             let is_slow = world.random.chance(60);
@@ -102,7 +102,11 @@ impl Process {
             }
             let (piece, pause) = {
                 let mut world = self.world();
-                (world.draw_piece(), world.random.within(0..=pause_max))
+                let piece = match !world.plan.settings.is_empty() && world.random.chance(900) {
+                    true => content(world.random.any(), Self::CELL_BYTES.into()),
+                    false => world.draw_piece(),
+                };
+                (piece, world.random.within(0..=pause_max))
             };
             all.extend_from_slice(&piece);
             writer.submit(piece).await?;
@@ -158,8 +162,10 @@ impl Process {
         for extent in extents {
             bytes.extend_from_slice(&self.read_extent(extent, opened_at).await?);
         }
+        let degraded = self.with(|running| running.reader.counts().degraded);
         let mut world = self.world();
         world.checker.reads += 1;
+        world.hit_if(degraded > 0, Branch::ReadDegraded);
         let holds = bytes == expected;
         world.ensure(holds, "a file reads back as it was written", || {
             format!("{path}: {} bytes instead of {}", bytes.len(), expected.len())

@@ -66,6 +66,18 @@ counted! {
     LastReplicaCopied,
     /// A write was refused because all replicas of its chunk were lost.
     LostWriteRefused,
+    /// All holders acknowledged a stripe.
+    StripeWritten,
+    /// A coded chunk was sealed beyond the end of a silent fragment.
+    SealedBeyondFragment,
+    /// A sealed chunk got a code, or another one.
+    Recoded,
+    /// A coded chunk got copies.
+    Decoded,
+    /// A fragment was rebuilt, moved or taken up.
+    FragmentEntered,
+    /// A piece was decoded for a reader.
+    ReadDegraded,
 }
 
 counted! {
@@ -106,6 +118,8 @@ counted! {
     BitFlipped,
     /// Disk wiped.
     DiskWiped,
+    /// One disk of a running node replaced.
+    DiskReplaced,
     /// Process paused.
     Paused,
     /// Leader replaced although it lived.

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crc_fast::{CrcAlgorithm, Digest};
-use onefold_files_core::chunk::{ChunkError, Crc32c, Identity, Medium};
+use onefold_files_core::chunk::{ChunkError, Crc32c, DiskId, Identity, Image, Medium};
 use onefold_types::{ChunkId, ClusterId, NodeId};
 
 use crate::random::Random;
@@ -53,6 +53,13 @@ impl File {
     /// What would be there after a loss of power at any time.
     pub(super) fn durable(&self, at: u64, length: usize) -> Option<&[u8]> {
         self.durable.get(at as usize..)?.get(..length)
+    }
+
+    /// The bytes of data that a start would find after a loss of power.
+    pub(super) fn durable_length(&self, node: NodeId, chunk: ChunkId) -> u64 {
+        let mut left = Self::new(self.durable.clone());
+        let image = Image::open(&mut Opened(node, chunk, &mut left), self.durable.len() as u64);
+        image.map_or(0, |image| image.summary().length)
     }
 
     fn write(&mut self, at: usize, bytes: &[u8]) {
@@ -185,6 +192,10 @@ pub(super) struct Disk {
     pub(super) copies: BTreeMap<ChunkId, File>,
     /// Files whose removal the folder may not know yet.
     removed: BTreeMap<ChunkId, File>,
+    /// The disks in service. They share the faults below, and are replaced one by one.
+    pub(super) in_service: Vec<DiskId>,
+    /// On which of them each file is, or was.
+    pub(super) places: BTreeMap<ChunkId, DiskId>,
     /// Nothing grows until it has room again.
     pub(super) is_full: bool,
     /// The next sync fails.
@@ -236,6 +247,21 @@ impl Disk {
     /// It works from now on.
     pub(super) fn heal(&mut self) {
         (self.is_full, self.is_failing, self.stalled_until) = (false, false, 0);
+    }
+
+    /// The files on one disk.
+    pub(super) fn files_on(&self, disk: DiskId) -> Vec<ChunkId> {
+        self.files.keys().copied().filter(|chunk| self.places[chunk] == disk).collect()
+    }
+
+    /// Puts an empty disk in the place of one, and answers it.
+    pub(super) fn replace(&mut self, disk: DiskId) -> DiskId {
+        self.files.retain(|chunk, _| self.places[chunk] != disk);
+        self.removed.retain(|chunk, _| self.places[chunk] != disk);
+        let new = DiskId(self.in_service.last().expect("it is one of them").0 + 1);
+        self.in_service.retain(|it| *it != disk);
+        self.in_service.push(new);
+        new
     }
 
     /// There is nothing left.

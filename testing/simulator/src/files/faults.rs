@@ -1,6 +1,6 @@
 //! What breaks.
 
-use onefold_files_core::chunk::DATA_AT;
+use onefold_files_core::chunk::{DATA_AT, DiskEvent, Input};
 use onefold_types::{ChunkId, NodeId};
 
 use super::{
@@ -22,6 +22,9 @@ pub(super) fn fault(shared: &Shared) {
     let anyone = world.random.pick(&ids);
     let leader = world.log.leader.filter(|_| world.random.chance(400));
     let victim = leader.unwrap_or(anyone);
+    if world.plan.destruction && !world.plan.settings.is_empty() && world.random.chance(200) {
+        world.schedule(1, None, "a disk is replaced", move |shared| replace_disk(shared, anyone));
+    }
     match world.random.within(0..=99) {
         0..14 => world.reconnect(),
         14..21 => world.split(&ids),
@@ -77,6 +80,25 @@ pub(super) fn fault(shared: &Shared) {
     let interval = world.plan.fault_interval;
     let delay = world.random.within(1..=2 * interval);
     world.schedule(delay, None, "fault", fault);
+}
+
+/// One disk of a running node is lost, if every chunk can spare it, and an empty one takes its place.
+fn replace_disk(shared: &Shared, id: NodeId) {
+    let Some(process) = shared.process(id) else { return };
+    let mut world = shared.lock();
+    let disks = world.node(id).disk.in_service.clone();
+    let disk = world.random.pick(&disks);
+    let chunks = world.node(id).disk.files_on(disk);
+    if !chunks.iter().all(|chunk| world.may_harm(id, *chunk)) {
+        return;
+    }
+    world.faults.hit(FaultKind::DiskReplaced);
+    world.explain(|| format!("{disk:?} of n{id} is replaced"));
+    chunks.into_iter().for_each(|chunk| world.checker.harm(id, chunk, true));
+    let new = world.node_mut(id).disk.replace(disk);
+    drop(world);
+    process.step(Input::Disk(disk, DiskEvent::Lost));
+    process.attach(new);
 }
 
 impl World {
@@ -146,7 +168,10 @@ impl World {
             return;
         }
         let chunk = self.random.pick(&chunks);
-        if !self.may_harm(id, chunk) {
+        // Unnoticed damage in a last stripe that a silent fragment lacks would be one loss too many.
+        let is_open =
+            self.layout(chunk).is_some_and(|it| it.coding.is_some() && it.record.length == 0);
+        if is_open || !self.may_harm(id, chunk) {
             return;
         }
         let Self { nodes, random, .. } = self;
@@ -161,7 +186,7 @@ impl World {
     /// A node comes back with an empty disk, if none of its replicas was the last good one.
     fn wipe(&mut self, id: NodeId) {
         let chunks: Vec<ChunkId> = self.node(id).disk.files.keys().copied().collect();
-        if !chunks.iter().all(|chunk| self.may_harm(id, *chunk)) {
+        if self.plan.disks > 1 || !chunks.iter().all(|chunk| self.may_harm(id, *chunk)) {
             return;
         }
         self.faults.hit(FaultKind::DiskWiped);

@@ -6,9 +6,10 @@ use bytes::Bytes;
 use onefold_files_core::{
     api::FilesError,
     chunk::{Answer, ChunkError, ReadRequest, Request},
+    erasure::FragmentId,
     host::Host,
     master::{Grant, Master},
-    namespace::{Command, Reply},
+    namespace::{Command, Layout, Reply},
     write::Allocator,
 };
 use onefold_table_core::SpaceView;
@@ -29,6 +30,8 @@ const CALL_MAX: Micros = 120 * SECOND;
 impl Host for Process {
     type Lock = parking_lot::RawMutex;
     type Turn = Turn;
+
+    const CELL_BYTES: u32 = 4096;
 
     fn node(&self) -> NodeId {
         self.id
@@ -105,6 +108,14 @@ impl Host for Process {
 
     async fn ask(&self, node: NodeId, request: Request) -> Result<Answer, ChunkError> {
         let sent = request.clone();
+        let is_parity =
+            FragmentId::of_file(request.chunk()).is_some_and(|it| it.index >= it.code.data());
+        if matches!(request, Request::Write(..))
+            && is_parity
+            && self.world().sabotage == Some(Sabotage::AckBeforeParity)
+        {
+            return Ok(Answer::Done);
+        }
         let serve = move |server: Process| server.serve(sent);
         let answer = self.at(node, request.chunk(), request.timeout(), serve).await;
         let mut world = self.world();
@@ -113,6 +124,11 @@ impl Host for Process {
             (Request::Seal(_), Some(Sabotage::StaleReplicaTaken)) => Ok(Answer::Done),
             _ => answer,
         }
+    }
+
+    async fn checksum(&self, node: NodeId, file: ChunkId, length: u64) -> Result<u32, ChunkError> {
+        self.at(node, file, ReadRequest::TIMEOUT, move |server| server.serve_checksum(file, length))
+            .await
     }
 
     async fn read(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {
@@ -130,9 +146,18 @@ impl Allocator for Process {
     }
 
     async fn allocate(&self) -> Result<Grant, FilesError> {
-        let writer = self.id;
-        let allocate =
-            move |leader: Process| async move { Some(leader.master()?.allocate(writer).await) };
+        let (writer, storage) = (self.id, self.world().storage());
+        let allocate = move |leader: Process| async move {
+            Some(leader.master()?.allocate(writer, storage).await)
+        };
+        self.at_leader(LEADER_TIMEOUT, LEADER_TIMEOUT, "allocates", allocate).await?
+    }
+
+    async fn allocate_coded(&self) -> Result<Option<Layout>, FilesError> {
+        let (writer, storage) = (self.id, self.world().storage());
+        let allocate = move |leader: Process| async move {
+            Some(leader.master()?.allocate_coded(writer, storage).await)
+        };
         self.at_leader(LEADER_TIMEOUT, LEADER_TIMEOUT, "allocates", allocate).await?
     }
 

@@ -1,4 +1,4 @@
-//! The write path of files: one to five nodes with their chunkservers, writers and the leader's work.
+//! The write path of files: one to seven nodes with their chunkservers, writers and the leader's work.
 //!
 //! ```text
 //!   clients ──▶ write::PieceWriter, read::ChunkReader ──▶ chunk::Replicas ── chunk::Image ── Disk
@@ -14,10 +14,10 @@
 //! | part | what it may do |
 //! | --- | --- |
 //! | network | lose and delay requests and answers; split, cut off one node, cut one direction, clog |
-//! | disk | lose or tear what was not synced, undo removals, be full, fail a sync and forget it, stall, lose a bit, be wiped |
+//! | disk | lose or tear what was not synced, undo removals, be full, fail a sync and forget it, stall, lose a bit, be wiped, be replaced while the node runs |
 //! | node | be killed, lose power, all at once, be paused, and start again |
 //! | namespace | have two leaders, lose answers, apply commands late and twice |
-//! | clients | write small files into shared chunks and big ones into their own, append records, replace, remove, copy, rename, read slowly |
+//! | clients | write small files into shared chunks and big ones into their own, append records, replace, remove, copy, rename, read slowly; change the bucket's code |
 //!
 //! After every step [`checker`] looks at what was promised. At the end [`recovery`] demands that
 //! everything is whole, and that nothing is left when all files are gone. Then [`drills`] cause
@@ -26,6 +26,7 @@
 mod checker;
 mod chunkserver;
 mod client;
+mod coding;
 mod coverage;
 mod disk;
 mod drills;

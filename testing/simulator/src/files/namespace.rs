@@ -15,7 +15,10 @@ use std::{
 use bytes::Bytes;
 use onefold_files_core::{
     api::FilesError,
-    namespace::{ChunkRecord, Command, Namespace, Query, Reply, check_invariants, decode_answer},
+    erasure::chunk_of,
+    namespace::{
+        ChunkRecord, Command, Layout, Namespace, Query, Reply, check_invariants, decode_answer,
+    },
 };
 use onefold_raft::{Entry, Membership, Payload};
 use onefold_replica_core::{
@@ -164,9 +167,17 @@ impl Log {
 }
 
 impl World {
-    /// What the namespace knows of a chunk.
+    /// All that the namespace knows of the chunk of a replica or fragment.
+    pub(super) fn layout(&self, file: ChunkId) -> Option<Layout> {
+        Query(&self.log.view()).layout(chunk_of(file)).expect("memory does not fail")
+    }
+
+    /// The record of a chunk, as it applies to one of its files: who is to have that, and how long it is.
     pub(super) fn record(&self, chunk: ChunkId) -> Option<ChunkRecord> {
-        Query(&self.log.view()).chunk(chunk).expect("memory does not fail")
+        let layout = self.layout(chunk)?;
+        let replicas =
+            layout.files().into_iter().filter(|it| it.0 == chunk).map(|it| it.1).collect();
+        Some(ChunkRecord { replicas, length: layout.file_bytes(), ..layout.record })
     }
 
     /// A node has applied all that is committed; unless it leads, it lags from now on.

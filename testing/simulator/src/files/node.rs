@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use onefold_files_core::{
-    chunk::{Image, Replicas},
+    chunk::{DiskId, Image, Replicas},
     host::Host,
     master::{Master, MasterConfig},
     read::ChunkReader,
@@ -15,7 +15,7 @@ use onefold_types::{ChunkId, NodeId};
 
 use super::{
     chunkserver::{self, Waiter},
-    client,
+    client, coding,
     coverage::{Branch, FaultKind},
     disk::Disk,
     observer::Seen,
@@ -60,9 +60,10 @@ pub(super) struct Running {
 }
 
 impl Node {
-    pub(super) fn new(id: NodeId, random: &mut Random) -> Self {
+    pub(super) fn new(id: NodeId, disks: u64, random: &mut Random) -> Self {
         let drift_ppm = random.within(0..=2 * DRIFT_PPM_MAX) as i64 - DRIFT_PPM_MAX as i64;
-        let (running, disk) = (None, Disk::default());
+        let (running, mut disk) = (None, Disk::default());
+        disk.in_service = (0..disks).map(DiskId).collect();
         Self {
             id,
             life: 0,
@@ -132,11 +133,12 @@ pub(super) fn start(shared: &Shared, id: NodeId) {
         world.log.leader.take_if(|leader| *leader == id);
         let (life, now) = (world.node(id).life, world.now);
         let process = Process { shared: shared.clone(), id, life };
-        let (images, found) = chunkserver::recover(&mut world, id);
+        let images = chunkserver::recover(&mut world, id);
         let grace = Duration::from_micros(world.plan.grace);
-        let config = MasterConfig { garbage_grace: grace, undelete_grace: grace };
+        let config =
+            MasterConfig { garbage_grace: grace, undelete_grace: grace, fragment_grace: grace / 2 };
         let running = Running {
-            replicas: Replicas::new(id, found),
+            replicas: Replicas::without_disks(id),
             images,
             pool: ChunkPool::new(process.clone()),
             reader: ChunkReader::new(process.clone()),
@@ -152,6 +154,11 @@ pub(super) fn start(shared: &Shared, id: NodeId) {
         world.explain(|| format!("n{id} starts"));
         process
     };
+    let disks = process.world().node(id).disk.in_service.clone();
+    disks.into_iter().for_each(|disk| process.attach(disk));
+    if !process.world().plan.settings.is_empty() {
+        process.spawn(coding::change_settings(process.clone()));
+    }
     process.spawn(chunkserver::heartbeats(process.clone()));
     process.spawn(chunkserver::touches(process.clone()));
     process.spawn(process.with(|running| running.master.clone()).run());

@@ -29,7 +29,7 @@ impl World {
         &mut self.running(process).expect("its task goes on").seen
     }
 
-    fn hit_if(&mut self, is_so: bool, branch: Branch) {
+    pub(super) fn hit_if(&mut self, is_so: bool, branch: Branch) {
         if is_so {
             self.coverage.hit(branch);
         }
@@ -57,6 +57,7 @@ impl World {
                 let fenced = self.seen(process).fenced.entry((chunk, fence.at.version));
                 fenced.or_default().insert(node, report.length);
             }
+            (Request::Write(write, bytes), Ok(_)) => self.cell_written(write, bytes),
             (Request::Copy(_), Ok(_)) => {
                 self.coverage.hit(Branch::ReplicaCopied);
                 let counts = self.record(chunk).is_some_and(|it| it.replicas.contains(&node));

@@ -1,5 +1,7 @@
 //! How a seed's world is: drawn once, at its beginning.
 
+use onefold_files_core::api::storage::{Code, Storage};
+
 use super::world::{MILLISECOND, Micros, SECOND};
 use crate::random::Random;
 
@@ -35,6 +37,10 @@ pub(super) struct Plan {
     pub(super) grace: Micros,
     /// Disks are wiped, bits flip.
     pub(super) destruction: bool,
+    /// Disks of each node.
+    pub(super) disks: u64,
+    /// What the bucket is set to, now this and now that; nothing if it keeps its copies.
+    pub(super) settings: Vec<Storage>,
 }
 
 impl Plan {
@@ -61,6 +67,26 @@ impl Plan {
             reads: random.within(100..=600),
             grace: SECOND * random.within(20..=60),
             destruction: random.chance(600),
+            disks: 1,
+            settings: Vec::new(),
+        }
+    }
+
+    /// The same world with erasure codes. Its chunks stay small, since each cell of them is an event.
+    pub(super) fn with_codes(self, random: &mut Random) -> Self {
+        let (nodes, disks): (u64, u64) =
+            random.pick(&[(1, 4), (3, 1), (3, 2), (3, 3), (4, 1), (4, 2), (5, 1), (6, 1), (7, 2)]);
+        let codes = [(2, 1), (3, 1), (2, 2), (3, 2), (4, 2), (4, 3)].map(|(k, m)| Code::new(k, m));
+        let places =
+            |code: &Code| if nodes == 1 { disks } else { nodes * disks.min(code.parity() as u64) };
+        let codes = codes.into_iter().flatten().filter(|it| it.width() as u64 <= places(it));
+        Self {
+            nodes,
+            disks,
+            settings: codes.map(Storage::Code).chain([Storage::Copies, Storage::Auto]).collect(),
+            think_time: self.think_time.max(500 * MILLISECOND),
+            piece_bytes_max: self.piece_bytes_max.min(10_000),
+            ..self
         }
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use onefold_files_core::{
     api::FilePath,
+    erasure::chunk_of,
     host::Host,
     namespace::{ChunkRecord, ChunkState, Content, Extent, Query},
     read::request,
@@ -32,14 +33,14 @@ const LOOK: Micros = 5 * SECOND;
 const AUDIT: Micros = 5 * SECOND;
 
 impl World {
-    /// All chunks and what the namespace knows of them.
+    /// All chunks that have replicas and all fragments, and what the namespace knows of them.
     fn records(&self) -> Vec<(ChunkId, ChunkRecord)> {
         let view = self.log.view();
         let view = Query(&view);
         let on = |id: NodeId| view.chunks_on(id, None, usize::MAX).expect("memory does not fail");
         let chunks: BTreeSet<ChunkId> = self.ids().into_iter().flat_map(on).collect();
-        let record = |chunk| view.chunk(chunk).expect("memory does not fail");
-        chunks.into_iter().filter_map(|chunk| Some((chunk, record(chunk)?))).collect()
+
+        chunks.into_iter().filter_map(|chunk| Some((chunk, self.record(chunk)?))).collect()
     }
 
     fn contents(&self) -> Vec<(String, Content)> {
@@ -50,7 +51,10 @@ impl World {
 
     /// References and totals add up, and the files are those that there should be.
     fn audit(&mut self) {
-        let (files, records) = (self.contents(), self.records());
+        let chunks =
+            BTreeSet::from_iter(self.records().into_iter().map(|(file, _)| chunk_of(file)));
+        let records = chunks.into_iter().filter_map(|it| Some((it, self.layout(it)?.record)));
+        let (files, records) = (self.contents(), Vec::from_iter(records));
         let view = self.log.view();
         let counters = Query(&view).counters().expect("memory does not fail");
         let totals = (counters.chunks, counters.live_bytes, counters.garbage_bytes);
@@ -93,9 +97,13 @@ impl World {
             .collect();
         let records = self.records();
         for (chunk, record) in &records {
-            if record.state == ChunkState::Open && writing.contains(chunk) {
+            if record.state == ChunkState::Open && writing.contains(&chunk_of(*chunk)) {
                 continue;
             }
+            if let Some(problem) = self.wrong_code(*chunk) {
+                return Some(problem);
+            }
+            let wanted = if *chunk == chunk_of(*chunk) { wanted } else { 1 };
             if record.state != ChunkState::Sealed || record.replicas.len() != wanted {
                 return Some(format!("{chunk}: {record:?}"));
             }
@@ -180,6 +188,17 @@ impl Run {
                 }
             }
         }
+        let keys = Vec::from_iter(reader.world().checker.files().keys().cloned());
+        for key in keys {
+            let reader = reader.clone();
+            reader.clone().spawn(async move {
+                let read =
+                    reader.read_file(FilePath::new(BUCKET, &key).expect("it is a file's")).await;
+                reader
+                    .world()
+                    .ensure(read.is_ok(), "every file can be read", || format!("{key}: {read:?}"));
+            });
+        }
         let mut sealed = self.shared.lock().records();
         sealed.retain(|(_, record)| record.state == ChunkState::Sealed);
         let read = sealed.iter().map(|(chunk, _)| *chunk).collect();
@@ -263,7 +282,8 @@ async fn read_again(
     let (is_harmed, chunk) = (world.checker.is_harmed(node, extent.chunk), extent.chunk);
     let holds = match &read {
         Ok(bytes) => bytes == expected,
-        Err(_) => is_harmed,
+        // Or the chunk has been coded since.
+        Err(_) => is_harmed || world.layout(chunk).is_some_and(|it| it.coding.is_some()),
     };
     world.checker.reads += 1;
     world.ensure(holds, "every replica gives what was written", || {

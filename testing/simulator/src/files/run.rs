@@ -52,7 +52,9 @@ fn run_unguarded(
     recovery::begin(&run.shared);
     run.until(duration)?;
     run.recover()?;
-    run.drill()?;
+    if run.shared.lock().plan.settings.is_empty() {
+        run.drill()?;
+    }
     let world = run.shared.lock();
     Ok(Report {
         seed,

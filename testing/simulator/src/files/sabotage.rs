@@ -36,6 +36,14 @@ crate::counted::listed! {
         ReadUnverified,
         /// Commands go into the log without their session.
         NoDedupe,
+        /// A chunk gives up its copies while its fragments are only in the cache.
+        SwitchBeforeSync,
+        /// A node puts two fragments of a chunk on one disk.
+        FragmentsOnOneDisk,
+        /// A fragment is rebuilt wrongly, gets valid checksums, and is not compared with its record.
+        WrongDecoding,
+        /// A stripe is acknowledged without its parity.
+        AckBeforeParity,
     }
 }
 

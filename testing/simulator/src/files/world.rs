@@ -102,8 +102,10 @@ impl World {
     pub(super) fn new(seed: u64, sabotage: Option<Sabotage>, trace: Trace) -> Self {
         let mut random = Random::new(seed);
         let plan = Plan::draw(&mut random);
+        let plan = if seed % 2 == 1 { plan.with_codes(&mut random) } else { plan };
         trace.show(|| format!("{plan:#?}"));
-        let nodes = (1..=plan.nodes).map(|id| Node::new(NodeId(id), &mut random)).collect();
+        let nodes =
+            (1..=plan.nodes).map(|id| Node::new(NodeId(id), plan.disks, &mut random)).collect();
         Self {
             plan,
             sabotage,

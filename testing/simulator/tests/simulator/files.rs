@@ -33,6 +33,12 @@ fn fixed_seeds_hold_and_look_everywhere_that_matters() {
         Branch::ReadElsewhere,
         Branch::LastReplicaCopied,
         Branch::LostWriteRefused,
+        Branch::StripeWritten,
+        Branch::SealedBeyondFragment,
+        Branch::Recoded,
+        Branch::Decoded,
+        Branch::FragmentEntered,
+        Branch::ReadDegraded,
     ];
     seeds::reach(&files::SIMULATION, 0..60, &expected, |run, it| run.totals.coverage.count(it));
 }

@@ -16,6 +16,7 @@ use async_trait::async_trait;
 use onefold_admin::Mode;
 use onefold_checker::history::Nanos;
 use onefold_files::FilesError;
+use onefold_files::storage::Storage;
 use onefold_local::retry_for;
 use onefold_worker::{boxed, spawn};
 use rand::rngs::SmallRng;
@@ -77,12 +78,14 @@ async fn create_bucket(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {
     retry_for(TIMEOUT, create).await
 }
 
-/// Moves a bucket to another group of the namespace at some moment of a round, if there is one that takes it. Faults
-/// may make that fail; the bucket's clients must not be able to tell either way.
-fn move_bucket_soon(run: &Run, bucket: &'static str) {
+/// At some moment of a round, gives a bucket copies or a code, and moves it to another group of the namespace if there
+/// is one that takes it. Faults may make that fail; the bucket's clients must not be able to tell either way.
+fn change_bucket_soon(run: &Run, bucket: &'static str) {
     let client = run.cluster.client.clone();
     spawn(async move {
         tokio::time::sleep(Duration::from_millis(rand::random_range(0..MOVE_DELAY_MS_MAX))).await;
+        let storage = if rand::random_ratio(1, 5) { Storage::Copies } else { Storage::Auto };
+        let _ = client.set_storage(bucket, storage).await;
         let Ok(Ok(groups)) = client.namespace_groups().await else { return };
         let _ = client.move_bucket(bucket, groups[rand::random_range(0..groups.len())].group).await;
     });

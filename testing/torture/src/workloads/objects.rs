@@ -26,7 +26,7 @@ use tokio::time::Instant;
 
 use super::probe::at_each;
 use super::s3_client::{BUCKET, Refused, S3Client};
-use super::{Caller, Callers, System, Workload, create_bucket, move_bucket_soon, payload};
+use super::{Caller, Callers, System, Workload, change_bucket_soon, create_bucket, payload};
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::findings::Findings;
 use crate::run::{Round, Run};
@@ -99,7 +99,7 @@ impl Workload for Objects {
     }
 
     fn start(&mut self, run: &Run, round: Round) {
-        move_bucket_soon(run, BUCKET);
+        change_bucket_soon(run, BUCKET);
         for in_parts in [false; CLIENTS].into_iter().chain([true]) {
             self.callers.spawn(run, round, |caller| client(caller, round.number, in_parts));
         }

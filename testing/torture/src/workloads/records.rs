@@ -16,7 +16,7 @@ use rand::RngExt;
 use tokio::time::{Instant, timeout};
 
 use super::probe::at_each;
-use super::{Caller, Callers, System, Workload, create_bucket, move_bucket_soon, payload};
+use super::{Caller, Callers, System, Workload, change_bucket_soon, create_bucket, payload};
 use crate::cluster::{Node, TIMEOUT};
 use crate::findings::Findings;
 use crate::run::{Round, Run};
@@ -67,7 +67,7 @@ impl Workload for Records {
     }
 
     fn start(&mut self, run: &Run, round: Round) {
-        move_bucket_soon(run, BUCKET);
+        change_bucket_soon(run, BUCKET);
         for _ in 0..CLIENTS {
             self.callers.spawn(run, round, |caller| client(caller, key(round)));
         }

@@ -9,7 +9,7 @@ use crate::chunk::{
 };
 
 const GIB: u64 = 1 << 30;
-const STRIPE: u64 = 1 << 63 | 5 << 8;
+const STRIPE: u64 = 0x8000_0000_0005_3200;
 const ORDER: Order = Order { term: 0, number: 1 };
 const SEALED: Summary =
     Summary { version: ChunkVersion(2), length: 100, sealed: true, damaged: false };

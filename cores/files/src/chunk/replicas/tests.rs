@@ -47,6 +47,7 @@ impl Node {
                 format!("forward {} to {to:?}", request.offset)
             }
             Output::Copy(request) => format!("copy {}", request.length),
+            Output::Build(request) => format!("build {}", request.copy.length),
             Output::Move(_) | Output::Load { .. } => unreachable!("its one disk is read"),
             Output::Reply(to, Ok(answer)) => format!("{to} {answer:?}"),
             Output::Reply(to, Err(error)) => format!("{to} fails: {error}"),

@@ -14,6 +14,7 @@ use super::super::command::Command;
 use super::super::keys;
 use super::super::records::encode;
 use super::super::state::{Applied, Change};
+use super::super::storage::StorageCommand;
 use super::routes::is_elsewhere;
 use super::{Declined, GroupCommand, GroupState, IntentKind, ROOT};
 use crate::api::FilePath;
@@ -219,7 +220,9 @@ impl Command {
                 to.chain([write(path)]).collect()
             }
             Self::Exchange(path) => vec![write(path)],
-            Self::SetSetting { bucket, .. } | Self::SetQuota { bucket, .. } => {
+            Self::SetSetting { bucket, .. }
+            | Self::SetQuota { bucket, .. }
+            | Self::Storage(StorageCommand::Set { bucket, .. }) => {
                 vec![Access::settings(bucket).write()]
             }
             Self::SetVersioning { bucket, .. } => {
@@ -248,6 +251,7 @@ impl Command {
             | Self::Relocate { .. }
             | Self::Settle
             | Self::Decision { .. }
+            | Self::Storage(_)
             | Self::Group(_) => Vec::new(),
         }
     }

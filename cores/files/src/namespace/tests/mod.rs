@@ -6,6 +6,7 @@ mod imported;
 mod load;
 mod model;
 mod steps;
+mod storage;
 
 use alloc::collections::BTreeMap;
 

@@ -69,7 +69,16 @@ impl Cluster {
             }
         })
         .await;
+        cluster.set_storage("copies").await;
         cluster
+    }
+
+    pub(crate) async fn set_storage(&self, setting: &str) {
+        let (files, storage) = (self.files(1), setting.parse().expect("a setting"));
+        eventually("the bucket takes the setting", || async {
+            files.set_storage(BUCKET.to_owned(), storage).await.ok()
+        })
+        .await;
     }
 
     async fn run(
@@ -98,6 +107,7 @@ impl Cluster {
         config.garbage_grace = self.garbage_grace;
         config.undelete_grace = self.garbage_grace;
         config.compact_bytes_min = 0;
+        config.fragment_grace = Duration::ZERO;
         let files = match FilesNode::start(config, group.clone(), peers).await {
             Ok(files) => files,
             Err(error) => {

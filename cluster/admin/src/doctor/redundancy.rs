@@ -1,0 +1,28 @@
+//! Whether coded data has the protection that its buckets ask for.
+
+use super::{Check, Finding, Severity};
+use crate::StatusDetails;
+
+/// Codes that do not fit the cluster, and coded data without a margin.
+pub fn judge_redundancy(details: &StatusDetails) -> Vec<Finding> {
+    let Some(redundancy) = &details.redundancy else { return Vec::new() };
+    let warning = |problem: &str, remedy: &str| {
+        Finding::new(Severity::Warning, Check::Replicas, problem.to_owned(), remedy)
+    };
+    let too_wide = redundancy
+        .problems
+        .iter()
+        .map(|it| warning("new data of a bucket is not coded as it asks", it));
+    let mut found = Vec::from_iter(too_wide);
+    let is_short = redundancy.tolerance.is_some_and(|it| it.disks == 0);
+    if is_short
+        && details.workers.len() > 1
+        && redundancy.classes.iter().any(|it| it.code.is_some())
+    {
+        found.push(warning(
+            "some file data does not survive the loss of one more disk",
+            "bring back or replace what is missing, and stop no other node until then",
+        ));
+    }
+    found
+}

@@ -1,0 +1,26 @@
+//! `onefold_files_*` on erasure codes, and on what file data survives.
+
+use std::collections::BTreeMap;
+
+use onefold_files::storage::{Redundancy, Storage, Tolerance};
+use onefold_metrics::Scope;
+
+pub(super) fn collect(scope: &mut Scope, redundancy: Option<&Redundancy>, degraded_reads: u64) {
+    let mut scope = scope.prefixed("files");
+    let help = "Pieces that were decoded, since their own fragment was missing or slow.";
+    scope.table(&[("reads_degraded_total", help, degraded_reads)]);
+    let Some(redundancy) = redundancy else { return };
+    let help = "On the leader of the files: data that waits for another code.";
+    scope.table(&[("recode_bytes", help, redundancy.bytes_to_recode())]);
+    let mut stored = BTreeMap::<Storage, u64>::new();
+    redundancy.classes.iter().for_each(|it| *stored.entry(it.code.into()).or_default() += it.bytes);
+    for (code, bytes) in stored {
+        let help = "On the leader of the files: data in sealed chunks, by how it is stored.";
+        scope.labelled(&[("code", &code.to_string())]).table(&[("sealed_bytes", help, bytes)]);
+    }
+    let Some(Tolerance { disks, nodes, racks, zones }) = redundancy.tolerance else { return };
+    for (domain, count) in [("disk", disks), ("node", nodes), ("rack", racks), ("zone", zones)] {
+        let help = "On the leader of the files: how many may still fail before a chunk is lost.";
+        scope.labelled(&[("domain", &domain)]).table(&[("failures_tolerated", help, count.into())]);
+    }
+}

@@ -1,0 +1,54 @@
+//! The ids under which chunkservers know fragments.
+
+use core::ops::RangeInclusive;
+
+use onefold_types::ChunkId;
+
+use crate::api::storage::Code;
+
+/// Set in the id of every fragment, and of no chunk.
+const FRAGMENT: u64 = 1 << 63;
+
+/// One fragment of a chunk under one code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FragmentId {
+    /// The chunk.
+    pub chunk: ChunkId,
+    /// The code.
+    pub code: Code,
+    /// Data fragments come first, from 0.
+    pub index: usize,
+}
+
+impl FragmentId {
+    /// The last chunk whose number fits into the id of a fragment.
+    pub const CHUNK_MAX: ChunkId = ChunkId((FRAGMENT >> 16) - 1);
+
+    /// The ids of all fragments come after this one.
+    pub const BEFORE_ALL: ChunkId = ChunkId(FRAGMENT);
+
+    /// The id of its file.
+    pub fn file(self) -> ChunkId {
+        assert!(self.chunk <= Self::CHUNK_MAX && self.index < self.code.width(), "{self:?}");
+        let low = (self.code.data() - 1) << 12 | self.code.parity() << 8 | self.index;
+        ChunkId(FRAGMENT | self.chunk.0 << 16 | low as u64)
+    }
+
+    /// The fragment that a file holds; none for a replica.
+    pub fn of_file(file: ChunkId) -> Option<Self> {
+        let [index, code, ..] = file.0.checked_sub(FRAGMENT)?.to_le_bytes();
+        let (code, index) = (Code::new((code >> 4) + 1, code & 0xf)?, index.into());
+        let chunk = ChunkId((file.0 - FRAGMENT) >> 16);
+        (index < code.width()).then_some(Self { chunk, code, index })
+    }
+
+    /// The files of all fragments of its chunk under its code.
+    pub fn siblings(self) -> RangeInclusive<ChunkId> {
+        Self { index: 0, ..self }.file()..=Self { index: self.code.width() - 1, ..self }.file()
+    }
+}
+
+/// The chunk of which a file is a replica or a fragment.
+pub fn chunk_of(file: ChunkId) -> ChunkId {
+    FragmentId::of_file(file).map_or(file, |fragment| fragment.chunk)
+}

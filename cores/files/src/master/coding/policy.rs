@@ -1,0 +1,186 @@
+//! Which code a setting means in this cluster, and where its fragments go.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use onefold_types::limits::CHUNK_REPLICAS;
+use onefold_types::{Distance, Locations, NodeId};
+
+use crate::api::storage::{Code, Storage, StorageInfo, Tolerance};
+use crate::master::plan::Nodes;
+use crate::namespace::Class;
+
+/// The codes of `auto`, the widest first, each with the nodes from which on it is used.
+const AUTO: [(usize, u8, u8); 5] = [(12, 8, 3), (9, 6, 3), (6, 4, 2), (5, 3, 2), (4, 2, 2)];
+
+/// What files on these nodes survive, if so many of them are needed. Those of one node are on different disks.
+pub(in crate::master) fn tolerance(
+    holders: &[NodeId],
+    needed: usize,
+    locations: &Locations,
+) -> Tolerance {
+    let spare = holders.len().saturating_sub(needed);
+    let survived = |within: Distance| {
+        let mut sizes = vec![0; holders.len()];
+        for node in holders {
+            let first = holders.iter().position(|it| locations.distance(*it, *node) <= within);
+            sizes[first.expect("a node is near itself")] += 1;
+        }
+        sizes.sort_unstable();
+        let mut lost = 0;
+        let is_survived = |size: &usize| {
+            lost += size;
+            lost <= spare
+        };
+        sizes.into_iter().rev().take_while(is_survived).count() as u32
+    };
+    Tolerance {
+        disks: spare as u32,
+        nodes: survived(Distance::Same),
+        racks: survived(Distance::Rack),
+        zones: survived(Distance::Zone),
+    }
+}
+
+/// How many fragments of a chunk are on a node, in its zone and in its rack. Less is better.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Crowding {
+    node: u32,
+    zone: u32,
+    rack: u32,
+}
+
+impl Crowding {
+    fn with(self, distance: Distance) -> Self {
+        Self {
+            node: self.node + u32::from(distance == Distance::Same),
+            zone: self.zone + u32::from(distance <= Distance::Zone),
+            rack: self.rack + u32::from(distance <= Distance::Rack),
+        }
+    }
+}
+
+impl Nodes {
+    pub(super) fn crowding(&self, node: NodeId, holders: &[NodeId]) -> Crowding {
+        let distances = holders.iter().map(|other| self.locations.distance(node, *other));
+        distances.fold(Crowding::default(), Crowding::with)
+    }
+
+    /// The members that do not leave, and answer or are expected back.
+    fn expected(&self) -> Vec<NodeId> {
+        let all = self.members.union(&self.alive).copied();
+        all.filter(|node| self.stays(*node) || self.may_return(*node)).collect()
+    }
+
+    /// A node has a disk for each of its fragments, and no more of them than may be lost, unless it is the only one.
+    fn fragments_max(&self, node: NodeId, code: Code) -> u32 {
+        let disks = self.disks.get(&node).copied().unwrap_or(1);
+        let is_alone = disks > 1 && self.members.difference(&self.leaving).nth(1).is_none();
+        if is_alone { disks } else { disks.min(code.parity() as u32) }
+    }
+
+    /// How many fragments of a chunk the nodes that answer can hold.
+    pub(in crate::master) fn places(&self, code: Code) -> usize {
+        let places = self.staying().take(code.width()).map(|it| self.fragments_max(it, code));
+        code.width().min(places.sum::<u32>() as usize)
+    }
+
+    /// Holders for the fragments that `holders` lack, each the least crowded candidate, and the first among equals.
+    pub(super) fn complete(
+        &self,
+        code: Code,
+        mut holders: Vec<NodeId>,
+        candidates: &[NodeId],
+    ) -> Option<Vec<NodeId>> {
+        let rate = |&node| (self.crowding(node, &holders), self.fragments_max(node, code), node);
+        let mut rated = Vec::from_iter(candidates.iter().map(rate));
+        while holders.len() < code.width() {
+            let with_room = rated.iter().filter(|(crowding, most, _)| crowding.node < *most);
+            let &(.., next) = with_room.min_by_key(|(crowding, ..)| *crowding)?;
+            for (crowding, _, node) in &mut rated {
+                *crowding = crowding.with(self.locations.distance(*node, next));
+            }
+            holders.push(next);
+        }
+        Some(holders)
+    }
+
+    /// The best nodes among the candidates for fragments or else for copies, and what those survive.
+    fn choose(
+        &self,
+        code: Option<Code>,
+        candidates: &[NodeId],
+    ) -> Option<(Vec<NodeId>, Tolerance)> {
+        let holders = match code {
+            Some(code) => self.complete(code, Vec::new(), candidates)?,
+            None => self.locations.choose(&[], candidates, CHUNK_REPLICAS),
+        };
+        let tolerance = tolerance(&holders, code.map_or(1, Code::data), &self.locations);
+        (!holders.is_empty()).then_some((holders, tolerance))
+    }
+
+    /// What a code survives when all nodes are there; nothing if it is too wide for them.
+    fn promise(&self, code: Option<Code>) -> Option<Tolerance> {
+        self.choose(code, &self.expected()).map(|(_, tolerance)| tolerance)
+    }
+
+    /// The nodes for all files of a chunk, unless the candidates cannot keep the code's promise now.
+    pub(in crate::master) fn place(
+        &self,
+        code: Option<Code>,
+        candidates: &[NodeId],
+    ) -> Option<Vec<NodeId>> {
+        let (holders, tolerance) = self.choose(code, candidates)?;
+        tolerance.covers(self.promise(code)?).then_some(holders)
+    }
+
+    /// The widest code with a node for each fragment that survives a rack and a zone where copies do. A chunk keeps
+    /// a wider one that still fits, or one lost node of twelve would have everything recoded.
+    fn auto(&self, current: Option<Code>) -> Option<Code> {
+        let (nodes, copies) = (self.expected().len(), self.promise(None)?);
+        let least = Tolerance { racks: copies.racks.min(1), zones: copies.zones.min(1), ..copies };
+        AUTO.into_iter().find_map(|(from, data, parity)| {
+            let code = Code::new(data, parity)?;
+            let needed = if current == Some(code) { code.width() } else { from };
+            (nodes >= needed && self.promise(Some(code))?.covers(least)).then_some(code)
+        })
+    }
+
+    /// The code that chunks of a class are to have. Where the one asked for is too wide they stay as they are,
+    /// unless that would keep a node from leaving.
+    pub(in crate::master) fn target(
+        &self,
+        (storage, current): Class,
+        is_evacuating: bool,
+    ) -> Option<Code> {
+        match storage {
+            Storage::Copies => None,
+            Storage::Auto => self.auto(current),
+            Storage::Code(code) if self.promise(Some(code)).is_some() => Some(code),
+            Storage::Code(_) if is_evacuating && self.promise(current).is_none() => self.auto(None),
+            Storage::Code(_) => current,
+        }
+    }
+
+    /// What a setting means for new data.
+    pub(in crate::master) fn describe(&self, storage: Storage) -> StorageInfo {
+        let code = self.target((storage, None), false);
+        let problem = match storage {
+            Storage::Code(asked) if code.is_none() => Some(self.too_wide(asked)),
+            _ => None,
+        };
+        StorageInfo { storage, code, tolerance: self.promise(code).unwrap_or_default(), problem }
+    }
+
+    fn too_wide(&self, code: Code) -> String {
+        let places: u32 = self.expected().iter().map(|node| self.fragments_max(*node, code)).sum();
+        format!(
+            "the code {code} needs {} disks, of which one node among several may have {}, and \
+             the cluster has {places} such disks; add nodes or disks, or choose auto or a narrower code",
+            code.width(),
+            code.parity()
+        )
+    }
+}

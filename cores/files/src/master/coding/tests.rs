@@ -1,0 +1,95 @@
+use std::sync::Arc;
+
+use onefold_types::{ChunkId, Locations, NodeId};
+
+use super::plan;
+use crate::api::storage::{Code, Storage, Tolerance};
+use crate::erasure::CELL_BYTES;
+use crate::master::plan::Nodes;
+use crate::master::queue::Need;
+use crate::master::tests::sealed;
+use crate::namespace::{Coding, Layout};
+
+fn ids(count: u64) -> Vec<NodeId> {
+    (1..=count).map(NodeId).collect()
+}
+
+fn cluster(size: u64, disks: u32) -> Nodes {
+    let disks = ids(size).into_iter().map(|node| (node, disks)).collect();
+    let all = || ids(size).into_iter().collect();
+    Nodes { alive: all(), members: all(), disks, ..Nodes::default() }
+}
+
+fn at(places: &str) -> Nodes {
+    let places = Vec::from_iter(places.split(' '));
+    Nodes { locations: Arc::new(Locations::of(&places)), ..cluster(places.len() as u64, 1) }
+}
+
+fn meaning(nodes: &Nodes, setting: &str) -> String {
+    Storage::from(nodes.describe(setting.parse().unwrap()).code).to_string()
+}
+
+fn four_and_two(holders: &[NodeId]) -> Layout {
+    let coding = Some(Coding::new(Code::new(4, 2).unwrap(), CELL_BYTES, holders));
+    Layout { coding, ..Layout::of_copies(ChunkId(1), sealed(holders)) }
+}
+
+#[test]
+fn auto_follows_the_size_of_the_cluster_and_survives_two_nodes() {
+    let codes = [1, 3, 4, 5, 6, 8, 9, 11, 12, 500].map(|it| meaning(&cluster(it, 12), "auto"));
+    assert_eq!(codes.join(" "), "copies copies 2+2 3+2 4+2 4+2 6+3 6+3 8+3 8+3");
+    assert!((3..20).all(|it| cluster(it, 4).describe(Storage::Auto).tolerance.nodes >= 2));
+    let wide = (Storage::Auto, Code::new(8, 3));
+    assert_eq!([11, 10].map(|it| cluster(it, 1).target(wide, false)), [wide.1, Code::new(6, 3)]);
+}
+
+#[test]
+fn auto_survives_a_zone_and_a_rack_where_copies_do() {
+    assert_eq!(meaning(&at("a a a a b b b b c c c c"), "auto"), "6+3");
+    assert_eq!(meaning(&at("a a a a b b b b"), "auto"), "2+2");
+    assert_eq!(meaning(&at("a/1 a/1 a/1 a/1 a/1 a/2"), "auto"), "copies");
+}
+
+#[test]
+fn a_node_takes_several_fragments_only_on_several_disks() {
+    let info = |nodes, disks| cluster(nodes, disks).describe("4+2".parse().unwrap());
+    assert_eq!(info(3, 2).tolerance, Tolerance { disks: 2, nodes: 1, racks: 0, zones: 0 });
+    assert_eq!(info(1, 6).tolerance, Tolerance { disks: 2, ..Tolerance::default() });
+    assert!(info(3, 1).problem.is_some() && info(2, 12).problem.is_some());
+    assert_eq!(cluster(6, 2).place(Code::new(4, 2), &ids(5)), None);
+}
+
+#[test]
+fn a_code_that_no_longer_fits_is_given_up_only_for_a_leaving_node() {
+    let class = ("4+2".parse().unwrap(), Code::new(4, 2));
+    assert_eq!([false, true].map(|it| cluster(5, 1).target(class, it)), [class.1, Code::new(3, 2)]);
+}
+
+#[test]
+fn repair_waits_out_a_reboot_while_there_is_a_margin() {
+    let (layout, mut nodes) = (four_and_two(&ids(6)), cluster(8, 1));
+    let coded = layout.coded().unwrap();
+    nodes.recent = [NodeId(1), NodeId(2)].into();
+    nodes.alive.remove(&NodeId(2));
+    assert_eq!(plan::missing(coded, &nodes), None);
+    let later = Nodes { recent: [].into(), ..nodes.clone() };
+    assert_eq!(plan::missing(coded, &later), Some((Need::Repair(2), vec![1])));
+    nodes.alive.remove(&NodeId(1));
+    assert_eq!(plan::missing(coded, &nodes), Some((Need::Repair(1), vec![0, 1])));
+    assert_eq!(plan::repair(coded, &nodes, &ids(8)[2..], false).unwrap().target, NodeId(7));
+    nodes.alive.remove(&NodeId(3));
+    assert_eq!(plan::repair(coded, &nodes, &ids(8)[3..], false), None);
+}
+
+#[test]
+fn fragments_move_apart_and_then_stay() {
+    let (nodes, mut holders) = (at("a a a a a a b b c c"), [1, 1, 2, 2, 3, 3].map(NodeId));
+    for _ in 0..6 {
+        if let Some(it) = plan::spread(four_and_two(&holders).coded().unwrap(), &nodes, &ids(10)) {
+            holders[it.chunk.0 as usize & 0xff] = it.target;
+        }
+    }
+    assert_eq!(plan::spread(four_and_two(&holders).coded().unwrap(), &nodes, &ids(10)), None);
+    let tolerance = super::policy::tolerance(&holders, 4, &nodes.locations);
+    assert_eq!((tolerance.nodes, tolerance.zones), (2, 1));
+}

@@ -1,0 +1,154 @@
+//! Which files a chunk consists of, and where they are.
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use onefold_types::{ChunkId, NodeId};
+use serde::{Deserialize, Serialize};
+
+use crate::api::storage::{Code, Storage};
+use crate::erasure::{FragmentId, Geometry};
+use crate::namespace::{ChunkRecord, ChunkState};
+
+/// With `auto`, a shorter chunk keeps its copies: the headers of its fragments would eat much of the gain.
+const CODED_BYTES_MIN: u64 = 256 << 10;
+
+/// One fragment of a chunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fragment {
+    /// Who holds it, or did last.
+    pub node: NodeId,
+    /// Of all its bytes. Unknown while the chunk is open, and if the holder missed the seal.
+    pub checksum: Option<u32>,
+}
+
+/// How a chunk is coded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Coding {
+    /// The code.
+    pub code: Code,
+    /// Bytes of a full cell.
+    pub cell_bytes: u32,
+    /// K + M, by index.
+    pub fragments: Vec<Fragment>,
+}
+
+impl Coding {
+    /// Fragments on these nodes, of which nothing is known yet.
+    pub fn new(code: Code, cell_bytes: u32, nodes: &[NodeId]) -> Self {
+        assert_eq!(nodes.len(), code.width(), "each fragment has a holder");
+        let fragments = nodes.iter().map(|&node| Fragment { node, checksum: None }).collect();
+        Self { code, cell_bytes, fragments }
+    }
+
+    /// The holder of each fragment.
+    pub fn holders(&self) -> Vec<NodeId> {
+        self.fragments.iter().map(|fragment| fragment.node).collect()
+    }
+}
+
+/// All that the root knows of a chunk.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Layout {
+    /// The chunk.
+    pub chunk: ChunkId,
+    /// Its record. The `replicas` of a coded chunk are the nodes that hold its fragments.
+    pub record: ChunkRecord,
+    /// The safest setting of the buckets that refer to it.
+    pub storage: Storage,
+    /// None while it has copies.
+    pub coding: Option<Coding>,
+}
+
+/// What chunks should be kept as, and the code that they have.
+pub type Class = (Storage, Option<Code>);
+
+impl Layout {
+    /// Of a chunk that has copies, and is to keep them.
+    pub fn of_copies(chunk: ChunkId, record: ChunkRecord) -> Self {
+        Self { chunk, record, storage: Storage::Copies, coding: None }
+    }
+
+    /// The same, if it is coded.
+    pub fn coded(&self) -> Option<Coded<'_>> {
+        self.coding.as_ref().map(|coding| Coded { chunk: self.chunk, record: &self.record, coding })
+    }
+
+    /// The same with the index of this file, if that is one of its fragments.
+    pub fn fragment(&self, file: ChunkId) -> Option<(Coded<'_>, usize)> {
+        let (coded, id) = (self.coded()?, FragmentId::of_file(file)?);
+        (coded.id(id.index) == id).then_some((coded, id.index))
+    }
+
+    /// Its replicas or its fragments.
+    pub fn files(&self) -> Vec<(ChunkId, NodeId)> {
+        match self.coded() {
+            Some(coded) => coded.indexes().map(|it| (coded.file(it), coded.holder(it))).collect(),
+            None => self.record.replicas.iter().map(|node| (self.chunk, *node)).collect(),
+        }
+    }
+
+    /// How many of them it takes to read it.
+    pub fn files_needed(&self) -> usize {
+        self.coding.as_ref().map_or(1, |coding| coding.code.data())
+    }
+
+    /// Bytes of data in each of them once it is sealed, else zero.
+    pub fn file_bytes(&self) -> u64 {
+        self.record.length.div_ceil(self.files_needed() as u64)
+    }
+
+    /// Bytes of the chunk that can be read from enough files of this length.
+    pub fn covered_by(&self, file_bytes: u64) -> u64 {
+        self.coded().map_or(file_bytes, |coded| coded.geometry().covered_by(file_bytes))
+    }
+
+    /// Its class; that of an open chunk if it were sealed now.
+    pub fn class(&self) -> Class {
+        let least = if self.storage == Storage::Auto { CODED_BYTES_MIN } else { 1 };
+        let is_worth = self.record.length.max(self.record.committed_end) >= least
+            && self.chunk <= FragmentId::CHUNK_MAX;
+        let storage = if is_worth { self.storage } else { Storage::Copies };
+        (storage, self.coding.as_ref().map(|coding| coding.code))
+    }
+}
+
+/// The [`Layout`] of a coded chunk.
+#[derive(Clone, Copy, Debug)]
+#[expect(missing_docs, reason = "fields are those of the layout")]
+pub struct Coded<'a> {
+    pub chunk: ChunkId,
+    pub record: &'a ChunkRecord,
+    pub coding: &'a Coding,
+}
+
+impl Coded<'_> {
+    /// A chunk that is coded while it is written has only full stripes, so its seal moves no byte.
+    pub fn geometry(self) -> Geometry {
+        let full = Geometry::full(self.coding.code, self.coding.cell_bytes);
+        match self.record.state {
+            ChunkState::Sealed => Geometry { length: self.record.length, ..full },
+            ChunkState::Open | ChunkState::Sealing => full,
+        }
+    }
+
+    /// The indexes of its fragments.
+    pub fn indexes(self) -> Range<usize> {
+        0..self.coding.code.width()
+    }
+
+    /// One of its fragments.
+    pub fn id(self, index: usize) -> FragmentId {
+        FragmentId { chunk: self.chunk, code: self.coding.code, index }
+    }
+
+    /// The file of a fragment.
+    pub fn file(self, index: usize) -> ChunkId {
+        self.id(index).file()
+    }
+
+    /// The node of a fragment.
+    pub fn holder(self, index: usize) -> NodeId {
+        self.coding.fragments[index].node
+    }
+}

@@ -1,0 +1,128 @@
+//! Reading a piece of a coded chunk: from the fragment that has it, and else from K others (a degraded read).
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::vec::Vec;
+use core::pin::pin;
+use core::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Either, select};
+use onefold_types::NodeId;
+
+use super::ChunkReader;
+use crate::api::FilesError;
+use crate::chunk::{ChunkError, ReadRequest};
+use crate::erasure::{Fragments, interpolate};
+use crate::host::Host;
+use crate::namespace::{Coded, Extent};
+
+/// A holder that did not answer is asked only as a last resort for this long.
+const SILENT_FOR: Duration = Duration::from_secs(20);
+
+impl<H: Host> ChunkReader<H> {
+    pub(super) fn read_coded<'a>(
+        &'a self,
+        coded: Coded<'a>,
+        piece: Extent,
+    ) -> BoxFuture<'a, Result<Bytes, FilesError>> {
+        Box::pin(async move {
+            let (own, locations) = (self.host.node(), self.host.locations());
+            let mut order = Vec::from_iter(coded.indexes());
+            order.sort_by_cached_key(|index| {
+                let node = coded.holder(*index);
+                (self.is_silent(node), locations.distance(own, node))
+            });
+            let read = |node, request| self.read_holder(node, request).boxed();
+            let fragments = &Fragments { coded, order, read: &read };
+            let fetch = |index, part| async move {
+                match self.read_part(fragments, index, part).await {
+                    Some(bytes) => Ok(bytes),
+                    None => fragments.fetch(index, part).await,
+                }
+            };
+            fragments.assemble(piece.offset.into()..piece.end(), fetch).await.map_err(|error| {
+                self.host.info(format_args!("a fragment was not read error={error}"));
+                let (chunk, code) = (coded.chunk, coded.coding.code);
+                let reason = format!(
+                    "fewer than {} of the {} fragments of chunk {chunk} can be read; `onefold \
+                     doctor` names the nodes and disks to bring back",
+                    code.data(),
+                    code.width()
+                );
+                FilesError::Unavailable { reason }
+            })
+        })
+    }
+
+    fn is_silent(&self, node: NodeId) -> bool {
+        let until = self.state.lock().silent.get(&node).copied();
+        until.is_some_and(|until| self.host.now() < until)
+    }
+
+    async fn read_holder(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {
+        let read = self.host.read(node, request).await;
+        let until = self.host.now() + SILENT_FOR;
+        match read {
+            Err(ChunkError::Unreachable { .. }) => self.state.lock().silent.insert(node, until),
+            _ => self.state.lock().silent.remove(&node),
+        };
+        read
+    }
+
+    /// Decodes beside a holder that is merely slow only within the budget for hedging, since that takes K reads.
+    async fn read_part(
+        &self,
+        fragments: &Fragments<'_>,
+        index: usize,
+        part: ReadRequest,
+    ) -> Option<Bytes> {
+        let delay = {
+            let mut state = self.state.lock();
+            state.counts.reads += 1;
+            state.hedge(part).begin()
+        };
+        let decoded = pin!(async {
+            let known = fragments.others(index, part, None).await.ok()?;
+            self.state.lock().counts.degraded += 1;
+            Some(interpolate(&known, index))
+        });
+        if self.is_silent(fragments.coded.holder(index)) {
+            return decoded.await;
+        }
+        let mut direct = pin!(async {
+            let began = self.host.now();
+            let bytes = fragments.ask(index, part).await.ok()?;
+            let took = self.host.now() - began;
+            self.state.lock().hedge(part).learn(took);
+            Some(bytes)
+        });
+        let may_hedge = || {
+            let mut state = self.state.lock();
+            let may = state.hedge(part).may_hedge_with(fragments.coded.coding.code.data() as u32);
+            state.counts.hedged += u64::from(may);
+            may
+        };
+        let in_time = match select(direct.as_mut(), pin!(self.host.sleep(delay))).await {
+            Either::Left((answer, _)) => Some(answer),
+            Either::Right(_) => None,
+        };
+        let answer = match in_time {
+            Some(answer) => answer,
+            None if may_hedge() => {
+                return match select(direct, decoded).await {
+                    Either::Left((None, decoded)) => decoded.await,
+                    Either::Right((None, direct)) => direct.await,
+                    Either::Left((bytes, _)) => bytes,
+                    Either::Right((bytes, _)) => {
+                        self.state.lock().counts.hedges_won += 1;
+                        bytes
+                    }
+                };
+            }
+            None => direct.await,
+        };
+        if answer.is_some() { answer } else { decoded.await }
+    }
+}

@@ -1,0 +1,90 @@
+//! `onefold fs storage` and `onefold fs unavailable`.
+
+use anyhow::ensure;
+use onefold_client::Client;
+use onefold_files::storage::{Code, Redundancy, Storage, StorageInfo};
+use onefold_files::{FilePath, FilesError};
+
+use crate::output::{Format, bytes, plain, print_json, print_outcome, print_rows};
+
+pub(super) fn parse(text: &str) -> Result<Storage, String> {
+    text.parse().map_err(|error| match error {
+        FilesError::Invalid { reason } => reason,
+        other => other.to_string(),
+    })
+}
+
+pub(super) async fn of_bucket(
+    client: &Client,
+    path: &str,
+    setting: Option<Storage>,
+    format: Format,
+) -> anyhow::Result<()> {
+    let path: FilePath = path.parse()?;
+    let bucket = path.bucket();
+    ensure!(path.is_bucket(), "storage is a setting of a whole bucket; give /{bucket}");
+    let info = match setting {
+        Some(setting) => client.set_storage(bucket, setting).await??,
+        None => client.storage(bucket).await??,
+    };
+    let StorageInfo { storage, code, tolerance, .. } = info;
+    let now = Some(Storage::from(code)).filter(|now| *now != storage);
+    let now = now.map(|now| format!(" (now {now})")).unwrap_or_default();
+    let space =
+        code.map_or(f64::from(tolerance.disks + 1), |it| it.width() as f64 / it.data() as f64);
+    let text = format!(
+        "/{bucket}: {storage}{now}, {space:.2} times the space; survives the loss of {tolerance}"
+    );
+    print_outcome(format, &info, &text)?;
+    if let Some(problem) = &info.problem {
+        eprintln!("warning: {problem}");
+    } else if setting.is_some() && code.is_some() && tolerance.nodes == 1 {
+        eprintln!(
+            "warning: {storage} loses data if two nodes are lost; auto and copies on three nodes or more do not"
+        );
+    }
+    Ok(())
+}
+
+pub(super) async fn of_cluster(client: &Client, format: Format) -> anyhow::Result<()> {
+    let redundancy = client.redundancy().await??;
+    if format == Format::Json {
+        return print_json(&redundancy);
+    }
+    let name = |code: Option<Code>| Storage::from(code).to_string();
+    print_rows(
+        format,
+        &["setting", "stored as", "sealed data", "becomes"],
+        &redundancy.classes,
+        |it| {
+            let target = if it.target == it.code { String::new() } else { name(it.target) };
+            vec![it.storage.to_string(), name(it.code), bytes(it.bytes), target]
+        },
+    )?;
+    summary(&redundancy).inspect(|line| println!("\n{line}"));
+    redundancy.problems.iter().for_each(|problem| eprintln!("warning: {problem}"));
+    Ok(())
+}
+
+/// One line on what may fail and what is being recoded, if there are chunks.
+pub fn summary(redundancy: &Redundancy) -> Option<String> {
+    let waiting = Some(redundancy.bytes_to_recode()).filter(|waiting| *waiting > 0);
+    let waiting = waiting.map(|it| format!("; {} to be recoded", bytes(it))).unwrap_or_default();
+    Some(format!("chunks still survive the loss of {}{waiting}", redundancy.tolerance?))
+}
+
+/// Prints paths as they are found; as JSON, a string on each line.
+pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Result<()> {
+    for bucket in client.files().list_buckets().await? {
+        let mut from = None;
+        loop {
+            let page = client.unavailable_files(&bucket.name, from).await??;
+            for path in &page.paths {
+                print_outcome(format, path, &plain(path.clone()))?;
+            }
+            let Some(next) = page.next else { break };
+            from = Some(next);
+        }
+    }
+    Ok(())
+}

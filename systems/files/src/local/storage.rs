@@ -1,0 +1,86 @@
+//! What people ask about copies and codes.
+
+use onefold_replica::Consistency;
+use onefold_transport::Router;
+
+use super::LocalFiles;
+use crate::api::{FilesError, validate_bucket_name};
+use crate::image::BucketPlace;
+use crate::namespace::{Lookup, StorageCommand};
+use crate::remote::methods::{GetRedundancy, GetStorage, ListUnavailable, SetStorage};
+use crate::storage::{FilesPage, Redundancy, Storage, StorageInfo};
+
+impl LocalFiles {
+    /// A bucket's storage setting, and what it means now.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`, `Unavailable`; `Invalid` before format level 3.
+    pub async fn storage(&self, bucket: String) -> Result<StorageInfo, FilesError> {
+        self.groups().require_latest("erasure coding").await?;
+        let (_, storage): (bool, Storage) =
+            self.commands.look_up(Lookup::WriteSettings(bucket), Consistency::Linearizable).await?;
+        self.leader.describe(storage).await
+    }
+
+    /// Changes it; the data follows in the background.
+    ///
+    /// # Errors
+    /// As [`storage`](Self::storage), and `Invalid` for a code that is too wide for the cluster.
+    pub async fn set_storage(
+        &self,
+        bucket: String,
+        storage: Storage,
+    ) -> Result<StorageInfo, FilesError> {
+        validate_bucket_name(&bucket)?;
+        self.groups().require_latest("erasure coding").await?;
+        let info = self.leader.describe(storage).await?;
+        if let Some(reason) = info.problem {
+            return Err(FilesError::Invalid { reason });
+        }
+        self.commands.run(&StorageCommand::Set { bucket, storage }.into()).await?;
+        Ok(info)
+    }
+
+    /// How file data is kept, and what it survives.
+    ///
+    /// # Errors
+    /// When the namespace has no leader, or that may run an earlier release.
+    pub async fn redundancy(&self) -> Result<Redundancy, FilesError> {
+        Ok(self.leader.stock().await?.redundancy)
+    }
+
+    /// The same as of some seconds ago, if this node leads.
+    pub fn cached_redundancy(&self) -> Option<Redundancy> {
+        self.leader.master.cached_stock().map(|stock| stock.redundancy)
+    }
+
+    /// Pieces that this node has decoded from other fragments than their own, since it started.
+    pub fn degraded_reads(&self) -> u64 {
+        self.reader.counts().degraded
+    }
+
+    async fn unavailable(
+        &self,
+        bucket: String,
+        from: Option<BucketPlace>,
+    ) -> Result<FilesPage, FilesError> {
+        let chunks = self.leader.stock().await?.unavailable;
+        if chunks.is_empty() {
+            return Ok(FilesPage::default());
+        }
+        self.commands
+            .look_up(Lookup::FilesIn(bucket, chunks, from), Consistency::Linearizable)
+            .await
+    }
+
+    pub(super) fn register_storage(&self, router: &mut Router) {
+        router.answer(GetStorage, self, async |files, bucket| Ok(files.storage(bucket).await));
+        router.answer(SetStorage, self, async |files, (bucket, storage)| {
+            Ok(files.set_storage(bucket, storage).await)
+        });
+        router.answer(GetRedundancy, self, async |files, ()| Ok(files.redundancy().await));
+        router.answer(ListUnavailable, self, async |files, (bucket, from)| {
+            Ok(files.unavailable(bucket, from).await)
+        });
+    }
+}
