@@ -219,6 +219,10 @@ impl<H: Host> Master<H> {
                         state.servers.copied(target, length);
                         state.scheduler.retries.succeeded(chunk);
                         state.copies.meter.add(began, now, length);
+                        // Its siblings may have to move too, and the survey comes seldom.
+                        if !is_replica {
+                            state.scheduler.need(now, chunk, Need::Spread);
+                        }
                     }
                     Err(error) => {
                         master.host.warn(format_args!("a chunk was not copied; trying again chunk={chunk} target={target} error={error}"));

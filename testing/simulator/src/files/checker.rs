@@ -30,6 +30,8 @@ pub(super) struct Known {
     /// Nodes whose replicas were harmed on purpose, and whether a read can notice it: headers are read
     /// at the start only, and a part of them means nothing.
     pub(super) harmed: BTreeMap<NodeId, bool>,
+    /// When a writer last took it from its pool although it was sealed: that one has no bytes there.
+    pub(super) taken_in_vain_at: Micros,
     /// Versions that replicas have accepted.
     fenced: BTreeMap<NodeId, ChunkVersion>,
 }
@@ -134,10 +136,12 @@ impl World {
             return;
         };
         let sound = self.sound(chunk, &record);
-        let is_cut = record.state == ChunkState::Sealed && end > record.length;
+        // It may have been coded since.
+        let length = self.layout(chunk).map_or(0, |layout| layout.record.length);
+        let is_cut = record.state == ChunkState::Sealed && end > length;
         let is_whole = sound.len() == record.replicas.len();
         self.ensure(!is_cut || !is_whole, "nothing acknowledged is cut off", || {
-            format!("{chunk} ends at {}, acknowledged up to {end}", record.length)
+            format!("{chunk} ends at {length}, acknowledged up to {end}")
         });
         for node in sound {
             let has_it = self.has(node, chunk, offset, bytes);
@@ -240,13 +244,22 @@ impl World {
                 let file = self.checker.files[from.key()].clone();
                 self.checker.files.insert(to.key().to_owned(), file);
             }
-            (Command::FinishSeal { chunk, .. }, Reply::Chunk { record: Some(record), .. }) => {
+            (
+                Command::FinishSeal { chunk, .. },
+                Reply::Chunk { record: Some(record), changed: true, .. },
+            ) => {
                 self.sealed(*chunk, record);
             }
-            (Command::AddReplica { chunk, .. }, Reply::Chunk { record: Some(record), .. }) => {
+            (
+                Command::AddReplica { chunk, .. },
+                Reply::Chunk { record: Some(record), changed: true, .. },
+            ) => {
                 self.check_replicas(*chunk, record);
             }
-            (Command::DropReplica { chunk, .. }, Reply::Chunk { record: Some(record), .. }) => {
+            (
+                Command::DropReplica { chunk, .. },
+                Reply::Chunk { record: Some(record), changed: true, .. },
+            ) => {
                 let is_safe = record.references == 0 || !self.sound(*chunk, record).is_empty();
                 self.ensure(is_safe, "the last good replica counts", || {
                     format!("{chunk} is left with {:?}", record.replicas)
@@ -349,9 +362,11 @@ impl World {
         let (now, grace) = (self.now, self.plan.grace);
         for (chunk, _) in chunks {
             self.coverage.hit(Branch::Collected);
+            let taken_at =
+                self.checker.chunks.get(&chunk_of(*chunk)).map_or(0, |it| it.taken_in_vain_at);
             let holders = self.nodes.iter().filter(|node| {
                 let held = node.running.as_ref().map(|running| running.held.chunks());
-                let is_calm = now.saturating_sub(node.disturbed_at) > grace;
+                let is_calm = now.saturating_sub(node.disturbed_at.max(taken_at)) > grace;
                 is_calm && held.is_some_and(|held| held.contains(&chunk_of(*chunk)))
             });
             let holder = holders.map(|node| node.id).next();

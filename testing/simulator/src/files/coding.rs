@@ -185,7 +185,9 @@ impl World {
             (StorageCommand::Move { .. }, _) => self.coverage.hit(Branch::FragmentEntered),
             _ => {}
         }
-        if let Some(coded) = layout.coded().filter(|_| self.nodes.len() > 1) {
+        // A chunk that cannot be read takes up a spare fragment wherever that is.
+        let is_placed = !matches!(command, StorageCommand::Move { .. }) && self.nodes.len() > 1;
+        if let Some(coded) = layout.coded().filter(|_| is_placed) {
             let on = |node| coded.indexes().filter(|index| coded.holder(*index) == node).count();
             let holds = self.ids().into_iter().all(|node| on(node) <= coded.coding.code.parity());
             self.ensure(holds, "a coded chunk survives any node", || format!("{layout:?}"));

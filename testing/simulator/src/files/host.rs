@@ -107,6 +107,7 @@ impl Host for Process {
     }
 
     async fn ask(&self, node: NodeId, request: Request) -> Result<Answer, ChunkError> {
+        self.world().observe_request(&request);
         let sent = request.clone();
         let is_parity =
             FragmentId::of_file(request.chunk()).is_some_and(|it| it.index >= it.code.data());

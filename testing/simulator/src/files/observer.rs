@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use onefold_files_core::{
     chunk::{Answer, At, ChunkError, ReadRequest, Request},
-    namespace::Command,
+    erasure::chunk_of,
+    namespace::{ChunkState, Command},
 };
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
 
@@ -32,6 +33,16 @@ impl World {
     pub(super) fn hit_if(&mut self, is_so: bool, branch: Branch) {
         if is_so {
             self.coverage.hit(branch);
+        }
+    }
+
+    /// A process is about to ask a chunkserver.
+    pub(super) fn observe_request(&mut self, request: &Request) {
+        let chunk = chunk_of(request.chunk());
+        if matches!(request, Request::Append(..) | Request::Write(..))
+            && self.record(chunk).is_some_and(|it| it.state == ChunkState::Sealed)
+        {
+            self.checker.chunks.entry(chunk).or_default().taken_in_vain_at = self.now;
         }
     }
 

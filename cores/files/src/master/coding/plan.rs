@@ -43,8 +43,13 @@ pub(in crate::master) fn examine(
     let is_lost = files.iter().any(|it| it.0 == report.chunk && !is_readable(&it));
     // A spare fragment goes sooner than a spare replica: it keeps its siblings off its disk.
     let enough = if report.chunk == layout.chunk { files.len() } else { layout.files_needed() };
+    let fits = layout
+        .fragment(report.chunk)
+        .and_then(|(it, index)| best_holder(it, index, nodes, &[node]));
     match () {
-        () if is_lost && is_intact => Action::Adopt { length },
+        () if is_lost && is_intact && (fits.is_some() || readable < enough) => {
+            Action::Adopt { length }
+        }
         () if readable >= enough => Action::Delete,
         () => Action::None,
     }

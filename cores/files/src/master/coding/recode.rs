@@ -11,6 +11,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use futures_util::future::join_all;
+use onefold_types::limits::CHUNK_REPLICAS;
 use onefold_types::{ChunkId, NodeId};
 
 use crate::api::FilesError;
@@ -34,6 +35,11 @@ pub(in crate::master) struct State {
     rounds: usize,
 }
 
+/// Bytes on disks for a thousand of data.
+fn space(code: Option<Code>) -> usize {
+    code.map_or(1000 * CHUNK_REPLICAS, |code| 1000 * code.width() / code.data())
+}
+
 /// Whether a node that leaves still holds fragments.
 pub(in crate::master) fn is_evacuating(
     query: &Query<'_>,
@@ -50,7 +56,7 @@ pub(in crate::master) fn is_evacuating(
 impl<H: Host> Master<H> {
     /// Begins to recode as many chunks as the nodes have room for, unless repairs wait.
     pub(in crate::master) fn start_recodes(&self, term: u64) -> Result<(), FilesError> {
-        let round = {
+        let (round, is_short) = {
             let now = self.now();
             let mut state = self.state(term);
             let is_new = !state.has_caught_up || now < state.since_ms + DEAD_AFTER_MS;
@@ -58,7 +64,7 @@ impl<H: Host> Master<H> {
                 return Ok(());
             }
             state.recode.rounds += 1;
-            state.recode.rounds
+            (state.recode.rounds, state.servers.are_short_of_space(now))
         };
         let (view, nodes) = (self.host.view(), self.nodes(term));
         let query = Query(&view);
@@ -66,7 +72,9 @@ impl<H: Host> Master<H> {
         for turn in 0..classes.len() {
             let (class, _) = classes[(round + turn) % classes.len()];
             let target = nodes.target(class, is_evacuating);
-            if target == class.1 {
+            // What room is left is for repairs and new data.
+            let must_wait = is_short && !is_evacuating && space(target) > space(class.1);
+            if target == class.1 || must_wait {
                 continue;
             }
             let after = self.state(term).recode.cursors.get(&class).copied();
