@@ -45,6 +45,11 @@ pub struct TortureArgs {
     #[arg(long)]
     power_cuts: bool,
 
+    /// Give each node so many disks for chunks, on loop devices, which needs root. From three nodes on, and
+    /// without --faults, --resize or --power-cuts, the faults of disks then take the place of grow and shrink.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
+    disks: Option<u8>,
+
     /// Which systems are under load; one alone gets more of it [default: all, but services only on three
     /// nodes or more].
     #[arg(long, value_delimiter = ',', value_name = "SYSTEM,…")]
@@ -102,6 +107,7 @@ pub async fn run(arguments: TortureArgs, format: Format) -> anyhow::Result<ExitC
         seed: arguments.seed,
         faults: arguments.faults,
         power_cuts: arguments.power_cuts,
+        disks: arguments.disks.map_or(0, usize::from),
         workloads,
         encrypted: arguments.encrypted,
         liveness_seconds: arguments.liveness_seconds,

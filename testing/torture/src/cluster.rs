@@ -47,6 +47,8 @@ pub struct Options {
     pub node_flags: Vec<String>,
     pub is_encrypted: bool,
     pub has_disks: bool,
+    /// Disks for chunks of each machine; without any they are in its data directory.
+    pub chunk_disks: usize,
 }
 
 /// How clients reach one machine.
@@ -112,7 +114,13 @@ impl Cluster {
             flags.push(format!("--encryption-key-file={}", path.display()));
         }
         flags.extend(options.node_flags);
-        let launch = Launch { program, flags, routes: network.routes(), has_disks };
+        let launch = Launch {
+            program,
+            flags,
+            routes: network.routes(),
+            has_disks,
+            chunk_disks: options.chunk_disks,
+        };
         let machines = Machines::new(launch, entries);
         let founders = if is_encrypted { 1 } else { founders_among(nodes as usize) as u64 };
         let mut client = Client::new(peers.clone())?;

@@ -1,4 +1,4 @@
-//! A disk that can lose power: an ext4 file system on a loop device, one for each node.
+//! A disk that can lose power: an ext4 file system on a loop device, for a node's data directory or its chunks.
 //!
 //! The file behind the device holds what the file system has written to its disk. What was not synced
 //! is still in the page cache above it. So a copy of that file, taken when the node is dead and mounted
@@ -11,7 +11,7 @@ use anyhow::{Context, ensure};
 use tokio::process::Command;
 
 /// The file is sparse.
-const DISK_BYTES: u64 = 8 << 30;
+pub const DISK_BYTES: u64 = 8 << 30;
 
 /// `commit` keeps the journal from being written while the file is copied, `noauto_da_alloc` keeps ext4
 /// from making up for a missing sync before a rename, and `discard` keeps the file small.
@@ -25,7 +25,7 @@ const OWN_MOUNTS: &str = "ONEFOLD_TORTURE_HAS_OWN_MOUNTS";
 pub fn enter_own_mounts() -> anyhow::Result<()> {
     ensure!(
         rustix::process::geteuid().is_root(),
-        "power cuts mount a file system for each node, which only root may; run this as root, or \
+        "power cuts and --disks mount file systems, which only root may; run this as root, or \
          leave them out"
     );
     if std::env::var_os(OWN_MOUNTS).is_some() {
@@ -37,14 +37,14 @@ pub fn enter_own_mounts() -> anyhow::Result<()> {
         .args(std::env::args_os().skip(1))
         .env(OWN_MOUNTS, "1")
         .exec();
-    Err(error).context("power cuts need the program unshare; install util-linux")
+    Err(error).context("power cuts and --disks need the program unshare; install util-linux")
 }
 
-/// Mounts an empty disk at a new folder. Its file lies beside that, and ends in `.img`.
+/// Mounts an empty disk at a folder. Its file lies beside that, and ends in `.img`.
 pub async fn create(folder: &Path) -> anyhow::Result<()> {
     let image = folder.with_extension("img");
     let prepare = || {
-        std::fs::create_dir(folder)?;
+        std::fs::create_dir_all(folder)?;
         std::fs::File::create_new(&image)?.set_len(DISK_BYTES)
     };
     prepare().with_context(|| format!("cannot create {}", image.display()))?;
@@ -63,6 +63,11 @@ pub async fn cut_power(folder: &Path) -> anyhow::Result<()> {
     unmount(folder).await?;
     std::fs::rename(&copy, &image)?;
     mount(folder).await
+}
+
+/// Mounts the disk at another folder instead.
+pub async fn move_mount(from: &Path, to: &Path) -> anyhow::Result<()> {
+    run(Command::new("mount").arg("--move").args([from, to])).await
 }
 
 /// Unmounts the disk; its file stays.
@@ -85,7 +90,9 @@ async fn mount(folder: &Path) -> anyhow::Result<()> {
 async fn run(command: &mut Command) -> anyhow::Result<()> {
     let program = command.as_std().get_program().display().to_string();
     let output = command.output().await.with_context(|| {
-        format!("power cuts need the program {program}; install e2fsprogs and util-linux")
+        format!(
+            "power cuts and --disks need the program {program}; install e2fsprogs and util-linux"
+        )
     })?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{program} failed at a node's disk: {}", said.trim());

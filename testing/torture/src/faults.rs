@@ -11,6 +11,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::cluster::TIMEOUT;
+use crate::disk_faults;
 use crate::network::Flow;
 use crate::plan::{Fault, Lane, Step, Victim};
 use crate::roles::{self, View};
@@ -94,6 +95,10 @@ impl<'a> Injector<'a> {
             }
             if lane == Lane::Membership {
                 self.resize(step).await;
+                continue;
+            }
+            if lane == Lane::Disks {
+                disk_faults::inject(self, &self.run.cluster, step).await?;
                 continue;
             }
             // The time counts from when the fault is in place.

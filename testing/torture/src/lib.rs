@@ -4,7 +4,7 @@
 //! ```text
 //! rounds     load and faults, checks of liveness, then the judges
 //! plan       which faults, when, drawn from a seed
-//! faults     does them, aimed at the `roles` of the moment
+//! faults     does them, aimed at the `roles` of the moment; `disk_faults` those of disks
 //! resize     grows and shrinks the cluster; `replicas` says whether it has healed
 //! liveness   does every system answer in time?
 //! workloads  for each system: its load, its probe and its judge
@@ -22,6 +22,7 @@
 #![allow(unreachable_pub)]
 
 mod cluster;
+mod disk_faults;
 mod disks;
 mod etcd;
 mod faults;
@@ -85,6 +86,8 @@ pub struct Settings {
     pub faults: Vec<Fault>,
     /// Whether power cuts are added to them.
     pub power_cuts: bool,
+    /// Disks for chunks of each node, on loop devices; none if zero.
+    pub disks: usize,
     /// Which systems are under load; all that so many nodes can run if empty.
     pub workloads: Vec<System>,
     /// Whether the cluster has TLS and encryption at rest.
@@ -109,7 +112,7 @@ pub fn run(settings: Settings) -> BoxFuture<'static, anyhow::Result<Report>> {
 async fn run_in_folder(settings: Settings) -> anyhow::Result<Report> {
     let systems = settings.systems()?;
     let faults = settings.faults(&systems)?;
-    if Fault::cut_power(&faults) {
+    if Fault::cut_power(&faults) || settings.disks > 0 {
         disks::enter_own_mounts()?;
     }
     let mut signals = StopSignals::listen()?;
@@ -165,6 +168,7 @@ async fn torture(
         program,
         node_flags,
         is_encrypted: encrypted,
+        chunk_disks: settings.disks,
         has_disks: Fault::cut_power(&faults),
     };
     let liveness = Liveness { bound_seconds: liveness_seconds, ..Liveness::default() };
@@ -246,6 +250,25 @@ impl Settings {
         );
         faults.extend(Fault::POWER_CUTS.into_iter().filter(|_| self.power_cuts));
         faults.retain(is_survived);
+        self.with_disk_faults(faults)
+    }
+
+    /// Adds the faults of disks to the usual ones. They exclude those that take a whole machine's disks.
+    fn with_disk_faults(&self, mut faults: Vec<Fault>) -> anyhow::Result<Vec<Fault>> {
+        let may = self.disks > 0
+            && self.nodes >= NODES_DEFAULT
+            && self.resize.is_empty()
+            && !Fault::cut_power(&faults);
+        if may && self.faults.is_empty() {
+            faults.retain(|fault| fault.lane() != Lane::Membership);
+            faults.extend(Fault::OF_DISKS);
+        }
+        let has = |lane| faults.iter().any(|fault| fault.lane() == lane);
+        ensure!(
+            !has(Lane::Disks) || may && !has(Lane::Membership),
+            "faults of disks need --disks and {NODES_DEFAULT} nodes or more, without grow, shrink, --resize \
+             or power cuts; give other flags"
+        );
         Ok(faults)
     }
 }

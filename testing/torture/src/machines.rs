@@ -23,6 +23,8 @@ pub struct Launch {
     pub routes: BTreeMap<u64, Vec<Route>>,
     /// Whether each machine has a disk that can lose power.
     pub has_disks: bool,
+    /// Disks for chunks of each machine; without any they are in its data directory.
+    pub chunk_disks: usize,
 }
 
 /// How a new node finds its cluster.
@@ -64,6 +66,18 @@ impl Machines {
         (id - 1) * u64::from(PORT_STRIDE)
     }
 
+    /// Where the disks for a machine's chunks are mounted.
+    pub fn chunk_dirs(&self, id: u64) -> Vec<PathBuf> {
+        let folder = |disk| self.entry(id).data_dir.with_file_name(format!("node{id}-disk{disk}"));
+        (1..=self.launch.chunk_disks).map(folder).collect()
+    }
+
+    /// All of a machine's own file systems.
+    fn mounts(&self, id: u64) -> Vec<PathBuf> {
+        let data_dir = self.launch.has_disks.then(|| self.entry(id).data_dir.clone());
+        data_dir.into_iter().chain(self.chunk_dirs(id)).collect()
+    }
+
     /// Those that have a node, running or not.
     pub fn in_use(&self) -> Vec<u64> {
         self.installed.lock().keys().copied().collect()
@@ -72,8 +86,8 @@ impl Machines {
     /// Starts a new node on an empty machine.
     pub async fn install(&self, id: u64, admission: Admission) -> anyhow::Result<()> {
         let _busy = self.busy.lock().await;
-        if self.launch.has_disks {
-            disks::create(&self.entry(id).data_dir).await?;
+        for mount in self.mounts(id) {
+            disks::create(&mount).await?;
         }
         self.installed.lock().insert(id, Installed { admission, process: None });
         self.start(&[id])
@@ -89,8 +103,8 @@ impl Machines {
         }
         self.clear_memory(id);
         let folder = &self.entry(id).data_dir;
-        if self.launch.has_disks {
-            disks::remove(folder).await?;
+        for mount in self.mounts(id) {
+            disks::remove(&mount).await?;
         }
         std::fs::remove_dir_all(folder).with_context(|| format!("cannot wipe {}", folder.display()))
     }
@@ -112,6 +126,7 @@ impl Machines {
         command
             .arg(format!("--keyspace-port-offset={}", Self::port_offset(id)))
             .args(routes.map(|route| format!("--route={}={}", route.known, route.dialled)))
+            .args(self.chunk_dirs(id).iter().map(|it| format!("--chunk-dir={}", it.display())))
             .args(&self.launch.flags)
             // An encrypted node would make its login the usual one of the user.
             .env("XDG_CONFIG_HOME", entry.data_dir.with_file_name("config"));
@@ -143,10 +158,12 @@ impl Machines {
         let _busy = self.busy.lock().await;
         self.kill_processes(ids).await;
         let ids = self.in_use().into_iter().filter(|id| ids.contains(id));
-        let cuts = ids.map(|id| {
+        let mut mounts = Vec::new();
+        for id in ids {
             self.clear_memory(id);
-            disks::cut_power(&self.entry(id).data_dir)
-        });
+            mounts.extend(self.mounts(id));
+        }
+        let cuts = mounts.iter().map(|mount| disks::cut_power(mount));
         try_join_all(cuts).await.map(drop)
     }
 
@@ -200,8 +217,8 @@ impl Machines {
         self.stop(&ids, timeout).await;
         for id in ids {
             self.clear_memory(id);
-            if self.launch.has_disks {
-                disks::unmount(&self.entry(id).data_dir).await?;
+            for mount in self.mounts(id) {
+                disks::unmount(&mount).await?;
             }
         }
         Ok(())

@@ -47,6 +47,14 @@ pub enum Fault {
     PowerCut,
     /// All nodes lose power at once. Needs root.
     PowerCutAll,
+    /// A disk is taken from its mount point, and put back later. Needs --disks, as do the next three.
+    PullDisk,
+    /// A disk has no room for a while.
+    FillDisk,
+    /// Bits flip in some replicas on a disk.
+    DamageDisk,
+    /// A disk is destroyed, and an empty one added in its place.
+    ReplaceDisk,
     /// A node is killed and its data deleted. Only `--resize` does that.
     #[value(skip)]
     Die,
@@ -58,16 +66,22 @@ pub enum Lane {
     Processes,
     Network,
     Membership,
+    Disks,
 }
 
 impl Fault {
     /// Those that need a file system for each node.
     pub const POWER_CUTS: [Self; 2] = [Self::PowerCut, Self::PowerCutAll];
 
+    /// Those that need disks for chunks.
+    pub const OF_DISKS: [Self; 4] =
+        [Self::PullDisk, Self::FillDisk, Self::DamageDisk, Self::ReplaceDisk];
+
     /// All that need no root.
     pub fn usual() -> Vec<Self> {
         let all = Self::value_variants().iter().copied();
-        all.filter(|fault| !Self::POWER_CUTS.contains(fault)).collect()
+        all.filter(|fault| !Self::POWER_CUTS.contains(fault) && fault.lane() != Lane::Disks)
+            .collect()
     }
 
     /// Whether one of these faults cuts power.
@@ -92,6 +106,7 @@ impl Fault {
             | Self::Cut
             | Self::Firewall => Lane::Network,
             Self::Grow | Self::Shrink | Self::Die => Lane::Membership,
+            Self::PullDisk | Self::FillDisk | Self::DamageDisk | Self::ReplaceDisk => Lane::Disks,
         }
     }
 
@@ -206,7 +221,7 @@ const SECONDS_PER_OUTAGE: u64 = 20;
 /// Draws the faults of one round, lane by lane.
 pub fn draw(seed: u64, faults: &[Fault], victims: &[Victim], round: Duration) -> Vec<Step> {
     let mut steps = Vec::new();
-    for lane in [Lane::Processes, Lane::Network, Lane::Membership] {
+    for lane in [Lane::Processes, Lane::Network, Lane::Membership, Lane::Disks] {
         let mut random = SmallRng::seed_from_u64(seed ^ lane as u64);
         let kinds: Vec<Fault> = faults.iter().copied().filter(|it| it.lane() == lane).collect();
         // Growing and shrinking take turns, so that neither meets the bound of the size.
@@ -215,7 +230,7 @@ pub fn draw(seed: u64, faults: &[Fault], victims: &[Victim], round: Duration) ->
         loop {
             let (pause, lasts, fault) = match lane {
                 Lane::Membership => (random.random_range(MEMBERSHIP_PAUSE_MS), 0, turns.next()),
-                Lane::Processes | Lane::Network => (
+                Lane::Processes | Lane::Network | Lane::Disks => (
                     random.random_range(PAUSE_MS),
                     random.random_range(LASTS_MS),
                     kinds.choose(&mut random),

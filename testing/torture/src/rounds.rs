@@ -22,7 +22,7 @@ use crate::resize::Resizer;
 use crate::run::{Round, Run};
 use crate::system::System;
 use crate::workloads::{self, Workload, begin_segments};
-use crate::{liveness, roles};
+use crate::{disk_faults, liveness, roles};
 use onefold_local::NODES_DEFAULT;
 use onefold_local::retry_for;
 
@@ -72,6 +72,13 @@ impl Run {
             self.round(Round { number, seed }, time, &mut workloads, &mut resizer).await?;
             let report = self.report.lock();
             eprintln!("after {} s: {} violations", report.seconds, report.violations.len());
+        }
+        let has_disk_faults = self.faults.iter().any(|fault| fault.lane() == Lane::Disks);
+        if has_disk_faults
+            && self.report.lock().is_clean()
+            && let Err(error) = disk_faults::until_repaired(&self.cluster).await
+        {
+            self.report.lock().add_stall(format!("the disks' faults are not repaired: {error:#}"));
         }
         if !self.sizes.is_empty() && self.report.lock().is_clean() {
             resizer.judge().await;
@@ -150,7 +157,7 @@ impl Run {
         let began = Instant::now();
         let lane = |lane| injector.lane(lane, steps, began, began + time);
         let faults = async {
-            tokio::try_join!(lane(Lane::Processes), lane(Lane::Network))?;
+            tokio::try_join!(lane(Lane::Processes), lane(Lane::Network), lane(Lane::Disks))?;
             sleep_until(began + time).await;
             liveness::check(self, workloads, &self.cluster.members(), "after all faults ended")
                 .await;
