@@ -112,6 +112,10 @@ fn merge(list: &mut DiskList, config: &DisksConfig, named: &[PathBuf]) -> Result
         tracing::info!("the replicas in {} move to the disks of --chunk-dir", default.display());
         disks.push(Entry { is_draining: true, ..Entry::new(default.clone()) });
     }
+    if let [only] = &mut disks[..] {
+        // The start that began its drain may have been refused.
+        only.is_draining &= only.path != *default;
+    }
     Ok(())
 }
 

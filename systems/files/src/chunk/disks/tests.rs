@@ -223,6 +223,17 @@ async fn what_is_not_a_further_disk_of_the_node_is_refused_at_the_start_and_late
 }
 
 #[tokio::test]
+async fn the_default_folder_takes_chunks_again_after_its_successor_was_refused() {
+    let (_root, node, [used, ..]) = site();
+    let disks = node.start(&[]).await.unwrap();
+    put(&disks, &[1]).await;
+    stop(&disks).await;
+    fs::create_dir_all(used.join("notes")).unwrap();
+    assert!(node.start(&[&used]).await.is_err());
+    until_states(&node.start(&[]).await.unwrap(), &[Active]).await;
+}
+
+#[tokio::test]
 async fn disks_may_swap_their_mount_points() {
     let (_root, node, [a, b, spare]) = site();
     let disks = node.start(&[&a, &b]).await.unwrap();
