@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures::{FutureExt, StreamExt, stream};
+use onefold_files::storage::Storage;
 use onefold_files::{Content, Extent, pieces};
 use onefold_transport::Class;
 use onefold_types::ChunkId;
 use parking_lot::Mutex;
 
-use crate::methods::{Keep, Store};
+use crate::methods::{Keep, Store, StoreAs};
 use crate::{Blob, Cluster, ImageError, Source};
 
 /// Blobs of one file that are read ahead.
@@ -70,12 +71,19 @@ impl Copier {
         outcome
     }
 
-    /// Stores a few MiB.
+    /// Stores a few MiB for a bucket with this setting. A chunk that buckets share gets only the safest of theirs.
     ///
     /// # Errors
     /// When the cluster does not take them.
-    pub async fn store(&self, bytes: Bytes) -> Result<Content, ImageError> {
-        let (extents, _) = self.target.call::<Store>(Class::Bulk, &(), bytes).await?;
+    pub async fn store(&self, storage: Storage, bytes: Bytes) -> Result<Content, ImageError> {
+        let (extents, _) = match storage {
+            Storage::Copies => self.target.call::<Store>(Class::Bulk, &(), bytes).await?,
+            _ => match self.target.call::<StoreAs>(Class::Bulk, &storage, bytes.clone()).await {
+                Ok(stored) => stored,
+                // Nodes of the last release do not know that call.
+                Err(_) => self.target.call::<Store>(Class::Bulk, &(), bytes).await?,
+            },
+        };
         self.known.lock().chunks.extend(extents.iter().map(|extent| extent.chunk));
         Ok(Content::in_chunks(extents))
     }
@@ -85,8 +93,10 @@ impl Copier {
         &self,
         source: &dyn Source,
         content: Content,
+        storage: Storage,
     ) -> Result<Content, ImageError> {
-        let (mut copy, mut batch) = (Content::inline(content.inline), Batch::default());
+        let (mut copy, mut batch) =
+            (Content::inline(content.inline), Batch { storage, ..Batch::default() });
         for extent in content.extents {
             if extent.is_zeros() {
                 self.flush(&mut batch, &mut copy).await?;
@@ -129,12 +139,12 @@ impl Copier {
     }
 
     async fn flush(&self, batch: &mut Batch, copy: &mut Content) -> Result<(), ImageError> {
-        let Batch { blobs, bytes } = std::mem::take(batch);
+        let (blobs, bytes) = (std::mem::take(&mut batch.blobs), std::mem::take(&mut batch.bytes));
         if blobs.is_empty() {
             return Ok(());
         }
         self.bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        let stored = std::sync::Arc::new(self.store(bytes.freeze()).await?);
+        let stored = std::sync::Arc::new(self.store(batch.storage, bytes.freeze()).await?);
         let (mut known, mut start) = (self.known.lock(), 0);
         for blob in blobs {
             let end = start + u64::from(blob.length);
@@ -164,6 +174,7 @@ enum Fetched {
 /// Blobs that are read and not stored yet.
 #[derive(Default)]
 struct Batch {
+    storage: Storage,
     blobs: Vec<Blob>,
     bytes: BytesMut,
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use onefold_files::Extent;
 use onefold_files::image::BucketPlace;
+use onefold_files::storage::Storage;
 use onefold_kv::StoreEntry;
 use onefold_transport::methods;
 use onefold_types::{ChunkId, GroupId, NodeId, Revision, SessionTag};
@@ -32,6 +33,8 @@ methods! {
     527 pub Apply "image.apply" (u64, SessionTag, Step) => bool, Administer on Cluster;
     /// The stamps of the buckets in the view that this node holds of a group; for the root, of all buckets.
     534 pub GetStamps "image.stamps" (u64, Holder) => Stamps, Administer on Cluster;
+    /// As `Store`, in chunks of buckets with this setting.
+    539 pub StoreAs "image.store_as" Storage => Vec<Extent>, Administer on Cluster;
 }
 
 /// By bucket, its group and a number. A bucket that has the same in two images of a cluster is the same in both.

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 use bytes::BytesMut;
 use onefold_files::image::{BucketEntry, LoadStep, Slot, StoredVersion};
+use onefold_files::storage::Storage;
 use onefold_files::{Content, FileInfo, Version};
 use onefold_image::pages::{Entries, decode};
 use onefold_image::{
@@ -46,7 +47,8 @@ impl<'a> Stage<'a> {
         if self.steps.is_empty() {
             return Ok(());
         }
-        let content = self.copier.store(std::mem::take(&mut self.steps).into()).await?;
+        let content =
+            self.copier.store(Storage::Copies, std::mem::take(&mut self.steps).into()).await?;
         self.put(STEPS, content).await
     }
 

@@ -7,6 +7,7 @@ use core::cmp::{Ordering, Reverse};
 use core::fmt;
 use core::str::FromStr;
 
+use bytes::Bytes;
 use onefold_types::limits::CHUNK_REPLICAS;
 use serde::{Deserialize, Serialize};
 
@@ -85,6 +86,23 @@ pub enum Storage {
     Auto,
     /// This code.
     Code(Code),
+}
+
+impl Storage {
+    /// Its number among the settings of a bucket. No [`Setting`](super::Setting) has it: that type is released, and
+    /// gets no further variant.
+    pub(crate) const SETTING: u8 = 128;
+
+    /// It is stored as text, since images carry it to other clusters.
+    pub(crate) fn from_setting(value: &[u8]) -> Option<Self> {
+        str::from_utf8(value).ok()?.parse().ok()
+    }
+
+    /// That of a bucket whose image has these settings.
+    pub fn among(settings: &[(u8, Bytes)]) -> Self {
+        let own = settings.iter().find(|(number, _)| *number == Self::SETTING);
+        own.and_then(|(_, value)| Self::from_setting(value)).unwrap_or_default()
+    }
 }
 
 impl Ord for Storage {

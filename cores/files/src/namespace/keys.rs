@@ -43,6 +43,7 @@ use onefold_types::{ChunkId, GroupId, NodeId, Timestamp};
 use super::Class;
 use super::records::{BucketId, SharedId, UploadId, encode};
 use crate::api::Setting;
+use crate::api::storage::Storage;
 
 pub(super) const COUNTERS: &[u8] = b"N";
 pub(super) const FENCE: &[u8] = b"F";
@@ -323,9 +324,8 @@ pub(super) fn setting(bucket: BucketId, setting: Setting) -> Vec<u8> {
     key(b'S', &[bucket.0], &[setting as u8])
 }
 
-/// A setting with a number that no [`Setting`] has: that type is released, and gets no further variant.
 pub(super) fn storage_setting(bucket: BucketId) -> Vec<u8> {
-    key(b'S', &[bucket.0], &[128])
+    key(b'S', &[bucket.0], &[Storage::SETTING])
 }
 
 /// What the keys of all settings of a bucket start with.

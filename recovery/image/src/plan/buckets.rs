@@ -8,6 +8,7 @@ use futures::{FutureExt, StreamExt};
 use onefold_files::FileInfo;
 use onefold_files::image::{BucketEntry, BucketImage, LoadStep, StoredVersion};
 use onefold_files::limits::FILE_BYTES_MAX;
+use onefold_files::storage::Storage;
 
 use super::Plan;
 use crate::loader::{STEP_BYTES, STEP_ITEMS};
@@ -72,6 +73,7 @@ impl Plan<'_> {
                 bucket.name
             )));
         };
+        let storage = Storage::among(&settings);
         if !matches!(has.take().await?, Some(BucketEntry::Settings(it)) if it == settings) {
             steps.push(LoadStep::Settings(name.to_owned(), settings)).await?;
         }
@@ -97,7 +99,7 @@ impl Plan<'_> {
                 (Some(new), Some(old)) if is_same(&new, &old) => {}
                 (Some(new), old) => {
                     let twin = old.iter().chain(&latest).find(|old| has_same_bytes(&new, old));
-                    steps.push_later(self.put(name, new, twin)).await?;
+                    steps.push_later(self.put(name, storage, new, twin)).await?;
                     while let Some(BucketEntry::Records(records)) =
                         wanted.take_if(is_records).await?
                     {
@@ -116,6 +118,7 @@ impl Plan<'_> {
     fn put(
         &self,
         bucket: &str,
+        storage: Storage,
         mut version: StoredVersion,
         twin: Option<&StoredVersion>,
     ) -> Later<'_> {
@@ -123,7 +126,7 @@ impl Plan<'_> {
         Box::pin(async move {
             version.content = match known {
                 Some(content) => content,
-                None => self.copier.copy(self.source, version.content).await?,
+                None => self.copier.copy(self.source, version.content, storage).await?,
             };
             Ok(LoadStep::Put(bucket, version))
         })

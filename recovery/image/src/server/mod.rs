@@ -15,6 +15,7 @@ mod read;
 use std::sync::Arc;
 
 use onefold_files::limits::PIECE_BYTES_MAX;
+use onefold_files::storage::Storage;
 use onefold_files::{FilesError, LocalFiles};
 use onefold_kv::{Keyspaces, Kv, KvError, PutRequest};
 use onefold_membership::Membership;
@@ -25,7 +26,7 @@ use onefold_worker::Worker;
 pub use self::cut::{Contents, Head, contents};
 use self::pins::Pins;
 pub use self::read::{head, pages};
-use crate::methods::{Claim, Keep, ReadBlob, Store};
+use crate::methods::{Claim, Keep, ReadBlob, Store, StoreAs};
 use crate::{Cluster, records};
 
 /// Takes images of the cluster, serves their pages, and applies the steps of loads.
@@ -84,11 +85,13 @@ fn register(server: &Arc<ImageServer>, router: &mut Router) {
     router.answer(Keep, server, async |server, chunks| {
         server.files.keep(&chunks).await.map_err(from_files)
     });
+    let store = |files: LocalFiles, storage, bytes| async move {
+        Ok((files.store(storage, bytes).await.map_err(from_files)?, bytes::Bytes::new()))
+    };
     let files = server.files.clone();
-    router.call::<Store, _, _>(move |_, (), bytes| {
-        let files = files.clone();
-        async move { Ok((files.store(bytes).await.map_err(from_files)?, bytes::Bytes::new())) }
-    });
+    router.call::<Store, _, _>(move |_, (), bytes| store(files.clone(), Storage::Copies, bytes));
+    let files = server.files.clone();
+    router.call::<StoreAs, _, _>(move |_, storage, bytes| store(files.clone(), storage, bytes));
     let files = server.files.clone();
     router.call::<ReadBlob, _, _>(move |_, blob, _| {
         let files = files.clone();

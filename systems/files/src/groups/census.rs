@@ -1,7 +1,7 @@
 //! Each group's leader tells the root which storage its buckets want for their chunks.
 //!
 //! Writers allocate chunks with their bucket's setting, so a census mostly finds nothing new. It is for a changed
-//! setting, and for bytes that a copy, a snapshot or a restore has brought into a bucket with another one.
+//! setting, and for bytes that a copy, a rename or a snapshot has brought into a bucket with another one.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -7,9 +7,10 @@ use futures::future::BoxFuture;
 use super::LocalFiles;
 use crate::api::limits::APPEND_BYTES_MAX;
 use crate::api::{ErrorKind, FileInfo, FilePath, FilesError, NativeFiles};
-use crate::namespace::{Command, Extent, FileRecord};
+use crate::namespace::{Command, Extent, FileRecord, ROOT};
+use crate::storage::Storage;
 use crate::versioned::Hosted;
-use crate::write::PieceWriter;
+use crate::write::{ChunkPool, PieceWriter};
 
 /// How often a small file is written over that others change meanwhile.
 const ATTEMPTS_MAX: usize = 20;
@@ -49,8 +50,12 @@ impl LocalFiles {
     ///
     /// # Errors
     /// When too few nodes take them.
-    pub fn store(&self, bytes: Bytes) -> BoxFuture<'_, Result<Vec<Extent>, FilesError>> {
-        self.store_for("", bytes)
+    pub fn store(
+        &self,
+        storage: Storage,
+        bytes: Bytes,
+    ) -> BoxFuture<'_, Result<Vec<Extent>, FilesError>> {
+        Box::pin(self.store_in(self.pools.of_group(ROOT, storage), bytes))
     }
 
     /// As [`store`](Self::store), in the chunks that this bucket's group uses.
@@ -62,11 +67,13 @@ impl LocalFiles {
         bucket: &'a str,
         bytes: Bytes,
     ) -> BoxFuture<'a, Result<Vec<Extent>, FilesError>> {
-        Box::pin(async move {
-            let mut pieces = PieceWriter::new(self.pools.of_bucket(bucket).await, &self.held);
-            pieces.submit_all(bytes).await?;
-            Ok(pieces.settle().await?.extents)
-        })
+        Box::pin(async move { self.store_in(self.pools.of_bucket(bucket).await, bytes).await })
+    }
+
+    async fn store_in(&self, pool: ChunkPool, bytes: Bytes) -> Result<Vec<Extent>, FilesError> {
+        let mut pieces = PieceWriter::new(pool, &self.held);
+        pieces.submit_all(bytes).await?;
+        Ok(pieces.settle().await?.extents)
     }
 }
 

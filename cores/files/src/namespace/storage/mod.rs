@@ -73,10 +73,10 @@ impl From<StorageCommand> for Command {
     }
 }
 
-/// The setting is text, since images carry it to other clusters. What cannot be read is taken for no setting.
+/// What cannot be read is taken for no setting.
 fn setting_of(view: &dyn View, bucket: BucketId) -> Result<Option<Storage>, TableError> {
     let value = view.get(&keys::storage_setting(bucket))?;
-    Ok(value.and_then(|value| core::str::from_utf8(&value).ok()?.parse().ok()))
+    Ok(value.and_then(|value| Storage::from_setting(&value)))
 }
 
 impl Query<'_> {
