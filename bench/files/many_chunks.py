@@ -13,13 +13,15 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 HEADER_BYTES = 8192
 SLOT_AT = 512
 
 
-def table_entry(byte):
+def table_entry(byte: int) -> int:
     for _ in range(8):
         byte = byte >> 1 ^ (0x82F63B78 if byte & 1 else 0)
     return byte
@@ -28,14 +30,14 @@ def table_entry(byte):
 TABLE = [table_entry(byte) for byte in range(256)]
 
 
-def with_crc32c(record):
+def with_crc32c(record: bytes) -> bytes:
     crc = 0xFFFFFFFF
     for byte in record:
         crc = TABLE[(crc ^ byte) & 0xFF] ^ crc >> 8
     return record + struct.pack("<I", crc ^ 0xFFFFFFFF)
 
 
-def write_replicas(disks, count):
+def write_replicas(disks: list[Path], count: int) -> None:
     """As docs/formats/chunk.md describes them."""
     cluster = int((disks[0] / "chunks.format").read_text().splitlines()[1].split()[1], 16)
     slot = with_crc32c(struct.pack("<QQQII", 1, 1, 0, 0, 1))
@@ -48,7 +50,7 @@ def write_replicas(disks, count):
 
 
 @contextlib.contextmanager
-def ready_node(options, root, disks):
+def ready_node(options: argparse.Namespace, root: Path, disks: list[Path]) -> Iterator[int]:
     command = [options.program, "start", f"--data-dir={root}/data", "--no-initial-s3-key"]
     for port, flag in enumerate(["", "etcd-", "s3-", "http-"], options.base_port):
         command.append(f"--{flag}listen=127.0.0.1:{port}")
@@ -56,14 +58,14 @@ def ready_node(options, root, disks):
     with open(root / "log", "w") as log:
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True) as node:
             try:
-                if not any("is ready" in line for line in node.stdout):
+                if not any("is ready" in line for line in node.stdout or []):
                     sys.exit((root / "log").read_text())
-                yield node
+                yield node.pid
             finally:
                 node.terminate()
 
 
-def wait_for_disks(options, holds):
+def wait_for_disks(options: argparse.Namespace, holds: Callable[[Any], bool]) -> int:
     endpoint = f"--endpoint=127.0.0.1:{options.base_port}"
     command = [options.program, endpoint, "--login=none", "--output=json", "disk", "list", "1"]
     while True:
@@ -75,14 +77,14 @@ def wait_for_disks(options, holds):
         time.sleep(0.2)
 
 
-def report(what, began, node):
-    lines = Path(f"/proc/{node.pid}/status").read_text().splitlines()
+def report(what: str, began: float, pid: int) -> None:
+    lines = Path(f"/proc/{pid}/status").read_text().splitlines()
     status = dict(line.split(":", 1) for line in lines)
     now, peak = (int(status[name].split()[0]) >> 10 for name in ["VmRSS", "VmHWM"])
     print(f"{what:28} {time.monotonic() - began:6.1f} s {now:5} MiB, at most {peak}", flush=True)
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--program", default="target/release/onefold")
     parser.add_argument("--files", type=int, default=1_000_000)
