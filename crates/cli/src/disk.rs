@@ -122,8 +122,22 @@ pub async fn run(command: DiskCommand, client: &Client, format: Format) -> anyho
                 client.drain_disk(disk.name(), false).await?;
                 until_drained(client, &disk).await?;
             }
+            let has_data = state != DiskState::Drained && (force || state.is_out_of_service());
+            if has_data && !force {
+                anyhow::ensure!(
+                    client.files().usage().await?.chunks_unavailable == 0,
+                    "some files cannot be read, and may need this disk (`onefold fs unavailable`); \
+                     bring back what is missing, or give it up with --force"
+                );
+            }
             client.remove_disk(disk.name(), force).await?;
-            disk.print(format, "removed", "it can be unmounted, and taken out of --chunk-dir")
+            let hint = match has_data {
+                true => {
+                    "take it out of --chunk-dir, and keep its files until `onefold status` shows no chunks short of replicas"
+                }
+                false => "it can be unmounted, and taken out of --chunk-dir",
+            };
+            disk.print(format, "removed", hint)
         }
     }
 }

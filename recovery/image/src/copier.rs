@@ -79,9 +79,11 @@ impl Copier {
         let (extents, _) = match storage {
             Storage::Copies => self.target.call::<Store>(Class::Bulk, &(), bytes).await?,
             _ => match self.target.call::<StoreAs>(Class::Bulk, &storage, bytes.clone()).await {
-                Ok(stored) => stored,
                 // Nodes of the last release do not know that call.
-                Err(_) => self.target.call::<Store>(Class::Bulk, &(), bytes).await?,
+                Err(ImageError::Refused(_)) => {
+                    self.target.call::<Store>(Class::Bulk, &(), bytes).await?
+                }
+                stored => stored?,
             },
         };
         self.known.lock().chunks.extend(extents.iter().map(|extent| extent.chunk));

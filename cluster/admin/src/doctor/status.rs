@@ -75,7 +75,7 @@ fn chunks(files: Option<&Usage>) -> Option<Finding> {
         Some(files) if files.chunks_under_replicated > 0 => (
             Warning,
             format!("{} chunks are short of replicas", files.chunks_under_replicated),
-            "they are copied while there are nodes to copy to",
+            "they are copied while there are nodes to copy to; a fragment needs a disk that has no other of its chunk",
         ),
         Some(_) => return None,
     };

@@ -73,6 +73,7 @@ fn reading() -> Reading {
         redundancy: serde_json::from_value(serde_json::json!({
             "tolerance": { "disks": 2, "nodes": 2, "racks": 0, "zones": 0 },
             "classes": [{ "storage": "auto", "code": "2+2", "target": "4+2", "bytes": 1 }],
+            "unavailable_chunks": 0,
             "problems": [],
         })).unwrap(),
 degraded_reads: 0,

@@ -107,6 +107,10 @@ impl UserCall<'_> {
         match call.method {
             Call::ID => return self.on_namespace(call).await,
             OpenWriter::ID => self.require_target(&call.request::<OpenWriter>()?.0).await?,
+            ListUnavailable::ID => {
+                let (bucket, _) = call.request::<ListUnavailable>()?;
+                self.require_files(Needed::OnBucket(s3::Action::LIST_BUCKET, &bucket, "")).await?;
+            }
             GetStorage::ID => {
                 let bucket = call.request::<GetStorage>()?;
                 self.require_files(Needed::OnBucket(s3::Action::LIST_BUCKET, &bucket, "")).await?;

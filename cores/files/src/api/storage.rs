@@ -75,7 +75,7 @@ impl fmt::Display for Code {
     }
 }
 
-/// A bucket's setting. Of two, the greater one is the safer: it applies to bytes that their buckets share.
+/// A bucket's setting. Of two, the greater one is the safer in a cluster that is large enough for both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Storage {
@@ -262,6 +262,8 @@ pub struct ClassUsage {
 pub struct Redundancy {
     /// What may still fail; nothing without data in chunks.
     pub tolerance: Option<Tolerance>,
+    /// Chunks that cannot be read now.
+    pub unavailable_chunks: u64,
     /// All sealed chunks.
     pub classes: Vec<ClassUsage>,
     /// The codes that buckets ask for and that the cluster is too small for, each with what to do.

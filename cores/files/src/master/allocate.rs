@@ -90,7 +90,7 @@ impl<H: Host> Master<H> {
         for _ in 0..PLACEMENTS_MAX {
             let term = self.term()?;
             let (nodes, now) = (self.nodes(term), self.now());
-            let Some(code) = nodes.target((storage, None), false) else { break };
+            let Some(code) = nodes.target((storage.into(), None), false) else { break };
             let reservation = {
                 let mut state = self.state(term);
                 let candidates = state.servers.candidates_for(now, writer, &nodes.leaving);
@@ -191,7 +191,7 @@ impl<H: Host> Master<H> {
             state.servers.opened(now, chunk, &replicas, 0);
         }
         drop(reservation);
-        let layout = Layout { chunk, record, storage, coding };
+        let layout = Layout { chunk, record, wanted: storage.into(), coding };
         let files = layout.files();
         let creations = files.iter().map(|(file, node)| {
             let at = At { chunk: *file, version: layout.record.version };

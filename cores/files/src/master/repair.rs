@@ -111,8 +111,10 @@ impl<H: Host> Master<H> {
         if !is_faulty || !self.is_listed(chunk, node)? {
             self.state(term).repaired(chunk, node);
         } else if self.state(term).damaged(chunk, node) {
+            let (what, chunk) =
+                (if chunk == chunk_of(chunk) { "replica" } else { "fragment" }, chunk_of(chunk));
             self.host
-                .warn(format_args!("a replica is damaged or incomplete chunk={chunk} node={node}"));
+                .warn(format_args!("a {what} is damaged or incomplete chunk={chunk} node={node}"));
         }
 
         match action {

@@ -13,6 +13,7 @@ use super::retries::Retries;
 use super::servers::DEAD_AFTER_MS;
 use super::{Master, plan};
 use crate::api::FilesError;
+use crate::api::storage::{Code, Storage};
 use crate::chunk::{At, ChunkError, FenceRequest, LEASE_MS, ReplicaReport, Request, SealRequest};
 use crate::content::{Content, Extent, pieces};
 use crate::host::Host;
@@ -28,8 +29,9 @@ const SEALING_PER_NODE: usize = 4;
 /// stopped by itself before.
 pub(super) const ABANDONED_AFTER_MS: u64 = LEASE_MS + 2_000;
 
-/// An open chunk that should be coded is sealed for that when no file has got bytes of it for this long.
-const CODED_AFTER_IDLE_MS: u64 = 30_000;
+/// An open chunk that should be coded is sealed for that when no file has got bytes of it for this long;
+/// and at this age, if the code that its bucket names survives more than its copies do.
+const CODED_AFTER_MS: u64 = 30_000;
 
 /// Open chunks that are looked at in one step.
 const OPEN_PAGE: usize = 500;
@@ -98,7 +100,7 @@ impl<H: Host> Master<H> {
                 let (record, mut class) = (&layout.record, layout.class());
                 if layout.coding.is_some() {
                     // It grows by whole stripes, so it will not be too short.
-                    class.0 = layout.storage;
+                    class.0 = layout.wanted;
                 }
                 let target = *targets.entry(class).or_insert_with(|| nodes.target(class, false));
                 let now = self.now();
@@ -114,11 +116,9 @@ impl<H: Host> Master<H> {
                 let may_have_more = layout.coding.is_none()
                     && record.replicas.len() < CHUNK_REPLICAS
                     && candidates.iter().any(|node| !record.replicas.contains(node));
-                // The root does not see other groups' writes; their writers let go of idle chunks.
-                let is_idle = record.referenced_bytes > 0
-                    && state.servers.idle_ms(chunk, now) >= CODED_AFTER_IDLE_MS;
-                let needs_recoding =
-                    may_be_dead && target != class.1 && (is_idle || class.1.is_some());
+                let needs_recoding = may_be_dead
+                    && target != class.1
+                    && is_due_for(target, &layout, state.servers.open_and_idle_ms(chunk, now));
                 let is_ill_placed = lost_one || loses_one || may_have_more || needs_recoding;
                 if record.state == ChunkState::Sealing || is_abandoned || is_ill_placed {
                     due.push((state.seals.retries.next_ms(chunk), chunk));
@@ -302,6 +302,14 @@ impl<H: Host> Master<H> {
     }
 }
 
+/// Whether an open chunk that should have another code is sealed for that now.
+fn is_due_for(target: Option<Code>, layout: &Layout, (open_ms, idle_ms): (u64, u64)) -> bool {
+    // The root does not see other groups' writes; their writers let go of idle chunks.
+    let is_idle = layout.record.referenced_bytes > 0 && idle_ms >= CODED_AFTER_MS;
+    let is_weaker = layout.wanted != Storage::Auto.into()
+        && target.is_some_and(|code| code.parity() >= layout.record.replicas.len());
+    layout.coding.is_some() || is_idle || is_weaker && open_ms >= CODED_AFTER_MS
+}
 #[cfg(test)]
 mod tests {
     use super::*;

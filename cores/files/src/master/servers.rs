@@ -48,7 +48,8 @@ pub(super) struct Server {
 struct OpenChunk {
     nodes: Vec<NodeId>,
     committed_end: u64,
-    /// When that changed last.
+    opened_ms: u64,
+    /// When `committed_end` changed last.
     changed_ms: u64,
     is_idle: bool,
 }
@@ -273,13 +274,15 @@ impl Servers {
     ) {
         let unchanged = self.open.get(&chunk).filter(|open| open.committed_end == committed_end);
         let changed_ms = unchanged.map_or(now, |open| open.changed_ms);
+        let opened_ms = self.open.get(&chunk).map_or(now, |open| open.opened_ms);
         let is_idle = now.saturating_sub(changed_ms) >= IDLE_AFTER_MS;
         self.closed(chunk);
         self.change_each(nodes, |server| server.open += 1);
         if is_idle {
             self.change_each(nodes, |server| server.idle += 1);
         }
-        let open = OpenChunk { nodes: nodes.to_vec(), committed_end, changed_ms, is_idle };
+        let open =
+            OpenChunk { nodes: nodes.to_vec(), committed_end, opened_ms, changed_ms, is_idle };
         self.open.insert(chunk, open);
     }
 
@@ -297,9 +300,11 @@ impl Servers {
         self.open.get(&chunk).is_some_and(|open| open.is_idle)
     }
 
-    /// For how long no file has got bytes of an open chunk.
-    pub(super) fn idle_ms(&self, chunk: ChunkId, now: u64) -> u64 {
-        self.open.get(&chunk).map_or(0, |open| now.saturating_sub(open.changed_ms))
+    /// For how long a chunk has been open, and for how long no file has got bytes of it.
+    pub(super) fn open_and_idle_ms(&self, chunk: ChunkId, now: u64) -> (u64, u64) {
+        self.open.get(&chunk).map_or((0, 0), |it| {
+            (now.saturating_sub(it.opened_ms), now.saturating_sub(it.changed_ms))
+        })
     }
 
     /// For status: these nodes and all that were heard of.

@@ -60,11 +60,11 @@ fn redundancy(
     let (counters, is_evacuating) = (query.counters()?, is_evacuating(query, nodes)?);
     let (mut all, mut settings) = (Redundancy::default(), BTreeSet::new());
     let mut rest = counters.live_bytes + counters.garbage_bytes;
-    for (class @ (storage, code), totals) in query.classes()? {
-        let target = nodes.target(class, is_evacuating);
+    for (class @ (wanted, code), totals) in query.classes()? {
+        let (storage, target) = nodes.resolve(class, is_evacuating);
         all.classes.push(ClassUsage { storage, code, target, bytes: totals.bytes });
         rest = rest.saturating_sub(totals.bytes);
-        settings.insert(storage);
+        settings.extend(wanted.settings());
         examples.extend(query.chunks_of_class(class, None, SAMPLE)?);
     }
     all.classes.push(ClassUsage {
@@ -164,7 +164,11 @@ impl<H: Host> Master<H> {
         };
         let mut examples = Vec::from_iter(weakest.into_values());
         examples.extend(self.state(term).survey.examples.values());
-        Ok(Stock { usage, redundancy: redundancy(&query, &nodes, examples)?, unavailable })
+        let redundancy = Redundancy {
+            unavailable_chunks: usage.chunks_unavailable,
+            ..redundancy(&query, &nodes, examples)?
+        };
+        Ok(Stock { usage, redundancy, unavailable })
     }
 
     /// Takes stock for the metrics page.

@@ -16,7 +16,7 @@ use super::state::Stop;
 use super::{
     BucketSummary, ChunkRecord, Content, Counters, Declined, Enrolled, Export, FileRecord,
     GroupState, Layout, Located, Page, Pin, Query, Route, Scope, Selection, SplitFiles, TransferId,
-    Work,
+    Wanted, Work,
 };
 use crate::api::image::BucketPlace;
 use crate::api::storage::{FilesPage, Storage};
@@ -90,7 +90,7 @@ pub enum Lookup {
     /// Whether a bucket encrypts by default, and its storage setting.
     WriteSettings(String),
     /// Those of a group's claims that the root does not have.
-    NewClaims(GroupId, Vec<(ChunkId, Storage)>),
+    NewClaims(GroupId, Vec<(ChunkId, Wanted)>),
     /// The files of a bucket that have bytes in these chunks, from a place on.
     FilesIn(String, BTreeSet<ChunkId>, Option<BucketPlace>),
 }
@@ -158,7 +158,7 @@ found! {
     Bucket(BucketInfo),
     SettingsAndFile((Vec<Option<Bytes>>, Option<FileRecord>)),
     WriteSettings((bool, Storage)),
-    Claims(Vec<(ChunkId, Storage)>),
+    Claims(Vec<(ChunkId, Wanted)>),
     Files(FilesPage),
 }
 

@@ -73,5 +73,5 @@ pub use records::{ChunkRecord, ChunkState, Content, Counters, Extent, FileRecord
 pub use relocate::Users;
 pub use splits::SplitFiles;
 pub use state::{Namespace, NamespaceGroup, apply, apply_in, is_final};
-pub use storage::{Class, Coded, Coding, Fragment, Holders, Layout, StorageCommand};
+pub use storage::{Class, Coded, Coding, Fragment, Holders, Layout, StorageCommand, Wanted};
 pub use work::{Question, Work};

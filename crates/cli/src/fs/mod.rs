@@ -244,7 +244,7 @@ pub enum FsCommand {
         #[arg(value_parser = storage::parse)]
         setting: Option<onefold_files::storage::Storage>,
     },
-    /// List the files that cannot be read now, because too many nodes or disks are missing.
+    /// List the files that cannot be read now, because too many nodes or disks are missing. Fails if there are any.
     Unavailable,
     /// Show which Raft group has the names of which buckets, or move a bucket.
     Groups(groups::GroupsArgs),

@@ -1,6 +1,6 @@
 //! `onefold fs storage` and `onefold fs unavailable`.
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use onefold_client::Client;
 use onefold_files::storage::{Code, Redundancy, Storage, StorageInfo};
 use onefold_files::{FilePath, FilesError};
@@ -33,11 +33,16 @@ pub(super) async fn of_bucket(
     let space =
         code.map_or(f64::from(tolerance.disks + 1), |it| it.width() as f64 / it.data() as f64);
     let text = format!(
-        "/{bucket}: {storage}{now}, {space:.2} times the space; survives the loss of {tolerance}"
+        "/{bucket}: {storage}{now}; new data takes {space:.2} times its size and survives the loss of {tolerance}"
     );
     print_outcome(format, &info, &text)?;
     if let Some(problem) = &info.problem {
         eprintln!("warning: {problem}");
+    } else if setting.is_some() && code.is_some() && tolerance.nodes == 0 {
+        eprintln!(
+            "warning: on a single node, small files and the ends of large ones have one copy for \
+             about a minute, until they are coded"
+        );
     } else if setting.is_some() && code.is_some() && tolerance.nodes == 1 {
         eprintln!(
             "warning: {storage} loses data if two nodes are lost; auto and copies on three nodes or more do not"
@@ -61,13 +66,17 @@ pub(super) async fn of_cluster(client: &Client, format: Format) -> anyhow::Resul
             vec![it.storage.to_string(), name(it.code), bytes(it.bytes), target]
         },
     )?;
-    summary(&redundancy).inspect(|line| println!("\n{line}"));
+    println!("\nchunks that are still open for writing are not listed");
+    summary(&redundancy).inspect(|line| println!("{line}"));
     redundancy.problems.iter().for_each(|problem| eprintln!("warning: {problem}"));
     Ok(())
 }
 
 /// One line on what may fail and what is being recoded, if there are chunks.
 pub fn summary(redundancy: &Redundancy) -> Option<String> {
+    if redundancy.unavailable_chunks > 0 {
+        return Some("some files cannot be read; `onefold fs unavailable` lists them".to_owned());
+    }
     let waiting = Some(redundancy.bytes_to_recode()).filter(|waiting| *waiting > 0);
     let waiting = waiting.map(|it| format!("; {} to be recoded", bytes(it))).unwrap_or_default();
     Some(format!("chunks still survive the loss of {}{waiting}", redundancy.tolerance?))
@@ -75,6 +84,10 @@ pub fn summary(redundancy: &Redundancy) -> Option<String> {
 
 /// Prints paths as they are found; as JSON, a string on each line.
 pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Result<()> {
+    let chunks = client.redundancy().await??.unavailable_chunks;
+    if chunks == 0 {
+        return Ok(());
+    }
     for bucket in client.files().list_buckets().await? {
         let mut from = None;
         loop {
@@ -86,5 +99,7 @@ pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Resu
             from = Some(next);
         }
     }
-    Ok(())
+    bail!(
+        "{chunks} chunks cannot be read; their files are listed for the buckets that you may list"
+    )
 }

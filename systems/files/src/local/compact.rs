@@ -182,7 +182,7 @@ impl LocalFiles {
         let mut bytes = 0;
         for extents in extents.chunks(MOVES_MAX) {
             let layout = self.commands.chunk(extents[0].chunk, false).await?;
-            let storage = layout.map(|it| it.storage).unwrap_or_default();
+            let storage = layout.and_then(|it| it.wanted.settings().next()).unwrap_or_default();
             // Holds the new chunks until the file refers to them.
             let mut writer = PieceWriter::new(self.pools.of_group(group, storage), &self.held);
             let mut moves = Vec::with_capacity(extents.len());

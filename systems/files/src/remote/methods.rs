@@ -114,7 +114,7 @@ methods! {
     /// How file data is kept, and what it survives.
     158 pub GetRedundancy "files.redundancy" () => Result<Redundancy, FilesError>, Monitor on Cluster;
     /// The files of a bucket that cannot be read now, from a place on.
-    159 pub ListUnavailable "files.unavailable" (String, Option<BucketPlace>) => Result<FilesPage, FilesError>, Administer on Cluster;
+    159 pub ListUnavailable "files.unavailable" (String, Option<BucketPlace>) => Result<FilesPage, FilesError>, Read on Files;
     /// Everything that carries no file content.
     160 pub Call "files.call" (Request, Once) => Answer, Own on Files;
     /// Starts a file, to become visible by the command of this name; answers the writer's number.

@@ -74,11 +74,14 @@ impl Nodes {
         all.filter(|node| self.stays(*node) || self.may_return(*node)).collect()
     }
 
+    fn is_single(&self) -> bool {
+        self.members.difference(&self.leaving).nth(1).is_none()
+    }
+
     /// A node has a disk for each of its fragments, and no more of them than may be lost, unless it is the only one.
     fn fragments_max(&self, node: NodeId, code: Code) -> u32 {
         let disks = self.disks.get(&node).copied().unwrap_or(1);
-        let is_alone = disks > 1 && self.members.difference(&self.leaving).nth(1).is_none();
-        if is_alone { disks } else { disks.min(code.parity() as u32) }
+        if disks == 1 || self.is_single() { disks } else { disks.min(code.parity() as u32) }
     }
 
     /// How many fragments of a chunk the nodes that answer can hold.
@@ -148,11 +151,20 @@ impl Nodes {
         })
     }
 
-    /// The code that chunks of a class are to have. Where the one asked for is too wide they stay as they are,
-    /// unless that would keep a node from leaving.
-    pub(in crate::master) fn target(
+    /// Orders codes by what they survive here.
+    fn safety(&self, code: Option<Code>) -> [u32; 4] {
+        let unplaced =
+            Tolerance { disks: code.map_or(0, Code::parity) as u32, ..Tolerance::default() };
+        let Tolerance { disks, nodes, racks, zones } = self.promise(code).unwrap_or(unplaced);
+        [nodes, zones, racks, disks]
+    }
+
+    /// The code that a setting means for a chunk. One that has a code which no longer fits keeps it, since a missing
+    /// disk is soon replaced; unless that would keep a node from leaving.
+    fn code_for(
         &self,
-        (storage, current): Class,
+        storage: Storage,
+        current: Option<Code>,
         is_evacuating: bool,
     ) -> Option<Code> {
         match storage {
@@ -160,13 +172,32 @@ impl Nodes {
             Storage::Auto => self.auto(current),
             Storage::Code(code) if self.promise(Some(code)).is_some() => Some(code),
             Storage::Code(_) if is_evacuating && self.promise(current).is_none() => self.auto(None),
-            Storage::Code(_) => current,
+            Storage::Code(code) if current == Some(code) => current,
+            Storage::Code(_) => current.filter(|_| {
+                self.safety(current) >= self.safety(None) || current == self.auto(current)
+            }),
         }
+    }
+
+    /// The safest setting of a class, and the code that its chunks are to have by it.
+    pub(in crate::master) fn resolve(
+        &self,
+        (wanted, current): Class,
+        is_evacuating: bool,
+    ) -> (Storage, Option<Code>) {
+        let codes = wanted.settings().map(|it| (it, self.code_for(it, current, is_evacuating)));
+        let safety = |(storage, code): &(Storage, Option<Code>)| (self.safety(*code), *storage);
+        codes.max_by(|a, b| safety(a).cmp(&safety(b))).unwrap_or_default()
+    }
+
+    /// The code that chunks of a class are to have.
+    pub(in crate::master) fn target(&self, class: Class, is_evacuating: bool) -> Option<Code> {
+        self.resolve(class, is_evacuating).1
     }
 
     /// What a setting means for new data.
     pub(in crate::master) fn describe(&self, storage: Storage) -> StorageInfo {
-        let code = self.target((storage, None), false);
+        let code = self.code_for(storage, None, false);
         let problem = match storage {
             Storage::Code(asked) if code.is_none() => Some(self.too_wide(asked)),
             _ => None,
@@ -176,11 +207,14 @@ impl Nodes {
 
     fn too_wide(&self, code: Code) -> String {
         let places: u32 = self.expected().iter().map(|node| self.fragments_max(*node, code)).sum();
+        let limit = match self.is_single() {
+            true => String::new(),
+            false => format!(", at most {} of them in one node", code.parity()),
+        };
         format!(
-            "the code {code} needs {} disks, of which one node among several may have {}, and \
-             the cluster has {places} such disks; add nodes or disks, or choose auto or a narrower code",
-            code.width(),
-            code.parity()
+            "the code {code} needs {} disks{limit}, and only {places} such disks are in service and \
+             have room; bring back or add disks or nodes, or choose auto or a narrower code",
+            code.width()
         )
     }
 }

@@ -8,7 +8,7 @@ use crate::erasure::CELL_BYTES;
 use crate::master::plan::Nodes;
 use crate::master::queue::Need;
 use crate::master::tests::sealed;
-use crate::namespace::{Coding, Layout};
+use crate::namespace::{Coding, Layout, Wanted};
 
 fn ids(count: u64) -> Vec<NodeId> {
     (1..=count).map(NodeId).collect()
@@ -29,6 +29,10 @@ fn meaning(nodes: &Nodes, setting: &str) -> String {
     Storage::from(nodes.describe(setting.parse().unwrap()).code).to_string()
 }
 
+fn wanted(settings: &str) -> Wanted {
+    settings.split(' ').map(|it| it.parse::<Storage>().unwrap().into()).reduce(Wanted::and).unwrap()
+}
+
 fn four_and_two(holders: &[NodeId]) -> Layout {
     let coding = Some(Coding::new(Code::new(4, 2).unwrap(), CELL_BYTES, holders));
     Layout { coding, ..Layout::of_copies(ChunkId(1), sealed(holders)) }
@@ -39,7 +43,7 @@ fn auto_follows_the_size_of_the_cluster_and_survives_two_nodes() {
     let codes = [1, 3, 4, 5, 6, 8, 9, 11, 12, 500].map(|it| meaning(&cluster(it, 12), "auto"));
     assert_eq!(codes.join(" "), "copies copies 2+2 3+2 4+2 4+2 6+3 6+3 8+3 8+3");
     assert!((3..20).all(|it| cluster(it, 4).describe(Storage::Auto).tolerance.nodes >= 2));
-    let wide = (Storage::Auto, Code::new(8, 3));
+    let wide = (Storage::Auto.into(), Code::new(8, 3));
     assert_eq!([11, 10].map(|it| cluster(it, 1).target(wide, false)), [wide.1, Code::new(6, 3)]);
 }
 
@@ -61,7 +65,7 @@ fn a_node_takes_several_fragments_only_on_several_disks() {
 
 #[test]
 fn a_code_that_no_longer_fits_is_given_up_only_for_a_leaving_node() {
-    let class = ("4+2".parse().unwrap(), Code::new(4, 2));
+    let class = (wanted("4+2"), Code::new(4, 2));
     assert_eq!([false, true].map(|it| cluster(5, 1).target(class, it)), [class.1, Code::new(3, 2)]);
 }
 
@@ -92,4 +96,15 @@ fn fragments_move_apart_and_then_stay() {
     assert_eq!(plan::spread(four_and_two(&holders).coded().unwrap(), &nodes, &ids(10)), None);
     let tolerance = super::policy::tolerance(&holders, 4, &nodes.locations);
     assert_eq!((tolerance.nodes, tolerance.zones), (2, 1));
+}
+
+#[test]
+fn shared_chunks_get_what_survives_most_in_this_cluster() {
+    let target = |nodes: Nodes, settings, code| nodes.target((wanted(settings), code), false);
+    let (weak, code) = (Code::new(2, 1), Code::new(4, 2));
+    assert_eq!(target(cluster(1, 6), "4+2 auto", None), code);
+    assert_eq!(target(cluster(1, 5), "4+2 copies", code), code);
+    assert_eq!(target(cluster(3, 2), "4+2 auto", code), None);
+    assert_eq!(target(cluster(4, 1), "2+1 4+3", weak), None);
+    assert_eq!(target(cluster(7, 1), "2+1 4+3 copies", weak), Code::new(4, 3));
 }

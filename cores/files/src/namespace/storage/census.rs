@@ -9,7 +9,7 @@ use bytes::Bytes;
 use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::ChunkId;
 
-use super::setting_of;
+use super::{Wanted, setting_of};
 use crate::api::image::{BucketEntry, BucketPlace};
 use crate::api::storage::{FilesPage, Storage};
 use crate::api::{FilesError, validate_bucket_name};
@@ -25,10 +25,10 @@ const LOOKED_AT_MAX: usize = 20_000;
 const NAMES_MAX: usize = 1000;
 
 impl Query<'_> {
-    /// For those of the chunks that this group's buckets refer to, the safest of their settings. Reads every file
+    /// For those of the chunks that this group's buckets refer to, their settings. Reads every file
     /// of the group, unless all its buckets have one setting.
-    pub fn census(&self, chunks: &[ChunkId]) -> Result<Vec<(ChunkId, Storage)>, FilesError> {
-        let mut census = Census { view: self.0, wanted: BTreeMap::new(), shared: BTreeMap::new() };
+    pub fn census(&self, chunks: &[ChunkId]) -> Result<Vec<(ChunkId, Wanted)>, FilesError> {
+        let mut census = Census { view: self.0, wanted: BTreeMap::new(), shared: BTreeSet::new() };
         for &chunk in chunks {
             if self.chunk(chunk)?.is_some_and(|record| record.referenced_bytes > 0) {
                 census.wanted.insert(chunk, None);
@@ -50,7 +50,7 @@ impl Query<'_> {
         }
         match settings.pop_first() {
             Some(only) if settings.is_empty() => {
-                census.wanted.values_mut().for_each(|it| *it = only)
+                census.wanted.values_mut().for_each(|it| *it = only.map(Wanted::from))
             }
             _ => census.take(&buckets)?,
         }
@@ -90,9 +90,9 @@ fn rows<'a>(
 
 struct Census<'a> {
     view: &'a dyn View,
-    wanted: BTreeMap<ChunkId, Option<Storage>>,
-    /// Layers that snapshots share, with the safest setting for which each was read.
-    shared: BTreeMap<SharedId, Storage>,
+    wanted: BTreeMap<ChunkId, Option<Wanted>>,
+    /// Layers that snapshots share, with each setting for which they were read.
+    shared: BTreeSet<(SharedId, Storage)>,
 }
 
 impl Census<'_> {
@@ -129,11 +129,10 @@ impl Census<'_> {
     fn directory(&mut self, directory: Directory, storage: Storage) -> Result<(), TableError> {
         let mut layers = directory.layers;
         while let Some(layer) = layers.pop() {
-            if self.shared.get(&layer) >= Some(&storage) {
+            if self.view.get(&keys::owners(layer))?.is_some()
+                && !self.shared.insert((layer, storage))
+            {
                 continue;
-            }
-            if self.view.get(&keys::owners(layer))?.is_some() {
-                self.shared.insert(layer, storage);
             }
             for pair in rows(self.view, &keys::entry(layer, b"")) {
                 match Entry::decode(&pair?.1)? {
@@ -148,7 +147,9 @@ impl Census<'_> {
 
     fn content(&mut self, content: &Content, storage: Storage) {
         for extent in &content.extents {
-            self.wanted.entry(extent.chunk).and_modify(|it| *it = Some(storage).max(*it));
+            self.wanted
+                .entry(extent.chunk)
+                .and_modify(|it| *it = Some(it.iter().copied().fold(storage.into(), Wanted::and)));
         }
     }
 }

@@ -7,8 +7,7 @@ use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::{Class, Coding, Fragment, Holders, Layout};
-use crate::api::storage::Storage;
+use super::{Class, Coding, Fragment, Holders, Layout, Wanted};
 use crate::api::{FilesError, Totals};
 use crate::erasure::{FragmentId, chunk_of};
 use crate::namespace::chunks::get_chunk;
@@ -21,9 +20,9 @@ use crate::namespace::{ChunkRecord, ChunkState, Query, ROOT, Reply, keys};
 /// What is stored beside a chunk's record.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Row {
-    storage: Storage,
+    wanted: Wanted,
     /// The groups that refer to the chunk and are content with less.
-    claims: Vec<(GroupId, Storage)>,
+    claims: Vec<(GroupId, Wanted)>,
     coding: Option<Coding>,
 }
 
@@ -32,8 +31,8 @@ impl Row {
         view.get(&keys::layout(chunk))?.map_or(Ok(Self::default()), |row| decode("layout", &row))
     }
 
-    fn claim_of(&self, group: GroupId) -> Storage {
-        self.claims.iter().find(|(it, _)| *it == group).map_or(self.storage, |(_, claim)| *claim)
+    fn claim_of(&self, group: GroupId) -> Wanted {
+        self.claims.iter().find(|(it, _)| *it == group).map_or(self.wanted, |(_, claim)| *claim)
     }
 }
 
@@ -42,8 +41,8 @@ pub(in crate::namespace) fn layout_of(
     chunk: ChunkId,
     record: ChunkRecord,
 ) -> Result<Layout, TableError> {
-    let Row { storage, coding, .. } = Row::read(view, chunk)?;
-    Ok(Layout { chunk, record, storage, coding })
+    let Row { wanted, coding, .. } = Row::read(view, chunk)?;
+    Ok(Layout { chunk, record, wanted, coding })
 }
 
 fn get_layout(view: &dyn View, chunk: ChunkId) -> Result<Option<Layout>, TableError> {
@@ -82,12 +81,12 @@ impl Query<'_> {
     pub fn new_claims(
         &self,
         group: GroupId,
-        claims: &[(ChunkId, Storage)],
-    ) -> Result<Vec<(ChunkId, Storage)>, FilesError> {
+        claims: &[(ChunkId, Wanted)],
+    ) -> Result<Vec<(ChunkId, Wanted)>, FilesError> {
         let mut new = Vec::new();
-        for &(chunk, storage) in claims {
-            if Row::read(self.0, chunk)?.claim_of(group) != storage {
-                new.push((chunk, storage));
+        for &(chunk, wanted) in claims {
+            if Row::read(self.0, chunk)?.claim_of(group) != wanted {
+                new.push((chunk, wanted));
             }
         }
         Ok(new)
@@ -99,7 +98,7 @@ impl Change<'_> {
         &mut self,
         holders: Holders,
         writer: NodeId,
-        storage: Storage,
+        wanted: Wanted,
     ) -> Applied<Reply> {
         let (nodes, coding) = holders.into_parts();
         let Reply::Chunk { chunk, .. } = self.allocate(nodes, writer)? else {
@@ -111,7 +110,7 @@ impl Change<'_> {
             );
         }
         self.change_layout(chunk, |_, layout| {
-            (layout.storage, layout.coding) = (storage, coding);
+            (layout.wanted, layout.coding) = (wanted, coding);
             Ok(true)
         })
     }
@@ -163,12 +162,12 @@ impl Change<'_> {
         })
     }
 
-    /// Gives a chunk the safest setting that a group which refers to it wants: after a new claim, or when one of
+    /// Gives a chunk all that the groups which refer to it want: after a new claim, or when one of
     /// them has let go of it.
     pub(in crate::namespace) fn settle_claims(
         &mut self,
         chunk: ChunkId,
-        claim: Option<(GroupId, Storage)>,
+        claim: Option<(GroupId, Wanted)>,
     ) -> Applied<()> {
         let mut row = Row::read(&self.table, chunk)?;
         row.claims.splice(..0, claim);
@@ -179,11 +178,12 @@ impl Change<'_> {
         let pinning = pins_of(&self.table, chunk)?.into_iter().map(|pin| pin.group);
         let groups = pinning.chain((before.record.referenced_bytes > 0).then_some(ROOT));
         row.claims = groups.map(|group| (group, row.claim_of(group))).collect();
-        row.storage = row.claims.iter().map(|(_, claim)| *claim).max().unwrap_or(row.storage);
-        row.claims.retain(|(_, claim)| *claim != row.storage);
+        row.wanted =
+            row.claims.iter().map(|(_, claim)| *claim).reduce(Wanted::and).unwrap_or(row.wanted);
+        row.claims.retain(|(_, claim)| *claim != row.wanted);
         self.put_row(chunk, &row);
         self.leave_class(&before)?;
-        self.enter_class(&Layout { storage: row.storage, ..before })
+        self.enter_class(&Layout { wanted: row.wanted, ..before })
     }
 
     /// Writes a layout with all its indexes, if `change` says that it is to count.
@@ -212,11 +212,11 @@ impl Change<'_> {
             self.table.put(keys::replica(node, file), Vec::new());
         }
         self.enter_class(&after)?;
-        let Layout { record, storage, coding, .. } = after;
+        let Layout { record, wanted, coding, .. } = after;
         if record.state == ChunkState::Sealed && coding.is_none() {
             self.index_under_replicated(chunk, &record);
         }
-        self.put_row(chunk, &Row { storage, claims, coding });
+        self.put_row(chunk, &Row { wanted, claims, coding });
         self.put_chunk(chunk, &record);
         Ok(Reply::Chunk { chunk, record: Some(record), changed: true })
     }

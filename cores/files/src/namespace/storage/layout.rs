@@ -47,6 +47,42 @@ impl Coding {
     }
 }
 
+/// The settings of the buckets that share a chunk: the safest code among them, and the safest other one. Which of
+/// the two survives more depends on the cluster: on a single node, `copies` is one copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Wanted {
+    code: Option<Storage>,
+    other: Option<Storage>,
+}
+
+impl Wanted {
+    /// What the buckets of both want.
+    #[must_use]
+    pub fn and(self, more: Self) -> Self {
+        Self { code: self.code.max(more.code), other: self.other.max(more.other) }
+    }
+
+    /// One or two settings.
+    pub fn settings(self) -> impl Iterator<Item = Storage> {
+        self.code.into_iter().chain(self.other)
+    }
+}
+
+impl From<Storage> for Wanted {
+    fn from(storage: Storage) -> Self {
+        match storage {
+            Storage::Code(_) => Self { code: Some(storage), other: None },
+            Storage::Copies | Storage::Auto => Self { code: None, other: Some(storage) },
+        }
+    }
+}
+
+impl Default for Wanted {
+    fn default() -> Self {
+        Storage::Copies.into()
+    }
+}
+
 /// All that the root knows of a chunk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
@@ -54,19 +90,19 @@ pub struct Layout {
     pub chunk: ChunkId,
     /// Its record. The `replicas` of a coded chunk are the nodes that hold its fragments.
     pub record: ChunkRecord,
-    /// The safest setting of the buckets that refer to it.
-    pub storage: Storage,
+    /// The settings of the buckets that refer to it.
+    pub wanted: Wanted,
     /// None while it has copies.
     pub coding: Option<Coding>,
 }
 
 /// What chunks should be kept as, and the code that they have.
-pub type Class = (Storage, Option<Code>);
+pub type Class = (Wanted, Option<Code>);
 
 impl Layout {
     /// Of a chunk that has copies, and is to keep them.
     pub fn of_copies(chunk: ChunkId, record: ChunkRecord) -> Self {
-        Self { chunk, record, storage: Storage::Copies, coding: None }
+        Self { chunk, record, wanted: Wanted::default(), coding: None }
     }
 
     /// The same, if it is coded.
@@ -105,11 +141,11 @@ impl Layout {
 
     /// Its class; that of an open chunk if it were sealed now.
     pub fn class(&self) -> Class {
-        let least = if self.storage == Storage::Auto { CODED_BYTES_MIN } else { 1 };
+        let least = if self.wanted.code.is_none() { CODED_BYTES_MIN } else { 1 };
         let is_worth = self.record.length.max(self.record.committed_end) >= least
             && self.chunk <= FragmentId::CHUNK_MAX;
-        let storage = if is_worth { self.storage } else { Storage::Copies };
-        (storage, self.coding.as_ref().map(|coding| coding.code))
+        let wanted = if is_worth { self.wanted } else { Wanted::default() };
+        (wanted, self.coding.as_ref().map(|coding| coding.code))
     }
 }
 

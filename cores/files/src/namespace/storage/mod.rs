@@ -19,7 +19,7 @@ use onefold_types::{ChunkId, ChunkVersion, GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::chunks::{indexed_class, layout_of};
-pub use self::layout::{Class, Coded, Coding, Fragment, Layout};
+pub use self::layout::{Class, Coded, Coding, Fragment, Layout, Wanted};
 use super::command::{Command, Reply};
 use super::keys;
 use super::query::Query;
@@ -41,7 +41,7 @@ pub enum StorageCommand {
     /// Root: as [`Command::FinishSeal`] for a coded chunk, with the checksums of the fragments that took part.
     FinishSeal { chunk: ChunkId, version: ChunkVersion, length: u64, checksums: Vec<Option<u32>> },
     /// Root: what the buckets of a group want for these chunks.
-    Claim { group: GroupId, chunks: Vec<(ChunkId, Storage)> },
+    Claim { group: GroupId, chunks: Vec<(ChunkId, Wanted)> },
     /// Root: these files of a sealed chunk are durable, and take the place of all that it had.
     Switch { chunk: ChunkId, holders: Holders },
     /// Root: a fragment of a sealed chunk is durable on `node`, which becomes its holder if the checksum is right.
@@ -107,14 +107,14 @@ impl Change<'_> {
                 self.table.put(keys::STORAGE, encode(&(changes(&self.table)? + 1)));
             }
             C::Allocate { holders, writer, storage } => {
-                return self.allocate_for(holders, writer, storage);
+                return self.allocate_for(holders, writer, storage.into());
             }
             C::FinishSeal { chunk, version, length, checksums } => {
                 return self.finish_coded_seal(chunk, version, length, checksums);
             }
             C::Claim { group, chunks } => {
-                for (chunk, storage) in chunks {
-                    self.settle_claims(chunk, Some((group, storage)))?;
+                for (chunk, wanted) in chunks {
+                    self.settle_claims(chunk, Some((group, wanted)))?;
                 }
             }
             C::Switch { chunk, holders } => return self.switch(chunk, holders),

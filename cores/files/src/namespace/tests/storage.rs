@@ -2,7 +2,13 @@ use onefold_types::GroupId;
 
 use super::*;
 use crate::api::storage::Storage;
-use crate::namespace::{GroupCommand, ROOT, StorageCommand};
+use crate::namespace::{GroupCommand, ROOT, StorageCommand, Wanted};
+
+impl Wanted {
+    fn text(self) -> String {
+        Vec::from_iter(self.settings().map(|it| it.to_string())).join(" ")
+    }
+}
 
 impl Store {
     fn bucket_with(&mut self, bucket: &str, setting: &str) {
@@ -19,11 +25,11 @@ impl Store {
     }
 
     fn claim(&mut self, group: GroupId, chunk: ChunkId, setting: &str) -> String {
-        let chunks = vec![(chunk, setting.parse().unwrap())];
+        let chunks = vec![(chunk, setting.parse::<Storage>().unwrap().into())];
         self.run(StorageCommand::Claim { group, chunks: chunks.clone() }.into()).unwrap();
         assert_eq!(self.query().new_claims(group, &chunks).unwrap(), []);
         self.check();
-        self.query().layout(chunk).unwrap().unwrap().storage.to_string()
+        self.query().layout(chunk).unwrap().unwrap().wanted.text()
     }
 }
 
@@ -49,7 +55,7 @@ fn the_census_gives_shared_bytes_the_safer_setting() {
     store.run(Command::Copy { from: path("removed"), to: safer("x"), options }).unwrap();
     let (bucket, keys) = ("safer".to_owned(), vec!["x".to_owned()]);
     store.run(Command::Remove { bucket, keys, removal: Removal::Undoable }).unwrap();
-    let found = store.query().census(&chunks).unwrap().into_iter().map(|it| it.1.to_string());
+    let found = store.query().census(&chunks).unwrap().into_iter().map(|it| it.1.text());
     assert_eq!(Vec::from_iter(found), ["2+1", "4+2", "4+2"]);
 }
 
@@ -59,10 +65,10 @@ fn a_chunk_has_the_safest_claim_of_the_groups_that_refer_to_it() {
     store.bucket_with(BUCKET, "2+1");
     let chunk = store.sealed_file("file");
     store.run(GroupCommand::Pin { group, chunks: vec![(chunk, 10)] }.into()).unwrap();
-    assert_eq!(store.claim(ROOT, chunk, "2+1"), "copies");
+    assert_eq!(store.claim(ROOT, chunk, "2+1"), "2+1 copies");
     assert_eq!(store.claim(group, chunk, "4+2"), "4+2");
     store.run(GroupCommand::Unpin { group, pins: vec![(chunk, u64::MAX)] }.into()).unwrap();
-    assert_eq!(store.query().layout(chunk).unwrap().unwrap().storage.to_string(), "2+1");
+    assert_eq!(store.query().layout(chunk).unwrap().unwrap().wanted.text(), "2+1");
     assert_eq!(store.claim(ROOT, chunk, "copies"), "copies");
     assert!([b'c', b'k', b'n'].iter().all(|tag| store.keys_of(*tag).is_empty()));
 }

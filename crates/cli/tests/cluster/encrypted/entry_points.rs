@@ -58,6 +58,7 @@ const TABLE: &[(&str, &str)] = &[
     ("(who=admin; peer disk add 1 $PWD/spare); peer disk remove 1 $PWD/spare --force", "A--------"),
     ("peer fs groups", "A--------"),
     ("peer fs storage", "AOR------"),
+    ("peer fs unavailable", "AOR------"),
     ("peer status --events", "AOR------"),
     ("peer node maintenance 1 --end", "AO-------"),
     ("peer node invite", "A--------"),
