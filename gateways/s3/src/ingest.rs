@@ -33,7 +33,7 @@ impl Ingest {
         mut writer: Box<dyn FileWriter>,
     ) -> S3Result<(Box<dyn FileWriter>, (Algorithm, String))> {
         let mut hasher = Hasher::new(self.checksum.algorithm);
-        let mut pieces = Pieces { body: self.body, left: self.length, is_ended: false };
+        let mut pieces = Pieces::new(self.body, self.length);
         let mut current = pieces.next().await?;
         while let Some(piece) = current {
             let write = async {
@@ -57,40 +57,71 @@ impl Ingest {
     }
 }
 
-/// The body in pieces of [`PIECE_BYTES`], the last one shorter.
+/// The body in pieces of exactly [`PIECE_BYTES`], which the writer passes on without a copy; the last one is shorter.
 struct Pieces {
     body: StreamingBlob,
+    /// Bytes that arrived and are in no piece yet.
+    arrived: Bytes,
     /// Announced bytes that did not arrive yet.
     left: u64,
     is_ended: bool,
 }
 
 impl Pieces {
+    fn new(body: StreamingBlob, length: u64) -> Self {
+        Self { body, arrived: Bytes::new(), left: length, is_ended: false }
+    }
+
     /// The next piece. `None` only after the body's end, which is where its verification ends.
     async fn next(&mut self) -> S3Result<Option<Bytes>> {
         let mut piece = BytesMut::new();
-        while !self.is_ended && piece.len() < PIECE_BYTES {
+        while piece.len() < PIECE_BYTES && self.receive().await? {
+            if piece.is_empty() {
+                if self.arrived.len() >= PIECE_BYTES {
+                    return Ok(Some(self.arrived.split_to(PIECE_BYTES)));
+                }
+                let coming = self.left + self.arrived.len() as u64;
+                piece.reserve(coming.min(PIECE_BYTES as u64) as usize);
+            }
+            let count = self.arrived.len().min(PIECE_BYTES - piece.len());
+            piece.extend_from_slice(&self.arrived.split_to(count));
+        }
+        Ok((!piece.is_empty()).then(|| piece.freeze()))
+    }
+
+    /// Waits until some bytes have arrived; false at the body's end.
+    async fn receive(&mut self) -> S3Result<bool> {
+        while self.arrived.is_empty() && !self.is_ended {
             match self.body.next().await {
                 None => self.is_ended = true,
                 Some(Err(error)) => return Err(errors::from_body(&error)),
                 Some(Ok(bytes)) => {
                     let left = self.left.checked_sub(bytes.len() as u64);
                     self.left = left.ok_or_else(errors::incomplete_body)?;
-                    if piece.is_empty() && bytes.len() >= PIECE_BYTES {
-                        return Ok(Some(bytes));
-                    }
-                    let room = (piece.len() + bytes.len()).max(self.first_capacity(&bytes));
-                    piece.reserve(room - piece.len());
-                    piece.extend_from_slice(&bytes);
+                    self.arrived = bytes;
                 }
             }
         }
-        Ok((!piece.is_empty()).then(|| piece.freeze()))
+        Ok(!self.arrived.is_empty())
     }
+}
 
-    /// Room for a whole piece at once, or for as much as will come.
-    fn first_capacity(&self, bytes: &Bytes) -> usize {
-        let coming = self.left.saturating_add(bytes.len() as u64);
-        usize::try_from(coming).unwrap_or(PIECE_BYTES).min(PIECE_BYTES)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn pieces_are_whole_however_the_body_arrives() {
+        let data: Vec<u8> = (0..3 * PIECE_BYTES + 7).map(|at| (at % 251) as u8).collect();
+        for frame_bytes in [100_003, PIECE_BYTES, 2 * PIECE_BYTES + 1] {
+            let frames: Vec<std::io::Result<Bytes>> =
+                data.chunks(frame_bytes).map(|frame| Ok(Bytes::copy_from_slice(frame))).collect();
+            let body = StreamingBlob::wrap(futures::stream::iter(frames));
+            let mut pieces = Pieces::new(body, data.len() as u64);
+            for expected in data.chunks(PIECE_BYTES) {
+                assert!(pieces.next().await.unwrap().unwrap() == expected);
+            }
+            assert_eq!(pieces.next().await.unwrap(), None);
+        }
     }
 }
