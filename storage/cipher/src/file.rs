@@ -87,9 +87,7 @@ impl VaultFile {
             }
         }
         bytes.truncate(length);
-        if let Some(key) = &self.key {
-            apply_keystream(key, offset, &mut bytes);
-        }
+        self.apply_key(offset, &mut bytes);
         Ok(bytes)
     }
 
@@ -102,9 +100,7 @@ impl VaultFile {
         if count != Ok(length) {
             return None;
         }
-        if let Some(key) = &self.key {
-            apply_keystream(key, offset, &mut bytes);
-        }
+        self.apply_key(offset, &mut bytes);
         Some(bytes)
     }
 
@@ -123,6 +119,13 @@ impl VaultFile {
     pub fn try_clone(&self) -> io::Result<Self> {
         Ok(Self { file: self.file.try_clone()?, ..*self })
     }
+
+    /// Encrypts or decrypts bytes that lie at `offset`, if the file is encrypted.
+    pub(crate) fn apply_key(&self, offset: u64, bytes: &mut [u8]) {
+        if let Some(key) = &self.key {
+            apply_keystream(key, offset, bytes);
+        }
+    }
 }
 
 /// Encrypts or decrypts bytes that lie at `offset`.
@@ -135,9 +138,7 @@ pub(crate) fn apply_keystream(key: &[u8; 32], offset: u64, bytes: &mut [u8]) {
 impl FileExt for VaultFile {
     fn read_at(&self, bytes: &mut [u8], offset: u64) -> io::Result<usize> {
         let count = self.file.read_at(bytes, self.raw_offset(offset))?;
-        if let Some(key) = &self.key {
-            apply_keystream(key, offset, &mut bytes[..count]);
-        }
+        self.apply_key(offset, &mut bytes[..count]);
         Ok(count)
     }
 

@@ -10,6 +10,7 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod direct;
 mod file;
 mod key;
 mod sectors;

@@ -8,6 +8,7 @@
 //! | --- | --- |
 //! | replace a file as a whole | [`replace`], or [`Staged`] to write it in pieces |
 //! | change a file in place | the file's own methods, then [`sync_data`] |
+//! | bypass the page cache | [`reopen_direct`] and a [`DirectBuffer`], then [`sync_data`] |
 //! | create, move and remove names | [`create_folders`], [`rename`], [`remove_file`] |
 //! | rely on what an earlier process left | [`sync_folder`] first: it may have died before its own |
 //!
@@ -17,6 +18,7 @@
 //!
 //! Internal to Onefold: this crate has no stable API.
 
+mod direct;
 mod folder;
 mod observer;
 mod staged;
@@ -25,6 +27,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
+pub use direct::{BufferPool, DIRECT_ALIGNMENT_BYTES, DirectBuffer, reopen_direct};
 pub use folder::{
     create_folders, create_private_folder, remove_file, rename, sync_folder, sync_folder_tree,
 };

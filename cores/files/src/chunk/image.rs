@@ -33,7 +33,7 @@ pub struct Image {
 
 /// Writes that make a file another image once all of them are durable.
 pub struct Change {
-    /// Where in the file, and what.
+    /// Where in the file, and what. Data comes first, each piece behind the one before.
     pub writes: Vec<(u64, Bytes)>,
     /// What the file is then.
     pub next: Image,
@@ -201,6 +201,20 @@ impl Image {
         offset: u64,
         length: usize,
     ) -> Result<Bytes, ChunkError> {
+        self.read_with(file, offset, length, |at, length| file.read(at, length).map(Bytes::from))
+    }
+
+    /// As [`read`](Self::read), with `read_blocks` in the place of [`Medium::read`].
+    ///
+    /// # Errors
+    /// Those of [`read`](Self::read).
+    pub fn read_with(
+        &self,
+        file: &impl Medium,
+        offset: u64,
+        length: usize,
+        read_blocks: impl FnOnce(u64, usize) -> Result<Bytes, ChunkError>,
+    ) -> Result<Bytes, ChunkError> {
         let end = offset + length as u64;
         if end > self.slot.length {
             let Identity { chunk, node, .. } = file.identity();
@@ -216,7 +230,7 @@ impl Image {
         }
         let from = offset / CHUNK_BLOCK_BYTES * CHUNK_BLOCK_BYTES;
         let to = end.next_multiple_of(CHUNK_BLOCK_BYTES).min(self.slot.length);
-        let bytes = file.read(DATA_AT + from, (to - from) as usize)?;
+        let bytes = read_blocks(DATA_AT + from, (to - from) as usize)?;
         assert_eq!(bytes.len() as u64, to - from, "whole blocks are compared");
         for (block, data) in (from as usize / BLOCK..).zip(bytes.chunks(BLOCK)) {
             let expected = self.table.get(block).copied().unwrap_or(self.slot.tail_crc);
@@ -228,7 +242,7 @@ impl Image {
             }
         }
         let start = (offset - from) as usize;
-        Ok(Bytes::from(bytes).slice(start..start + length))
+        Ok(bytes.slice(start..start + length))
     }
 
     /// One checksum of the first `length` bytes: that of the checksums of their blocks.

@@ -1,4 +1,7 @@
 //! One replica on disk: appending, reading, recovering. Blocks the calling thread.
+//!
+//! Whole pieces, of which large files consist, bypass the page cache unless they are read often
+//! (`docs/decisions/0059-large-transfers.md`). Everything smaller goes through it.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -13,12 +16,20 @@ use onefold_cipher::{Vault, VaultFile};
 use onefold_files_core::chunk::{
     ChunkError, Crc32c, DATA_AT, Identity, Image, Medium, Operation, Summary,
 };
+use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ChunkId, ChunkVersion, DurationHistogram, NodeId};
 use parking_lot::Mutex;
 use rustix::fs::{Advice, fadvise};
 use rustix::io::Errno;
 
+use crate::api::limits::PIECE_BYTES_MAX;
 use crate::durations::Timer;
+
+/// Reads of a piece that bypass the page cache before one fills it, which costs as much as several of them.
+const DIRECT_READS_MAX: u8 = 3;
+
+/// Whole pieces in a full chunk.
+const PIECES_MAX: usize = CHUNK_BYTES_MAX as usize / PIECE_BYTES_MAX;
 
 /// An open chunk file.
 pub(super) struct ChunkFile {
@@ -29,12 +40,15 @@ pub(super) struct ChunkFile {
     writer: Mutex<()>,
     /// What is durable; never locked across I/O.
     image: Mutex<Arc<Image>>,
+    /// How often each piece was read whole since the file was opened.
+    reads: Mutex<[u8; PIECES_MAX]>,
 }
 
 impl ChunkFile {
     fn new(identity: Identity, path: &Path, file: VaultFile, image: Image) -> Self {
         let (writer, image) = (Mutex::new(()), Mutex::new(Arc::new(image)));
-        Self { identity, path: path.to_owned(), file, writer, image }
+        let reads = Mutex::new([0; PIECES_MAX]);
+        Self { identity, path: path.to_owned(), file, writer, image, reads }
     }
 
     /// Creates an empty replica under a temporary name and moves it to `path` once it is durable.
@@ -120,8 +134,7 @@ impl ChunkFile {
     ) -> Result<Summary, ChunkError> {
         let _writer = self.writer.lock();
         if let Some(change) = self.image().plan(&mut self.medium(), operation)? {
-            let mut writes = change.writes.iter();
-            let written = writes.try_for_each(|(at, bytes)| self.file.write_all_at(bytes, *at));
+            let written = self.write(&change.writes);
             let sync = |()| {
                 let _timer = Timer::start(fsyncs);
                 onefold_disk::sync_data(self.file.raw(), &self.path)
@@ -139,17 +152,47 @@ impl ChunkFile {
         Ok(self.summary())
     }
 
+    fn write(&self, mut writes: &[(u64, Bytes)]) -> io::Result<()> {
+        let (data, header) = writes.split_at(writes.partition_point(|(at, _)| *at >= DATA_AT));
+        if data.iter().any(|(_, piece)| piece.len() >= PIECE_BYTES_MAX) {
+            let is_run = data.windows(2).all(|it| it[0].0 + it[0].1.len() as u64 == it[1].0);
+            assert!(is_run, "the pieces of an append lie behind each other");
+            self.file.write_direct_at(data.iter().map(|(_, piece)| &piece[..]), data[0].0)?;
+            writes = header;
+        }
+        writes.iter().try_for_each(|(at, bytes)| self.file.write_all_at(bytes, *at))
+    }
+
     /// Reads durable bytes from the disk itself and verifies them; leaves none of them in memory.
     pub(super) fn verify_from_disk(&self, offset: u64, length: usize) -> Result<(), ChunkError> {
         self.medium().forget(DATA_AT + offset, length as u64);
-        let verified = self.read(offset, length).map(drop);
+        let verified = self.read_direct(offset, length).map(drop);
         self.medium().forget(DATA_AT + offset, length as u64);
         verified
     }
 
     /// Reads durable bytes and verifies every block that they touch.
     pub(super) fn read(&self, offset: u64, length: usize) -> Result<Bytes, ChunkError> {
+        if length >= PIECE_BYTES_MAX && self.count_read(offset) <= DIRECT_READS_MAX {
+            return self.read_direct(offset, length);
+        }
         self.image().read(&self.medium(), offset, length)
+    }
+
+    /// Counts a read of the piece at this offset, and returns how many there have been.
+    fn count_read(&self, offset: u64) -> u8 {
+        let mut reads = self.reads.lock();
+        reads.get_mut(offset as usize / PIECE_BYTES_MAX).map_or(0, |count| {
+            *count = count.saturating_add(1);
+            *count
+        })
+    }
+
+    fn read_direct(&self, offset: u64, length: usize) -> Result<Bytes, ChunkError> {
+        let medium = self.medium();
+        self.image().read_with(&medium, offset, length, |at, length| {
+            self.file.read_direct_at(at, length).map_err(|error| medium.read_error(at, &error))
+        })
     }
 
     /// As [`read`](Self::read), if that succeeds without waiting for the disk.
@@ -194,6 +237,19 @@ pub(super) enum Access {
     Cached,
 }
 
+impl OnDisk<'_> {
+    fn read_error(&self, at: u64, error: &io::Error) -> ChunkError {
+        match error.kind() {
+            io::ErrorKind::UnexpectedEof => self.corrupt("the file is shorter than its data"),
+            // The disk knows by itself that it has lost a sector.
+            _ if at >= DATA_AT && Errno::from_io_error(error) == Some(Errno::IO) => {
+                self.corrupt("the disk cannot read it")
+            }
+            _ => io_error(self.identity.chunk, self.identity.node, self.path, error),
+        }
+    }
+}
+
 impl Medium for OnDisk<'_> {
     const CRC32C: Crc32c = crc32c;
 
@@ -212,14 +268,7 @@ impl Medium for OnDisk<'_> {
             }
             Access::Durable | Access::ReadOnly => self.file.read_vec_at(at, length),
         };
-        read.map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => self.corrupt("the file is shorter than its data"),
-            // The disk knows by itself that it has lost a sector.
-            _ if at >= DATA_AT && Errno::from_io_error(&error) == Some(Errno::IO) => {
-                self.corrupt("the disk cannot read it")
-            }
-            _ => io_error(self.identity.chunk, self.identity.node, self.path, &error),
-        })
+        read.map_err(|error| self.read_error(at, &error))
     }
 
     fn flush(&mut self) {
@@ -258,5 +307,35 @@ pub(super) fn io_error(chunk: ChunkId, node: NodeId, path: &Path, error: &io::Er
         }
         io::ErrorKind::NotFound => ChunkError::NotFound { chunk, node },
         _ => ChunkError::Io { chunk, node, reason: format!("{}: {error}", path.display()) },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use onefold_cipher::Key;
+    use onefold_types::ClusterId;
+
+    use super::*;
+
+    #[test]
+    fn whole_pieces_are_verified_whether_they_come_from_the_disk_or_the_cache() {
+        const PIECE: usize = PIECE_BYTES_MAX;
+        let identity = Identity { chunk: ChunkId(1), cluster: ClusterId(7), node: NodeId(1) };
+        let data: Bytes = (0..2 * PIECE + 100).map(|at| (at % 251) as u8).collect();
+        for vault in [Vault::default(), Vault::new(Key::random())] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join("1.chunk");
+            let file = ChunkFile::create(&vault, identity, &path, ChunkVersion(1)).unwrap();
+            let first = vec![data.slice(..100), data.slice(100..100 + PIECE)];
+            for pieces in [first, vec![data.slice(100 + PIECE..)]] {
+                file.change(&Operation::Append { pieces }, &Default::default()).unwrap();
+            }
+            let file = ChunkFile::open(&vault, identity, &path).unwrap();
+            file.file.write_all_at(&[!data[0]], DATA_AT).unwrap();
+            for _ in 0..DIRECT_READS_MAX + 2 {
+                assert!(matches!(file.read(0, PIECE), Err(ChunkError::Corrupt { .. })));
+                assert!(file.read(PIECE as u64, PIECE).unwrap() == data[PIECE..2 * PIECE]);
+            }
+        }
     }
 }
