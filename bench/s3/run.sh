@@ -7,6 +7,8 @@
 # BENCH_CEPH                "none" leaves Ceph out
 # BENCH_MINIO_VERSION       the MinIO to build from Go's module proxy, "none" for none
 # BENCH_SEAWEEDFS_VERSION   the same for SeaweedFS
+# BENCH_MINIO               MinIO's program, if it is not to be built
+# BENCH_SEAWEEDFS           the same for SeaweedFS
 #
 # The other settings are those of bench/common/record.sh.
 set -euo pipefail
@@ -61,10 +63,12 @@ measure() {
   else
     note="Ceph cannot be had here; it is left out"
   fi
-  minio=$(go_program minio github.com/minio/minio "$minio_version")
+  minio=${BENCH_MINIO:-$(go_program minio github.com/minio/minio "$minio_version")}
   [ -z "$minio" ] || servers+=(--minio "$minio")
-  seaweedfs=$(go_program seaweedfs github.com/seaweedfs/seaweedfs/weed "$seaweedfs_version")
+  seaweedfs=${BENCH_SEAWEEDFS:-$(go_program seaweedfs github.com/seaweedfs/seaweedfs/weed "$seaweedfs_version")}
   [ -z "$seaweedfs" ] || servers+=(--seaweedfs "$seaweedfs")
+  [ -z "${BENCH_MINIO:-}" ] || note+="; $("$minio" --version | sed -n 1p)"
+  [ -z "${BENCH_SEAWEEDFS:-}" ] || note+="; SeaweedFS $("$seaweedfs" version | sed -n 1p)"
   record "s3-$name" "$(target)/release/onefold-bench-s3" "$name" --data-dir "$data" \
     "${servers[@]}" $extra
 }

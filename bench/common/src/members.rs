@@ -92,11 +92,6 @@ impl Members {
         &self.clients
     }
 
-    /// Where S3 clients reach the members; only Onefold's have that.
-    pub fn s3(&self) -> impl Iterator<Item = &String> {
-        self.others.iter().step_by(2)
-    }
-
     /// Starts the member at a position on the data that it has.
     pub fn start_member(&mut self, at: usize) -> Result<()> {
         let folder = self.member_folder(at);

@@ -4,7 +4,6 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::Result;
 use onefold_bench_common::{NODES, free_addresses};
@@ -19,7 +18,7 @@ const PLACEMENT_GROUPS: usize = 16;
 
 /// A cluster; dropping it kills it and removes its data.
 pub(crate) struct Ceph {
-    processes: Processes,
+    pub(crate) processes: Processes,
     s3: Vec<String>,
 }
 
@@ -116,14 +115,5 @@ impl Ceph {
     /// Where the nodes speak S3.
     pub(crate) fn s3(&self) -> &[String] {
         &self.s3
-    }
-
-    /// CPU time of all that it runs.
-    ///
-    /// # Errors
-    ///
-    /// A process has ended.
-    pub(crate) fn cpu_time(&self) -> Result<Duration> {
-        self.processes.cpu_time()
     }
 }

@@ -1,11 +1,16 @@
 //! As much of HTTP/1.1 as a client of S3 needs.
 
-use std::io::{Read, Write};
+use std::io::{self, BufReader, IoSlice, Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use onefold_bench_common::fleet::{Event, Protocol};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::signature::{Head, Signer, UNSIGNED};
 
@@ -13,6 +18,8 @@ use crate::signature::{Head, Signer, UNSIGNED};
 const HEAD_BYTES_MAX: usize = 64 << 10;
 /// What is read from a socket at once.
 const READ_BYTES: usize = 1 << 20;
+/// The same below TLS, whose library would read 4 KiB.
+const TLS_READ_BYTES: usize = 64 << 10;
 /// Longest silence of a server.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -185,9 +192,50 @@ impl Answer {
     }
 }
 
+/// The settings of a client that trusts the certificate in this file.
+pub(crate) fn trusting(authority: &Path) -> Result<Arc<ClientConfig>> {
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(authority)?)?;
+    #[expect(
+        deprecated,
+        reason = "the provider that Onefold has; aws-lc takes minutes more to build"
+    )]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder =
+        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+    Ok(Arc::new(builder.with_root_certificates(roots).with_no_client_auth()))
+}
+
+trait Socket: Read + Write {}
+
+impl<T: Read + Write> Socket for T {}
+
+/// A socket whose reads are buffered.
+struct Buffered(BufReader<TcpStream>);
+
+impl Read for Buffered {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        self.0.read(bytes)
+    }
+}
+
+impl Write for Buffered {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.get_mut().write(bytes)
+    }
+
+    fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        self.0.get_mut().write_vectored(slices)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
 /// A connection that blocks its thread.
 pub(crate) struct Blocking {
-    socket: TcpStream,
+    socket: Box<dyn Socket>,
     signer: Signer,
     buffer: Vec<u8>,
 }
@@ -203,12 +251,20 @@ impl Blocking {
     /// # Errors
     ///
     /// The server cannot be reached.
-    pub(crate) fn connect(address: &str) -> Result<Self> {
+    pub(crate) fn connect(address: &str, tls: Option<Arc<ClientConfig>>) -> Result<Self> {
         let socket =
             TcpStream::connect(address).with_context(|| format!("{address} cannot be reached"))?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(PATIENCE))?;
         socket.set_write_timeout(Some(PATIENCE))?;
+        let socket: Box<dyn Socket> = match tls {
+            Some(config) => {
+                let session = ClientConnection::new(config, socket.peer_addr()?.ip().into())?;
+                let socket = Buffered(BufReader::with_capacity(TLS_READ_BYTES, socket));
+                Box::new(StreamOwned::new(session, socket))
+            }
+            None => Box::new(socket),
+        };
         Ok(Self { socket, signer: Signer::new(address), buffer: vec![0; READ_BYTES] })
     }
 
@@ -231,6 +287,7 @@ impl Blocking {
         for piece in body {
             self.socket.write_all(piece)?;
         }
+        self.socket.flush()?;
         let (mut answer, mut bytes, mut refusal) = (Answer::new(method == "HEAD"), 0, Vec::new());
         while !answer.is_over() {
             let count = self.socket.read(&mut self.buffer)?;

@@ -1,5 +1,6 @@
 //! Large objects, up and down: one or four at once, whole or in parts.
 
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -9,12 +10,12 @@ use clap::Args;
 use onefold_bench_common::process::{self, mib};
 use onefold_bench_common::statistics::Summary;
 use onefold_bench_common::turns::{PAUSE, count};
-use onefold_bench_common::{disk, loopback};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use crate::http::Blocking;
-use crate::servers::{BUCKET, Contender, Servers};
+use crate::machine::Machine;
+use crate::servers::{BUCKET, Contender, Servers, System, Variant};
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -38,106 +39,211 @@ const PIECE_BYTES: usize = 256 << 10;
 const SOURCE_BYTES: usize = 64 << 20;
 /// Of the random bytes.
 const SEED: u64 = 1;
-/// How long the network's limit is measured.
-const LIMIT_DURATION: Duration = Duration::from_secs(2);
+/// Reads after which an object counts as read often.
+const WARMING_READS: usize = 5;
+/// From a node's death to the next load: the others have noticed by then.
+const DEATH_PAUSE: Duration = Duration::from_secs(6);
 
-/// What is done in one turn, in this order: what goes down was put before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Load {
     Put { objects: usize },
     PutInParts,
     Get { objects: usize },
+    GetHot,
+    GetDegraded,
 }
 
-const LOADS: [(&str, Load); 5] = [
+/// What is done in one turn, in this order: what goes down was put before, and a dead node stays so.
+const LOADS: [(&str, Load); 7] = [
     ("put, 1 object", Load::Put { objects: 1 }),
     ("put, 4 objects at once", Load::Put { objects: AT_ONCE }),
     ("put, 1 object in parts of 16 MiB, 4 at once", Load::PutInParts),
     ("get, 1 object", Load::Get { objects: 1 }),
     ("get, 4 objects at once", Load::Get { objects: AT_ONCE }),
+    ("get, 1 object that is read often", Load::GetHot),
+    ("get, 4 objects at once, a node dead", Load::GetDegraded),
 ];
 
-/// The figures of one turn.
+impl Load {
+    fn objects(self) -> usize {
+        match self {
+            Self::Put { objects } | Self::Get { objects } => objects,
+            Self::GetDegraded => AT_ONCE,
+            Self::PutInParts | Self::GetHot => 1,
+        }
+    }
+
+    fn is_put(self) -> bool {
+        matches!(self, Self::Put { .. } | Self::PutInParts)
+    }
+}
+
+/// The figures of one load.
 struct Outcome {
     mib_per_second: f64,
     server_seconds_per_gib: f64,
     client_seconds_per_gib: f64,
 }
 
+/// The figures of one system in one round.
+struct Turn {
+    /// Of as many of [`LOADS`] as it got.
+    outcomes: Vec<Outcome>,
+    /// Bytes on the disk for each byte that was put.
+    space: f64,
+}
+
+struct Round {
+    machine: Machine,
+    /// In the order of the systems.
+    turns: Vec<Turn>,
+}
+
 /// Measures all loads.
-pub(crate) async fn run(arguments: Arguments) -> Result<()> {
+pub(crate) fn run(arguments: &Arguments) -> Result<()> {
     println!("objects of {} MiB of random bytes; {} rounds", arguments.mib, arguments.rounds);
-    let object_bytes = arguments.mib << 20;
+    let (object_bytes, folder) = (arguments.mib << 20, &arguments.servers.data_dir);
     let mut source = vec![0; SOURCE_BYTES];
     SmallRng::seed_from_u64(SEED).fill(source.as_mut_slice());
-    let contenders = arguments.servers.start().await?;
-    let mut limits = Vec::new();
-    let mut outcomes: Vec<Vec<Vec<Outcome>>> =
-        LOADS.iter().map(|_| contenders.iter().map(|_| Vec::new()).collect()).collect();
-    for round in 0..arguments.rounds {
-        let copies = disk::three_copies(&arguments.servers.data_dir, &source, object_bytes)?;
-        let stream = loopback::stream(LIMIT_DURATION)?;
-        println!("\nround {}", round + 1);
-        println!("the disk alone: {copies:.0} MiB/s as three durable copies");
-        println!("loopback alone: {stream:.0} MiB/s on one stream");
-        limits.push((copies, stream));
-        for (at, contender) in contenders.iter().enumerate() {
-            let transfer = Transfer { contender, source: &source, object_bytes, round };
-            for ((name, load), outcomes) in LOADS.iter().zip(&mut outcomes) {
-                let outcome = transfer.measure(*load)?;
-                println!(
-                    "{:<10} {name}: {:.0} MiB/s, {:.2} s of server CPU a GiB, {:.2} s of the client's",
-                    contender.name,
-                    outcome.mib_per_second,
-                    outcome.server_seconds_per_gib,
-                    outcome.client_seconds_per_gib
-                );
-                outcomes[at].push(outcome);
-                tokio::time::sleep(PAUSE).await;
-            }
-            transfer.remove()?;
+    let systems = arguments.servers.systems(&[Variant::Copies, Variant::Tls, Variant::Coded]);
+    let mut rounds = Vec::new();
+    for round in 1..=arguments.rounds {
+        let machine = Machine::measure(folder, &source, object_bytes)?;
+        println!("\nround {round}\n{machine}");
+        let mut turns = Vec::new();
+        for (name, system) in &systems {
+            // A new cluster for each turn, which ends with a node's death.
+            let contender = Contender::start(name.clone(), *system, folder)?;
+            turns.push(Transfer { contender, source: &source, object_bytes }.take_turn()?);
+            // Removing its data is no work of the next one.
+            Command::new("sync").arg("--file-system").arg(folder).status()?;
         }
+        rounds.push(Round { machine, turns });
     }
-    println!("\nmedians (least–greatest)");
-    println!("three durable copies: {:.0} MiB/s", Summary::of(limits.iter().map(|limit| limit.0)));
-    println!("loopback: {:.0} MiB/s", Summary::of(limits.iter().map(|limit| limit.1)));
-    for ((name, _), outcomes) in LOADS.iter().zip(&outcomes) {
-        for (contender, outcomes) in contenders.iter().zip(outcomes) {
-            let rate = Summary::of(outcomes.iter().map(|outcome| outcome.mib_per_second));
-            let cpu = Summary::of(outcomes.iter().map(|outcome| outcome.server_seconds_per_gib));
-            println!("{name}: {} {rate:.0} MiB/s; server CPU {cpu:.2} s a GiB", contender.name);
-        }
-    }
+    report(&systems, &rounds);
     Ok(())
+}
+
+/// Prints the medians. Each ratio is taken within a round.
+fn report(systems: &[(String, System<'_>)], rounds: &[Round]) {
+    let cell = |digits: usize, figure: &dyn Fn(&Round) -> Option<f64>| {
+        let figures: Vec<_> = rounds.iter().filter_map(figure).collect();
+        if figures.is_empty() {
+            String::new()
+        } else {
+            format!("{:.digits$}", Summary::of(figures))
+        }
+    };
+    let minio = systems.iter().position(|(_, system)| matches!(system, System::MinIo(_)));
+    println!(
+        "\nmedians (least–greatest). The limit of a put is the disk's; that of a get over TLS is"
+    );
+    println!("what the cipher and the plaintext rate allow together\n");
+    println!("| load | system | MiB/s | ÷ limit | ÷ MinIO's | server CPU, s a GiB | ÷ MinIO's |");
+    println!("| --- | --- | ---: | ---: | ---: | ---: | ---: |");
+    for (row, (title, load)) in LOADS.iter().enumerate() {
+        let rate =
+            |round: &Round, at: usize| Some(round.turns[at].outcomes.get(row)?.mib_per_second);
+        let cpu = |round: &Round, at: usize| {
+            Some(round.turns[at].outcomes.get(row)?.server_seconds_per_gib)
+        };
+        for (at, (name, system)) in systems.iter().enumerate() {
+            let limit = |round: &Round| match *system {
+                _ if load.is_put() => Some(round.machine.put_limit(system.redundancy())),
+                System::Onefold(program, Variant::Tls) => {
+                    let plain = System::Onefold(program, Variant::Copies);
+                    let plain = systems.iter().position(|(_, system)| *system == plain)?;
+                    Some(round.machine.tls_limit(rate(round, plain)?, load.objects()))
+                }
+                _ => None,
+            };
+            let cells = [
+                cell(0, &|round| rate(round, at)),
+                cell(2, &|round| Some(rate(round, at)? / limit(round)?)),
+                cell(2, &|round| Some(rate(round, at)? / rate(round, minio?)?)),
+                cell(2, &|round| cpu(round, at)),
+                cell(2, &|round| Some(cpu(round, at)? / cpu(round, minio?)?)),
+            ];
+            if !cells[0].is_empty() {
+                println!("| {title} | {name} | {} |", cells.join(" | "));
+            }
+        }
+    }
+    println!(
+        "\n| system | bytes on disk for each one put | the disk's limit for its puts, MiB/s |"
+    );
+    println!("| --- | ---: | ---: |");
+    for (at, (name, system)) in systems.iter().enumerate() {
+        let space = cell(3, &|round| Some(round.turns[at].space));
+        let limit = cell(0, &|round| Some(round.machine.put_limit(system.redundancy())));
+        println!("| {name} | {space} | {limit} |");
+    }
 }
 
 /// One server's turn of a round.
 struct Transfer<'a> {
-    contender: &'a Contender,
+    contender: Contender,
     source: &'a [u8],
     object_bytes: usize,
-    round: u32,
+}
+
+/// Of one among so many objects that are moved at once.
+fn path(at: usize, objects: usize) -> String {
+    format!("/{BUCKET}/large-{at}-of-{objects}")
 }
 
 impl Transfer<'_> {
+    fn take_turn(mut self) -> Result<Turn> {
+        // A node's first large object opens connections and touches memory.
+        for node in 0..self.contender.addresses.len() {
+            self.put(node, &format!("/{BUCKET}/first-{node}"), 2 * PART_BYTES)?;
+        }
+        let bytes_before = self.contender.processes().disk_bytes()?;
+        let (puts, gets) = LOADS.split_at(LOADS.partition_point(|(_, load)| load.is_put()));
+        let mut outcomes = self.measure_all(puts)?;
+        let stored = self.contender.processes().disk_bytes()?.saturating_sub(bytes_before);
+        let put: usize = puts.iter().map(|(_, load)| load.objects() * self.object_bytes).sum();
+        outcomes.extend(self.measure_all(gets)?);
+        Ok(Turn { outcomes, space: stored as f64 / put as f64 })
+    }
+
+    fn measure_all(&mut self, loads: &[(&str, Load)]) -> Result<Vec<Outcome>> {
+        let mut outcomes = Vec::new();
+        for &(title, load) in loads {
+            match load {
+                Load::GetHot => (0..WARMING_READS).try_for_each(|_| self.get(0, &path(0, 1)))?,
+                Load::GetDegraded => {
+                    if !self.contender.kill_node()? {
+                        break;
+                    }
+                    thread::sleep(DEATH_PAUSE);
+                    self.contender.wait_for(&path(0, AT_ONCE))?;
+                }
+                _ => {}
+            }
+            thread::sleep(PAUSE);
+            let outcome = self.measure(load)?;
+            println!(
+                "{:<15} {title}: {:.0} MiB/s, {:.2} s of server CPU a GiB, {:.2} s of the client's",
+                self.contender.name,
+                outcome.mib_per_second,
+                outcome.server_seconds_per_gib,
+                outcome.client_seconds_per_gib
+            );
+            outcomes.push(outcome);
+        }
+        Ok(outcomes)
+    }
+
     fn measure(&self, load: Load) -> Result<Outcome> {
         let client_cpu = || process::cpu_time(std::process::id());
         let (server_before, client_before) = (self.contender.cpu_time()?, client_cpu()?);
-        let start = Instant::now();
-        let objects = match load {
-            Load::Put { objects } => {
-                at_once(objects, |at| self.put(at))?;
-                objects
-            }
-            Load::PutInParts => {
-                self.put_in_parts()?;
-                1
-            }
-            Load::Get { objects } => {
-                at_once(objects, |at| self.get(at))?;
-                objects
-            }
-        };
+        let (start, objects) = (Instant::now(), load.objects());
+        at_once(objects, |at| match load {
+            Load::Put { .. } => self.put(at, &path(at, objects), self.object_bytes),
+            Load::PutInParts => self.put_in_parts(),
+            Load::Get { .. } | Load::GetHot | Load::GetDegraded => self.get(at, &path(at, objects)),
+        })?;
         let elapsed = start.elapsed();
         let mib = mib((objects * self.object_bytes) as u64);
         let seconds_per_gib = |cpu: Duration| cpu.as_secs_f64() * 1024.0 / mib;
@@ -149,11 +255,7 @@ impl Transfer<'_> {
     }
 
     fn connect(&self, at: usize) -> Result<Blocking> {
-        Blocking::connect(&self.contender.addresses[at % self.contender.addresses.len()])
-    }
-
-    fn path(&self, name: &str) -> String {
-        format!("/{BUCKET}/large-{}-{name}", self.round)
+        self.contender.connect_blocking(at)
     }
 
     /// The bytes of an object from a position on, which is a multiple of a piece's.
@@ -165,13 +267,12 @@ impl Transfer<'_> {
         (from..from + length).step_by(PIECE_BYTES).map(piece)
     }
 
-    fn put(&self, at: usize) -> Result<()> {
-        let (path, body) = (self.path(&at.to_string()), self.bytes(0, self.object_bytes));
-        self.connect(at)?.call(("PUT", &path, ""), body, |_| {}).map(drop)
+    fn put(&self, at: usize, path: &str, bytes: usize) -> Result<()> {
+        self.connect(at)?.call(("PUT", path, ""), self.bytes(0, bytes), |_| {}).map(drop)
     }
 
     /// Every byte is compared with what was put.
-    fn get(&self, at: usize) -> Result<()> {
+    fn get(&self, at: usize, path: &str) -> Result<()> {
         let (mut position, mut is_equal) = (0, true);
         let compare = |mut piece: &[u8]| {
             while !piece.is_empty() {
@@ -182,8 +283,7 @@ impl Transfer<'_> {
                 (position, piece) = (position + length, rest);
             }
         };
-        let path = self.path(&at.to_string());
-        let answer = self.connect(at)?.call(("GET", &path, ""), std::iter::empty(), compare)?;
+        let answer = self.connect(at)?.call(("GET", path, ""), std::iter::empty(), compare)?;
         ensure!(
             answer.bytes == self.object_bytes as u64,
             "{path} came with {} bytes",
@@ -194,7 +294,7 @@ impl Transfer<'_> {
     }
 
     fn put_in_parts(&self) -> Result<()> {
-        let (path, nothing) = (self.path("parts"), std::iter::empty::<&[u8]>);
+        let (path, nothing) = (format!("/{BUCKET}/parts"), std::iter::empty::<&[u8]>);
         let mut answer = Vec::new();
         let keep = |piece: &[u8]| answer.extend_from_slice(piece);
         self.connect(0)?.call(("POST", &path, "uploads="), nothing(), keep)?;
@@ -227,19 +327,13 @@ impl Transfer<'_> {
         let (query, body) = (format!("uploadId={upload}"), std::iter::once(list.as_bytes()));
         self.connect(0)?.call(("POST", &path, &query), body, |_| {}).map(drop)
     }
-
-    fn remove(&self) -> Result<()> {
-        let names = (0..AT_ONCE).map(|at| at.to_string()).chain(["parts".to_owned()]);
-        for name in names {
-            let path = self.path(&name);
-            self.connect(0)?.call(("DELETE", &path, ""), std::iter::empty(), |_| {})?;
-        }
-        Ok(())
-    }
 }
 
 /// Runs the same on so many threads.
-fn at_once<T: Send>(count: usize, work: impl Fn(usize) -> Result<T> + Sync) -> Result<Vec<T>> {
+pub(crate) fn at_once<T: Send>(
+    count: usize,
+    work: impl Fn(usize) -> Result<T> + Sync,
+) -> Result<Vec<T>> {
     thread::scope(|scope| {
         let work = &work;
         let threads: Vec<_> = (0..count).map(|at| scope.spawn(move || work(at))).collect();

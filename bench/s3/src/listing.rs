@@ -8,7 +8,6 @@ use onefold_bench_common::report::{Page, Table};
 use onefold_bench_common::statistics::Meter;
 use onefold_bench_common::turns::count;
 
-use crate::http::Blocking;
 use crate::servers::{BUCKET, Contender, Servers};
 use crate::small::{Bodies, fill};
 
@@ -29,7 +28,7 @@ const OBJECT_BYTES: usize = 16;
 
 /// Measures one client that asks for one page of a thousand after the other.
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
-    let contenders = arguments.servers.start().await?;
+    let contenders = arguments.servers.start()?;
     let bodies = Bodies::new(OBJECT_BYTES);
     for contender in &contenders {
         fill(contender, &bodies, "listed", arguments.keys as u32)?;
@@ -54,7 +53,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
 
 /// Lists all keys; answers how many there were, and the microseconds that each page took.
 fn list(contender: &Contender) -> Result<(usize, Vec<u32>)> {
-    let mut connection = Blocking::connect(&contender.addresses[0])?;
+    let mut connection = contender.connect_blocking(0)?;
     let (path, mut query) = (format!("/{BUCKET}"), "list-type=2".to_owned());
     let (mut keys, mut micros) = (0, Vec::new());
     loop {

@@ -4,7 +4,9 @@ mod ceph;
 mod http;
 mod large;
 mod listing;
+mod machine;
 mod minio;
+mod onefold;
 mod processes;
 mod seaweedfs;
 mod servers;
@@ -30,7 +32,7 @@ fn main() -> Result<()> {
         match Program::parse() {
             Program::Small(arguments) => small::run(arguments).await,
             Program::Listing(arguments) => listing::run(arguments).await,
-            Program::Large(arguments) => large::run(arguments).await,
+            Program::Large(arguments) => large::run(&arguments),
         }
     };
     // One thread: small operations are driven by it alone.

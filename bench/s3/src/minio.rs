@@ -3,7 +3,6 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::Result;
 use onefold_bench_common::{NODES, free_addresses};
@@ -13,7 +12,7 @@ use crate::signature::{ACCESS_KEY, SECRET_KEY};
 
 /// A cluster; dropping it kills it and removes its data.
 pub(crate) struct MinIo {
-    processes: Processes,
+    pub(crate) processes: Processes,
     s3: Vec<String>,
 }
 
@@ -49,6 +48,7 @@ impl MinIo {
             .env("MINIO_ROOT_USER", ACCESS_KEY)
             .env("MINIO_ROOT_PASSWORD", SECRET_KEY)
             .env("MINIO_BROWSER", "off")
+            .env("MINIO_UPDATE", "off")
             // In a container it takes no address of loopback for its own unless told.
             .env("_MINIO_SERVER_LOCAL", &self.s3[node])
             // It refuses drives on the system's disk, which it knows by being no larger than this.
@@ -59,14 +59,5 @@ impl MinIo {
     /// Where the nodes speak S3.
     pub(crate) fn s3(&self) -> &[String] {
         &self.s3
-    }
-
-    /// CPU time of all that it runs.
-    ///
-    /// # Errors
-    ///
-    /// A process has ended.
-    pub(crate) fn cpu_time(&self) -> Result<Duration> {
-        self.processes.cpu_time()
     }
 }

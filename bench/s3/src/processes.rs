@@ -1,14 +1,19 @@
-//! What a peer runs on this machine.
+//! What a cluster runs on this machine.
 
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use onefold_bench_common::process;
 use tempfile::TempDir;
+
+/// Longest wait for a server's first answer.
+const READY_MAX: Duration = Duration::from_secs(60);
+/// Between two attempts.
+const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The processes of a cluster and the folder of all their data; dropping it kills and removes them.
 pub(crate) struct Processes {
@@ -36,6 +41,20 @@ impl Processes {
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         self.children.push(command.spawn().with_context(|| cannot_start(&command))?);
         Ok(())
+    }
+
+    /// Kills the one that was started last.
+    pub(crate) fn kill_last(&mut self) -> Result<()> {
+        let mut child = self.children.pop().context("none runs")?;
+        child.kill()?;
+        Ok(child.wait().map(drop)?)
+    }
+
+    /// Bytes that their data takes on the disk.
+    pub(crate) fn disk_bytes(&self) -> Result<u64> {
+        // It fails when a file vanishes under it, and has counted the others all the same.
+        let output = Command::new("du").args(["-s", "-B1"]).arg(self.folder()).output()?.stdout;
+        Ok(String::from_utf8(output)?.split('\t').next().unwrap_or_default().parse()?)
     }
 
     /// CPU time of all.
@@ -67,6 +86,17 @@ pub(crate) fn run(mut command: Command, input: &str) -> Result<String> {
     let message = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{command:?}: {message}");
     Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Repeats a call until its server is ready for it.
+pub(crate) fn until_ready<T>(call: impl Fn() -> Result<T>) -> Result<T> {
+    let start = Instant::now();
+    loop {
+        match call() {
+            Err(_) if start.elapsed() < READY_MAX => std::thread::sleep(ATTEMPT_INTERVAL),
+            outcome => return outcome.context("the server did not get ready"),
+        }
+    }
 }
 
 fn cannot_start(command: &Command) -> String {

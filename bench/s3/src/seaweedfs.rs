@@ -6,7 +6,6 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::Result;
 use onefold_bench_common::{NODES, free_addresses};
@@ -27,7 +26,7 @@ const SYNC: &str = "fs.configure -locationPrefix=/buckets/ -fsync -apply\n";
 
 /// A cluster; dropping it kills it and removes its data.
 pub(crate) struct SeaweedFs {
-    processes: Processes,
+    pub(crate) processes: Processes,
     /// Those of all parts of the first node, then of the next.
     ports: Vec<[u16; 2]>,
 }
@@ -66,7 +65,8 @@ impl SeaweedFs {
         // It waits for a master that leads, and for a filer.
         let mut shell = Command::new(program);
         shell.arg("-logdir").arg(seaweedfs.processes.folder());
-        shell.args(["shell", "-connectTimeout=1m", "-master", &seaweedfs.masters()]);
+        shell.args(["shell", "-master", &seaweedfs.masters()]);
+        shell.args(if_known(program, "shell", "-connectTimeout=1m"));
         run(shell, SYNC)?;
         Ok(seaweedfs)
     }
@@ -97,7 +97,8 @@ impl SeaweedFs {
             .arg(self.processes.folder().join("s3.json"))
             .args([format!("-port={http}"), format!("-port.grpc={grpc}")])
             // Further services, whose ports would be the same on all nodes.
-            .args(["-port.iceberg=0", "-port.lance=0"])
+            .args(if_known(program, "s3", "-port.iceberg=0"))
+            .args(if_known(program, "s3", "-port.lance=0"))
             // All ask the same one: with one each, some uploads in parts over several gateways fail, as
             // another filer does not know of them yet. Names still go to the filer that has them.
             .args(["-filer", &address(&self.node_ports(0)[FILER])]);
@@ -122,15 +123,13 @@ impl SeaweedFs {
     pub(crate) fn s3(&self) -> Vec<String> {
         self.part_ports(GATEWAY).map(|[http, _]| format!("127.0.0.1:{http}")).collect()
     }
+}
 
-    /// CPU time of all that it runs.
-    ///
-    /// # Errors
-    ///
-    /// A process has ended.
-    pub(crate) fn cpu_time(&self) -> Result<Duration> {
-        self.processes.cpu_time()
-    }
+/// A flag with its value, unless this version's verb does not have it.
+fn if_known(program: &Path, verb: &str, flag: &'static str) -> Option<&'static str> {
+    let help = Command::new(program).args([verb, "-h"]).output().ok()?;
+    let help = String::from_utf8([help.stdout, help.stderr].concat()).ok()?;
+    help.contains(flag.split_once('=')?.0).then_some(flag)
 }
 
 /// Where a part is, as the others want to be told.

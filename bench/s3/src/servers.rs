@@ -1,31 +1,23 @@
 //! The servers that are measured beside each other.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use clap::Args;
 use onefold_bench_common::fleet::Fleet;
-use onefold_bench_common::members::{Kind, Members};
+use rustls::ClientConfig;
 
 use crate::ceph::Ceph;
-use crate::http::{Blocking, Connection};
+use crate::http::{Blocking, Connection, trusting};
 use crate::minio::MinIo;
+use crate::onefold::Onefold;
+use crate::processes::{Processes, until_ready};
 use crate::seaweedfs::SeaweedFs;
-use crate::signature::{ACCESS_KEY, SECRET_KEY};
 
 /// The bucket that everything is done in.
 pub(crate) const BUCKET: &str = "bench";
-
-/// How careful Onefold is.
-const ONEFOLD_SETTINGS: &str = "default settings; an answered write is on the disks of all three nodes, \
-                                or of a majority where it is part of the namespace (names, and objects \
-                                of up to 4 KiB)";
-/// Longest wait for a server's first answer.
-const READY_MAX: Duration = Duration::from_secs(60);
-/// Between two attempts.
-const ATTEMPT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Which servers to measure, and where their data goes.
 #[derive(Args, Clone)]
@@ -47,94 +39,139 @@ pub(crate) struct Servers {
     pub(crate) data_dir: PathBuf,
 }
 
+/// A system with its program and settings.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum System<'a> {
+    Onefold(&'a Path, Variant),
+    Ceph,
+    MinIo(&'a Path),
+    SeaweedFs(&'a Path),
+}
+
+/// How Onefold is set up.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Variant {
+    /// Three copies, which is the default on three nodes.
+    Copies,
+    /// The erasure code 2+1.
+    Coded,
+    /// Three copies, and TLS on every port.
+    Tls,
+}
+
+impl System<'_> {
+    /// Bytes that it has to store for each byte of an object.
+    pub(crate) fn redundancy(self) -> f64 {
+        if matches!(self, Self::Onefold(_, Variant::Coded) | Self::MinIo(_)) { 1.5 } else { 3.0 }
+    }
+}
+
 /// Three nodes of one kind. Dropping it ends them and removes their data.
 pub(crate) struct Contender {
     pub(crate) name: String,
-    /// Where the nodes speak S3.
+    /// Where the running nodes speak S3.
     pub(crate) addresses: Vec<String>,
+    tls: Option<Arc<ClientConfig>>,
     nodes: Nodes,
 }
 
 enum Nodes {
-    Onefold(Members),
+    Onefold(Onefold),
     Ceph(Ceph),
     MinIo(MinIo),
     SeaweedFs(SeaweedFs),
 }
 
 impl Servers {
+    /// All systems by name, with those of the variants that each Onefold has. Prints what they run with.
+    pub(crate) fn systems(&self, variants: &[Variant]) -> Vec<(String, System<'_>)> {
+        println!("onefold: {}", Onefold::SETTINGS);
+        let mut systems = Vec::new();
+        for (at, program) in self.onefold.iter().enumerate() {
+            let name = if at == 0 { "onefold".to_owned() } else { format!("onefold {}", at + 1) };
+            for &variant in variants {
+                let suffix = match variant {
+                    Variant::Copies => "",
+                    Variant::Coded if Onefold::has_codes(program) => " (2+1)",
+                    Variant::Coded => continue,
+                    Variant::Tls => " (TLS)",
+                };
+                systems.push((format!("{name}{suffix}"), System::Onefold(program, variant)));
+            }
+        }
+        for (name, settings, system) in [
+            ("ceph", Ceph::SETTINGS, self.ceph.then_some(System::Ceph)),
+            ("minio", MinIo::SETTINGS, self.minio.as_deref().map(System::MinIo)),
+            ("seaweedfs", SeaweedFs::SETTINGS, self.seaweedfs.as_deref().map(System::SeaweedFs)),
+        ] {
+            if let Some(system) = system {
+                println!("{name}: {settings}");
+                systems.push((name.to_owned(), system));
+            }
+        }
+        systems
+    }
+
     /// Starts all; they stay up, and take turns.
     ///
     /// # Errors
     ///
     /// A program cannot be started or does not get ready.
-    pub(crate) async fn start(&self) -> Result<Vec<Contender>> {
-        println!("onefold: {ONEFOLD_SETTINGS}");
-        let mut contenders = Vec::new();
-        for (at, program) in self.onefold.iter().enumerate() {
-            let members = Members::start(Kind::Onefold, program, &self.data_dir).await?;
-            create_key(program, &members)?;
-            let name = if at == 0 { "onefold".to_owned() } else { format!("onefold {}", at + 1) };
-            let addresses = members.s3().cloned().collect();
-            contenders.push(Contender { name, addresses, nodes: Nodes::Onefold(members) });
-        }
-        if self.ceph {
-            let ceph = Ceph::start(&self.data_dir)?;
-            let addresses = ceph.s3().to_vec();
-            contenders.push(peer("ceph", Ceph::SETTINGS, addresses, Nodes::Ceph(ceph)));
-        }
-        if let Some(program) = &self.minio {
-            let minio = MinIo::start(program, &self.data_dir)?;
-            let addresses = minio.s3().to_vec();
-            contenders.push(peer("minio", MinIo::SETTINGS, addresses, Nodes::MinIo(minio)));
-        }
-        if let Some(program) = &self.seaweedfs {
-            let seaweedfs = SeaweedFs::start(program, &self.data_dir)?;
-            let (addresses, nodes) = (seaweedfs.s3(), Nodes::SeaweedFs(seaweedfs));
-            contenders.push(peer("seaweedfs", SeaweedFs::SETTINGS, addresses, nodes));
-        }
-        for contender in &contenders {
-            contender.create_bucket()?;
-        }
-        Ok(contenders)
+    pub(crate) fn start(&self) -> Result<Vec<Contender>> {
+        let systems = self.systems(&[Variant::Copies]).into_iter();
+        systems.map(|(name, system)| Contender::start(name, system, &self.data_dir)).collect()
     }
 }
 
-/// A peer under its name, after telling what it runs with.
-fn peer(name: &str, settings: &str, addresses: Vec<String>, nodes: Nodes) -> Contender {
-    println!("{name}: {settings}");
-    Contender { name: name.to_owned(), addresses, nodes }
-}
-
-fn create_key(program: &Path, members: &Members) -> Result<()> {
-    let created = Command::new(program)
-        .args(["s3", "key", "create", "--access-key", ACCESS_KEY, "--secret-key", SECRET_KEY])
-        .args(["--endpoint", &members.peers().join(",")])
-        .output()?;
-    let message = String::from_utf8_lossy(&created.stderr);
-    ensure!(created.status.success(), "no access key could be created: {message}");
-    Ok(())
-}
-
 impl Contender {
-    fn create_bucket(&self) -> Result<()> {
-        let start = Instant::now();
-        let path = format!("/{BUCKET}");
-        for (at, address) in self.addresses.iter().enumerate() {
-            // The others answer when they see it. It is created once: some refuse a second time.
-            let method = if at == 0 { "PUT" } else { "HEAD" };
-            let call = || {
-                let body = std::iter::empty();
-                Blocking::connect(address)?.call((method, &path, ""), body, |_| {})
-            };
-            while let Err(error) = call() {
-                if start.elapsed() > READY_MAX {
-                    return Err(error).context(format!("{} did not get ready", self.name));
-                }
-                std::thread::sleep(ATTEMPT_INTERVAL);
+    /// Starts a system with its data below a folder, and creates the bucket.
+    pub(crate) fn start(name: String, system: System<'_>, below: &Path) -> Result<Self> {
+        let nodes = match system {
+            System::Onefold(program, variant) => {
+                Nodes::Onefold(Onefold::start(program, below, variant == Variant::Tls)?)
             }
+            System::Ceph => Nodes::Ceph(Ceph::start(below)?),
+            System::MinIo(program) => Nodes::MinIo(MinIo::start(program, below)?),
+            System::SeaweedFs(program) => Nodes::SeaweedFs(SeaweedFs::start(program, below)?),
+        };
+        let (addresses, authority) = match &nodes {
+            Nodes::Onefold(onefold) => (onefold.s3().to_vec(), onefold.authority()),
+            Nodes::Ceph(ceph) => (ceph.s3().to_vec(), None),
+            Nodes::MinIo(minio) => (minio.s3().to_vec(), None),
+            Nodes::SeaweedFs(seaweedfs) => (seaweedfs.s3(), None),
+        };
+        let tls = authority.as_deref().map(trusting).transpose()?;
+        let (contender, bucket) = (Self { name, addresses, tls, nodes }, format!("/{BUCKET}"));
+        // It is created once: some refuse a second time.
+        contender.insist(0, "PUT", &bucket)?;
+        contender.wait_for(&bucket)?;
+        if let (System::Onefold(_, Variant::Coded), Nodes::Onefold(onefold)) =
+            (system, &contender.nodes)
+        {
+            until_ready(|| onefold.ask(&["fs", "storage", &bucket, "2+1"]))?;
         }
-        Ok(())
+        Ok(contender)
+    }
+
+    /// Waits until every running node sees a bucket or an object.
+    pub(crate) fn wait_for(&self, path: &str) -> Result<()> {
+        (0..self.addresses.len()).try_for_each(|node| self.insist(node, "HEAD", path))
+    }
+
+    fn insist(&self, node: usize, method: &'static str, path: &str) -> Result<()> {
+        let call =
+            || self.connect_blocking(node)?.call((method, path, ""), std::iter::empty(), |_| {});
+        until_ready(call).map(drop).with_context(|| self.name.clone())
+    }
+
+    /// All that it runs.
+    pub(crate) fn processes(&self) -> &Processes {
+        match &self.nodes {
+            Nodes::Onefold(Onefold { processes, .. })
+            | Nodes::Ceph(Ceph { processes, .. })
+            | Nodes::MinIo(MinIo { processes, .. })
+            | Nodes::SeaweedFs(SeaweedFs { processes, .. }) => processes,
+        }
     }
 
     /// CPU time of all that it runs.
@@ -143,12 +180,24 @@ impl Contender {
     ///
     /// A process has ended.
     pub(crate) fn cpu_time(&self) -> Result<Duration> {
-        match &self.nodes {
-            Nodes::Onefold(members) => members.cpu_time(),
-            Nodes::Ceph(ceph) => ceph.cpu_time(),
-            Nodes::MinIo(minio) => minio.cpu_time(),
-            Nodes::SeaweedFs(seaweedfs) => seaweedfs.cpu_time(),
-        }
+        self.processes().cpu_time()
+    }
+
+    /// Kills the last node, in the systems where that is one process; says whether it did.
+    pub(crate) fn kill_node(&mut self) -> Result<bool> {
+        let (Nodes::Onefold(Onefold { processes, .. }) | Nodes::MinIo(MinIo { processes, .. })) =
+            &mut self.nodes
+        else {
+            return Ok(false);
+        };
+        processes.kill_last()?;
+        self.addresses.pop();
+        Ok(true)
+    }
+
+    /// Connects the client of this number; they go to the nodes in turn.
+    pub(crate) fn connect_blocking(&self, client: usize) -> Result<Blocking> {
+        Blocking::connect(&self.addresses[client % self.addresses.len()], self.tls.clone())
     }
 
     /// Connects so many clients, each by a connection of its own, to the nodes in turn.

@@ -79,7 +79,7 @@ const BODIES: usize = 1024;
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     println!("objects of {} random bytes; {}", arguments.bytes, arguments.turns);
     limits::print(&arguments.servers.data_dir)?;
-    let contenders = arguments.servers.start().await?;
+    let contenders = arguments.servers.start()?;
     let bodies = Bodies::new(arguments.bytes);
     let mut objects = Vec::new();
     for contender in &contenders {

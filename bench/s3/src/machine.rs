@@ -1,0 +1,93 @@
+//! What the machine allows a large transfer.
+
+use std::io::Write;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{fmt, thread};
+
+use anyhow::{Context, Result};
+use onefold_bench_common::process::mib;
+use onefold_bench_common::{NODES, loopback};
+use onefold_disk::{BufferPool, reopen_direct};
+
+use crate::large::at_once;
+use crate::processes::run;
+
+/// How long the network's limit is measured.
+const LOOPBACK_DURATION: Duration = Duration::from_secs(2);
+
+/// Rates in MiB a second.
+pub(crate) struct Machine {
+    buffered: f64,
+    direct: f64,
+    loopback: f64,
+    /// On one core.
+    cipher: f64,
+    cores: usize,
+}
+
+impl Machine {
+    /// Measures with files of so many bytes, made of those of `source`.
+    pub(crate) fn measure(folder: &Path, source: &[u8], bytes: usize) -> Result<Self> {
+        Ok(Self {
+            direct: write_rate(folder, source, bytes, true)?,
+            loopback: loopback::stream(LOOPBACK_DURATION)?,
+            buffered: write_rate(folder, source, bytes, false)?,
+            cipher: cipher_rate()?,
+            cores: thread::available_parallelism()?.get(),
+        })
+    }
+
+    /// The rate of puts at which the disk is busy, when it gets so many bytes for each of theirs.
+    pub(crate) fn put_limit(&self, redundancy: f64) -> f64 {
+        self.buffered.max(self.direct) / redundancy
+    }
+
+    /// What is left of the plaintext rate of so many streams when each byte is encrypted and decrypted on this
+    /// machine, by a thread at each end of each stream.
+    pub(crate) fn tls_limit(&self, plain: f64, streams: usize) -> f64 {
+        let threads = self.cores.min(2 * streams) as f64;
+        1.0 / (1.0 / plain + 2.0 / (self.cipher * threads))
+    }
+}
+
+impl fmt::Display for Machine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { buffered, direct, loopback, cipher, .. } = self;
+        write!(
+            f,
+            "MiB/s: the disk takes {buffered:.0} buffered and {direct:.0} direct; one stream on \
+             loopback {loopback:.0}; OpenSSL's AES-256-GCM {cipher:.0} a core"
+        )
+    }
+}
+
+/// Of a file for each node, all written at once and synced at their ends.
+fn write_rate(folder: &Path, source: &[u8], bytes: usize, is_direct: bool) -> Result<f64> {
+    static BUFFERS: BufferPool = BufferPool::new(NODES);
+    let start = Instant::now();
+    // They are removed after the time is taken.
+    let _files = at_once(NODES, |_| {
+        let file = tempfile::tempfile_in(folder)?;
+        let mut file = reopen_direct(&file).filter(|_| is_direct).unwrap_or(file);
+        let mut buffer = BUFFERS.take().context("no memory for a buffer")?;
+        let length = buffer.len();
+        buffer.copy_from_slice(&source[..length]);
+        for at in (0..bytes).step_by(length) {
+            file.write_all(&buffer[..length.min(bytes - at)])?;
+        }
+        file.sync_data()?;
+        Ok(file)
+    })?;
+    Ok(mib((NODES * bytes) as u64) / start.elapsed().as_secs_f64())
+}
+
+/// Of the cipher that the client and Onefold agree on, in records of TLS's size.
+fn cipher_rate() -> Result<f64> {
+    let mut openssl = Command::new("openssl");
+    openssl.args(["speed", "-mr", "-seconds", "1", "-bytes", "16384", "-evp", "aes-256-gcm"]);
+    let output = run(openssl, "")?;
+    let rate = output.lines().find_map(|line| line.strip_prefix("+F:")?.rsplit(':').next());
+    Ok(mib(rate.context("openssl speed names no rate")?.parse::<f64>()? as u64))
+}
