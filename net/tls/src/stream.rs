@@ -14,6 +14,11 @@ use crate::{Revocation, Subject};
 /// The library reads 4 KiB at a time, which would be a system call each.
 const READ_BYTES: usize = 32 << 10;
 
+/// Bytes that are encrypted for one system call. Not the library's 64 KiB, with which every record of a large buffer
+/// would start on a page boundary and be copied to five bytes past one: AMD's Zen 3 takes twenty times as long for
+/// such a copy. With the records' headers and tags they also fit one TCP segment on loopback.
+const WRITE_BYTES: usize = (64 << 10) - 192;
+
 /// Enough to keep a fast link busy between two writes. Bytes in flight do not count.
 #[cfg(target_os = "linux")]
 const UNSENT_BYTES_MAX: u32 = 128 << 10;
@@ -43,7 +48,11 @@ impl From<TcpStream> for Stream {
 }
 
 impl Stream {
-    pub(crate) fn encrypted(tls: TlsStream<BufReader<TcpStream>>) -> Self {
+    pub(crate) fn encrypted(mut tls: TlsStream<BufReader<TcpStream>>) -> Self {
+        match &mut tls {
+            TlsStream::Client(tls) => tls.get_mut().1.set_buffer_limit(Some(WRITE_BYTES)),
+            TlsStream::Server(tls) => tls.get_mut().1.set_buffer_limit(Some(WRITE_BYTES)),
+        }
         let subject =
             tls.get_ref().1.peer_certificates().and_then(|chain| subject_of(chain.first()?));
         Self(Kind::Encrypted(Box::new(Encrypted {
