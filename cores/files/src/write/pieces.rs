@@ -23,11 +23,10 @@ use crate::chunk::ChunkError;
 use crate::host::Host;
 use crate::namespace::{Content, Extent};
 
-/// Pieces of one file that are on their way to disk at once.
-const PIECES_AHEAD: usize = 4;
-
-/// The same for pieces in stripes, of which at least two are on their way.
-const CELLS_AHEAD: usize = 8;
+/// Pieces that the large files of a pool together have on their way to disk, and that each of them has at least.
+/// What waits at a disk shares its next sync.
+const PIECES_AHEAD: usize = 16;
+const PIECES_AHEAD_MIN: usize = 4;
 
 /// Pieces of one file that may be overtaken on their way to a primary on another node. Each makes more
 /// extents, which all have to fit into one command, so further pieces go there one at a time.
@@ -133,8 +132,13 @@ impl<A: Allocator> PieceWriter<A> {
         Ok(())
     }
 
+    fn pieces_ahead(&self) -> usize {
+        (PIECES_AHEAD / self.pool.large_writers().max(1)).max(PIECES_AHEAD_MIN)
+    }
+
     async fn submit_stripe(&mut self, cells: usize) -> Result<(), FilesError> {
-        while self.appends.len() >= (CELLS_AHEAD / cells).max(2) {
+        // Twice the pieces, since each makes about half the traffic.
+        while self.appends.len() >= (2 * self.pieces_ahead() / cells).max(2) {
             self.settle_one().await?;
         }
         let striper = self.striper.as_ref().expect("it has made a stripe of them");
@@ -153,7 +157,7 @@ impl<A: Allocator> PieceWriter<A> {
     async fn submit_copied(&mut self, piece: Bytes) -> Result<(), FilesError> {
         let must_keep_order = self.overtaken >= OVERTAKEN_MAX
             && self.chunk.as_ref().is_some_and(|chunk| !chunk.is_local());
-        while self.appends.len() >= if must_keep_order { 1 } else { PIECES_AHEAD } {
+        while self.appends.len() >= if must_keep_order { 1 } else { self.pieces_ahead() } {
             self.settle_one().await?;
         }
         let grant = loop {

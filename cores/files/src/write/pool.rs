@@ -143,6 +143,12 @@ impl<A: Allocator> ChunkPool<A> {
             .collect()
     }
 
+    /// How many chunks writers have for themselves.
+    pub(super) fn large_writers(&self) -> usize {
+        let state = self.state();
+        state.owned.len() + state.stripes.taken()
+    }
+
     /// Appends a piece to one chunk.
     pub(super) async fn append_to(&self, grant: Grant, bytes: Bytes) -> Result<Extent, ChunkError> {
         let (Grant { at, primary }, length) = (grant, bytes.len());

@@ -22,7 +22,7 @@ use crate::erasure::interpolate;
 use crate::host::Host;
 use crate::namespace::{Coded, Extent, Layout};
 
-/// Most writers of a node that code at once, each with up to three stripes in memory. Further ones write copies.
+/// Most writers of a node that code at once, each with some stripes in memory. Further ones write copies.
 const WRITERS_MAX: usize = 32;
 
 /// Most coded chunks of a pool that wait for the next writer.
@@ -54,6 +54,13 @@ pub(super) struct State {
     /// Data cells in a stripe of the last chunk: a shorter file need not ask for one.
     cells: usize,
     refused_until: Duration,
+}
+
+impl State {
+    /// How many of them writers have.
+    pub(super) fn taken(&self) -> usize {
+        self.open.len() - self.idle.len()
+    }
 }
 
 impl<A: Allocator> ChunkPool<A> {
