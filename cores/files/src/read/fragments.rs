@@ -12,6 +12,7 @@ use futures_util::future::{BoxFuture, Either, select};
 use onefold_types::NodeId;
 
 use super::ChunkReader;
+use super::shared::Turn;
 use crate::api::FilesError;
 use crate::chunk::{ChunkError, ReadRequest};
 use crate::erasure::{Fragments, interpolate};
@@ -21,6 +22,9 @@ use crate::namespace::{Coded, Extent};
 /// A holder that did not answer is asked only as a last resort for this long.
 const SILENT_FOR: Duration = Duration::from_secs(20);
 
+/// How long a reader waits for a cell that another one is fetching.
+const SHARE_WAIT: Duration = Duration::from_millis(250);
+
 impl<H: Host> ChunkReader<H> {
     pub(super) fn read_coded<'a>(
         &'a self,
@@ -29,12 +33,23 @@ impl<H: Host> ChunkReader<H> {
     ) -> BoxFuture<'a, Result<Bytes, FilesError>> {
         Box::pin(async move {
             let (own, locations) = (self.host.node(), self.host.locations());
+            let data = coded.file(0)..coded.file(coded.coding.code.data());
+            let shares = piece.length >= H::CELL_BYTES
+                && (0..coded.coding.code.data()).any(|index| self.is_silent(coded.holder(index)));
             let mut order = Vec::from_iter(coded.indexes());
             order.sort_by_cached_key(|index| {
                 let node = coded.holder(*index);
-                (self.is_silent(node), locations.distance(own, node))
+                (
+                    self.is_silent(node),
+                    shares && !data.contains(&coded.file(*index)),
+                    locations.distance(own, node),
+                )
             });
-            let read = |node, request| self.read_holder(node, request).boxed();
+            let read = |node, request: ReadRequest| match shares && data.contains(&request.at.chunk)
+            {
+                true => self.read_shared(node, request).boxed(),
+                false => self.read_holder(node, request).boxed(),
+            };
             let fragments = &Fragments { coded, order, read: &read };
             let fetch = |index, part| async move {
                 match self.read_part(fragments, index, part).await {
@@ -59,6 +74,21 @@ impl<H: Host> ChunkReader<H> {
     fn is_silent(&self, node: NodeId) -> bool {
         let until = self.state.lock().silent.get(&node).copied();
         until.is_some_and(|until| self.host.now() < until)
+    }
+
+    async fn read_shared(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {
+        let turn = self.state.lock().cells.turn(request);
+        match turn {
+            Turn::First(second) => {
+                let read = self.read_holder(node, request).await;
+                read.inspect(|bytes| drop(second.send(bytes.clone())))
+            }
+            // The first one may belong to a client that has stopped reading.
+            Turn::Second(first) => match select(first, pin!(self.host.sleep(SHARE_WAIT))).await {
+                Either::Left((Ok(bytes), _)) => Ok(bytes),
+                _ => self.read_holder(node, request).await,
+            },
+        }
     }
 
     async fn read_holder(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {

@@ -5,6 +5,7 @@ mod hedge;
 mod open_files;
 mod race;
 mod replicas;
+mod shared;
 
 use alloc::format;
 use alloc::sync::Arc;

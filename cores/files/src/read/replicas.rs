@@ -11,6 +11,7 @@ use onefold_types::NodeId;
 use super::ChunkReader;
 use super::hedge::HedgePolicy;
 use super::race::{Asked, race};
+use super::shared::SharedCells;
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::chunk::{ChunkError, ReadRequest, around_damage};
 use crate::host::Host;
@@ -27,6 +28,7 @@ pub(super) struct State {
     avoided: BTreeMap<NodeId, Duration>,
     /// Until when the fragments of nodes that did not answer are decoded from others.
     pub(super) silent: BTreeMap<NodeId, Duration>,
+    pub(super) cells: SharedCells,
     small: HedgePolicy,
     large: HedgePolicy,
     pub(super) counts: Counts,
