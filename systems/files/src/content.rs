@@ -1,5 +1,8 @@
 //! Helpers for transferring a file's pieces: the class of connection, and streams.
 
+use std::ops::Range;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::StreamExt;
 pub use onefold_files_core::content::{Content, Extent};
@@ -17,6 +20,15 @@ const SMALL_BODY_BYTES: usize = 64 << 10;
 /// The connection for a body of this size.
 pub(crate) fn class(bytes: usize) -> Class {
     if bytes <= SMALL_BODY_BYTES { Class::Call } else { Class::Bulk }
+}
+
+/// Where a range of a content lies that has no bytes in its record.
+pub(crate) fn extents_in(content: &Arc<Content>, range: Range<u64>) -> Vec<Extent> {
+    let mut part = Content::default();
+    for piece in pieces(content.clone(), range).1 {
+        part.push(piece);
+    }
+    part.extents
 }
 
 /// Bytes that are here already.

@@ -9,7 +9,7 @@
 //! whose histories [`onefold_checker`] judges; [`raft`] is that world with one bare group. [`files`] runs
 //! what writes files: chunkservers, writers, and the work of the namespace's leader. [`buckets`] runs a
 //! namespace of several groups, between which files and buckets move. [`services`] runs
-//! a service on a pair of nodes, and [`jobs`] the scheduler of MapReduce.
+//! a service on a pair of nodes, [`jobs`] the scheduler of MapReduce, and [`mounts`] two mounts of a bucket.
 //! [`check`] leaves nothing to chance: it looks at every interleaving of a
 //! small group, to a stated depth.
 //!
@@ -32,6 +32,7 @@ pub mod check;
 pub mod cluster;
 pub mod files;
 pub mod jobs;
+pub mod mounts;
 pub mod raft;
 pub mod services;
 

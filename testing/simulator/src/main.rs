@@ -10,7 +10,7 @@ use commands::{
     raft::RaftArgs,
     seeds::{self, SeedArgs},
 };
-use onefold_simulator::{buckets, cluster, files, jobs, services};
+use onefold_simulator::{buckets, cluster, files, jobs, mounts, services};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -69,6 +69,8 @@ enum World {
     Files(SeedArgs),
     /// A namespace of several groups: renames and copies between them, buckets that move, and pins.
     Buckets(SeedArgs),
+    /// Two mounts and an S3 client: caches, open files, locks and leases.
+    Mounts(SeedArgs),
     /// A service on a pair of nodes: its log, its answers, take-overs and new beginnings.
     ///
     /// The ordinary tests run some seeds. Before a release, run the long target:
@@ -98,6 +100,7 @@ fn main() -> ExitCode {
         World::Moves(args) => seeds::run(&cluster::moves::SIMULATION, &args, u64::MAX),
         World::Files(args) => seeds::run(&files::SIMULATION, &args, 200_000),
         World::Buckets(args) => seeds::run(&buckets::SIMULATION, &args, u64::MAX),
+        World::Mounts(args) => seeds::run(&mounts::SIMULATION, &args, u64::MAX),
         World::Services(args) => seeds::run(&services::SIMULATION, &args, 200_000),
         World::Jobs(args) => seeds::run(&jobs::SIMULATION, &args, 100_000),
         World::Bugs { seeds, only } => commands::find_bugs(seeds, only.as_deref()),

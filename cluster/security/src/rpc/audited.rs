@@ -3,7 +3,7 @@
 use onefold_admin::doctor::GetSupportBundle;
 use onefold_admin::*;
 use onefold_files::Request;
-use onefold_files::methods::{Call, MoveBucket, SetStorage};
+use onefold_files::methods::{Call, EvictMount, MoveBucket, SetStorage};
 use onefold_image::methods::{Claim as ClaimLoad, Take};
 use onefold_import::methods::{BeginImport, ImportSetting};
 use onefold_kv::methods::{ChangeAuth, Import, KeyspaceRequest};
@@ -46,6 +46,7 @@ pub(super) fn target(control: &AccessControl, call: &PendingCall) -> Option<Valu
         ScrubFiles(()) => (),
         MoveBucket((bucket, group)) => (bucket, group.to_string()),
         SetStorage((bucket, storage)) => (bucket, storage.to_string()),
+        EvictMount((bucket, mount)) => (bucket, mount.to_string()),
         GiveUpNamespaceGroup(group) => group.to_string(),
         SetBackupSchedule(plan) => plan.target.to_string(),
         RemoveBackupSchedule(()) => (),

@@ -2,6 +2,7 @@
 
 use onefold_admin::{GetBusiestBuckets, OpenConsole, SetBackupSchedule};
 use onefold_authz::{Action, Resource};
+use onefold_files::methods::ListMounts;
 use onefold_transport::{EncodedAnswer, Method, PendingCall};
 
 use super::{Answer, UserCall};
@@ -15,6 +16,11 @@ impl UserCall<'_> {
             && self.require(Action::Read, Resource::AllBuckets).is_err()
         {
             return EncodedAnswer::new::<GetBusiestBuckets>(&None);
+        }
+        if call.method == ListMounts::ID
+            && self.require(Action::Read, Resource::AllBuckets).is_err()
+        {
+            return EncodedAnswer::new::<ListMounts>(&Ok(Vec::new()));
         }
         // Their handlers serve a plain cluster, which knows no callers.
         match (call.method, &self.context.subject) {

@@ -233,7 +233,7 @@ impl UserCall<'_> {
     }
 
     /// Issues and checks this user's capability tokens.
-    async fn issuer(&self) -> Result<Issuer, RemoteError> {
+    pub(super) async fn issuer(&self) -> Result<Issuer, RemoteError> {
         let agree = async || {
             let stored =
                 put_first(self.control, PutRequest::new(SECRET_KEY, Key::random().reveal()))

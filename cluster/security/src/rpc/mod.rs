@@ -8,6 +8,7 @@ mod cluster;
 mod files;
 mod jobs;
 mod keyspaces;
+mod mounts;
 mod services;
 mod users;
 
@@ -67,6 +68,7 @@ impl Authorizing {
             // These record an owner, also for an administrator.
             ResourceKind::Service => asked.on_service(call).await,
             ResourceKind::Job => asked.on_job(call).await,
+            _ if mounts::METHODS.contains(&call.method) => asked.on_mount(call).await,
             // Whoever may do this to the whole cluster needs no look at the request.
             _ if user.is_admin() => asked.on_everything(call).await,
             ResourceKind::Keyspace => asked.on_keyspace(call).await,

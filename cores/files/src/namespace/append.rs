@@ -135,6 +135,7 @@ impl Change<'_> {
             let is_joined = whole.push(extent);
             self.reference_extent(&extent, is_joined)?;
         }
+        self.note_edit(bucket, &mut info)?;
         info.size = whole.size();
         info.modified = self.time;
         info.attributes.forget_checksums();
@@ -197,7 +198,7 @@ impl Change<'_> {
 
     /// An ETag for bytes that nobody has hashed: like those of multipart uploads it says by its dash
     /// that it is no MD5. No two changes get the same.
-    fn changed_etag(&mut self, records: u64) -> String {
+    pub(super) fn changed_etag(&mut self, records: u64) -> String {
         format!("{:032x}-{records}", self.next_global_id())
     }
 
@@ -246,17 +247,30 @@ impl Change<'_> {
         let FileRecord { mut info, content, mut records } = file;
         let content = self.replace_range(content, range, extents)?;
         let before = core::mem::replace(&mut info.size, content.size());
-        if !records.is_empty() && info.size > before {
-            self.add_records(&mut records, before, vec![info.size - before])?;
-        } else if !records.is_empty() && info.size < before {
-            self.cut_records(&mut records, before, info.size)?;
-        }
+        self.fit_records(&mut records, before, info.size)?;
+        self.note_edit(bucket, &mut info)?;
         info.modified = self.time;
         info.attributes.forget_checksums();
         info.etag = self.changed_etag(1);
         check_size(&content)?;
         self.enter_file(bucket, key, FileRecord { info: info.clone(), content, records })?;
         Ok(Reply::File(info))
+    }
+
+    /// Has the records of a file, if it has any, cover its new size.
+    pub(super) fn fit_records(
+        &mut self,
+        records: &mut Vec<RecordRun>,
+        before: u64,
+        size: u64,
+    ) -> Applied<()> {
+        if records.is_empty() || size == before {
+            Ok(())
+        } else if size > before {
+            self.add_records(records, before, vec![size - before])
+        } else {
+            self.cut_records(records, before, size)
+        }
     }
 
     /// Lets go of the records behind a size that is less than before; one that reaches across it ends

@@ -15,6 +15,7 @@ use super::records::{ChunkRecord, Content, Extent};
 use super::storage::StorageCommand;
 use crate::api::image::Load;
 use crate::api::import::Import;
+use crate::api::mount::{MountCommand, Outcome};
 use crate::api::{
     Appended, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FilesError, FinishOptions,
     HeaderChanges, Quota, Removal, RemoveTarget, Removed, Setting, Totals, Version, Versioning,
@@ -252,6 +253,7 @@ pub enum Command {
     /// Of format level 3.
     Import(Import),
     Storage(StorageCommand),
+    Mount(Box<MountCommand>),
 }
 
 /// What a command answers when it was carried out.
@@ -297,6 +299,7 @@ pub enum Reply {
     Imported {
         refused: Vec<(u32, FilesError)>,
     },
+    Mount(Box<Outcome>),
 }
 
 /// How every [`Reply::Declined`] begins: the format, `Ok`, and the number of the variant.
@@ -361,6 +364,7 @@ impl Command {
             | Self::Append { .. }
             | Self::CreateUpload { .. }
             | Self::AbortUpload { .. }
+            | Self::Mount(_)
             | Self::Touch { .. } => true,
             _ => false,
         }

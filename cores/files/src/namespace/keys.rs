@@ -28,12 +28,16 @@
 //! | `a` | | how often a storage setting was changed; in the root also that new buckets get `auto` |
 //! | `c` | chunk | what its [`Layout`](super::Layout) has beside its record, and the claims of groups |
 //! | `g` | | in the root: the [other groups](super::groups::Enrolled) |
+//! | `h` | bucket, inode, its directory, name | a hint to a name of the inode |
 //! | `i` | | [`GroupState`](super::groups::GroupState): transfers that are under way |
 //! | `j` | journal, number | a [part](super::groups::Scope) of a bucket that has changed while it moves |
 //! | `k` | [class](super::Class), chunk | sealed chunks that are coded, or may have to be |
+//! | `l` | bucket; bucket, 0, inode | how many locks it has; the locks on a file, by mount |
+//! | `m` | bucket, mount | its lease |
 //! | `n` | class | how many these are, and their bytes |
 //! | `p` | chunk, group | [`Pin`](super::groups::Pin) |
 //! | `r` | bucket name | in the root: its [`Route`](super::groups::Route) |
+//! | `v` | bucket, hash of a place | how many directories took their inode number from there and left |
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -43,6 +47,7 @@ use onefold_types::{ChunkId, GroupId, NodeId, Timestamp};
 use super::Class;
 use super::records::{BucketId, SharedId, UploadId, encode};
 use crate::api::Setting;
+use crate::api::mount::{Ino, MountId};
 use crate::api::storage::Storage;
 
 pub(super) const COUNTERS: &[u8] = b"N";
@@ -326,6 +331,72 @@ pub(super) fn setting(bucket: BucketId, setting: Setting) -> Vec<u8> {
 
 pub(super) fn storage_setting(bucket: BucketId) -> Vec<u8> {
     key(b'S', &[bucket.0], &[Storage::SETTING])
+}
+
+/// A setting with a number that no [`Setting`] has: the attributes of the bucket's top directory.
+pub(super) fn root_marker(bucket: BucketId) -> Vec<u8> {
+    key(b'S', &[bucket.0], &[129])
+}
+
+/// What the keys of leases start with.
+pub(super) const LEASE_TAG: u8 = b'm';
+
+pub(super) fn lease(bucket: BucketId, mount: MountId) -> Vec<u8> {
+    key(LEASE_TAG, &[bucket.0, mount.0], b"")
+}
+
+pub(super) fn leases(bucket: BucketId) -> Vec<u8> {
+    key(LEASE_TAG, &[bucket.0], b"")
+}
+
+/// The row is there once the bucket has been mounted. The keys of its locks start with this.
+pub(super) fn lock_count(bucket: BucketId) -> Vec<u8> {
+    key(b'l', &[bucket.0], b"")
+}
+
+pub(super) fn locks(bucket: BucketId) -> Vec<u8> {
+    key(b'l', &[bucket.0], &[0])
+}
+
+pub(super) fn file_locks(bucket: BucketId, ino: Ino) -> Vec<u8> {
+    [&locks(bucket)[..], &ino.0.to_be_bytes()].concat()
+}
+
+pub(super) fn hint(bucket: BucketId, ino: Ino, parent: Ino, name: &str) -> Vec<u8> {
+    key(b'h', &[bucket.0, ino.0, parent.0], name.as_bytes())
+}
+
+pub(super) fn hints_of(bucket: BucketId, ino: Ino) -> Vec<u8> {
+    key(b'h', &[bucket.0, ino.0], b"")
+}
+
+pub(super) fn hints(bucket: BucketId) -> Vec<u8> {
+    key(b'h', &[bucket.0], b"")
+}
+
+/// The inode, its directory and its name.
+pub(super) fn parse_hint(key: &[u8]) -> Option<(Ino, Ino, &str)> {
+    let (ino, rest) = key.get(9..)?.split_first_chunk()?;
+    let (parent, name) = rest.split_first_chunk()?;
+    Some((
+        Ino(u64::from_be_bytes(*ino)),
+        Ino(u64::from_be_bytes(*parent)),
+        str::from_utf8(name).ok()?,
+    ))
+}
+
+pub(super) fn generation(bucket: BucketId, place: u64) -> Vec<u8> {
+    key(b'v', &[bucket.0, place], b"")
+}
+
+/// What the keys of all rows start with that a bucket has only for mounts.
+pub(super) fn of_mounts(bucket: BucketId) -> [Vec<u8>; 4] {
+    [hints(bucket), lock_count(bucket), leases(bucket), key(b'v', &[bucket.0], b"")]
+}
+
+/// The key of such a row in another bucket.
+pub(super) fn in_bucket(row: &[u8], bucket: BucketId) -> Vec<u8> {
+    key(row[0], &[bucket.0], &row[9..])
 }
 
 /// What the keys of all settings of a bucket start with.

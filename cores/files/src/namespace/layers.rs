@@ -14,7 +14,9 @@ use onefold_table_core::{KeyRange, Order, Scan, TableError, View};
 
 use super::command::Reply;
 use super::keys;
-use super::records::{Directory, Entry, EntryHead, FileRecord, SharedId, corrupt, decode, encode};
+use super::records::{
+    BucketId, Directory, Entry, EntryHead, FileRecord, SharedId, corrupt, decode, encode,
+};
 use super::state::{Applied, Change};
 
 /// An entry, and in which of its directory's layers it lies.
@@ -217,11 +219,13 @@ impl Change<'_> {
         Ok(Reply::Progress { more: true })
     }
 
-    /// Deletes rows of one ownerless layer, run or journal, up to `limit`; returns the work that it did.
+    /// Deletes rows of one ownerless layer, run, journal or bucket, up to `limit`; returns the work that it did.
     fn reclaim_rows(&mut self, layer: SharedId, limit: usize) -> Applied<usize> {
         let prefixes = [keys::entry(layer, b""), keys::run(layer), keys::journal(layer)];
+        let of_bucket = keys::of_mounts(BucketId(layer.0));
         let rows = prefixes
             .iter()
+            .chain(&of_bucket)
             .flat_map(|prefix| self.table.scan(KeyRange::prefix(prefix), Order::Ascending));
         let rows: Vec<_> = rows.take(limit).collect::<Result<_, _>>()?;
         let mut is_done = rows.len() < limit;

@@ -207,7 +207,7 @@ impl Change<'_> {
         match (slot.sequence, version) {
             (Some(sequence), version) => self.list_version(bucket, &slot.key, sequence, &version),
             (None, VersionRecord { file: Some(file), .. }) => {
-                self.enter_file(bucket, &slot.key, file)
+                self.enter_loaded(bucket, &slot.key, file)
             }
             (None, _) => {
                 Err(invalid("the image has a delete marker in the place of a file").into())

@@ -1,6 +1,7 @@
 //! The reads of the namespace, as values: a node without a replica sends them to one that has it.
 
 use alloc::borrow::ToOwned;
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
@@ -8,7 +9,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
-use onefold_types::{ChunkId, GroupId};
+use onefold_types::{ChunkId, GroupId, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::groups::{Access, pins_of};
@@ -19,6 +20,7 @@ use super::{
     Wanted, Work,
 };
 use crate::api::image::BucketPlace;
+use crate::api::mount::{MountInfo, Outcome, Question};
 use crate::api::storage::{FilesPage, Storage};
 use crate::api::{
     BucketInfo, FilePath, FilesError, Setting, SplitRequest, Version, VersionPage, Versioning,
@@ -93,6 +95,10 @@ pub enum Lookup {
     NewClaims(GroupId, Vec<(ChunkId, Wanted)>),
     /// The files of a bucket that have bytes in these chunks, from a place on.
     FilesIn(String, BTreeSet<ChunkId>, Option<BucketPlace>),
+    /// What a mount of this bucket asks.
+    Mount(String, Question),
+    /// The mounts of one group at this time.
+    Mounts(Timestamp),
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -160,6 +166,8 @@ found! {
     WriteSettings((bool, Storage)),
     Claims(Vec<(ChunkId, Wanted)>),
     Files(FilesPage),
+    Mount(Box<Outcome>),
+    Mounts(Vec<MountInfo>),
 }
 
 impl Found {
@@ -194,7 +202,9 @@ impl Lookup {
             Self::Export(Export { bucket, scopes, selection: Selection::Version(_), .. }) => {
                 Access::key(bucket, scopes.first()?.start())
             }
+            Self::Mount(bucket, question) => question.access(bucket),
             Self::Buckets(_)
+            | Self::Mounts(_)
             | Self::Chunk(_)
             | Self::Garbage(_)
             | Self::Open
@@ -294,6 +304,10 @@ impl Lookup {
                 query.settings(bucket, settings)?,
                 query.find_file(bucket, key)?,
             )),
+            Self::Mount(bucket, question) => {
+                Found::Mount(query.answer_mount(bucket, question)?.into())
+            }
+            Self::Mounts(now) => Found::Mounts(query.mounts(*now)?),
             Self::Frozen(bucket) => Found::Bucket(query.bucket(bucket)?),
         })
     }

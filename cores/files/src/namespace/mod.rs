@@ -13,6 +13,7 @@
 //!                   ├─ uploads  multipart
 //!                   ├─ load     copies of another cluster's buckets
 //!                   ├─ groups   routes, pins and transfers between the groups
+//!                   ├─ posix    what mounts need: inodes, links, leases, locks
 //!                   ├─ storage  copies or fragments: what buckets want, and what chunks have
 //!                   └─ chunks   allocate, seal, references, garbage
 //! Lookup ─▶ query, walk         stat, list, splits: reads, never through the log
@@ -39,6 +40,7 @@ mod keys;
 mod layers;
 mod load;
 mod lookup;
+mod posix;
 mod query;
 mod records;
 mod relocate;
@@ -68,6 +70,7 @@ pub use groups::{
 };
 pub use invariants::check_invariants;
 pub use lookup::{Directory, Found, Lookup};
+pub use posix::scattered;
 pub use query::Query;
 pub use records::{ChunkRecord, ChunkState, Content, Counters, Extent, FileRecord};
 pub use relocate::Users;

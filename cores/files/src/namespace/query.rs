@@ -41,6 +41,7 @@ impl From<Stop> for FilesError {
         match stop {
             Stop::Declined(why) => Self::Unavailable { reason: format!("{why:?}") },
             Stop::Refused(error) => error,
+            Stop::Posix(refusal) => Self::Invalid { reason: format!("{refusal:?}") },
             Stop::Table(error) => error.into(),
         }
     }

@@ -193,6 +193,7 @@ impl Change<'_> {
                     return Err(invalid(reason).into());
                 }
                 self.enter_directory(bucket, key, directory)?;
+                self.renumber_at(bucket, key)?;
             }
         }
         Ok(Reply::Totals(totals))

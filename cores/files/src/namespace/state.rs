@@ -17,6 +17,7 @@ use super::keys;
 use super::load::Fence;
 use super::records::{BucketRecord, Counters, corrupt, decode, encode};
 use super::tree::{get_any_bucket, get_bucket, no_such_bucket};
+use crate::api::mount::{Outcome, Refusal};
 use crate::api::{FilesError, Removal, Totals};
 
 /// Most bytes of a row's key; the table needs some in front of it.
@@ -37,6 +38,8 @@ pub(super) const USED_MAX: u64 = 1 << 60;
 pub(super) enum Stop {
     Declined(Declined),
     Refused(FilesError),
+    /// A refusal that only mounts get.
+    Posix(Refusal),
     Table(TableError),
 }
 
@@ -191,8 +194,12 @@ impl Change<'_> {
             Command::RemovePrefix { bucket, prefix, limit, removal } => {
                 self.remove_prefix(&bucket, &prefix, limit, removal)
             }
-            Command::Rename { from, to, condition } => self.rename(&from, &to, &condition),
-            Command::Replace { from, to } => self.replace(&from, &to),
+            Command::Rename { from, to, condition } => {
+                self.moving((&from, &to), |change| change.rename(&from, &to, &condition))
+            }
+            Command::Replace { from, to } => {
+                self.moving((&from, &to), |change| change.replace(&from, &to))
+            }
             Command::Copy { from, to, options } => self.copy(&from, None, &to, options),
             Command::CopyVersion { from, version, to, options } => {
                 self.copy(&from, version, &to, options)
@@ -245,6 +252,7 @@ impl Change<'_> {
             Command::Load(load) => self.load(load),
             Command::Group(command) => self.dispatch_group(command),
             Command::Storage(command) => self.dispatch_storage(command),
+            Command::Mount(command) => self.dispatch_mount(*command),
             Command::Settle => Ok(Reply::Done),
             Command::Relocate { row, moves } => self.relocate(row, moves),
             Command::Append { bucket, key, extents, lengths, options, offset } => {
@@ -319,6 +327,7 @@ pub fn apply_in(
         Ok(reply) => reply,
         Err(Stop::Declined(why)) => return Ok(Ok(Reply::Declined(why))),
         Err(Stop::Refused(error)) => return Ok(Err(error)),
+        Err(Stop::Posix(refusal)) => return Ok(Ok(Reply::Mount(Outcome::Refused(refusal).into()))),
         Err(Stop::Table(error)) => return Err(error),
     };
     assert!(change.counters.last_id >= before.last_id, "no id is given out twice");

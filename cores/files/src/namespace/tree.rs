@@ -277,6 +277,29 @@ impl Change<'_> {
         Ok(Some(taken))
     }
 
+    /// Changes the record of a file where it is. `change` keeps the references of its chunks right.
+    pub(super) fn change_in_place(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        change: impl FnOnce(&mut Self, &mut FileRecord) -> Applied<()>,
+    ) -> Applied<()> {
+        let (above, name) = components(key);
+        let Some((way, Found { entry: Entry::File(mut file), is_own })) =
+            self.open_path_to(bucket, &above, name)?
+        else {
+            return Err(no_such_key(bucket, key).into());
+        };
+        if !is_own {
+            self.share_file(&file)?;
+        }
+        let before = file.totals();
+        change(self, &mut file)?;
+        let after = file.totals();
+        self.table.put(keys::entry(way.end().own(), name.as_bytes()), Entry::File(file).encode());
+        self.close_path(way, before, after)
+    }
+
     /// Takes a file out of the tree, as [`take`](Self::take) does.
     pub(super) fn take_file(&mut self, bucket: &str, key: &str) -> Applied<Option<FileRecord>> {
         let (above, name) = components(key);

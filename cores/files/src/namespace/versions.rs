@@ -212,6 +212,17 @@ impl Change<'_> {
         key: &str,
         mut file: FileRecord,
     ) -> Applied<FileInfo> {
+        self.renumber(&mut file.info.attributes);
+        self.place_same(bucket, key, file)
+    }
+
+    /// The same for a file that keeps its inode number.
+    pub(super) fn place_same(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        mut file: FileRecord,
+    ) -> Applied<FileInfo> {
         let version = self.make_room(bucket, key)?;
         let headers = &mut file.info.attributes.headers;
         match version {
@@ -385,6 +396,7 @@ impl Change<'_> {
             self.forget_listed(bucket, key, sequence, &newest)?;
             let file = newest.file.expect("it was looked at just now");
             self.enter_file(bucket, key, file)?;
+            self.renumber_at(bucket, key)?;
         }
         Ok(removed)
     }

@@ -15,6 +15,7 @@ use onefold_types::{GroupId, SessionTag};
 
 use super::Router;
 use crate::api::image::{Load, LoadStep};
+use crate::api::mount::MountInfo;
 use crate::api::{BucketInfo, FilesError, Setting, SplitPage, SplitRequest, Usage};
 use crate::namespace::{Command, Counters, Directory, Enrolled, Lookup, ROOT, Reply, SplitFiles};
 use crate::request::{Request, Response};
@@ -88,6 +89,24 @@ impl Router<'_> {
             usage.removed = usage.removed + counters.removed;
         }
         Ok(usage)
+    }
+
+    /// The mounts of all groups that answer, by bucket.
+    ///
+    /// # Errors
+    /// When the root does not answer.
+    pub async fn mounts(self) -> Result<Vec<MountInfo>, FilesError> {
+        let list = |group| self.read::<Vec<MountInfo>>(group, Lookup::Mounts(self.0.wall_time()));
+        let others = self
+            .others()
+            .await?
+            .into_iter()
+            .map(|it| self.within(USAGE_TIMEOUT, list(it), String::new));
+        let mut mounts = list(ROOT).await?;
+        mounts.extend(join_all(others).await.into_iter().flatten().flatten());
+        mounts.sort_by(|a, b| (&a.bucket, a.since, a.id).cmp(&(&b.bucket, b.since, b.id)));
+        mounts.dedup_by_key(|it| it.id);
+        Ok(mounts)
     }
 
     /// The ranges of a page of files, with the nodes that hold them.

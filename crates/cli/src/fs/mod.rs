@@ -6,6 +6,7 @@ mod folders;
 mod groups;
 mod import;
 mod list;
+pub mod mount;
 mod paths;
 mod records;
 mod remove;
@@ -248,6 +249,10 @@ pub enum FsCommand {
     Unavailable,
     /// Show which Raft group has the names of which buckets, or move a bucket.
     Groups(groups::GroupsArgs),
+    /// Show a bucket or a folder as a directory of this machine, until it is unmounted.
+    Mount(mount::MountArgs),
+    /// List the mounts of all machines, or evict one.
+    Mounts(mount::MountsArgs),
 }
 
 impl FsCommand {
@@ -359,6 +364,8 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
         }
         FsCommand::Stat { path } => list::stat(&native, &path, format).await,
         FsCommand::Du { paths } => list::sums(&files, &native, &paths, format).await,
+        FsCommand::Mount(arguments) => mount::run(arguments, client, format).await,
+        FsCommand::Mounts(arguments) => mount::list(arguments, client, format).await,
         FsCommand::Groups(arguments) => groups::run(client, arguments, format).await,
         FsCommand::Storage { bucket: Some(bucket), setting } => {
             storage::of_bucket(client, &bucket, setting, format).await

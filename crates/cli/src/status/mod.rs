@@ -22,6 +22,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 pub use self::nodes::{SMALL_CLUSTER_NODES_MAX, names};
 use crate::copying::copying;
+use crate::fs::mount;
 use crate::output::{Format, bytes, plain, print_json, print_rows, time};
 use crate::placement;
 
@@ -109,7 +110,7 @@ pub async fn run(
     format: Format,
 ) -> anyhow::Result<ExitCode> {
     let (deadline, is_text) = (Instant::now() + EXTRAS_TIMEOUT, format == Format::Table);
-    let (status, answer, placement, buckets, events, extras) = tokio::join!(
+    let (status, answer, placement, buckets, events, mounts, extras) = tokio::join!(
         async { if is_text { client.brief_status().await } else { client.status().await } },
         client.status_details(),
         client.placement(),
@@ -119,6 +120,7 @@ pub async fn run(
             asking.await.ok()?.ok()?
         },
         async { if arguments.events { client.events().await.map(Some) } else { Ok(None) } },
+        mount::for_status(client),
         async { if is_text { Extras::gather(client, deadline).await } else { Extras::default() } },
     );
     let (status, events) = (status?, events?);
@@ -136,6 +138,7 @@ pub async fn run(
         value["cluster"] = status.cluster.to_string().into();
         add_details(&mut value, &status, details.as_ref());
         value["placement"] = json!(placement);
+        value["mounts"] = mounts.iter().map(mount::as_json).collect();
         if arguments.placement {
             value["busiest_buckets"] = json!(buckets);
         }
@@ -163,6 +166,7 @@ pub async fn run(
     print_files(&status);
     let redundancy = details.as_ref().and_then(|it| it.redundancy.as_ref());
     redundancy.and_then(crate::fs::storage::summary).inspect(|line| println!("{line}"));
+    mount::print_summary(&mounts, arguments.all);
     print_services(&extras.services);
     extras.sites.iter().for_each(|sites| println!("{sites}"));
     details.iter().flat_map(notices).for_each(|line| println!("{line}"));

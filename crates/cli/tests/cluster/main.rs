@@ -39,6 +39,7 @@ mod local_cluster;
 mod membership;
 mod metrics;
 mod minio;
+mod mount;
 mod moving;
 mod namespace_groups;
 mod packaging;

@@ -247,6 +247,9 @@ impl NamespaceGroups {
 
     /// A command in a form that every node knows.
     async fn encode(&self, command: &Command) -> Result<Bytes, FilesError> {
+        if !self.is_latest() && command.is_of_mounts() {
+            self.require_latest("keeping the files of mounts").await?;
+        }
         match self.level().await? {
             1 => Ok(command.clone().into_former()?.encode()),
             _ => Ok(command.encode()),

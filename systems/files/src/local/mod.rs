@@ -4,6 +4,7 @@ mod compact;
 mod files;
 mod image;
 mod in_place;
+mod mounts;
 mod node;
 mod service;
 mod storage;

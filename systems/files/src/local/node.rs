@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::LocalFiles;
+use super::mounts::MountService;
 use super::service::RemoteService;
 use crate::chunk::{ChunkServer, Disks, DisksConfig, Scrubber, StoreError};
 use crate::commands::{Commands, FormatLevel, LEVEL_3};
@@ -206,6 +207,7 @@ impl FilesNode {
         self.files.commands.groups().register(router);
         self.files.register_storage(router);
         self.remote.register(router);
+        MountService::new(self.files.clone()).register(router);
     }
 
     /// The file system, for gateways on this node.

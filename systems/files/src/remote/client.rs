@@ -43,7 +43,7 @@ pub struct RemoteFiles {
     /// For files' bytes, which every node moves.
     pub(super) failover: Failover,
     /// For what the namespace answers: the way is shorter when its leader is asked.
-    leader: AnyNode,
+    pub(super) leader: AnyNode,
     pub(super) sessions: Sessions,
     pub(super) keep_alive: Duration,
 }

@@ -1,10 +1,11 @@
-//! The calls of a client of the file system. Numbers 158 to 175.
+//! The calls of a client of the file system. Numbers 158 to 175. Those of mounts have 200 to 204.
 
 use bytes::Bytes;
 use onefold_transport::methods;
 use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
 
+use crate::api::mount::{MountCommand, MountId, MountInfo, Outcome, Question};
 use crate::api::{
     AppendRequest, Appended, FileInfo, FilePath, FilesError, FinishOptions, NamespaceGroupInfo,
     Request, Response, WriteTarget,
@@ -147,4 +148,36 @@ methods! {
     174 pub GetStorage "files.storage" String => Result<StorageInfo, FilesError>, Read on Files;
     /// Changes it; the data follows in the background.
     175 pub SetStorage "files.set_storage" (String, Storage) => Result<StorageInfo, FilesError>, Administer on Cluster;
+}
+
+/// What a node answers to a mount.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MountAnswer {
+    /// What the namespace said.
+    pub outcome: Outcome,
+    /// Where the node has stored the bytes that came with the call.
+    pub(crate) stored: Content,
+    /// As in [`Answer`].
+    pub(crate) is_leader: bool,
+}
+
+impl MountAnswer {
+    /// What the caller may read now. The body vouches for it.
+    pub fn content(&self) -> &Content {
+        if let Outcome::Opened { content, .. } = &self.outcome { content } else { &self.stored }
+    }
+}
+
+methods! {
+    /// A read of a mount of this bucket.
+    200 pub AskMount "files.mount_ask" (String, Question) => Result<MountAnswer, FilesError>, Write on Files;
+    /// A change of a mount; the body vouches for its extents.
+    201 pub ChangeMount "files.mount_change" (MountCommand, Once) => Result<MountAnswer, FilesError>, Own on Files;
+    /// Stores the body for the file of this bucket and key.
+    202 pub StoreForMount "files.mount_store" (String, String) => Result<MountAnswer, FilesError>, Write on Files;
+    /// All mounts.
+    203 pub ListMounts "files.list_mounts" () => Result<Vec<MountInfo>, FilesError>, Monitor on Cluster;
+    /// Ends the lease of a mount of this bucket for good.
+    204 pub EvictMount "files.evict_mount" (String, MountId) => Result<(), FilesError>, Administer on Cluster;
 }

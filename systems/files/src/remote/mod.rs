@@ -4,9 +4,11 @@
 mod client;
 mod failover;
 pub mod methods;
+mod mount;
 mod reader;
 mod upload;
 pub mod vouchers;
 mod writer;
 
 pub use client::RemoteFiles;
+pub use mount::{MountClient, MountError, StoredBytes};

@@ -23,8 +23,8 @@ use crate::content::{Content, Extent, PIECES_AHEAD, Pieces, inline, pieces};
 /// Where the bytes of a file were when it was opened. They stay there until this is dropped.
 pub(super) struct OpenFile {
     files: RemoteFiles,
-    content: Arc<Content>,
-    wallet: Arc<Wallet>,
+    pub(super) content: Arc<Content>,
+    pub(super) wallet: Arc<Wallet>,
     keeping: Option<AbortHandle>,
 }
 

@@ -60,6 +60,11 @@ impl Wallet {
         Self(content.extents.iter().copied().zip(body.as_chunks().0.iter().copied()).collect())
     }
 
+    /// The vouchers of several.
+    pub(super) fn joined<'a>(wallets: impl Iterator<Item = &'a Self>) -> Self {
+        Self(wallets.flat_map(|it| it.0.clone()).collect())
+    }
+
     /// The body of a read.
     pub(super) fn show(&self, pieces: &[Extent]) -> Bytes {
         let find = |piece: &Extent| {

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use onefold_simulator::{buckets, cluster, files, jobs, services};
+use onefold_simulator::{buckets, cluster, files, jobs, mounts, services};
 
 /// Time between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -24,6 +24,7 @@ pub(crate) fn find_bugs(seeds: u64, only: Option<&str>) -> ExitCode {
         seeds::find_bugs(&cluster::moves::SIMULATION, seeds, only),
         seeds::find_bugs(&files::SIMULATION, seeds, only),
         seeds::find_bugs(&buckets::SIMULATION, seeds, only),
+        seeds::find_bugs(&mounts::SIMULATION, seeds, only),
         seeds::find_bugs(&services::SIMULATION, seeds, only),
         seeds::find_bugs(&jobs::SIMULATION, seeds, only),
     ];
@@ -34,6 +35,7 @@ pub(crate) fn find_bugs(seeds: u64, only: Option<&str>) -> ExitCode {
             seeds::names(&cluster::moves::SIMULATION),
             seeds::names(&files::SIMULATION),
             seeds::names(&buckets::SIMULATION),
+            seeds::names(&mounts::SIMULATION),
             seeds::names(&services::SIMULATION),
             seeds::names(&jobs::SIMULATION),
         ];

@@ -6,6 +6,7 @@ mod check;
 mod cluster;
 mod files;
 mod jobs;
+mod mounts;
 mod moves;
 mod raft;
 mod seeds;

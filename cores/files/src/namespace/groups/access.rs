@@ -128,7 +128,7 @@ impl<'a> Access<'a> {
         Self::file_or_folder(path.bucket(), path.key())
     }
 
-    pub(super) fn file_or_folder(bucket: &'a str, key: &'a str) -> Self {
+    pub(in crate::namespace) fn file_or_folder(bucket: &'a str, key: &'a str) -> Self {
         Self { bucket, scope: Borrowed::of(key), mode: Mode::Read }
     }
 
@@ -219,6 +219,7 @@ impl Command {
                 let to = to.iter().map(|to| Access::file_or_folder(path.bucket(), to).write());
                 to.chain([write(path)]).collect()
             }
+            Self::Mount(command) => vec![Access::settings(&command.bucket)],
             Self::Exchange(path) => vec![write(path)],
             Self::SetSetting { bucket, .. }
             | Self::SetQuota { bucket, .. }
@@ -285,6 +286,15 @@ impl Change<'_> {
             }
         }
         self.check_pins(command)
+    }
+
+    /// [Admits](Self::admit) a write that the command did not name.
+    pub(in crate::namespace) fn claim(&mut self, access: Access<'_>) -> Applied<()> {
+        if !self.state.intents.is_empty() {
+            access.write().check((self.group, &self.state), &self.table)?;
+        }
+        self.journal(access);
+        Ok(())
     }
 
     pub(super) fn journal(&mut self, access: Access<'_>) {

@@ -8,6 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use onefold_table_core::{KeyRange, Order};
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -107,6 +108,8 @@ pub(super) enum Step {
     BeginRemoved,
     /// The entries since `BeginRemoved` were removed under this key at this time; `true` for a folder.
     EndRemoved(String, Timestamp, bool),
+    /// All rows of the leases and locks of its mounts.
+    Leases(Vec<(Bytes, Bytes)>),
 }
 
 impl Item {
@@ -234,6 +237,10 @@ impl Exporter<'_> {
         let BucketRecord { id, created, versioning, quota, .. } = self.bucket;
         self.push(Step::Bucket(BucketImage { created, versioning, quota, ..Default::default() }));
         self.push(Step::Entry(false, self.query.settings_entry(id)?, None));
+        let leases = self.query.lease_rows(id)?;
+        if !leases.is_empty() {
+            self.push(Step::Leases(leases));
+        }
         Ok(())
     }
 

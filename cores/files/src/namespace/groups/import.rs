@@ -55,6 +55,7 @@ impl Change<'_> {
                     self.change_bucket(&staging)?.part_bytes += part.content.size();
                     self.table.put(keys::part(upload, number), encode(&part));
                 }
+                Step::Leases(rows) => self.import_leases(&staging, rows)?,
                 Step::BeginRemoved => {
                     self.enter_internal_bucket(&scratch)?;
                     if let Some(left) = self.take_directory(&scratch, "")? {

@@ -110,6 +110,9 @@ impl Command {
                 visit(&content.extents)
             }
             Self::Append { extents, .. } | Self::WriteAt { extents, .. } => visit(extents),
+            Self::Mount(command) => {
+                command.operation.pieces().iter().for_each(|it| visit(&it.extents))
+            }
             Self::Relocate { moves, .. } => moves.iter().for_each(|(_, to)| visit(to)),
             Self::Import(import) => {
                 for (_, step) in &import.steps {

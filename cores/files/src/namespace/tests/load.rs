@@ -4,7 +4,7 @@ use super::*;
 use crate::api::image::{BucketEntry, Load, LoadStep};
 
 impl Store {
-    fn load(&mut self, epoch: u64, step: LoadStep) -> Result<Reply, FilesError> {
+    pub(super) fn load(&mut self, epoch: u64, step: LoadStep) -> Result<Reply, FilesError> {
         self.run(Command::Load(Load { epoch, steps: vec![step] }))
     }
 
@@ -24,7 +24,7 @@ impl Store {
         }
     }
 
-    fn steps(&self, name: &str) -> Vec<LoadStep> {
+    pub(super) fn steps(&self, name: &str) -> Vec<LoadStep> {
         let mut bucket = self.query().bucket_images().unwrap().remove(0);
         bucket.name = name.to_owned();
         let mut steps = vec![

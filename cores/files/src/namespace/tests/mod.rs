@@ -5,6 +5,7 @@ mod flat;
 mod imported;
 mod load;
 mod model;
+mod posix;
 mod steps;
 mod storage;
 

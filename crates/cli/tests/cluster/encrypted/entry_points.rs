@@ -57,6 +57,7 @@ const TABLE: &[(&str, &str)] = &[
     ("peer disk drain 1 $PWD/disk-admin --undo", "A--------"),
     ("(who=admin; peer disk add 1 $PWD/spare); peer disk remove 1 $PWD/spare --force", "A--------"),
     ("peer fs groups", "A--------"),
+    ("peer fs mounts", "AOR------"),
     ("peer fs storage", "AOR------"),
     ("peer fs unavailable", "AOR------"),
     ("peer status --events", "AOR------"),

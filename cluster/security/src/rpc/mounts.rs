@@ -1,0 +1,111 @@
+//! Calls of mounts, each decided as the actions of S3 on the keys that it names.
+
+use bytes::Bytes;
+use onefold_authz::Action::{Delete, Read, Write};
+use onefold_authz::{Action, Resource, s3};
+use onefold_files::FilesError;
+use onefold_files::methods::{AskMount, ChangeMount, MountAnswer, StoreForMount};
+use onefold_files::mount::{Operation, Question};
+use onefold_transport::{Method, MethodId, PendingCall};
+
+use super::files::Needed;
+use super::{Answer, UserCall};
+
+pub(super) const METHODS: [MethodId; 3] = [AskMount::ID, ChangeMount::ID, StoreForMount::ID];
+
+/// One thing that a call has to be allowed.
+enum Right {
+    /// Listing a folder, which shows the attributes of all below it.
+    List(String),
+    On(Action, String),
+    /// On a file, or on all in a folder.
+    Throughout(Action, String),
+}
+
+fn of_question(question: Question) -> Vec<Right> {
+    match question {
+        Question::Folder(folder)
+        | Question::Space(folder)
+        | Question::Check { folder, .. }
+        | Question::Locate { folder, .. } => vec![Right::List(folder)],
+        Question::Find(place) => vec![Right::List(place.directory.key)],
+        Question::List { directory, .. } => vec![Right::List(directory.key)],
+        Question::Open { file, is_for_writing: true } => {
+            vec![Right::On(Read, file.key.clone()), Right::On(Write, file.key)]
+        }
+        Question::Open { file, .. } | Question::Xattrs(file) => vec![Right::On(Read, file.key)],
+    }
+}
+
+fn of_operation(operation: Operation) -> Vec<Right> {
+    use Right::{List, On, Throughout};
+    match operation {
+        Operation::Begin { mounted, .. } => vec![List(mounted.folder)],
+        // The token stands for the decision with which the lease began. An eviction is refused in this call.
+        Operation::Renew | Operation::End | Operation::Evict(_) => Vec::new(),
+        Operation::Lock { held, probe: None, .. } if held.is_empty() => Vec::new(),
+        Operation::Lock { file, .. } => vec![On(Read, file.key)],
+        Operation::Create { place, .. } => vec![On(Write, place.key())],
+        // Whoever may write under the new name changes the old one too.
+        Operation::Link { file, to } => {
+            vec![On(Read, file.key.clone()), On(Write, file.key), On(Write, to.key())]
+        }
+        Operation::Remove(place) => vec![On(Delete, place.key())],
+        Operation::Rename { from, to, .. } => vec![
+            Throughout(Read, from.key()),
+            Throughout(Delete, from.key()),
+            Throughout(Write, to.key()),
+        ],
+        Operation::Write { file, .. } | Operation::SetXattr { file, .. } => {
+            vec![On(Write, file.key)]
+        }
+    }
+}
+
+impl UserCall<'_> {
+    pub(super) async fn on_mount(&self, mut call: PendingCall) -> Answer {
+        let mut extents = Vec::new();
+        let (bucket, rights) = match call.method {
+            AskMount::ID => {
+                call.request::<AskMount>().map(|(bucket, it)| (bucket, of_question(it)))?
+            }
+            StoreForMount::ID => call
+                .request::<StoreForMount>()
+                .map(|(bucket, key)| (bucket, vec![Right::On(Write, key)]))?,
+            _ => {
+                let mut request = call.request::<ChangeMount>()?;
+                if let Operation::Begin { mounted, .. } = &mut request.0.operation {
+                    mounted.user.clone_from(&self.user.name);
+                    call.replace::<ChangeMount>(&request);
+                }
+                extents.extend(request.0.operation.pieces().iter().flat_map(|it| &it.extents));
+                (request.0.bucket, of_operation(request.0.operation))
+            }
+        };
+        if self.user.is_admin() {
+            return self.on_everything(call).await;
+        }
+        let bucket = &bucket[..];
+        for right in &rights {
+            let needed = match right {
+                Right::List(folder) => Needed::OnBucket(s3::Action::LIST_BUCKET, bucket, folder),
+                Right::Throughout(action, prefix) if prefix.ends_with('/') => {
+                    Needed::One(*action, Resource::Files { bucket, prefix })
+                }
+                Right::On(action, key) | Right::Throughout(action, key) => {
+                    Needed::One(*action, Resource::File { bucket, key })
+                }
+            };
+            self.require_files(needed).await?;
+        }
+        let issuer = self.issuer().await?;
+        if !issuer.accepts(&extents, &call.body) {
+            self.require_admin("a file that is made of the bytes of others")?;
+        }
+        let with_tokens = |answer: &mut Result<MountAnswer, FilesError>, body: &mut Bytes| {
+            answer.iter().for_each(|it| *body = issuer.issue(it.content()));
+        };
+        // All three have this answer.
+        call.run_and_amend::<AskMount>(with_tokens).await
+    }
+}

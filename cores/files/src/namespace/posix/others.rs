@@ -1,0 +1,108 @@
+//! What commands that know nothing of mounts do to inode numbers: a rename and a change in place keep them, and
+//! whatever is copied or brought back gets new ones.
+//!
+//! Where a mount has never been, nothing here writes a row. So until format level 3
+//! replicas of the last release come to the same state.
+
+use super::header::{Header, History, set_metadata_time};
+use super::nodes::{file_header, nanos};
+use crate::api::{Attributes, FileInfo, FilePath, Versioning};
+use crate::namespace::command::Reply;
+use crate::namespace::groups::Access;
+use crate::namespace::keys;
+use crate::namespace::records::{FileRecord, encode};
+use crate::namespace::state::{Applied, Change};
+use crate::namespace::tree::find_file;
+
+impl Change<'_> {
+    /// Makes a record that of a new inode with the same attributes.
+    pub(in crate::namespace) fn renumber(&mut self, attributes: &mut Attributes) {
+        if let Some(Header { posix, .. }) = Header::of(attributes) {
+            Header { salt: self.new_salt(), posix, ..Header::default() }.store(attributes);
+        }
+    }
+
+    /// Renumbers a file, or a folder and thereby all in it. Without a header it would have the numbers of a twin
+    /// that was there before, which matters if a part of that has moved away and kept its number.
+    pub(in crate::namespace) fn renumber_at(&mut self, bucket: &str, key: &str) -> Applied<()> {
+        if self.header_at(bucket, key)?.is_none() && !self.has_hints(bucket)? {
+            return Ok(());
+        }
+        if key.is_empty() {
+            // A folder has become a bucket, in which no key is empty.
+            let Some(marker) = self.take_file(bucket, key)? else { return Ok(()) };
+            self.claim(Access::settings(bucket))?;
+            self.table.put(keys::root_marker(self.bucket(bucket)?.id), encode(&marker.info));
+            return self.give_up_file(&marker);
+        }
+        let mut node = self.tree(bucket)?.existing(key)?;
+        node.header =
+            Header { salt: self.new_salt(), posix: node.header.posix, ..Header::default() };
+        self.save(bucket, &mut node)
+    }
+
+    fn header_at(&self, bucket: &str, key: &str) -> Applied<Option<Header>> {
+        let file = find_file(&self.table, &self.bucket(bucket)?.tree, key)?;
+        Ok(file.and_then(|it| Header::of(&it.info.attributes)))
+    }
+
+    /// Carries out a command that moves a file or a folder, so that mounts can follow it.
+    pub(in crate::namespace) fn moving(
+        &mut self,
+        (from, to): (&FilePath, &FilePath),
+        command: impl FnOnce(&mut Self) -> Applied<Reply>,
+    ) -> Applied<Reply> {
+        let bucket = to.bucket();
+        if from.bucket() != bucket {
+            let reply = command(self)?;
+            return self.renumber_at(bucket, to.key()).map(|()| reply);
+        }
+        let is_followed = from != to
+            && (self.is_mounted(bucket)? || self.header_at(bucket, from.key())?.is_some());
+        let before = if is_followed { self.tree(bucket)?.at(from.key())? } else { None };
+        let reply = command(self)?;
+        let has_versions = self.bucket(bucket)?.versioning != Versioning::Never;
+        // No quota refuses a rename for the marker that its folder may get.
+        self.is_loading |= !has_versions;
+        // In a bucket with versions a folder moves file by file, and each is a new one.
+        if let Some(before) = before
+            && !(before.directory.is_some() && has_versions)
+        {
+            self.keep_number(bucket, &before, to.key())?;
+        } else if from != to {
+            self.renumber_at(bucket, to.key())?;
+        }
+        Ok(reply)
+    }
+
+    /// Is called before a file's bytes change in place. The file keeps its number, unless other names have that.
+    pub(in crate::namespace) fn note_edit(
+        &mut self,
+        bucket: &str,
+        info: &mut FileInfo,
+    ) -> Applied<()> {
+        if Header::of(&info.attributes).is_none() && !self.is_mounted(bucket)? {
+            return Ok(());
+        }
+        let (mut header, now) = (file_header(info), nanos(self.time));
+        (header.posix.mtime, header.posix.ctime) = (now, now);
+        header.store(&mut info.attributes);
+        set_metadata_time(&mut info.attributes, now);
+        if header.history == History::Linked {
+            self.renumber(&mut info.attributes);
+        }
+        Ok(())
+    }
+
+    /// Enters a file from an image or from another group, with the hints that led to it there.
+    pub(in crate::namespace) fn enter_loaded(
+        &mut self,
+        bucket: &str,
+        key: &str,
+        file: FileRecord,
+    ) -> Applied<()> {
+        let history = Header::of(&file.info.attributes).unwrap_or_default().history;
+        self.enter_file(bucket, key, file)?;
+        if history == History::Created { Ok(()) } else { self.add_hints(bucket, key) }
+    }
+}

@@ -1,0 +1,170 @@
+//! What mounts do to versions, images and other commands. The simulator's world `mounts` has the rest.
+
+use super::*;
+use crate::api::image::LoadStep;
+use crate::api::lock::{HOLD_HEADER, ON};
+use crate::api::mount::*;
+
+impl Store {
+    fn operate(&mut self, operation: Operation) -> Outcome {
+        let command = MountCommand { bucket: BUCKET.into(), token: Token(1), now: 0, operation };
+        let reply = self.run(Command::Mount(command.into()));
+        self.check();
+        let Ok(Reply::Mount(outcome)) = reply else { panic!("{reply:?}") };
+        *outcome
+    }
+
+    fn mount(&mut self) {
+        self.operate(Operation::Begin { mounted: Mounted::default(), before: None });
+    }
+
+    fn stat(&self, key: &str) -> Stat {
+        let found = self.query().answer_mount(BUCKET, &Question::Folder(key.into()));
+        let Ok(Outcome::Stats(stats)) = found else { panic!("{found:?}") };
+        stats[0].unwrap()
+    }
+
+    fn target(&self, key: &str) -> Target {
+        Target { key: key.into(), ino: self.stat(key).ino }
+    }
+
+    fn at(&self, directory: &str, name: &str) -> Place {
+        Place { directory: self.target(directory), name: name.into() }
+    }
+
+    fn create(&mut self, directory: &str, name: &str) -> Outcome {
+        let posix = Posix { mode: mode::FILE, ..Posix::default() };
+        self.operate(Operation::Create {
+            place: self.at(directory, name),
+            posix,
+            content: Bytes::new(),
+        })
+    }
+
+    fn write(&mut self, key: &str, text: &'static str) {
+        let pieces = vec![Piece { offset: Some(0), bytes: text.into(), ..Piece::default() }];
+        let edit = Some(Edit { pieces, is_first: true, ..Edit::default() });
+        self.operate(Operation::Write { file: self.target(key), update: Update::default(), edit });
+    }
+
+    fn rename(&mut self, from: &str, to: &str) {
+        self.run(Command::Rename { from: path(from), to: path(to), condition: Condition::Always })
+            .unwrap();
+    }
+
+    fn rows_of_mounts(&self) -> usize {
+        b"hlmv".iter().map(|tag| self.keys_of(*tag).len()).sum()
+    }
+}
+
+fn mounted() -> Store {
+    let mut store = with_bucket();
+    store.put("d/f", Content::inline("old".into())).unwrap();
+    store.mount();
+    store
+}
+
+#[test]
+fn a_bucket_without_mounts_gets_nothing_new() {
+    let mut store = with_bucket();
+    store.put("d/f", Content::default()).unwrap();
+    store.rename("d/", "e/");
+    store.rename("e/f", "e/g");
+    store.run(Command::Truncate { file: path("e/g"), size: 9 }).unwrap();
+    let files = store.query().files_under(BUCKET, "", None, 9).unwrap();
+    assert_eq!(
+        (files.len(), files[0].1.info.attributes.size_bytes(), store.rows_of_mounts()),
+        (1, 0, 0)
+    );
+}
+
+#[test]
+fn an_image_has_numbers_and_links_and_no_leases() {
+    let (mut source, mut copy) = (mounted(), Store::default());
+    source.operate(Operation::Link { file: source.target("d/f"), to: source.at("", "g") });
+    source.rename("d/", "e/");
+    source.put("d/f", Content::default()).unwrap();
+    assert_ne!(source.stat("d/").ino, source.stat("e/").ino);
+    for step in
+        source.steps("~new").into_iter().chain([LoadStep::Reveal("~new".into(), BUCKET.into())])
+    {
+        copy.load(0, step).unwrap();
+    }
+    for key in ["", "d/", "d/f", "e/", "e/f", "g"] {
+        assert_eq!(copy.stat(key), source.stat(key), "{key}");
+    }
+    assert_eq!(copy.create("", "h"), Outcome::Refused(Refusal::LeaseEnded));
+    copy.mount();
+    copy.write("g", "new");
+    assert_eq!(copy.query().file(BUCKET, "e/f").unwrap().content.inline, "new");
+}
+
+#[test]
+fn versions_never_change_and_only_an_unlocked_empty_one_goes() {
+    let mut store = mounted();
+    store
+        .run(Command::SetVersioning { bucket: BUCKET.into(), versioning: Versioning::Enabled })
+        .unwrap();
+    store.create("", "free");
+    store.create("", "held");
+    let (key, changes) = ("held".into(), vec![(HOLD_HEADER.into(), Some(ON.into()))]);
+    store
+        .run(Command::ChangeHeaders {
+            bucket: BUCKET.into(),
+            key,
+            version: None,
+            expected: vec![],
+            changes,
+        })
+        .unwrap();
+    for (key, is_kept) in [("d/f", true), ("held", true), ("free", false)] {
+        let (before, ino) = (store.query().file(BUCKET, key).unwrap(), store.stat(key).ino);
+        store.write(key, "new");
+        let kept = store.query().version(BUCKET, key, Some(before.info.attributes.version()));
+        assert_eq!((kept.ok(), store.stat(key).ino), (is_kept.then_some(before), ino));
+    }
+}
+
+#[test]
+fn a_name_reaches_no_further_than_its_directory() {
+    let mut store = mounted();
+    for (name, refusal) in
+        [("d/g", Refusal::Invalid), ("", Refusal::Invalid), ("d", Refusal::Exists)]
+    {
+        assert_eq!(store.create("", name), Outcome::Refused(refusal));
+    }
+    assert_eq!(store.create("d/f", "g"), Outcome::Refused(Refusal::NotDirectory));
+}
+
+#[test]
+fn a_folder_that_becomes_a_bucket_leaves_no_empty_key() {
+    let mut store = mounted();
+    store.create("d/", "g");
+    store.run(Command::CreateBucket { bucket: "other".into() }).unwrap();
+    store.run(Command::Snapshot { from: path("d/"), to: "/other".parse().unwrap() }).unwrap();
+    let files = store.query().files_under("other", "", None, 9).unwrap();
+    assert_eq!(Vec::from_iter(files.iter().map(|it| &it.0)), ["f", "g"]);
+    store.check();
+}
+
+#[test]
+fn undelete_is_bounded_by_name_and_all_rows_go_with_their_bucket() {
+    let mut store = mounted();
+    for _ in 0..20 {
+        store.create("", "journal");
+        store.operate(Operation::Remove(store.at("", "journal")));
+    }
+    assert_eq!(store.keys_of(b'T').len(), 10);
+    store.rename("d/", "e/");
+    store
+        .run(command(Request::RemoveSome {
+            bucket: BUCKET.into(),
+            prefix: String::new(),
+            removal: Removal::Final,
+        }))
+        .unwrap();
+    store.run(Command::DeleteBucket { bucket: BUCKET.into() }).unwrap();
+    assert_eq!(store.rows_of_mounts(), 4);
+    store.run(Command::Reclaim { limit: 1000 }).unwrap();
+    assert_eq!(store.rows_of_mounts(), 0);
+}

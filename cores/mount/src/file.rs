@@ -1,0 +1,209 @@
+//! The bytes of an open file, in layers: what the cluster has, what is uploaded, what is in memory.
+
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+use core::time::Duration;
+
+use bytes::Bytes;
+use md5::{Digest, Md5};
+use onefold_files_core::api::mount::{Rules, Stamp, Stat, Update};
+
+use crate::ranges::{Ranges, Span};
+use crate::sync::{Charge, Promise};
+use crate::{Error, Host};
+
+/// What a write counts beside its bytes. This also bounds the ranges of one commit.
+const SPAN_BYTES: usize = 512;
+
+/// Bytes that are in the cluster, or on their way there.
+pub(crate) type Stored<H> = Arc<Promise<H, Arc<<H as Host>::Source>>>;
+
+pub(crate) enum Data<H: Host> {
+    Zeros,
+    Memory(Bytes),
+    Stored(Stored<H>),
+}
+
+impl<H: Host> Clone for Data<H> {
+    fn clone(&self) -> Self {
+        match self {
+            Self::Zeros => Self::Zeros,
+            Self::Memory(bytes) => Self::Memory(bytes.clone()),
+            Self::Stored(stored) => Self::Stored(stored.clone()),
+        }
+    }
+}
+
+impl<H: Host> Data<H> {
+    pub(crate) fn stored(source: H::Source) -> Self {
+        Self::Stored(Promise::ready(Arc::new(source)))
+    }
+
+    pub(crate) fn in_memory(start: u64, bytes: Bytes) -> Span<Self> {
+        Span::new(start, bytes.len() as u64, Self::Memory(bytes))
+    }
+}
+
+impl Span<Bytes> {
+    pub(crate) fn bytes(&self) -> Bytes {
+        self.data.slice(self.skip as usize..self.inner().end as usize)
+    }
+}
+
+/// What the cluster does not know of a file yet.
+pub(crate) struct Dirty<H: Host> {
+    /// Of the lease under which it was written.
+    pub(crate) epoch: u64,
+    pub(crate) since: Duration,
+    pub(crate) update: Update,
+    /// As in an `Edit`.
+    pub(crate) cut: Option<u64>,
+    pub(crate) size_min: u64,
+    /// Uploads and holes. None reaches into the bytes that a record may hold.
+    pub(crate) stored: Ranges<Data<H>>,
+    /// Lies over those.
+    pub(crate) memory: Ranges<Bytes>,
+    /// Goes wherever the file ends when it is committed.
+    pub(crate) appended: Vec<u8>,
+    /// For `memory` and `appended`.
+    pub(crate) charge: Charge,
+    /// Those that nobody has waited for, the oldest first.
+    pub(crate) uploads: VecDeque<Stored<H>>,
+}
+
+impl<H: Host> Dirty<H> {
+    pub(crate) fn new(epoch: u64, since: Duration, charge: Charge) -> Self {
+        let (stored, memory) = (Ranges::new(), Ranges::new());
+        let (update, appended, uploads) = Default::default();
+        Self {
+            epoch,
+            since,
+            update,
+            cut: None,
+            size_min: 0,
+            stored,
+            memory,
+            appended,
+            charge,
+            uploads,
+        }
+    }
+
+    /// Where the appended bytes go in a file of this size.
+    pub(crate) fn end(&self, clean_size: u64) -> u64 {
+        clean_size.min(self.cut.unwrap_or(u64::MAX)).max(self.size_min)
+    }
+
+    pub(crate) fn write(&mut self, offset: u64, bytes: Bytes) {
+        self.charge.add(bytes.len() + SPAN_BYTES);
+        self.size_min = self.size_min.max(offset + bytes.len() as u64);
+        self.memory.insert(Span::new(offset, bytes.len() as u64, bytes));
+    }
+
+    pub(crate) fn truncate(&mut self, size: u64) {
+        (self.cut, self.size_min) = (Some(self.cut.unwrap_or(size).min(size)), size);
+        self.stored.remove(size..u64::MAX);
+        self.memory.remove(size..u64::MAX);
+    }
+
+    /// What is in memory of a range, copied together: all bytes, and where each run of them belongs.
+    pub(crate) fn gather(&self, range: Range<u64>) -> (Bytes, Vec<Span<()>>) {
+        let length: u64 = self.memory.within(range.clone()).map(|it| it.length()).sum();
+        let (mut bytes, mut runs) = (Vec::with_capacity(length as usize), Vec::<Span<()>>::new());
+        for span in self.memory.within(range) {
+            match runs.last_mut().filter(|run| run.end == span.start) {
+                Some(run) => run.end = span.end,
+                None => runs.push(Span {
+                    start: span.start,
+                    end: span.end,
+                    skip: bytes.len() as u64,
+                    data: (),
+                }),
+            }
+            bytes.extend_from_slice(&span.bytes());
+        }
+        (bytes.into(), runs)
+    }
+
+    /// The same as spans that have their bytes.
+    pub(crate) fn runs(&self, range: Range<u64>) -> impl Iterator<Item = Span<Bytes>> + use<H> {
+        let (bytes, runs) = self.gather(range);
+        runs.into_iter().map(move |Span { start, end, skip, .. }| Span {
+            start,
+            end,
+            skip,
+            data: bytes.clone(),
+        })
+    }
+}
+
+/// What all handles of a file on this mount share.
+pub(crate) struct File<H: Host> {
+    pub(crate) handles: usize,
+    pub(crate) writers: usize,
+    pub(crate) rules: Rules,
+    /// The file as it was with that stamp and that size. What is missing is a hole.
+    pub(crate) clean: Ranges<Data<H>>,
+    pub(crate) clean_stamp: Stamp,
+    pub(crate) clean_size: u64,
+    pub(crate) dirty: Option<Dirty<H>>,
+    /// Of the whole file, as long as it is written from its start to its end.
+    pub(crate) md5: Option<Md5>,
+    /// It is empty because those who have it open made it so.
+    pub(crate) is_new: bool,
+    /// How often dirty bytes were lost, and why last.
+    pub(crate) losses: u64,
+    pub(crate) loss: Option<Error>,
+}
+
+impl<H: Host> File<H> {
+    pub(crate) fn new(stat: &Stat, rules: Rules) -> Self {
+        Self {
+            handles: 0,
+            writers: 0,
+            rules,
+            clean: Ranges::new(),
+            clean_stamp: stat.stamp,
+            clean_size: stat.size,
+            dirty: None,
+            md5: (stat.size == 0).then(Md5::new),
+            is_new: false,
+            losses: 0,
+            loss: None,
+        }
+    }
+
+    /// Another writer has changed the bytes under those that are dirty.
+    pub(crate) fn note_foreign_change(&mut self) {
+        self.is_new = false;
+        self.md5.take_if(|_| self.dirty.as_ref().is_none_or(|dirty| dirty.cut != Some(0)));
+    }
+
+    pub(crate) fn size(&self) -> u64 {
+        let dirty = self.dirty.as_ref();
+        dirty.map_or(self.clean_size, |it| it.end(self.clean_size) + it.appended.len() as u64)
+    }
+
+    /// Where the bytes of a range are, without a gap up to the file's end.
+    pub(crate) fn plan(&self, range: Range<u64>) -> Vec<Span<Data<H>>> {
+        let (start, end, mut plan) = (range.start, range.end.min(self.size()), Ranges::new());
+        plan.insert(Span { start, end, skip: 0, data: Data::Zeros });
+        let cut = self.dirty.as_ref().and_then(|it| it.cut).unwrap_or(end);
+        self.clean.within(start..end.min(cut)).for_each(|span| plan.insert(span));
+        if let Some(dirty) = &self.dirty {
+            dirty.stored.within(start..end).for_each(|span| plan.insert(span));
+            dirty
+                .memory
+                .within(start..end)
+                .for_each(|it| plan.insert(Data::in_memory(it.start, it.bytes())));
+            let at = dirty.end(self.clean_size);
+            if start.max(at) < end {
+                let bytes = &dirty.appended[(start.max(at) - at) as usize..(end - at) as usize];
+                plan.insert(Data::in_memory(start.max(at), Bytes::copy_from_slice(bytes)));
+            }
+        }
+        plan.into_spans().collect()
+    }
+}

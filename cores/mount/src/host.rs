@@ -1,0 +1,123 @@
+//! The exits of a mount: the cluster, the kernel's caches, clocks and tasks.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+use core::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use onefold_files_core::api::FilesError;
+use onefold_files_core::api::mount::{Ino, Nanos, Operation, Outcome, Question, Refusal, Token};
+use onefold_files_core::content::Extent;
+
+use crate::Result;
+
+/// Why a call on a mount fails. The driver gives each its error number.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// By the rules of POSIX, or of leases.
+    Refused(Refusal),
+    /// By the rules of buckets.
+    Files(Box<FilesError>),
+    /// The login lacks a right, which the text names.
+    Denied(String),
+    /// The cluster has not answered in time. A change may still be carried out.
+    Unanswered,
+    /// The inode has no name any more.
+    Removed,
+    /// Another owner has the lock.
+    WouldBlock,
+    /// A signal came while the caller waited for a lock.
+    Interrupted,
+    /// No file reaches so far.
+    TooLarge,
+    /// Nothing is open under that number.
+    BadHandle,
+}
+
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<FilesError> for Error {
+    fn from(error: FilesError) -> Self {
+        Self::Files(Box::new(error))
+    }
+}
+
+impl Error {
+    pub(crate) fn unexpected() -> Self {
+        FilesError::Internal { reason: "the node's answer does not fit the request".into() }.into()
+    }
+}
+
+/// Bytes in the cluster. They never change, and are kept from garbage collection until this is dropped.
+pub trait Source: Send + Sync + 'static {
+    /// All the bytes of a range.
+    fn read(&self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes>>;
+
+    /// Where a range of what was [stored](Host::store) lies.
+    fn extents(&self, range: Range<u64>) -> Vec<Extent>;
+}
+
+/// Encrypts bytes that lie at an offset of a file.
+pub type Cipher = Box<dyn Fn(u64, &mut [u8]) + Send + Sync>;
+
+/// An outcome, with the content that was opened, or the bytes of all pieces that the node has stored.
+pub(crate) type Answer<S> = Result<(Outcome, Option<S>)>;
+
+/// What a mount of one bucket runs on. Calls to the cluster are repeated until they are answered or time is up.
+pub trait Host: Send + Sync + 'static {
+    /// Guards state, and is never held across a wait.
+    type Lock: lock_api::RawMutex + Send + Sync;
+    /// Bytes in the cluster.
+    type Source: Source;
+
+    /// A linearizable read.
+    fn ask(&self, question: Question) -> BoxFuture<'_, Answer<Self::Source>>;
+
+    /// Carries out an operation at most once. Its extents are those of `sources`.
+    fn change(
+        &self,
+        token: Token,
+        operation: Operation,
+        sources: Vec<Arc<Self::Source>>,
+    ) -> BoxFuture<'_, Answer<Self::Source>>;
+
+    /// Stores bytes for the file of this key. If they are `secret`, then under a key that only the result knows.
+    fn store(
+        &self,
+        key: String,
+        bytes: Bytes,
+        is_secret: bool,
+    ) -> BoxFuture<'_, Result<Self::Source>>;
+
+    /// The headers and the cipher of a new encrypted file.
+    fn new_cipher(&self) -> (Vec<(String, String)>, Cipher);
+
+    /// Has the kernel forget the attributes and pages of an inode. It may read and write the file meanwhile.
+    fn invalidate(&self, ino: Ino) -> BoxFuture<'_, ()>;
+
+    /// A clock that never goes back.
+    fn now(&self) -> Duration;
+
+    /// What the machine's clock shows.
+    fn wall_time(&self) -> Nanos;
+
+    /// Waits.
+    fn sleep(&self, time: Duration) -> BoxFuture<'_, ()>;
+
+    /// Runs a task to its end.
+    fn spawn(&self, task: BoxFuture<'static, ()>);
+
+    /// One that nobody can guess.
+    fn new_token(&self) -> Token;
+
+    /// Logs what the machine's operator has to know.
+    fn warn(&self, message: core::fmt::Arguments<'_>);
+}

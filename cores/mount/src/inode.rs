@@ -1,0 +1,163 @@
+//! What a mount knows of one file or directory.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use onefold_files_core::api::mount::{Ino, Stat};
+
+use crate::file::{Dirty, File};
+use crate::locks::Locks;
+use crate::sync::Gate;
+use crate::{Error, Host, Mutex, Result};
+
+/// How long names and attributes are used, counted from when they were asked for.
+pub(crate) const CACHE_TIME: Duration = Duration::from_secs(1);
+
+/// The attributes of an inode as programs on this machine see them.
+#[derive(Clone, Copy, Debug)]
+pub struct Attr {
+    /// The top of the mount has the number [`Ino::ROOT`].
+    pub stat: Stat,
+    /// How much longer the kernel may use them, and the name that led to them.
+    pub valid_for: Duration,
+}
+
+/// A point in the life of a mount. Answers overtake each other, and that to the later question counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Moment {
+    pub(crate) number: u64,
+    pub(crate) time: Duration,
+}
+
+/// Who has removed the last name of an inode.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Remover {
+    ThisMount,
+    /// The kernel may still have that name.
+    Other,
+}
+
+pub(crate) struct Inode<H: Host> {
+    pub(crate) ino: Ino,
+    /// Held for whatever changes its bytes, attributes or locks.
+    pub(crate) gate: Gate<H>,
+    pub(crate) state: Mutex<H, State<H>>,
+}
+
+pub(crate) struct State<H: Host> {
+    /// The directory and the entry under which it was seen last; nothing for the top.
+    pub(crate) place: Option<(Arc<Inode<H>>, String)>,
+    pub(crate) stat: Stat,
+    pub(crate) as_of: Moment,
+    /// When this mount last changed the entries of this directory.
+    pub(crate) entered_at: Moment,
+    pub(crate) removed_by: Option<Remover>,
+    /// Meanwhile nobody can tell whether an answer includes the dirty bytes.
+    pub(crate) is_committing: bool,
+    /// Changes that did not go through the kernel, and how many of them it has been told of.
+    pub(crate) changes: u64,
+    pub(crate) invalidated: u64,
+    pub(crate) file: Option<Box<File<H>>>,
+    pub(crate) locks: Locks,
+}
+
+impl<H: Host> Inode<H> {
+    pub(crate) fn new(ino: Ino, stat: Stat, as_of: Moment) -> Arc<Self> {
+        let state = State {
+            place: None,
+            stat,
+            as_of,
+            entered_at: Moment::default(),
+            removed_by: None,
+            is_committing: false,
+            changes: 0,
+            invalidated: 0,
+            file: None,
+            locks: Locks::default(),
+        };
+        Arc::new(Self { ino, gate: Gate::new(), state: state.into() })
+    }
+
+    /// Works on its state.
+    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut State<H>) -> T) -> T {
+        work(&mut self.state.lock())
+    }
+
+    /// Works on what it has while it is open.
+    pub(crate) fn with_file<T>(&self, work: impl FnOnce(&mut File<H>) -> T) -> Result<T> {
+        self.with(|it| it.file.as_deref_mut().map(work).ok_or(Error::BadHandle))
+    }
+
+    /// The entries from the top of the mount to it.
+    pub(crate) fn path(&self) -> Vec<(String, Ino)> {
+        let (mut path, mut ino, mut place) =
+            (Vec::new(), self.ino, self.with(|it| it.place.clone()));
+        while let Some((parent, name)) = place {
+            path.push((name, ino));
+            (ino, place) = (parent.ino, parent.with(|it| it.place.clone()));
+        }
+        path.reverse();
+        path
+    }
+
+    pub(crate) fn attr(&self, now: Duration) -> Attr {
+        let state = self.state.lock();
+        let mut stat = Stat { ino: self.ino, ..state.stat };
+        if let Some(dirty) = state.dirty() {
+            stat.posix = dirty.update.applied_to(stat.posix);
+            stat.size = dirty.end(stat.size) + dirty.appended.len() as u64;
+        }
+        Attr { stat, valid_for: (state.as_of.time + CACHE_TIME).saturating_sub(now) }
+    }
+}
+
+impl<H: Host> State<H> {
+    pub(crate) fn dirty(&self) -> Option<&Dirty<H>> {
+        self.file.as_ref()?.dirty.as_ref()
+    }
+
+    /// Takes in what the cluster has answered, unless something later is known.
+    pub(crate) fn learn(&mut self, stat: Stat, as_of: Moment) {
+        if as_of < self.as_of || self.is_committing {
+            return;
+        }
+        let seen =
+            |it: &Stat| (it.stamp, it.posix.mtime, it.posix.mode, it.posix.uid, it.posix.gid);
+        self.changes += u64::from(seen(&stat) != seen(&self.stat));
+        if let Some(file) = self.file.as_mut().filter(|_| stat.stamp != self.stat.stamp) {
+            file.note_foreign_change();
+        }
+        (self.stat, self.as_of, self.removed_by) = (stat, as_of, None);
+    }
+
+    /// Takes in that this mount has moved or removed one of its names. The rest of `stat` may be older than a commit.
+    pub(crate) fn note_naming(&mut self, stat: Stat, now: Moment) {
+        (self.stat.links, self.stat.salt, self.stat.posix.ctime) =
+            (stat.links, stat.salt, stat.posix.ctime);
+        self.as_of.number = now.number;
+    }
+
+    /// From now on it has the bytes that this mount knows of.
+    pub(crate) fn note_removal(&mut self, remover: Remover, as_of: Moment) {
+        if self.removed_by != Some(Remover::ThisMount) {
+            self.removed_by = Some(remover);
+        }
+        (self.stat.links, self.as_of) = (0, as_of);
+        if let Some(file) = &self.file {
+            (self.stat.size, self.stat.stamp) = (file.clean_size, file.clean_stamp);
+        }
+    }
+
+    /// Gives up the dirty bytes, as Linux does when a disk fails. Each handle hears of it.
+    pub(crate) fn lose_dirty(&mut self, error: &Error) {
+        if let Some(file) = &mut self.file
+            && file.dirty.take().is_some()
+        {
+            (file.md5, file.losses, file.loss) = (None, file.losses + 1, Some(error.clone()));
+            self.changes += 1;
+        }
+    }
+}

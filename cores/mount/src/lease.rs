@@ -1,0 +1,222 @@
+//! The mount's lease, and what it does by itself.
+//!
+//! Each change names the lease. When that has ended, or nobody knows what became of a change, an epoch ends: what was
+//! opened or locked in it writes no more. The next lease ends the one before, so a change that was given up cannot
+//! arrive behind later ones.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use futures_util::future::join_all;
+use onefold_files_core::api::mount::{CHECKS_MAX, Operation, Refusal, Token};
+
+use crate::host::Answer;
+use crate::inode::CACHE_TIME;
+use crate::mount::unless_refused;
+use crate::{Error, Host, Mount, Result};
+
+const RENEWALS_PER_LEASE: u32 = 4;
+
+/// Bytes that are dirty for so long are committed, unless that makes a version or writes the whole file.
+const DIRTY_TIME: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(crate) struct Lease {
+    /// Of the last one that was begun.
+    token: Option<Token>,
+    phase: Phase,
+    epoch: u64,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Wanted,
+    Held,
+    /// A standby gives none. Nobody writes there, so locks stay on this machine.
+    Without,
+    Evicted,
+    Stopped,
+}
+
+impl Lease {
+    pub(crate) fn check_not_evicted(&self) -> Result<()> {
+        if self.phase == Phase::Evicted { Err(Refusal::Evicted.into()) } else { Ok(()) }
+    }
+}
+
+impl<H: Host> Mount<H> {
+    pub(crate) fn epoch(&self) -> u64 {
+        self.lease.lock().epoch
+    }
+
+    fn phase(&self) -> Phase {
+        self.lease.lock().phase
+    }
+
+    pub(crate) fn is_without_lease(&self) -> bool {
+        self.phase() == Phase::Without
+    }
+
+    pub(crate) fn check_epoch(&self, epoch: u64) -> Result<()> {
+        if epoch == self.epoch() { Ok(()) } else { Err(Refusal::LeaseEnded.into()) }
+    }
+
+    pub(crate) fn end_epoch(&self, epoch: u64, why: &Error) {
+        let mut lease = self.lease.lock();
+        if lease.epoch != epoch || !matches!(lease.phase, Phase::Held | Phase::Wanted) {
+            return;
+        }
+        let (phase, what) = match why {
+            Error::Refused(Refusal::Evicted) => {
+                (Phase::Evicted, "an administrator has evicted this mount; unmount it")
+            }
+            _ => (
+                Phase::Wanted,
+                "the mount has lost its lease; programs that write or hold locks must open their files again",
+            ),
+        };
+        (lease.phase, lease.epoch) = (phase, epoch + 1);
+        self.host.warn(format_args!("{what}"));
+    }
+
+    fn held_token(&self, epoch: u64) -> Result<Option<Token>> {
+        let lease = self.lease.lock();
+        lease.check_not_evicted()?;
+        match lease.phase {
+            Phase::Held | Phase::Wanted if lease.epoch == epoch => {
+                Ok(lease.token.filter(|_| lease.phase == Phase::Held))
+            }
+            _ => Err(Refusal::LeaseEnded.into()),
+        }
+    }
+
+    /// The token of an epoch, whose lease is begun if it has none yet.
+    async fn token(&self, epoch: u64) -> Result<Token> {
+        if let Some(token) = self.held_token(epoch)? {
+            return Ok(token);
+        }
+        let was_begun = self.leasing.is_held();
+        let _turn = self.leasing.enter().await;
+        if let Some(token) = self.held_token(epoch)? {
+            return Ok(token);
+        }
+        // A lock may guard any file or name, so nothing is changed while a program believes in one that is lost.
+        // And callers share the fate of one attempt, or each would add its timeout to that of the others.
+        if was_begun
+            || self.open_inodes().iter().any(|inode| inode.with(|it| it.locks.are_lost(epoch)))
+        {
+            return Err(Refusal::LeaseEnded.into());
+        }
+        let (token, before) = (self.host.new_token(), self.lease.lock().token);
+        let begin = Operation::Begin { mounted: self.mounted.clone(), before };
+        if let Err(error) = unless_refused(self.host.change(token, begin, Vec::new()).await) {
+            if error == Refusal::Evicted.into() {
+                self.end_epoch(epoch, &error);
+            }
+            return Err(error);
+        }
+        let mut lease = self.lease.lock();
+        if lease.phase == Phase::Wanted {
+            (lease.token, lease.phase) = (Some(token), Phase::Held);
+        }
+        Ok(token)
+    }
+
+    /// Carries out an operation, if an epoch has not ended.
+    pub(crate) async fn change(
+        &self,
+        epoch: u64,
+        operation: Operation,
+        sources: Vec<Arc<H::Source>>,
+    ) -> Answer<H::Source> {
+        let (token, is_renewal) = (self.token(epoch).await?, operation == Operation::Renew);
+        unless_refused(self.host.change(token, operation, sources).await).inspect_err(|error| {
+            match error {
+                Error::Unanswered if is_renewal => {}
+                Error::Unanswered | Error::Refused(Refusal::LeaseEnded | Refusal::Evicted) => {
+                    self.end_epoch(epoch, error)
+                }
+                _ => {}
+            }
+        })
+    }
+
+    /// Carries out an operation in this epoch, or in the next one if this turns out to have ended.
+    pub(crate) async fn change_anew(&self, operation: Operation) -> Answer<H::Source> {
+        let epoch = self.epoch();
+        match self.change(epoch, operation.clone(), Vec::new()).await {
+            Err(Error::Refused(Refusal::LeaseEnded)) if self.epoch() != epoch => {
+                self.change(self.epoch(), operation, Vec::new()).await
+            }
+            answer => answer,
+        }
+    }
+
+    pub(crate) async fn start_lease(self: &Arc<Self>) -> Result<()> {
+        match self.token(0).await {
+            Ok(_) => self.host.spawn(Box::pin(self.clone().renew())),
+            Err(Error::Files(error)) if error.is_closed() && self.mounted.is_read_only => {
+                self.lease.lock().phase = Phase::Without
+            }
+            Err(error) => return Err(error),
+        }
+        self.host.spawn(Box::pin(self.clone().watch_open_files()));
+        Ok(())
+    }
+
+    /// Waits, and says whether the mount still works.
+    async fn pause(&self, time: Duration) -> bool {
+        self.host.sleep(time).await;
+        !matches!(self.phase(), Phase::Evicted | Phase::Stopped)
+    }
+
+    async fn renew(self: Arc<Self>) {
+        let pause = Duration::from_millis((self.mounted.lease_ms / RENEWALS_PER_LEASE).into());
+        while self.pause(pause).await {
+            // The next call of a program meets the same error.
+            let _ = self.change_anew(Operation::Renew).await;
+        }
+    }
+
+    /// Lets others see what is written here, and programs here what others write into files that stay open.
+    async fn watch_open_files(self: Arc<Self>) {
+        while self.pause(CACHE_TIME / 2).await {
+            let (now, mut open) = (self.host.now(), self.open_inodes());
+            Vec::from_iter(self.handles.lock().values().cloned())
+                .iter()
+                .for_each(|it| it.drop_idle_blocks(now));
+            open.retain(|inode| inode.with(|it| it.removed_by.is_none()));
+            for inode in &open {
+                let is_due = inode.with_file(|file| {
+                    let is_cheap = !file.rules.has_versions && !file.rules.encrypts;
+                    is_cheap && file.dirty.as_ref().is_some_and(|it| it.since + DIRTY_TIME <= now)
+                });
+                if is_due == Ok(true) && !inode.with(|it| it.is_committing) {
+                    let (mount, inode) = (self.clone(), inode.clone());
+                    // The next `write`, `fsync` or `close` hears of a failure.
+                    self.host.spawn(Box::pin(async move { drop(mount.commit_now(&inode).await) }));
+                }
+            }
+            for inodes in open.chunks(CHECKS_MAX) {
+                let _ = self.revalidate(inodes).await;
+                join_all(inodes.iter().map(|inode| self.tell_kernel(inode))).await;
+            }
+        }
+    }
+
+    /// Commits what is dirty, and gives up the lease with all locks.
+    pub async fn stop(&self) -> Result<()> {
+        let open = self.open_inodes();
+        let committed = join_all(open.iter().map(|inode| self.commit_now(inode))).await;
+        let token = self.held_token(self.epoch());
+        self.lease.lock().phase = Phase::Stopped;
+        if let Ok(Some(token)) = token {
+            // Otherwise it runs out.
+            let _ = self.host.change(token, Operation::End, Vec::new()).await;
+        }
+        committed.into_iter().collect()
+    }
+}

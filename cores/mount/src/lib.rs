@@ -1,0 +1,42 @@
+//! What a mount decides, without a kernel, a clock or a network. `onefold-mount` drives it through FUSE, and the
+//! simulator under faults.
+//!
+//! ```text
+//! tree      look up, create, link, remove, rename; attributes       names    escapes between names and keys
+//! listing   open directories                                        inode    what is cached of one, and where it is
+//! read      open, read, read ahead                                  file     its clean and its dirty ranges
+//! write     gather, upload, commit                                  lease    the mount's lease, and background work
+//! locks     `flock` and `fcntl`, here and in the cluster
+//! ```
+//!
+//! It must never acknowledge a `close` or an `fsync` whose bytes are not durable, nor write for a program whose lock
+//! another mount may have by now. Its futures have to be run to their end.
+//!
+//! Internal to Onefold: this crate has no stable API.
+
+#![cfg_attr(not(test), no_std)]
+
+extern crate alloc;
+
+mod file;
+mod host;
+mod inode;
+mod lease;
+mod listing;
+mod locks;
+mod mount;
+mod names;
+mod ranges;
+mod read;
+mod sync;
+mod tree;
+mod write;
+
+pub use host::{Cipher, Error, Host, Source};
+pub use inode::Attr;
+pub use locks::OwnedLock;
+pub use mount::{Config, HandleId, Mount};
+pub use names::NAME_BYTES_MAX;
+
+type Result<T> = core::result::Result<T, Error>;
+type Mutex<H, T> = lock_api::Mutex<<H as Host>::Lock, T>;

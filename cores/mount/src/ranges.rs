@@ -1,0 +1,83 @@
+//! Ranges of a file that do not overlap, each a part of something that has bytes.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+/// The bytes from `start` to `end` are those of `data` from `skip` on.
+#[derive(Clone)]
+pub(crate) struct Span<T> {
+    pub(crate) start: u64,
+    pub(crate) end: u64,
+    pub(crate) skip: u64,
+    pub(crate) data: T,
+}
+
+impl<T: Clone> Span<T> {
+    pub(crate) fn new(start: u64, length: u64, data: T) -> Self {
+        Self { start, end: start + length, skip: 0, data }
+    }
+
+    pub(crate) fn length(&self) -> u64 {
+        self.end - self.start
+    }
+
+    /// Where it lies in its data.
+    pub(crate) fn inner(&self) -> Range<u64> {
+        self.skip..self.skip + self.length()
+    }
+
+    fn clipped(&self, range: &Range<u64>) -> Option<Self> {
+        let (start, end) = (self.start.max(range.start), self.end.min(range.end));
+        (start < end).then(|| Self {
+            start,
+            end,
+            skip: self.skip + (start - self.start),
+            data: self.data.clone(),
+        })
+    }
+}
+
+/// By their ends.
+#[derive(Clone)]
+pub(crate) struct Ranges<T>(BTreeMap<u64, Span<T>>);
+
+impl<T: Clone> Ranges<T> {
+    pub(crate) fn new() -> Self {
+        Self(BTreeMap::new())
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    fn overlapping(&self, range: Range<u64>) -> impl Iterator<Item = &Span<T>> {
+        let later = self.0.range(range.start.saturating_add(1)..).map(|(_, span)| span);
+        later.take_while(move |span| span.start < range.end && !range.is_empty())
+    }
+
+    /// The parts that lie in a range, ascending.
+    pub(crate) fn within(&self, range: Range<u64>) -> impl Iterator<Item = Span<T>> {
+        self.overlapping(range.clone()).filter_map(move |span| span.clipped(&range))
+    }
+
+    pub(crate) fn remove(&mut self, range: Range<u64>) {
+        for span in self.overlapping(range.clone()).cloned().collect::<Vec<_>>() {
+            self.0.remove(&span.end);
+            let rest = [span.clipped(&(0..range.start)), span.clipped(&(range.end..u64::MAX))];
+            self.0.extend(rest.into_iter().flatten().map(|span| (span.end, span)));
+        }
+    }
+
+    /// Puts a span over what is there.
+    pub(crate) fn insert(&mut self, span: Span<T>) {
+        if span.start < span.end {
+            self.remove(span.start..span.end);
+            self.0.insert(span.end, span);
+        }
+    }
+
+    pub(crate) fn into_spans(self) -> impl Iterator<Item = Span<T>> {
+        self.0.into_values()
+    }
+}

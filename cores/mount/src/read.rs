@@ -1,0 +1,264 @@
+//! Opening and reading files. The kernel caches pages; here are only the blocks that are read ahead.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec;
+use alloc::vec::Vec;
+use core::ops::Range;
+use core::sync::atomic::AtomicU64;
+use core::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::try_join_all;
+use onefold_files_core::api::mount::{Ino, Outcome, Posix, Question, Refusal};
+
+use crate::file::{Data, File, Stored};
+use crate::inode::{Inode, Remover};
+use crate::ranges::{Ranges, Span};
+use crate::sync::{Charge, Promise, Turn};
+use crate::{Attr, Error, HandleId, Host, Mount, Mutex, Result, Source};
+
+/// Reading ahead begins after so many bytes in order, and reaches as far as they are many, up to the second.
+const AHEAD_BYTES_MIN: u64 = 256 << 10;
+const AHEAD_BYTES_MAX: u64 = 8 << 20;
+
+/// What is fetched ahead with one call.
+const BLOCK_BYTES: u64 = 1 << 20;
+
+/// The kernel's own reads ahead overtake each other by up to so much.
+const DISORDER_BYTES: u64 = 512 << 10;
+
+/// A handle that does not read for so long gives its blocks up.
+const IDLE_TIME: Duration = Duration::from_secs(5);
+
+pub(crate) struct Handle<H: Host> {
+    pub(crate) inode: Arc<Inode<H>>,
+    pub(crate) is_writable: bool,
+    pub(crate) epoch: u64,
+    /// The file's losses that were before it, or that its `fsync` has reported.
+    pub(crate) losses_seen: AtomicU64,
+    ahead: Mutex<H, Ahead<H>>,
+}
+
+struct Ahead<H: Host> {
+    /// What has been read in order, and up to where blocks are asked for.
+    run: Range<u64>,
+    fetched_to: u64,
+    blocks: Vec<Block<H>>,
+    used_at: Duration,
+}
+
+/// A range of stored bytes. Those never change, so a block is never wrong: at worst it is not needed.
+struct Block<H: Host> {
+    span: Span<Stored<H>>,
+    bytes: Arc<Promise<H, (Bytes, Arc<Charge>)>>,
+}
+
+impl<H: Host> Handle<H> {
+    pub(crate) fn drop_idle_blocks(&self, now: Duration) {
+        let mut ahead = self.ahead.lock();
+        if ahead.used_at + IDLE_TIME < now {
+            ahead.blocks.clear();
+            ahead.fetched_to = 0;
+        }
+    }
+
+    /// The beginning of a range of stored bytes, if a block has it.
+    async fn fetched(&self, stored: &Stored<H>, range: Range<u64>) -> Option<Result<Bytes>> {
+        let has_it = |it: &&Block<H>| {
+            Arc::ptr_eq(&it.span.data, stored) && it.span.inner().contains(&range.start)
+        };
+        let (held, bytes) = self
+            .ahead
+            .lock()
+            .blocks
+            .iter()
+            .find(has_it)
+            .map(|it| (it.span.inner(), it.bytes.clone()))?;
+        let part =
+            (range.start - held.start) as usize..(range.end.min(held.end) - held.start) as usize;
+        let block = bytes.get().await.inspect_err(|_| self.ahead.lock().blocks.clear());
+        Some(block.map(|(bytes, _)| bytes.slice(part)))
+    }
+}
+
+fn joined(mut parts: Vec<Bytes>) -> Bytes {
+    if parts.len() == 1 { parts.remove(0) } else { parts.concat().into() }
+}
+
+async fn fetch_span<H: Host>(span: Span<Data<H>>, handle: Option<&Handle<H>>) -> Result<Bytes> {
+    let (mut range, mut parts) = (span.inner(), Vec::new());
+    let stored = match &span.data {
+        Data::Zeros => return Ok(vec![0; span.length() as usize].into()),
+        Data::Memory(bytes) => return Ok(bytes.slice(range.start as usize..range.end as usize)),
+        Data::Stored(stored) => stored,
+    };
+    while let Some(handle) = handle.filter(|_| !range.is_empty())
+        && let Some(part) = handle.fetched(stored, range.clone()).await.transpose()?
+    {
+        range.start += part.len() as u64;
+        parts.push(part);
+    }
+    if !range.is_empty() {
+        parts.push(stored.get().await?.read(range).await?);
+    }
+    Ok(joined(parts))
+}
+
+/// A range of an open file as this mount knows it.
+pub(crate) async fn fetch<H: Host>(
+    inode: &Inode<H>,
+    range: Range<u64>,
+    handle: Option<&Handle<H>>,
+) -> Result<Bytes> {
+    let plan = inode.with_file(|file| file.plan(range))?;
+    try_join_all(plan.into_iter().map(|span| fetch_span(span, handle))).await.map(joined)
+}
+
+impl<H: Host> Mount<H> {
+    /// Makes what the cluster has answered the clean bytes of a file.
+    fn take_content(
+        &self,
+        inode: &Inode<H>,
+        _: &Turn<'_, H>,
+        answer: (Outcome, Option<H::Source>),
+    ) -> Result<()> {
+        let (Outcome::Opened { stat, mut rules, .. }, Some(source)) = answer else {
+            return Err(Error::unexpected());
+        };
+        inode.with(|state| {
+            // It may have been removed while the answer was on its way.
+            let removed_by = state.removed_by;
+            state.learn(stat, self.moment());
+            let file = state.file.get_or_insert_with(|| Box::new(File::new(&stat, rules)));
+            // What was uploaded as a secret cannot be committed as it is.
+            rules.encrypts |= file.rules.encrypts;
+            (file.rules, file.clean, file.clean_stamp, file.clean_size) =
+                (rules, Ranges::new(), stat.stamp, stat.size);
+            file.clean.insert(Span::new(0, stat.size, Data::stored(source)));
+            removed_by.into_iter().for_each(|it| state.note_removal(it, self.moment()));
+        });
+        Ok(())
+    }
+
+    /// Asks where the bytes of an open file are now. One that was removed keeps those that it has.
+    pub(crate) async fn reload(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
+        match self.ask_about(inode, |file| Question::Open { file, is_for_writing: false }).await {
+            Err(Error::Removed) if inode.with(|it| it.file.is_some()) => Ok(()),
+            answer => self.take_content(inode, turn, answer?),
+        }
+    }
+
+    fn add_handle(&self, inode: &Arc<Inode<H>>, is_writable: bool) -> Result<HandleId> {
+        let (id, epoch) = (HandleId(self.moment().number), self.epoch());
+        inode.with(|state| {
+            if state.dirty().is_some_and(|it| it.epoch != epoch) && state.removed_by.is_none() {
+                state.lose_dirty(&Refusal::LeaseEnded.into());
+            }
+        });
+        let losses_seen = inode.with_file(|file| {
+            file.handles += 1;
+            file.writers += usize::from(is_writable);
+            file.losses.into()
+        })?;
+        let ahead = Ahead { run: 0..0, fetched_to: 0, blocks: Vec::new(), used_at: Duration::ZERO };
+        let handle =
+            Handle { inode: inode.clone(), is_writable, epoch, losses_seen, ahead: ahead.into() };
+        self.retain(inode);
+        self.handles.lock().insert(id, Arc::new(handle));
+        Ok(id)
+    }
+
+    /// open(2): the file has all that anybody has closed or synced before. If it is not where it was seen, this is
+    /// [stale](Refusal::Stale), and the kernel looks its name up again.
+    pub async fn open(&self, ino: Ino, is_for_writing: bool) -> Result<HandleId> {
+        let inode = self.inode(ino)?;
+        let turn = inode.gate.enter().await;
+        // Such a file is reached through `/proc/self/fd`.
+        if !inode.with(|it| it.file.is_some() && it.removed_by == Some(Remover::ThisMount)) {
+            let answer =
+                self.ask(Question::Open { file: self.target(&inode), is_for_writing }).await?;
+            self.take_content(&inode, &turn, answer)?;
+        }
+        let handle = self.add_handle(&inode, is_for_writing)?;
+        drop(turn);
+        self.tell_kernel(&inode).await;
+        Ok(handle)
+    }
+
+    /// open(2) with `O_CREAT | O_EXCL`.
+    pub async fn create(&self, parent: Ino, name: &[u8], posix: Posix) -> Result<(Attr, HandleId)> {
+        let (inode, stat, rules) = self.make_inode(parent, name, posix, Bytes::new()).await?;
+        let _turn = inode.gate.enter().await;
+        inode.with(|state| {
+            let file = state
+                .file
+                .get_or_insert_with(|| Box::new(File { is_new: true, ..File::new(&stat, rules) }));
+            if state.stat.stamp != stat.stamp {
+                file.note_foreign_change();
+            }
+        });
+        Ok((inode.attr(self.host.now()), self.add_handle(&inode, true)?))
+    }
+
+    /// pread(2).
+    pub async fn read(&self, handle: HandleId, offset: u64, length: u32) -> Result<Bytes> {
+        let (handle, epoch) = (self.handle(handle)?, self.epoch());
+        let (inode, range) = (&handle.inode, offset..offset.saturating_add(length.into()));
+        self.lease.lock().check_not_evicted()?;
+        if inode.with(|it| it.locks.are_lost(epoch)) {
+            return Err(Refusal::LeaseEnded.into());
+        }
+        let is_behind = || {
+            inode.with(|state| {
+                state.file.as_ref().is_some_and(|it| it.clean_stamp != state.stat.stamp)
+            })
+        };
+        if is_behind() {
+            let turn = inode.gate.enter().await;
+            if is_behind() {
+                self.reload(inode, &turn).await?;
+            }
+        }
+        self.read_ahead(&handle, &range)?;
+        match fetch(inode, range.clone(), Some(&handle)).await {
+            // Its chunks may have been compacted while this machine slept.
+            Err(Error::Files(_)) => self.reload(inode, &inode.gate.enter().await).await?,
+            read => return read,
+        }
+        fetch(inode, range, None).await
+    }
+
+    fn read_ahead(&self, handle: &Handle<H>, read: &Range<u64>) -> Result<()> {
+        let mut ahead = handle.ahead.lock();
+        ahead.used_at = self.host.now();
+        let slack = if ahead.blocks.is_empty() { 0 } else { DISORDER_BYTES };
+        if read.start.abs_diff(ahead.run.end) > slack {
+            (ahead.run, ahead.fetched_to) = (read.clone(), 0);
+            ahead.blocks.clear();
+            return Ok(());
+        }
+        ahead.run.end = ahead.run.end.max(read.end);
+        ahead.blocks.retain(|it| it.span.end + DISORDER_BYTES > read.start);
+        let reach = (ahead.run.end - ahead.run.start).min(AHEAD_BYTES_MAX);
+        while reach >= AHEAD_BYTES_MIN
+            && ahead.fetched_to < read.end + reach
+            && !self.read_budget.is_spent()
+        {
+            let start = ahead.fetched_to.max(read.start);
+            ahead.fetched_to = (start + 1).next_multiple_of(BLOCK_BYTES);
+            for Span { start, end, skip, data } in
+                handle.inode.with_file(|it| it.plan(start..ahead.fetched_to))?
+            {
+                let Data::Stored(stored) = data else { continue };
+                let span = Span { start, end, skip, data: stored.clone() };
+                let (range, charge) =
+                    (span.inner(), self.read_budget.charge(span.length() as usize));
+                let reading =
+                    async move { Ok((stored.get().await?.read(range).await?, Arc::new(charge))) };
+                ahead.blocks.push(Block { span, bytes: Promise::spawn(&self.host, reading) });
+            }
+        }
+        Ok(())
+    }
+}

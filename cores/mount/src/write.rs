@@ -1,0 +1,457 @@
+//! Writes are gathered in memory, uploaded when they are many, and committed with one command.
+
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::ops::Range;
+use core::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use md5::{Digest, Md5};
+use onefold_files_core::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX};
+use onefold_files_core::api::mount::{
+    Edit, Operation, Outcome, PIECES_MAX, Piece, Refusal, Stamp, Stat, Update,
+};
+use onefold_files_core::content::Extent;
+
+use crate::file::{Data, Dirty};
+use crate::inode::Inode;
+use crate::ranges::{Ranges, Span};
+use crate::read::{Handle, fetch};
+use crate::sync::{Promise, Turn};
+use crate::{Error, HandleId, Host, Mount, Result, Source};
+
+/// A file's gathered bytes are uploaded when they are so many; so many uploads go on while it is written further.
+const UPLOAD_BYTES: usize = 4 << 20;
+const UPLOADS_MAX: usize = 3;
+
+/// A file with more uploaded ranges is committed. Those in memory are at most as many, and each may cut one in two.
+const STORED_SPANS_MAX: usize = PIECES_MAX / 4;
+
+/// Most ranges of a file without a name, which is never committed.
+const REMOVED_SPANS_MAX: usize = 1 << 20;
+
+/// When commits have left more clean ranges, the cluster's list of extents takes their place.
+const CLEAN_SPANS_MAX: usize = 1024;
+
+/// How often an encrypted file is written anew while others change it too.
+const REWRITES_MAX: usize = 16;
+
+/// These first bytes stay in memory until the commit, since the file's record may have to take them.
+const HEAD_BYTES: u64 = INLINE_BYTES_MAX as u64;
+
+fn check_size(size: u64) -> Result<()> {
+    if size <= FILE_BYTES_MAX { Ok(()) } else { Err(Error::TooLarge) }
+}
+
+impl<H: Host> Handle<H> {
+    /// Fails if dirty bytes were lost since its last `fsync`. Only that clears the error, since any child process
+    /// that closes its copy of a descriptor would otherwise swallow it.
+    fn check_losses(&self, clears: bool) -> Result<()> {
+        let (losses, loss) = self.inode.with_file(|it| (it.losses, it.loss.clone()))?;
+        let seen = if clears {
+            self.losses_seen.swap(losses, Relaxed)
+        } else {
+            self.losses_seen.load(Relaxed)
+        };
+        loss.filter(|_| losses > seen).map_or(Ok(()), Err)
+    }
+}
+
+/// A command's worth of dirty bytes.
+struct Commit<H: Host> {
+    epoch: u64,
+    update: Update,
+    edit: Edit,
+    /// For each piece, unless the file is encrypted.
+    spans: Vec<Span<Data<H>>>,
+    sources: Vec<Arc<H::Source>>,
+}
+
+impl<H: Host> Mount<H> {
+    /// Changes the dirty bytes of a file. `work` also gets the file's size before, and its running MD5.
+    fn edit(
+        &self,
+        inode: &Inode<H>,
+        epoch: u64,
+        work: impl FnOnce(&mut Dirty<H>, u64, &mut Option<Md5>),
+    ) -> Result<()> {
+        let (since, time) = (self.host.now(), Some(self.host.wall_time()));
+        inode.with_file(|file| {
+            let size = file.size();
+            let dirty = file
+                .dirty
+                .get_or_insert_with(|| Dirty::new(epoch, since, self.write_budget.charge(0)));
+            (dirty.update.mtime, dirty.update.ctime) = (time, time);
+            work(dirty, size, &mut file.md5);
+        })
+    }
+
+    /// Appended bytes have no offset until they are committed, so nothing can be put over or behind them before.
+    async fn place_appended(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
+        match inode.with(|it| it.dirty().is_some_and(|dirty| !dirty.appended.is_empty())) {
+            true => self.commit(inode, turn).await,
+            false => Ok(()),
+        }
+    }
+
+    /// pwrite(2). Without an offset the bytes go to the file's end, in one piece whoever else appends.
+    pub async fn write(
+        self: &Arc<Self>,
+        handle: HandleId,
+        offset: Option<u64>,
+        bytes: Bytes,
+    ) -> Result<()> {
+        let handle = self.handle(handle)?;
+        let (inode, turn) = (&handle.inode, handle.inode.gate.enter().await);
+        self.check_epoch(handle.epoch)?;
+        handle.check_losses(false)?;
+        check_size(
+            inode.with_file(|it| offset.unwrap_or(it.size()))?.saturating_add(bytes.len() as u64),
+        )?;
+        if offset.is_some() {
+            self.place_appended(inode, &turn).await?;
+        }
+        self.edit(inode, handle.epoch, |dirty, size, md5| {
+            md5.take_if(|_| offset.is_some_and(|offset| offset != size));
+            md5.iter_mut().for_each(|md5| md5.update(&bytes));
+            match offset {
+                Some(offset) => dirty.write(offset, bytes),
+                None => {
+                    dirty.charge.add(bytes.len());
+                    dirty.appended.extend_from_slice(&bytes);
+                }
+            }
+        })?;
+        self.relieve(inode, &turn).await
+    }
+
+    /// fallocate(2): makes a range a hole, or else the file so long that it has the range.
+    pub async fn allocate(
+        self: &Arc<Self>,
+        handle: HandleId,
+        range: Range<u64>,
+        is_hole: bool,
+    ) -> Result<()> {
+        let handle = self.handle(handle)?;
+        let (inode, turn) = (&handle.inode, handle.inode.gate.enter().await);
+        self.check_epoch(handle.epoch)?;
+        check_size(if is_hole { 0 } else { range.end })?;
+        self.place_appended(inode, &turn).await?;
+        let (start, end) = (range.start, range.end.min(inode.attr(self.host.now()).stat.size));
+        self.edit(inode, handle.epoch, |dirty, _, md5| {
+            *md5 = None;
+            dirty.size_min = dirty.size_min.max(if is_hole { end } else { range.end });
+            if is_hole {
+                dirty.memory.remove(start..end);
+                dirty.stored.insert(Span {
+                    start: start.max(HEAD_BYTES),
+                    end,
+                    skip: 0,
+                    data: Data::Zeros,
+                });
+            }
+            if is_hole && start < end.min(HEAD_BYTES) {
+                dirty.write(start, alloc::vec![0; (end.min(HEAD_BYTES) - start) as usize].into());
+            }
+        })?;
+        self.relieve(inode, &turn).await
+    }
+
+    /// While a program here writes the file, this waits for its commit: others then never see the empty file
+    /// between `O_TRUNC` and `close`.
+    pub(crate) async fn truncate(
+        &self,
+        inode: &Inode<H>,
+        turn: &Turn<'_, H>,
+        size: u64,
+        update: Update,
+    ) -> Result<()> {
+        check_size(size)?;
+        let writers = inode.with_file(|it| it.writers).ok();
+        if writers.is_none() {
+            self.reload(inode, turn).await?;
+        }
+        self.place_appended(inode, turn).await?;
+        self.edit(inode, self.epoch(), |dirty, before, md5| {
+            *md5 = md5.take().filter(|_| size == before).or((size == 0).then(Md5::new));
+            dirty.truncate(size);
+            dirty.update = dirty.update.then(update);
+        })?;
+        let committed = if writers > Some(0) { Ok(()) } else { self.commit(inode, turn).await };
+        inode.with(|it| it.file.take_if(|file| file.handles == 0));
+        committed
+    }
+
+    /// Keeps what a file has in memory within bounds.
+    async fn relieve(self: &Arc<Self>, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
+        let measure = |of: fn(&Dirty<H>) -> usize| inode.with(|it| it.dirty().map_or(0, of));
+        if measure(|it| it.charge.bytes) >= UPLOAD_BYTES || self.write_budget.is_spent() {
+            self.place_appended(inode, turn).await?;
+            self.upload(inode, self.target(inode).key)?;
+        }
+        while (measure(|it| it.uploads.len()) > UPLOADS_MAX || self.write_budget.is_spent())
+            && let Some(upload) = inode.with_file(|it| it.dirty.as_mut()?.uploads.pop_front())?
+        {
+            upload.get().await.inspect_err(|error| inode.with(|it| it.lose_dirty(error)))?;
+        }
+        match measure(|it| it.stored.len()) {
+            ..STORED_SPANS_MAX => Ok(()),
+            STORED_SPANS_MAX..REMOVED_SPANS_MAX => self.commit(inode, turn).await,
+            _ => {
+                inode.with(|it| it.lose_dirty(&Refusal::RecordFull.into()));
+                Err(Refusal::RecordFull.into())
+            }
+        }
+    }
+
+    /// Starts to store what is in memory.
+    fn upload(self: &Arc<Self>, inode: &Inode<H>, key: String) -> Result<()> {
+        inode.with_file(|file| {
+            let Some(dirty) = &mut file.dirty else { return };
+            let (head, (bytes, runs)) =
+                (dirty.runs(0..HEAD_BYTES), dirty.gather(HEAD_BYTES..u64::MAX));
+            let charge = core::mem::replace(&mut dirty.charge, self.write_budget.charge(0));
+            dirty.memory = Ranges::new();
+            head.for_each(|run| dirty.write(run.start, run.bytes()));
+            if bytes.is_empty() {
+                return;
+            }
+            let (mount, is_secret) = (self.clone(), file.rules.encrypts);
+            let upload = Promise::spawn(&self.host, async move {
+                let _charge = charge;
+                mount.host.store(key, bytes, is_secret).await.map(Arc::new)
+            });
+            for Span { start, end, skip, .. } in runs {
+                dirty.stored.insert(Span { start, end, skip, data: Data::Stored(upload.clone()) });
+            }
+            dirty.uploads.push_back(upload);
+        })
+    }
+
+    /// fsync(2).
+    pub async fn sync(&self, handle: HandleId) -> Result<()> {
+        let handle = self.handle(handle)?;
+        let committed = self.commit_now(&handle.inode).await;
+        committed.and(handle.check_losses(true))
+    }
+
+    /// close(2) of one descriptor, which also ends the `fcntl` locks of its process.
+    pub async fn flush(&self, handle: HandleId, owner: u64) -> Result<()> {
+        let handle = self.handle(handle)?;
+        let inode = &handle.inode;
+        if !handle.is_writable && inode.with(|it| it.locks.is_empty()) {
+            return Ok(());
+        }
+        let turn = inode.gate.enter().await;
+        let committed = match handle.is_writable {
+            true => self.commit(inode, &turn).await.and(handle.check_losses(false)),
+            false => Ok(()),
+        };
+        self.drop_locks(inode, &turn, |it| !it.lock.is_flock && it.owner == owner).await;
+        committed
+    }
+
+    /// The last descriptor and the last mapping of a handle are gone.
+    pub async fn release(&self, id: HandleId) -> Result<()> {
+        let handle = self.handle(id)?;
+        let (inode, turn) = (&handle.inode, handle.inode.gate.enter().await);
+        let committed = if handle.is_writable { self.commit(inode, &turn).await } else { Ok(()) };
+        self.drop_locks(inode, &turn, |it| it.handle == id).await;
+        inode.with_file(|file| {
+            file.handles -= 1;
+            file.writers -= usize::from(handle.is_writable);
+        })?;
+        inode.with(|it| it.file.take_if(|file| file.handles == 0));
+        self.handles.lock().remove(&id);
+        self.forget(inode.ino, 1);
+        committed
+    }
+
+    pub(crate) async fn commit_now(&self, inode: &Inode<H>) -> Result<()> {
+        self.commit(inode, &inode.gate.enter().await).await
+    }
+
+    /// Makes a file's dirty bytes durable, or gives them up. Those of a file without a name stay dirty: nobody else
+    /// can ever read them.
+    pub(crate) async fn commit(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
+        match self.try_commit(inode, turn).await {
+            Err(Error::Removed) => inode.with_file(|file| {
+                if let Some(dirty) = file.dirty.as_mut().filter(|it| !it.appended.is_empty()) {
+                    let bytes = core::mem::take(&mut dirty.appended).into();
+                    dirty.write(dirty.end(file.clean_size), bytes);
+                }
+            }),
+            outcome => outcome.inspect_err(|error| inode.with(|it| it.lose_dirty(error))),
+        }
+    }
+
+    async fn try_commit(&self, inode: &Inode<H>, turn: &Turn<'_, H>) -> Result<()> {
+        for _ in 0..REWRITES_MAX {
+            let Some(mut commit) = begin_commit(inode)? else { return Ok(()) };
+            let encrypts = inode.with_file(|it| it.rules.encrypts)?;
+            match encrypts {
+                true => self.encrypt_whole(inode, &mut commit).await?,
+                false => commit.collect(inode).await?,
+            }
+            match self.send(inode, commit).await {
+                Err(Error::Refused(Refusal::MustEncrypt | Refusal::Changed)) => {
+                    self.reload(inode, turn).await?
+                }
+                Ok(()) if encrypts || inode.with_file(|it| it.clean.len() > CLEAN_SPANS_MAX)? => {
+                    // The bytes are durable whatever becomes of this, and the next read asks again.
+                    let _ = self.reload(inode, turn).await;
+                    return Ok(());
+                }
+                sent => return sent,
+            }
+        }
+        Err(Refusal::Changed.into())
+    }
+
+    /// No sector is ever encrypted twice under one key, so the whole file gets a new one.
+    async fn encrypt_whole(&self, inode: &Inode<H>, commit: &mut Commit<H>) -> Result<()> {
+        let (size, (headers, cipher), mut md5) =
+            (inode.with_file(|it| it.size())?, self.host.new_cipher(), Md5::new());
+        if size > (PIECES_MAX * UPLOAD_BYTES) as u64 {
+            return Err(Error::TooLarge);
+        }
+        for start in (0..size).step_by(UPLOAD_BYTES) {
+            let mut bytes =
+                Vec::from(fetch(inode, start..start + UPLOAD_BYTES as u64, None).await?);
+            md5.update(&bytes);
+            cipher(start, &mut bytes);
+            let mut piece = Piece { offset: Some(start), bytes: bytes.into(), extents: Vec::new() };
+            if start + piece.length() < size {
+                let source = self
+                    .host
+                    .store(self.target(inode).key, core::mem::take(&mut piece.bytes), false)
+                    .await?;
+                piece.extents = source.extents(0..UPLOAD_BYTES as u64);
+                commit.sources.push(Arc::new(source));
+            }
+            commit.edit.pieces.push(piece);
+        }
+        let edit = &mut commit.edit;
+        (edit.cut, edit.md5, edit.encryption) = (Some(0), Some(md5.finalize().into()), headers);
+        Ok(())
+    }
+
+    async fn send(&self, inode: &Inode<H>, commit: Commit<H>) -> Result<()> {
+        let Commit { epoch, update, edit, spans, sources } = commit;
+        inode.with(|it| it.is_committing = true);
+        let sent_at = self.moment();
+        let write = |file| Operation::Write { file, update, edit: Some(edit.clone()) };
+        let answer = self
+            .following([inode], |[file]| self.change(epoch, write(file), sources.clone()))
+            .await;
+
+        let state = &mut *inode.state.lock();
+        state.is_committing = false;
+        let ((Outcome::Written { stat, before, .. }, stored), Some(file)) =
+            (answer?, &mut state.file)
+        else {
+            return Err(Error::unexpected());
+        };
+        if before != edit.base {
+            file.note_foreign_change();
+            state.changes += 1;
+        }
+        (file.is_new, file.clean_stamp) = (stat.size == 0, Stamp::default());
+        if edit.encryption.is_empty() {
+            file.clean_size = file.size();
+            file.clean.remove(edit.cut.unwrap_or(u64::MAX)..u64::MAX);
+            committed_spans(spans, &edit.pieces, stored.map(Data::stored))
+                .for_each(|it| file.clean.insert(it));
+            if before == edit.base || edit.cut == Some(0) {
+                assert_eq!(
+                    file.clean_size, stat.size,
+                    "an edit does the same here and in the cluster"
+                );
+                file.clean_stamp = stat.stamp;
+            }
+        }
+        file.dirty = None;
+        // A name may have gone meanwhile.
+        let links = if state.as_of > sent_at { state.stat.links } else { stat.links };
+        (state.stat, state.as_of) = (Stat { links, ..stat }, self.moment());
+        state.removed_by.into_iter().for_each(|it| state.note_removal(it, self.moment()));
+        Ok(())
+    }
+}
+
+/// All of a commit but its pieces; nothing for a file that is not dirty.
+fn begin_commit<H: Host>(inode: &Inode<H>) -> Result<Option<Commit<H>>> {
+    let state = inode.state.lock();
+    let (Some(file), Some(dirty)) = (&state.file, state.dirty()) else { return Ok(None) };
+    if state.removed_by.is_some() {
+        return Err(Error::Removed);
+    }
+    let Dirty { epoch, update, cut, size_min, .. } = *dirty;
+    let md5 = file.md5.clone().map(|md5| md5.finalize().into());
+    let edit = Edit {
+        base: file.clean_stamp,
+        cut,
+        size_min,
+        md5,
+        is_first: file.is_new,
+        ..Edit::default()
+    };
+    Ok(Some(Commit { epoch, update, edit, spans: Vec::new(), sources: Vec::new() }))
+}
+
+impl<H: Host> Commit<H> {
+    /// Makes a piece of each dirty range, once its upload has ended.
+    async fn collect(&mut self, inode: &Inode<H>) -> Result<()> {
+        let mut appended_at = u64::MAX;
+        inode.with_file(|file| {
+            let Some(dirty) = &file.dirty else { return };
+            let mut all = dirty.stored.clone();
+            dirty
+                .runs(0..u64::MAX)
+                .for_each(|it| all.insert(Data::in_memory(it.start, it.bytes())));
+            appended_at = dirty.end(file.clean_size);
+            all.insert(Data::in_memory(appended_at, Bytes::copy_from_slice(&dirty.appended)));
+            self.spans = all.into_spans().collect();
+        })?;
+        for span in &self.spans {
+            let mut piece = Piece {
+                offset: Some(span.start).filter(|it| *it != appended_at),
+                ..Piece::default()
+            };
+            match &span.data {
+                Data::Memory(bytes) => piece.bytes = bytes.clone(),
+                Data::Zeros => {
+                    let zeros =
+                        |start| Extent::zeros(u32::try_from(span.end - start).unwrap_or(u32::MAX));
+                    piece.extents =
+                        (span.start..span.end).step_by(u32::MAX as usize).map(zeros).collect();
+                }
+                Data::Stored(upload) => {
+                    let source = upload.get().await?;
+                    piece.extents = source.extents(span.inner());
+                    self.sources.push(source);
+                }
+            }
+            self.edit.pieces.push(piece);
+        }
+        Ok(())
+    }
+}
+
+/// The spans of a commit without the memory that they hold: the node has `stored` their bytes behind each other.
+fn committed_spans<H: Host>(
+    spans: Vec<Span<Data<H>>>,
+    pieces: &[Piece],
+    stored: Option<Data<H>>,
+) -> impl Iterator<Item = Span<Data<H>>> {
+    let mut end = 0;
+    spans.into_iter().zip(pieces).map(move |(span, piece)| match &stored {
+        _ if piece.bytes.is_empty() => span,
+        Some(stored) if piece.needs_chunk() => {
+            end += span.length();
+            Span { skip: end - span.length(), data: stored.clone(), ..span }
+        }
+        _ => Data::in_memory(span.start, Bytes::copy_from_slice(&piece.bytes)),
+    })
+}

@@ -1,0 +1,262 @@
+//! `onefold fs mount` and `onefold fs mounts`, and the program as the `mount.onefold` of `/etc/fstab`.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use clap::{Args, value_parser};
+use onefold_client::Client;
+use onefold_files::mount::MountInfo;
+use onefold_files::{FilePath, RemoteFiles};
+use onefold_mount::Options;
+use serde_json::{Value, json};
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::output::{Format, parse_bytes, plain, print_json, print_outcome, print_rows, time};
+
+/// Tells the process that `--background` has started.
+const IS_DETACHED: &str = "_ONEFOLD_DETACHED";
+
+const BUFFER_BYTES_MIN: u64 = 16 << 20;
+
+/// Mounts that `onefold status` names without `--all`, and how long it waits for them.
+const SHOWN_MAX: usize = 10;
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Options of `/etc/fstab` that are for mount(8) itself, or that every mount has.
+const IMPLIED: [&str; 13] = [
+    "defaults", "rw", "auto", "noauto", "nofail", "_netdev", "user", "users", "nouser", "exec",
+    "nosuid", "nodev", "noatime",
+];
+
+#[derive(Args)]
+pub struct MountArgs {
+    /// /BUCKET or /BUCKET/FOLDER
+    source: FilePath,
+    /// A directory of this machine.
+    directory: PathBuf,
+    /// Refuse all changes.
+    #[arg(long)]
+    read_only: bool,
+    /// Let the machine's other users in, as far as modes and owners allow. All act with this login.
+    #[arg(long)]
+    allow_other: bool,
+    /// Let no program be run from it.
+    #[arg(long)]
+    noexec: bool,
+    /// How long a call waits for the cluster before it fails with EIO.
+    #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=3000))]
+    timeout_seconds: u64,
+    /// How long the mount's locks stay after it has died or lost the cluster.
+    #[arg(long, default_value_t = 20, value_name = "SECONDS", value_parser = value_parser!(u32).range(2..=3600))]
+    lease_seconds: u32,
+    /// Memory for gathered writes and for reading ahead: bytes, or with K, M or G.
+    #[arg(long, default_value = "256M", value_name = "BYTES", value_parser = parse_bytes)]
+    buffer_bytes: u64,
+    /// Return once it is mounted, and leave a process that ends when it is unmounted.
+    #[arg(long)]
+    background: bool,
+    /// The file to which that process appends its errors.
+    #[arg(long, value_name = "FILE", requires = "background")]
+    log_file: Option<PathBuf>,
+}
+
+#[derive(Args)]
+pub struct MountsArgs {
+    /// Free the locks of this mount, and have all its calls fail until it is mounted again.
+    #[arg(long, value_name = "MOUNT")]
+    evict: Option<String>,
+}
+
+/// Turns `mount.onefold SOURCE DIRECTORY -o OPTION,…` into `onefold fs mount`. An option is a flag without its dashes.
+pub fn accept_program_name(arguments: &mut Vec<OsString>) {
+    if arguments.first().and_then(|it| Path::new(it).file_name()) != Some("mount.onefold".as_ref())
+    {
+        return;
+    }
+    let verb = ["onefold", "fs", "mount", "--background"].map(OsString::from);
+    let mut given = std::mem::replace(arguments, verb.into()).into_iter().skip(1);
+    while let Some(word) = given.next() {
+        if word != "-o" {
+            // They are about /etc/mtab and messages, of which there are none.
+            arguments.extend(Some(word).filter(|it| it != "-n" && it != "-v"));
+            continue;
+        }
+        for option in given.next().unwrap_or_default().to_string_lossy().split(',') {
+            let (name, value) = option.split_at(option.find('=').unwrap_or(option.len()));
+            if !IMPLIED.contains(&name) && !name.starts_with("x-") {
+                let name = if name == "ro" { "read-only" } else { name };
+                arguments.push(format!("--{}{value}", name.replace('_', "-")).into());
+            }
+        }
+    }
+}
+
+fn files(client: &Client) -> RemoteFiles {
+    RemoteFiles::new(client.any_node().peers().clone(), client.addresses().to_vec())
+}
+
+pub(super) async fn run(
+    arguments: MountArgs,
+    client: &Client,
+    format: Format,
+) -> anyhow::Result<()> {
+    ensure!(
+        arguments.buffer_bytes >= BUFFER_BYTES_MIN,
+        "--buffer-bytes is too small; give at least 16M"
+    );
+    if arguments.background && std::env::var_os(IS_DETACHED).is_none() {
+        return start_detached(arguments.log_file.as_deref());
+    }
+    let (source, directory) =
+        (arguments.source.to_string(), arguments.directory.display().to_string());
+    let options = Options {
+        source: arguments.source,
+        directory: arguments.directory,
+        is_read_only: arguments.read_only,
+        allows_others: arguments.allow_other,
+        allows_exec: !arguments.noexec,
+        timeout: Duration::from_secs(arguments.timeout_seconds),
+        lease_ms: arguments.lease_seconds * 1000,
+        buffer_bytes: usize::try_from(arguments.buffer_bytes)?,
+    };
+    // Unlike other verbs it outlives the node that was named.
+    let client = client.among(&client.members().await?)?;
+    let attached = onefold_mount::attach(files(&client), options).await?;
+    let (mut terminate, mut interrupt) =
+        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mounted = json!({ "source": source, "directory": directory, "pid": std::process::id() });
+    match format {
+        // One line, which is all that `start_detached` waits for.
+        Format::Json => println!("{mounted}"),
+        Format::Table => println!("{} is mounted on {}", plain(source), plain(directory)),
+    }
+    let stop = async {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    };
+    Ok(attached.serve_until(stop).await?)
+}
+
+/// Runs this command line again in a process that the terminal's signals do not reach, and waits until it has mounted.
+fn start_detached(log: Option<&Path>) -> anyhow::Result<()> {
+    let open = |path| {
+        File::options()
+            .create(true)
+            .append(true)
+            .open(path)
+            .with_context(|| format!("cannot write {path:?}"))
+    };
+    let (mut arguments, mut command) =
+        (std::env::args_os(), Command::new(std::env::current_exe()?));
+    command
+        .arg0(arguments.next().unwrap_or_default())
+        .args(arguments)
+        .env(IS_DETACHED, "1")
+        .process_group(0);
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(log.map(open).transpose()?.map_or(Stdio::piped(), Stdio::from));
+    let mut child = command.spawn().context("cannot start the mount's process")?;
+    if let Some(line) = child.stdout.take().and_then(|it| BufReader::new(it).lines().next()) {
+        println!("{}", line?);
+        return Ok(());
+    }
+    let output = child.wait_with_output()?;
+    let said = log.map_or(Ok(output.stderr), std::fs::read)?;
+    match String::from_utf8_lossy(&said)
+        .lines()
+        .next_back()
+        .and_then(|it| it.strip_prefix("error: "))
+    {
+        Some(error) => bail!("{error}"),
+        None => {
+            bail!("the mount's process has ended with {}; try without --background", output.status)
+        }
+    }
+}
+
+fn source_of(mount: &MountInfo) -> String {
+    format!("/{}/{}", mount.bucket, mount.mounted.folder)
+}
+
+pub fn as_json(mount: &MountInfo) -> Value {
+    json!({
+        "mount": mount.id.to_string(), "source": source_of(mount), "at": mount.mounted.at, "user": mount.mounted.user,
+        "read_only": mount.mounted.is_read_only, "since": mount.since, "lease_until": mount.until,
+    })
+}
+
+pub(super) async fn list(
+    arguments: MountsArgs,
+    client: &Client,
+    format: Format,
+) -> anyhow::Result<()> {
+    let mounts = files(client).mounts().await?;
+    if let Some(id) = arguments.evict {
+        let mount = mounts.iter().find(|it| it.id.to_string() == id);
+        let mount = mount
+            .with_context(|| format!("there is no mount {id:?}; `onefold fs mounts` shows them"))?;
+        files(client).evict_mount(mount.bucket.clone(), mount.id).await?;
+        return print_outcome(
+            format,
+            &as_json(mount),
+            &format!("the mount on {} is evicted", plain(mount.mounted.at.clone())),
+        );
+    }
+    if format == Format::Json {
+        return print_json(&Vec::from_iter(mounts.iter().map(as_json)));
+    }
+    print_rows(format, &["mount", "source", "at", "user", "mode", "since"], &mounts, |it| {
+        let mode = if it.mounted.is_read_only { "ro" } else { "rw" };
+        let [source, at, user] =
+            [source_of(it), it.mounted.at.clone(), it.mounted.user.clone()].map(plain);
+        vec![it.id.to_string(), source, at, user, mode.to_owned(), time(it.since.0)]
+    })
+}
+
+/// None where that cannot be found out at once.
+pub async fn for_status(client: &Client) -> Vec<MountInfo> {
+    tokio::time::timeout(STATUS_TIMEOUT, files(client).mounts())
+        .await
+        .ok()
+        .and_then(Result::ok)
+        .unwrap_or_default()
+}
+
+pub fn print_summary(mounts: &[MountInfo], shows_all: bool) {
+    if mounts.len() > SHOWN_MAX && !shows_all {
+        return println!("mounts: {}; `onefold fs mounts` lists them", mounts.len());
+    }
+    for mount in mounts {
+        println!(
+            "mount {}: {} on {}",
+            mount.id,
+            plain(source_of(mount)),
+            plain(mount.mounted.at.clone())
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_options_of_fstab_become_flags() {
+        let line = "/sbin/mount.onefold /b /mnt -n -o ro,_netdev,x-systemd.automount,allow_other,login=/a_b,suid";
+        let mut arguments = Vec::from_iter(line.split(' ').map(OsString::from));
+        accept_program_name(&mut arguments);
+        let wanted =
+            "onefold fs mount --background /b /mnt --read-only --allow-other --login=/a_b --suid";
+        assert_eq!(arguments.join(" ".as_ref()), wanted);
+    }
+}

@@ -1,0 +1,46 @@
+//! Real mounts. The system calls are made by the Python tests in `tests/mount`.
+
+use std::path::Path;
+
+use crate::encrypted::site::Site;
+use crate::local_cluster::free_base_port;
+use crate::readme::shell;
+
+fn has_fuse() -> bool {
+    let may_mount = rustix::process::geteuid().is_root() && Path::new("/dev/fuse").exists();
+    onefold_untested::require(may_mount, "root and /dev/fuse")
+}
+
+fn run_module(module: &str) {
+    if has_fuse()
+        && ["python3", "curl", "sqlite3"].iter().all(|it| onefold_untested::program(it).is_some())
+    {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/mount");
+        let command = format!("BASE_PORT={} python3 -B -m unittest {module}", free_base_port());
+        let output = shell(&folder, &command).output().expect("bash");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn mounts_behave_as_a_disk_and_share_files_with_s3() {
+    run_module("test_sharing");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn mounts_outlive_nodes_and_each_other() {
+    run_module("test_faults");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_mount_has_the_rights_of_its_login() {
+    if has_fuse() {
+        let mut site = Site::new();
+        site.start(1, "--tls");
+        site.until("grep 'is ready' n1.log");
+        site.must(include_str!("../../../../tests/mount/rights.sh"));
+    }
+}

@@ -1,0 +1,684 @@
+//! Each request of FUSE as a call of the core. The kernel checks modes and owners, and applies the umask.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use fuser::{
+    BsdFileFlags, Errno, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
+    KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyLock, ReplyOpen, ReplyStatfs, ReplyWrite,
+    ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
+};
+use onefold_files::mount::{Ino, Lock, Posix, Refusal, Update, mode};
+use onefold_mount_core::{Attr, Error, HandleId, NAME_BYTES_MAX, OwnedLock};
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+
+use crate::Mount;
+use crate::convert::{file_attr, nanos};
+use crate::requests::{self, Pending, Reply};
+
+/// Most bytes of one write, and so of an append that stays in one piece.
+const WRITE_BYTES_MAX: u32 = 1 << 20;
+
+/// Reads ahead, writes of mapped pages and releases that the kernel has under way at once.
+const BACKGROUND_MAX: u16 = 64;
+
+/// The unit in which `df` is told of space, and what it is told is free in a bucket without a quota.
+const BLOCK_BYTES: u64 = 4096;
+const UNBOUNDED_BYTES: u64 = 1 << 50;
+const UNBOUNDED_FILES: u64 = 1 << 32;
+
+/// No inode number is used twice.
+const GENERATION: Generation = Generation(0);
+
+pub(crate) struct Calls {
+    mount: Arc<Mount>,
+    runtime: Handle,
+    /// The requests that wait for a lock, each with whether a signal has come.
+    waiting: Arc<Mutex<BTreeMap<u64, bool>>>,
+}
+
+fn owned(name: &OsStr) -> Bytes {
+    Bytes::copy_from_slice(name.as_bytes())
+}
+
+fn posix(mode: u32, owner: Owner) -> Posix {
+    Posix { mode, uid: Some(owner.uid), gid: Some(owner.gid), ..Posix::default() }
+}
+
+/// The core tells the kernel when pages are out of date. Appends pass them by, since the kernel does not know
+/// where the file ends.
+fn open_flags(flags: i32) -> FopenFlags {
+    let mut answer = FopenFlags::FOPEN_KEEP_CACHE;
+    answer.set(FopenFlags::FOPEN_DIRECT_IO, flags & libc::O_APPEND != 0);
+    answer
+}
+
+fn owned_lock(
+    handle: FileHandle,
+    owner: LockOwner,
+    range: Option<(u64, u64)>,
+    kind: i32,
+    pid: u32,
+) -> OwnedLock {
+    let (start, last) = range.unwrap_or((0, u64::MAX));
+    let lock = Lock { is_flock: range.is_none(), is_exclusive: kind == libc::F_WRLCK, start, last };
+    OwnedLock { lock, owner: owner.0, pid, handle: HandleId(handle.0) }
+}
+
+fn send_sized(reply: ReplyXattr, room: u32, bytes: &[u8]) {
+    match room as usize {
+        0 => reply.size(bytes.len() as u32),
+        room if room < bytes.len() => reply.error(Errno::ERANGE),
+        _ => reply.data(bytes),
+    }
+}
+
+/// Access control lists and capabilities would be stored and not heeded. The kernel asks for the latter before
+/// each write.
+fn is_stored_xattr(name: &OsStr) -> bool {
+    name != "security.capability"
+        && ["user.", "trusted.", "security."]
+            .iter()
+            .any(|it| name.as_bytes().starts_with(it.as_bytes()))
+}
+
+impl Calls {
+    pub(crate) fn new(mount: Arc<Mount>) -> Self {
+        Self { mount, runtime: Handle::current(), waiting: Arc::default() }
+    }
+
+    fn serve<R: Reply, F>(
+        &self,
+        request: &Request,
+        reply: R,
+        work: impl FnOnce(Arc<Mount>, Pending<R>) -> F,
+    ) where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        requests::start(&self.runtime, request.pid(), reply, |reply| {
+            work(self.mount.clone(), reply)
+        });
+    }
+
+    fn serve_empty<F>(
+        &self,
+        request: &Request,
+        reply: ReplyEmpty,
+        work: impl FnOnce(Arc<Mount>) -> F,
+    ) where
+        F: Future<Output = Result<(), Error>> + Send + 'static,
+    {
+        let work = work(self.mount.clone());
+        self.serve(request, reply, |_, reply| async move {
+            work.await.and_then(|()| reply.send(ReplyEmpty::ok))
+        });
+    }
+
+    fn serve_entry<F>(
+        &self,
+        request: &Request,
+        reply: ReplyEntry,
+        work: impl FnOnce(Arc<Mount>) -> F,
+    ) where
+        F: Future<Output = Result<Attr, Error>> + Send + 'static,
+    {
+        let work = work(self.mount.clone());
+        self.serve(request, reply, |mount, reply| async move {
+            let attr = work.await?;
+            let sent = reply.send(|it| it.entry(&attr.valid_for, &file_attr(&attr), GENERATION));
+            sent.inspect_err(|_| mount.forget(attr.stat.ino, 1))
+        });
+    }
+
+    fn make(
+        &self,
+        request: &Request,
+        at: (INodeNo, &OsStr),
+        posix: Posix,
+        content: Bytes,
+        reply: ReplyEntry,
+    ) {
+        let (parent, name) = (Ino(at.0.0), owned(at.1));
+        self.serve_entry(request, reply, |mount| async move {
+            mount.make(parent, &name, posix, content).await
+        });
+    }
+
+    fn set_lock(
+        &self,
+        request: &Request,
+        lock: OwnedLock,
+        kind: i32,
+        waits: bool,
+        reply: ReplyEmpty,
+    ) {
+        let (id, waiting) = (request.request_id().0, self.waiting.clone());
+        self.serve_empty(request, reply, |mount| async move {
+            if kind == libc::F_UNLCK {
+                return mount.unlock(lock).await;
+            }
+            waiting.lock().insert(id, false);
+            let is_interrupted = || waiting.lock()[&id];
+            let locked = mount.lock(lock, if waits { Some(&is_interrupted) } else { None }).await;
+            waiting.lock().remove(&id);
+            locked
+        });
+    }
+}
+
+impl Filesystem for Calls {
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        let needed = InitFlags::FUSE_POSIX_LOCKS
+            | InitFlags::FUSE_FLOCK_LOCKS
+            | InitFlags::FUSE_DO_READDIRPLUS;
+        let welcome = InitFlags::FUSE_PARALLEL_DIROPS
+            | InitFlags::FUSE_CACHE_SYMLINKS
+            | InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP;
+        let lacking = |flags| io::Error::other(format!("the kernel's FUSE lacks {flags:?}"));
+        config.add_capabilities(needed | welcome & config.capabilities()).map_err(lacking)?;
+        config.set_max_write(WRITE_BYTES_MAX).expect("it is within fuser's bounds");
+        config.set_max_background(BACKGROUND_MAX).expect("it is not zero");
+        Ok(())
+    }
+
+    fn interrupt(&self, _: &Request, id: RequestId) -> Result<(), Errno> {
+        self.waiting.lock().entry(id.0).and_modify(|it| *it = true);
+        Ok(())
+    }
+
+    fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        let name = owned(name);
+        self.serve_entry(request, reply, |mount| async move {
+            mount.look_up(Ino(parent.0), &name).await
+        });
+    }
+
+    fn forget(&self, _: &Request, ino: INodeNo, count: u64) {
+        self.mount.forget(Ino(ino.0), count);
+    }
+
+    fn getattr(&self, request: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+        self.serve(request, reply, |mount, reply| async move {
+            let attr = mount.attributes(Ino(ino.0)).await?;
+            reply.send(|it| it.attr(&attr.valid_for, &file_attr(&attr)))
+        });
+    }
+
+    fn setattr(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        permissions: Option<u32>,
+        uid: Option<u32>,
+        gid: Option<u32>,
+        size: Option<u64>,
+        atime: Option<TimeOrNow>,
+        mtime: Option<TimeOrNow>,
+        _: Option<SystemTime>,
+        _: Option<FileHandle>,
+        _: Option<SystemTime>,
+        _: Option<SystemTime>,
+        _: Option<SystemTime>,
+        _: Option<BsdFileFlags>,
+        _: bool,
+        reply: ReplyAttr,
+    ) {
+        let now = SystemTime::now();
+        let time = |time| nanos(if let TimeOrNow::SpecificTime(time) = time { time } else { now });
+        let update = Update {
+            permissions,
+            uid,
+            gid,
+            atime: atime.map(time),
+            mtime: mtime.map(time),
+            ctime: None,
+        };
+        self.serve(request, reply, |mount, reply| async move {
+            let attr = mount.set_attributes(Ino(ino.0), update, size).await?;
+            reply.send(|it| it.attr(&attr.valid_for, &file_attr(&attr)))
+        });
+    }
+
+    fn readlink(&self, request: &Request, ino: INodeNo, reply: ReplyData) {
+        self.serve(request, reply, |mount, reply| async move {
+            let target = mount.read_link(Ino(ino.0)).await?;
+            reply.send(|it| it.data(&target))
+        });
+    }
+
+    fn mknod(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        rdev: u32,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
+        self.make(
+            request,
+            (parent, name),
+            Posix { rdev, ..posix(mode, owner) },
+            Bytes::new(),
+            reply,
+        );
+    }
+
+    fn mkdir(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        permissions: u32,
+        _: u32,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
+        self.make(
+            request,
+            (parent, name),
+            posix(mode::DIRECTORY | permissions, owner),
+            Bytes::new(),
+            reply,
+        );
+    }
+
+    fn symlink(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
+        self.make(
+            request,
+            (parent, name),
+            posix(mode::SYMLINK | 0o777, owner),
+            owned(target.as_os_str()),
+            reply,
+        );
+    }
+
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let name = owned(name);
+        self.serve_empty(request, reply, |mount| async move {
+            mount.remove(Ino(parent.0), &name, false).await
+        });
+    }
+
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let name = owned(name);
+        self.serve_empty(request, reply, |mount| async move {
+            mount.remove(Ino(parent.0), &name, true).await
+        });
+    }
+
+    fn rename(
+        &self,
+        request: &Request,
+        source: INodeNo,
+        from: &OsStr,
+        target: INodeNo,
+        to: &OsStr,
+        flags: RenameFlags,
+        _: Option<Owner>,
+        reply: ReplyEmpty,
+    ) {
+        if !RenameFlags::RENAME_NOREPLACE.contains(flags) {
+            return reply.error(Errno::EINVAL);
+        }
+        let (from, to) = (owned(from), owned(to));
+        self.serve_empty(request, reply, |mount| async move {
+            mount.rename((Ino(source.0), &from), (Ino(target.0), &to), flags.is_empty()).await
+        });
+    }
+
+    fn link(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        parent: INodeNo,
+        name: &OsStr,
+        reply: ReplyEntry,
+    ) {
+        let name = owned(name);
+        self.serve_entry(request, reply, |mount| async move {
+            mount.link(Ino(ino.0), Ino(parent.0), &name).await
+        });
+    }
+
+    fn open(&self, request: &Request, ino: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
+        self.serve(request, reply, |mount, reply| async move {
+            let handle =
+                mount.open(Ino(ino.0), flags.0 & libc::O_ACCMODE != libc::O_RDONLY).await?;
+            if reply.send(|it| it.opened(FileHandle(handle.0), open_flags(flags.0))).is_err() {
+                mount.release(handle).await?;
+            }
+            Ok(())
+        });
+    }
+
+    fn create(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        flags: i32,
+        _: bool,
+        owner: Owner,
+        reply: ReplyCreate,
+    ) {
+        let name = owned(name);
+        self.serve(request, reply, |mount, reply| async move {
+            let (attr, handle) = match mount.create(Ino(parent.0), &name, posix(mode, owner)).await
+            {
+                // Another machine was faster. The kernel looks again, and checks the mode of what it finds.
+                Err(Error::Refused(Refusal::Exists)) if flags & libc::O_EXCL == 0 => {
+                    return Err(Refusal::Stale.into());
+                }
+                created => created?,
+            };
+            let (valid_for, file) = (attr.valid_for, FileHandle(handle.0));
+            if reply
+                .send(|it| {
+                    it.created(&valid_for, &file_attr(&attr), GENERATION, file, open_flags(flags))
+                })
+                .is_err()
+            {
+                mount.forget(attr.stat.ino, 1);
+                mount.release(handle).await?;
+            }
+            Ok(())
+        });
+    }
+
+    fn read(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        size: u32,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyData,
+    ) {
+        self.serve(request, reply, |mount, reply| async move {
+            let bytes = mount.read(HandleId(handle.0), offset, size).await?;
+            reply.send(|it| it.data(&bytes))
+        });
+    }
+
+    fn write(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        data: &[u8],
+        origin: WriteFlags,
+        flags: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyWrite,
+    ) {
+        let appends =
+            flags.0 & libc::O_APPEND != 0 && !origin.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let (handle, bytes, length) =
+            (HandleId(handle.0), Bytes::copy_from_slice(data), data.len() as u32);
+        self.serve(request, reply, |mount, reply| async move {
+            mount.write(handle, (!appends).then_some(offset), bytes).await?;
+            // The kernel sends no `fsync` behind a write that has passed its pages by.
+            if flags.0 & libc::O_DSYNC != 0 {
+                mount.sync(handle).await?;
+            }
+            reply.send(|it| it.written(length))
+        });
+    }
+
+    fn fallocate(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        length: u64,
+        mode: i32,
+        reply: ReplyEmpty,
+    ) {
+        let is_hole = mode == libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
+        if mode != 0 && !is_hole {
+            return reply.error(Errno::EOPNOTSUPP);
+        }
+        let range = offset..offset.saturating_add(length);
+        self.serve_empty(request, reply, |mount| async move {
+            mount.allocate(HandleId(handle.0), range, is_hole).await
+        });
+    }
+
+    fn flush(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        reply: ReplyEmpty,
+    ) {
+        self.serve_empty(request, reply, |mount| async move {
+            mount.flush(HandleId(handle.0), owner.0).await
+        });
+    }
+
+    fn release(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.serve_empty(
+            request,
+            reply,
+            |mount| async move { mount.release(HandleId(handle.0)).await },
+        );
+    }
+
+    fn fsync(&self, request: &Request, _: INodeNo, handle: FileHandle, _: bool, reply: ReplyEmpty) {
+        self.serve_empty(
+            request,
+            reply,
+            |mount| async move { mount.sync(HandleId(handle.0)).await },
+        );
+    }
+
+    fn opendir(&self, request: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        self.serve(request, reply, |mount, reply| async move {
+            let handle = mount.open_directory(Ino(ino.0))?;
+            reply.send(|it| it.opened(FileHandle(handle.0), FopenFlags::empty()))
+        });
+    }
+
+    fn readdirplus(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        position: u64,
+        reply: ReplyDirectoryPlus,
+    ) {
+        self.serve(request, reply, |mount, reply| async move {
+            let take = |name: &[u8], attr: Attr, next| {
+                let (name, file) = (OsStr::from_bytes(name), file_attr(&attr));
+                let is_full = reply
+                    .with(|it| it.add(file.ino, next, name, &attr.valid_for, &file, GENERATION));
+                is_full == Some(false)
+            };
+            mount.read_directory(HandleId(handle.0), position, take).await?;
+            reply.send(ReplyDirectoryPlus::ok)
+        });
+    }
+
+    fn releasedir(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        _: OpenFlags,
+        reply: ReplyEmpty,
+    ) {
+        self.mount.close_directory(HandleId(handle.0));
+        reply.ok();
+    }
+
+    /// Names are durable as soon as they change.
+    fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        reply.ok();
+    }
+
+    fn statfs(&self, request: &Request, _: INodeNo, reply: ReplyStatfs) {
+        self.serve(request, reply, |mount, reply| async move {
+            let (used, quota) = mount.space().await?;
+            let bytes = quota.bytes.unwrap_or(used.bytes + UNBOUNDED_BYTES);
+            let files = quota.files.unwrap_or(used.files + UNBOUNDED_FILES);
+            let (free, free_files) =
+                (bytes.saturating_sub(used.bytes) / BLOCK_BYTES, files.saturating_sub(used.files));
+            let (block, name) = (BLOCK_BYTES as u32, NAME_BYTES_MAX as u32);
+            reply.send(|it| {
+                it.statfs(bytes / BLOCK_BYTES, free, free, files, free_files, block, name, block)
+            })
+        });
+    }
+
+    fn setxattr(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+        _: u32,
+        reply: ReplyEmpty,
+    ) {
+        if !is_stored_xattr(name) {
+            return reply.error(Errno::EOPNOTSUPP);
+        }
+        let (name, value) = (owned(name), Some(Bytes::copy_from_slice(value)));
+        let exists = (flags != 0).then_some(flags == libc::XATTR_REPLACE);
+        self.serve_empty(request, reply, |mount| async move {
+            mount.set_xattr(Ino(ino.0), name, value, exists).await
+        });
+    }
+
+    fn removexattr(&self, request: &Request, ino: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        if !is_stored_xattr(name) {
+            return reply.error(Errno::EOPNOTSUPP);
+        }
+        let name = owned(name);
+        self.serve_empty(request, reply, |mount| async move {
+            mount.set_xattr(Ino(ino.0), name, None, Some(true)).await
+        });
+    }
+
+    fn getxattr(
+        &self,
+        request: &Request,
+        ino: INodeNo,
+        name: &OsStr,
+        room: u32,
+        reply: ReplyXattr,
+    ) {
+        if !is_stored_xattr(name) {
+            return reply.error(Errno::EOPNOTSUPP);
+        }
+        let name = owned(name);
+        self.serve(request, reply, |mount, reply| async move {
+            let all = mount.xattrs(Ino(ino.0)).await?;
+            let (_, value) = all.iter().find(|it| it.0 == name).ok_or(Refusal::NoXattr)?;
+            reply.send(|it| send_sized(it, room, value))
+        });
+    }
+
+    fn listxattr(&self, request: &Request, ino: INodeNo, room: u32, reply: ReplyXattr) {
+        self.serve(request, reply, |mount, reply| async move {
+            let all = mount.xattrs(Ino(ino.0)).await?;
+            let names =
+                Vec::from_iter(all.into_iter().flat_map(|(name, _)| name.into_iter().chain([0])));
+            reply.send(|it| send_sized(it, room, &names))
+        });
+    }
+
+    fn getlk(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        start: u64,
+        last: u64,
+        kind: i32,
+        pid: u32,
+        reply: ReplyLock,
+    ) {
+        self.serve(request, reply, |mount, reply| async move {
+            let Some((lock, pid)) =
+                mount.test_lock(owned_lock(handle, owner, Some((start, last)), kind, pid)).await?
+            else {
+                return reply.send(|it| it.locked(start, last, libc::F_UNLCK, 0));
+            };
+            let kind = if lock.is_exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
+            reply.send(|it| it.locked(lock.start, lock.last, kind, pid))
+        });
+    }
+
+    fn setlk(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        start: u64,
+        last: u64,
+        kind: i32,
+        pid: u32,
+        waits: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.set_lock(
+            request,
+            owned_lock(handle, owner, Some((start, last)), kind, pid),
+            kind,
+            waits,
+            reply,
+        );
+    }
+
+    fn flock(
+        &self,
+        request: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        owner: LockOwner,
+        kind: i32,
+        pid: u32,
+        waits: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.set_lock(request, owned_lock(handle, owner, None, kind, pid), kind, waits, reply);
+    }
+}

@@ -1,0 +1,113 @@
+//! Between the core's values and the kernel's.
+
+use std::sync::LazyLock;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use fuser::{Errno, FileAttr, FileType, INodeNo};
+use onefold_files::ErrorKind;
+use onefold_files::mount::{Nanos, Refusal, SECOND, Stat, mode};
+use onefold_mount_core::{Attr, Error};
+
+/// What programs size their buffers by.
+const IO_BYTES: u32 = 128 << 10;
+
+/// The owner of what S3 has written.
+static MOUNTER: LazyLock<(u32, u32)> =
+    LazyLock::new(|| (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw()));
+
+pub(crate) fn nanos(time: SystemTime) -> Nanos {
+    time.duration_since(UNIX_EPOCH)
+        .map_or_else(|before| -(before.duration().as_nanos() as Nanos), |it| it.as_nanos() as Nanos)
+}
+
+fn time(nanos: Nanos) -> SystemTime {
+    let span = Duration::new(
+        (nanos / SECOND).unsigned_abs() as u64,
+        (nanos % SECOND).unsigned_abs() as u32,
+    );
+    if nanos < 0 { UNIX_EPOCH.checked_sub(span) } else { UNIX_EPOCH.checked_add(span) }
+        .unwrap_or(UNIX_EPOCH)
+}
+
+pub(crate) fn file_attr(attr: &Attr) -> FileAttr {
+    let Stat { ino, posix, size, links, .. } = attr.stat;
+    FileAttr {
+        ino: INodeNo(ino.0),
+        size,
+        blocks: size.div_ceil(512),
+        atime: time(posix.atime),
+        mtime: time(posix.mtime),
+        ctime: time(posix.ctime),
+        crtime: UNIX_EPOCH,
+        kind: match posix.mode & mode::KIND {
+            libc::S_IFDIR => FileType::Directory,
+            libc::S_IFLNK => FileType::Symlink,
+            libc::S_IFIFO => FileType::NamedPipe,
+            libc::S_IFSOCK => FileType::Socket,
+            libc::S_IFCHR => FileType::CharDevice,
+            libc::S_IFBLK => FileType::BlockDevice,
+            _ => FileType::RegularFile,
+        },
+        perm: (posix.mode & mode::PERMISSIONS) as u16,
+        nlink: links,
+        uid: posix.uid.unwrap_or(MOUNTER.0),
+        gid: posix.gid.unwrap_or(MOUNTER.1),
+        rdev: posix.rdev,
+        blksize: IO_BYTES,
+        flags: 0,
+    }
+}
+
+/// For people, where the error number does not say it all.
+pub(crate) fn reason(error: &Error) -> String {
+    match error {
+        Error::Files(error) => error.to_string(),
+        Error::Denied(reason) => reason.clone(),
+        Error::Unanswered => {
+            "the cluster has not answered in time; see `onefold status`".to_owned()
+        }
+        other => std::io::Error::from_raw_os_error(errno(other).code()).to_string(),
+    }
+}
+
+pub(crate) fn errno(error: &Error) -> Errno {
+    Errno::from_i32(match error {
+        Error::Refused(refusal) => match refusal {
+            Refusal::Stale => libc::ESTALE,
+            Refusal::NotFound => libc::ENOENT,
+            Refusal::Exists => libc::EEXIST,
+            Refusal::NotDirectory => libc::ENOTDIR,
+            Refusal::IsDirectory => libc::EISDIR,
+            Refusal::NotEmpty => libc::ENOTEMPTY,
+            Refusal::Invalid => libc::EINVAL,
+            Refusal::NotPermitted => libc::EPERM,
+            Refusal::NameTooLong => libc::ENAMETOOLONG,
+            Refusal::TooManyLinks => libc::EMLINK,
+            Refusal::NotRenamable => libc::EXDEV,
+            Refusal::NoXattr => libc::ENODATA,
+            Refusal::RecordFull => libc::ENOSPC,
+            Refusal::TooManyLocks => libc::ENOLCK,
+            Refusal::MustEncrypt
+            | Refusal::Changed
+            | Refusal::LeaseEnded
+            | Refusal::Evicted
+            | Refusal::BytesLost => libc::EIO,
+        },
+        Error::Files(error) if error.is_closed() => libc::EROFS,
+        Error::Files(error) => match error.kind() {
+            ErrorKind::QuotaExceeded => libc::EDQUOT,
+            ErrorKind::NoSpace => libc::ENOSPC,
+            ErrorKind::NoSuchBucket => libc::ESTALE,
+            ErrorKind::TooLarge => libc::EFBIG,
+            _ => libc::EIO,
+        },
+        Error::Denied(_) => libc::EACCES,
+        Error::Unanswered => libc::EIO,
+        // The kernel then walks the path again, and says `ENOENT` if nothing else is there.
+        Error::Removed => libc::ESTALE,
+        Error::WouldBlock => libc::EAGAIN,
+        Error::Interrupted => libc::EINTR,
+        Error::TooLarge => libc::EFBIG,
+        Error::BadHandle => libc::EBADF,
+    })
+}

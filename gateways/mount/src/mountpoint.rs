@@ -1,0 +1,97 @@
+//! The directory that is mounted on.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use rustix::io::Errno;
+use rustix::mount::UnmountFlags;
+
+use crate::MountFailure;
+
+/// The mount table shows `fuse.onefold`.
+pub(crate) const SUBTYPE: &str = "onefold";
+
+/// Characters of `HOST:DIRECTORY` that the cluster keeps.
+const DESCRIPTION_CHARS_MAX: usize = 100;
+
+const DEVICE: &str = "/dev/fuse";
+
+/// The real path of a directory, freed of a mount whose process has died.
+pub(crate) fn prepare(given: &Path) -> Result<PathBuf, MountFailure> {
+    let unusable = |error| {
+        MountFailure(format!("cannot mount on {given:?}: {error}; give a directory that exists"))
+    };
+    // A slash at the end would have the dead mount asked whether it is a directory.
+    let directory = PathBuf::from_iter(given.components()).canonicalize().map_err(unusable)?;
+    if is_ours(&std::fs::read_to_string("/proc/self/mounts").unwrap_or_default(), &directory) {
+        if !matches!(rustix::fs::statfs(&directory), Err(Errno::NOTCONN | Errno::CONNABORTED)) {
+            return Err(MountFailure(format!("{given:?} is mounted already; unmount it first")));
+        }
+        detach(&directory).map_err(|error| explain(&directory, &error))?;
+    }
+    directory.read_dir().map_err(unusable)?;
+    Ok(directory)
+}
+
+/// Whether the uppermost mount on a directory is of this program.
+fn is_ours(table: &str, directory: &Path) -> bool {
+    let escape = |it| {
+        if matches!(it, ' ' | '\t' | '\n' | '\\') {
+            format!("\\{:03o}", u32::from(it))
+        } else {
+            String::from(it)
+        }
+    };
+    let path: String = directory.to_string_lossy().chars().map(escape).collect();
+    let kind = table
+        .lines()
+        .rfind(|line| line.split(' ').nth(1) == Some(&path))
+        .and_then(|line| line.split(' ').nth(2));
+    kind.and_then(|it| it.strip_prefix("fuse.")) == Some(SUBTYPE)
+}
+
+/// Unmounts, although programs may still have files open.
+pub(crate) fn detach(directory: &Path) -> io::Result<()> {
+    match rustix::mount::unmount(directory, UnmountFlags::DETACH) {
+        Err(Errno::PERM) => {}
+        outcome => return Ok(outcome?),
+    }
+    let output = Command::new("fusermount3").arg("-uz").arg(directory).output()?;
+    output
+        .status
+        .success()
+        .then_some(())
+        .ok_or_else(|| io::Error::other(String::from_utf8_lossy(&output.stderr)))
+}
+
+pub(crate) fn describe(directory: &Path) -> String {
+    let text =
+        format!("{}:{}", rustix::system::uname().nodename().to_string_lossy(), directory.display());
+    text.chars().take(DESCRIPTION_CHARS_MAX).collect()
+}
+
+pub(crate) fn explain(directory: &Path, error: &io::Error) -> MountFailure {
+    let remedy = if !Path::new(DEVICE).exists() {
+        "this machine has no FUSE: install the package fuse3 and run `modprobe fuse`; a container needs `--device /dev/fuse --cap-add SYS_ADMIN`"
+    } else if error.kind() == io::ErrorKind::NotFound {
+        "without root it takes fusermount3: install the package fuse3"
+    } else {
+        "it takes root, or the package fuse3, access to /dev/fuse and a directory of one's own"
+    };
+    MountFailure(format!("cannot mount on {directory:?}: {}; {remedy}", error.to_string().trim()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_uppermost_mount_counts_and_only_if_it_is_ours() {
+        let table = "/b /a\\040b fuse.onefold rw 0 0\n/b /c fuse.onefold rw 0 0\nhost: /c fuse.sshfs rw 0 0\n";
+        assert_eq!(
+            ["/a b", "/c", "/a"].map(|it| is_ours(table, Path::new(it))),
+            [true, false, false]
+        );
+    }
+}

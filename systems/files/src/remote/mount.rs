@@ -1,0 +1,255 @@
+//! The calls of a mount: each is repeated, at one node after the other, until it is answered or its time is up.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use onefold_transport::{Attempts, CallError, Class, Method, RemoteCode};
+use onefold_types::Timestamp;
+use tokio::time::{sleep, timeout};
+
+use super::client::{RemoteFiles, SMALL, files_error};
+use super::failover::is_transient;
+use super::methods::{AskMount, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount};
+use super::reader::{OpenFile, RemoteSource};
+use super::vouchers::Wallet;
+use crate::api::mount::{
+    MountCommand, MountId, MountInfo, Nanos, Operation, Outcome, Question, Refusal, Token,
+};
+use crate::api::{Attributes, FileInfo, FileReader, FilesError};
+use crate::content::{Content, Extent, class, extents_in};
+use crate::encryption::{FileKey, needs_customer_key};
+use crate::sessions::Once;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// How often an edit is sent whose bytes a chunk has lost. The node stores those that come with it anew.
+const SENDS_MAX: usize = 3;
+
+/// Why a call of a mount has no answer.
+#[derive(Clone, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum MountError {
+    /// The cluster has refused it.
+    #[error(transparent)]
+    Files(FilesError),
+    /// The login lacks a right.
+    #[error("{0}")]
+    Denied(String),
+    /// Its time is up. A change may still be carried out.
+    #[error("the cluster has not answered for {0:?}; see `onefold status`")]
+    Unanswered(Duration),
+}
+
+/// One bucket as a mount reaches it. Internal to Onefold.
+pub struct MountClient {
+    files: RemoteFiles,
+    bucket: String,
+    timeout: Duration,
+}
+
+/// Bytes in the cluster, which stay there until this is dropped.
+pub struct StoredBytes {
+    reader: FileReader,
+    content: Arc<Content>,
+    wallet: Arc<Wallet>,
+    timeout: Duration,
+}
+
+type Answer = Result<(Outcome, Option<StoredBytes>), MountError>;
+
+/// Repeats an attempt while it fails for now.
+async fn persist<T, F: Future<Output = Result<T, MountError>>>(
+    time: Duration,
+    attempt: impl Fn() -> F,
+) -> Result<T, MountError> {
+    let attempts = async {
+        loop {
+            match attempt().await {
+                Err(MountError::Files(error)) if is_transient(&error) => {
+                    tracing::debug!(%error, "a mount tries again")
+                }
+                answer => return answer,
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    };
+    timeout(time, attempts).await.unwrap_or(Err(MountError::Unanswered(time)))
+}
+
+impl From<CallError> for MountError {
+    fn from(error: CallError) -> Self {
+        match error.remote_code() {
+            Some(RemoteCode::Denied) => Self::Denied(error.to_string()),
+            Some(RemoteCode::Unsupported) => {
+                let reason = "the nodes run a release without mounts; upgrade them".to_owned();
+                Self::Files(FilesError::Invalid { reason })
+            }
+            Some(RemoteCode::Invalid) => Self::Files(files_error(&error)),
+            _ => Self::Files(FilesError::Unknown { reason: error.to_string() }),
+        }
+    }
+}
+
+impl StoredBytes {
+    /// The plain bytes of a range.
+    ///
+    /// # Errors
+    /// When they cannot be read in time, or their chunk is gone.
+    pub async fn read(&self, range: Range<u64>) -> Result<Bytes, MountError> {
+        if needs_customer_key(&self.reader.info().attributes) {
+            return Err(MountError::Denied(
+                "the file is encrypted with a client's key; read it through S3".to_owned(),
+            ));
+        }
+        persist(self.timeout, async || {
+            self.reader.read_bytes(range.clone()).await.map_err(MountError::Files)
+        })
+        .await
+    }
+
+    /// Where a range of what a mount has stored lies.
+    pub fn extents(&self, range: Range<u64>) -> Vec<Extent> {
+        extents_in(&self.content, range)
+    }
+}
+
+impl MountClient {
+    /// A call fails after `timeout`.
+    pub fn new(files: RemoteFiles, bucket: String, timeout: Duration) -> Self {
+        Self { files, bucket, timeout }
+    }
+
+    async fn call<M: Method<Response = Result<MountAnswer, FilesError>>>(
+        &self,
+        request: &M::Request,
+        body: Bytes,
+        class: Class,
+    ) -> Result<(MountAnswer, Bytes), MountError> {
+        let attempt = || async {
+            let nodes = self.files.failover.nodes();
+            let reply = nodes.call::<M>(request, body.clone(), Attempts { class, ..SMALL }).await?;
+            match &reply.response {
+                Ok(answer) => nodes.prefer_leader(reply.place, answer.is_leader),
+                // It may be cut off from the others.
+                Err(error) if is_transient(error) => {
+                    self.files.failover.demote(&nodes.addresses()[reply.place])
+                }
+                Err(_) => {}
+            }
+            Ok((reply.response.map_err(MountError::Files)?, reply.body))
+        };
+        persist(self.timeout, attempt).await
+    }
+
+    fn stored(&self, content: Content, vouchers: &[u8], attributes: Attributes) -> StoredBytes {
+        let info = FileInfo {
+            size: content.size(),
+            etag: String::new(),
+            modified: Timestamp::ZERO,
+            attributes,
+        };
+        let wallet = Wallet::new(&content, vouchers);
+        let file = OpenFile::new(self.files.clone(), content, wallet);
+        let (content, wallet) = (file.content.clone(), file.wallet.clone());
+        let reader = FileReader::new(info, Arc::new(RemoteSource::unnamed(file)));
+        StoredBytes { reader, content, wallet, timeout: self.timeout }
+    }
+
+    /// A linearizable read. The content of a file that it opens is moved into the second of the results.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`, and those of any call.
+    pub async fn ask(&self, question: Question) -> Answer {
+        let (mut answer, vouchers) = self
+            .call::<AskMount>(&(self.bucket.clone(), question), Bytes::new(), Class::Call)
+            .await?;
+        let Outcome::Opened { info, content, .. } = &mut answer.outcome else {
+            return Ok((answer.outcome, None));
+        };
+        let stored = self.stored(std::mem::take(content), &vouchers, info.attributes.clone());
+        Ok((answer.outcome, Some(stored)))
+    }
+
+    /// Carries out an operation at most once, whose extents are those of `sources`. Also answers the bytes of its
+    /// pieces that the node has stored.
+    ///
+    /// # Errors
+    /// `QuotaExceeded`, `NoSpace`, and those of any call.
+    pub async fn change(
+        &self,
+        (token, now): (Token, Nanos),
+        operation: Operation,
+        sources: Vec<&StoredBytes>,
+    ) -> Answer {
+        let extents =
+            Vec::from_iter(operation.pieces().iter().flat_map(|it| it.extents.iter().copied()));
+        let vouchers = Wallet::joined(sources.iter().map(|it| &*it.wallet)).show(&extents);
+        let class = class(operation.pieces().iter().map(|it| it.bytes.len()).sum());
+        let command = MountCommand { bucket: self.bucket.clone(), token, now, operation };
+        let lost = Outcome::Refused(Refusal::BytesLost);
+        for _ in 0..SENDS_MAX {
+            let turn = self.files.sessions.turn();
+            let (answer, vouchers) = self
+                .call::<ChangeMount>(&(command.clone(), Once::from(&turn)), vouchers.clone(), class)
+                .await?;
+            if answer.outcome != lost {
+                let stored = Some(answer.stored).filter(|it| !it.extents.is_empty());
+                return Ok((
+                    answer.outcome,
+                    stored.map(|it| self.stored(it, &vouchers, Attributes::default())),
+                ));
+            }
+        }
+        Ok((lost, None))
+    }
+
+    /// Stores bytes for the file of a key. If they are secret, then under a key that only the result has.
+    ///
+    /// # Errors
+    /// `NoSpace`, and those of any call.
+    pub async fn store(
+        &self,
+        key: String,
+        mut bytes: Bytes,
+        is_secret: bool,
+    ) -> Result<StoredBytes, MountError> {
+        let (mut attributes, class) = (Attributes::default(), class(bytes.len()));
+        if is_secret {
+            let mut encrypted = Vec::from(bytes);
+            FileKey::create(&mut attributes, None).cipher().encrypt(0, &mut encrypted);
+            bytes = encrypted.into();
+        }
+        let (answer, vouchers) =
+            self.call::<StoreForMount>(&(self.bucket.clone(), key), bytes, class).await?;
+        Ok(self.stored(answer.stored, &vouchers, attributes))
+    }
+}
+
+impl RemoteFiles {
+    /// The mounts of all machines.
+    ///
+    /// # Errors
+    /// When the namespace does not answer.
+    pub async fn mounts(&self) -> Result<Vec<MountInfo>, MountError> {
+        let attempts = Attempts { is_final: |it| it.code == RemoteCode::Unsupported, ..SMALL };
+        self.leader
+            .call::<ListMounts>(&(), Bytes::new(), attempts)
+            .await?
+            .response
+            .map_err(MountError::Files)
+    }
+
+    /// Ends the lease of a mount for good, and frees its locks.
+    ///
+    /// # Errors
+    /// When there is no such mount, or the namespace does not answer.
+    pub async fn evict_mount(&self, bucket: String, mount: MountId) -> Result<(), MountError> {
+        self.leader
+            .call::<EvictMount>(&(bucket, mount), Bytes::new(), SMALL)
+            .await?
+            .response
+            .map_err(MountError::Files)
+    }
+}

@@ -1,0 +1,36 @@
+# shellcheck shell=bash
+# Run by crates/cli/tests/cluster/mount.rs, as the administrator of an encrypted cluster.
+denied() {
+  if "$@" 2>said; then return 1; fi
+  grep -q 'Permission denied' said
+}
+onefold fs mkdir /data
+onefold user add ann --role member | onefold --login ann login
+mkdir at
+head -c 9000000 /dev/urandom >noise
+trap 'umount -l at' EXIT
+fails onefold --login ann fs mount --background /data at
+
+onefold user grant ann read:bucket/data write:bucket/data
+onefold --login ann fs mount --background /data at
+onefold fs mounts | grep -w ann
+cp noise at/f
+mkdir at/d
+mv at/f at/d
+mv at/d at/e
+dd if=at/e/f iflag=direct bs=1M | cmp - noise
+
+exec 3<>at/e/f
+onefold user revoke ann write:bucket/data
+denied dd if=/dev/zero count=1 conv=fsync >&3
+exec 3>&-
+denied touch at/new
+denied chmod 777 at/e/f
+denied ln at/e/f at/g
+denied mv at/e at/d
+denied rm at/e/f
+flock at/e/f cmp at/e/f noise
+
+onefold user revoke ann read:bucket/data
+denied cat at/e/f
+denied ls at

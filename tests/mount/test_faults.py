@@ -1,0 +1,135 @@
+"""Nodes and mounts that die or hang."""
+
+import fcntl
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from calls import same_trees, tree
+from rig import BASE_PORT, FILES_GROUP, PATIENCE_S, PROGRAM, Rig, outcome, run, until
+
+# Counts in one row and adds another, until the file `stop` is there; then says how often.
+LEDGER = """
+import os, sqlite3, sys, time
+database, count = sqlite3.connect(sys.argv[1], timeout=300, isolation_level=None), 0
+while count < 20 or not os.path.exists(sys.argv[2]):
+    database.executescript('''begin immediate; update total set n = n + 1;
+        insert into rows select n, randomblob(900) from total; commit''')
+    count += 1
+    time.sleep(0.05)
+print(count)
+"""
+
+
+class Faults(Rig):
+    def test_dying_leaders_are_a_pause(self):
+        tables = "create table total as select 0 n; create table rows(n primary key, filler)"
+        run("sqlite3", self.a / "db", tables)
+        stop, groups = self.folder / "stop", [self.group()["group"], FILES_GROUP]
+        (self.a / "calls").mkdir()
+        with tempfile.TemporaryDirectory() as local, ThreadPoolExecutor() as pool:
+            writers = [
+                pool.submit(run, sys.executable, "-c", LEDGER, it / "db", stop)
+                for it in (self.a, self.b)
+            ]
+            # In a process of its own: children of this one would share its open files and their locks.
+            calls = pool.submit(
+                run,
+                sys.executable,
+                Path(__file__).with_name("calls.py"),
+                local,
+                self.a / "calls",
+                "4",
+                "3000",
+            )
+            try:
+                for group in groups * 2:
+                    leader = self.leader(group)
+                    self.node("kill", leader)
+                    time.sleep(3)
+                    self.node("start", leader)
+                    time.sleep(2)
+            finally:
+                stop.touch()
+            calls.result()
+            same_trees(local, self.b / "calls", "in the end")
+        count = sum(int(it.result()) for it in writers)
+        found = run(
+            "sqlite3", self.b / "db", "pragma integrity_check; select count(*), max(n) from rows"
+        )
+        self.assertEqual(found.decode(), f"ok\n{count}|{count}\n")
+
+    def test_a_killed_mount_loses_its_locks_and_is_mounted_again(self):
+        at = self.mount("--lease-seconds=2")
+        file = self.open(at / "f")
+        fcntl.flock(file, fcntl.LOCK_EX)
+        os.write(file, b"synced")
+        os.fsync(file)
+        self.processes[at].kill()
+        self.processes[at].wait()
+        file = self.open(self.mount(at=at) / "f")
+        fcntl.flock(file, fcntl.LOCK_EX)
+        self.assertEqual(os.read(file, 9), b"synced")
+
+    def test_a_mount_that_is_stopped_commits_what_is_open(self):
+        os.write(self.open(self.a / "f"), b"written")
+        self.processes[self.a].terminate()
+        self.assertEqual(self.processes[self.a].wait(), 0)
+        self.assertEqual((os.listdir(self.a), self.s3("GET", "f")), ([], b"written"))
+
+    def test_a_mount_that_wakes_after_its_lease_writes_nothing(self):
+        at = self.mount("--lease-seconds=2")
+        late, file = self.open(at / "f"), self.open(self.a / "f")
+        fcntl.flock(late, fcntl.LOCK_EX)
+        with self.frozen(self.processes[at].pid):
+            fcntl.flock(file, fcntl.LOCK_EX)
+            os.write(file, b"next")
+            os.fsync(file)
+        self.assertIn("EIO", [outcome(os.write, late, b"late"), outcome(os.fsync, late)])
+        self.assertEqual(outcome(os.unlink, at / "f"), "EIO")
+        fcntl.flock(late, fcntl.LOCK_UN)
+        (at / "g").write_bytes((at / "f").read_bytes())
+        self.assertEqual(self.s3("GET", "g"), b"next")
+
+    def test_an_evicted_mount_stays_out(self):
+        fcntl.flock(self.open(self.a / "f"), fcntl.LOCK_EX)
+        (mount,) = (it for it in self.json("status")["mounts"] if it["at"].endswith(str(self.a)))
+        self.fs("mounts", "--evict", mount["mount"])
+        fcntl.flock(self.open(self.b / "f"), fcntl.LOCK_EX | fcntl.LOCK_NB)
+        self.assertEqual(
+            [outcome(os.mkdir, self.a / "d"), outcome(os.listdir, self.a)], ["EIO"] * 2
+        )
+
+    def test_a_lost_cluster_gives_errors_and_holds_no_process(self):
+        hasty, patient = self.mount("--timeout-seconds=2"), self.mount("--timeout-seconds=3000")
+        script = "exec 3>f; echo dirty >&3; echo; read line; echo more >&3; : <other"
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+        with subprocess.Popen(["sh", "-c", script], cwd=patient, **pipes) as waiter:
+            waiter.stdout.readline()
+            with self.frozen(*(node["pid"] for node in self.nodes())):
+                waiter.stdin.close()
+                self.assertEqual(outcome(os.mkdir, hasty / "d"), "EIO")
+                waiter.terminate()
+                self.assertEqual(waiter.wait(PATIENCE_S), -signal.SIGTERM)
+        until(lambda: outcome((hasty / "again").write_text, "text") == 4)
+
+
+class SecondSite(Rig):
+    def test_a_standby_has_attributes_and_links(self):
+        self.start(self.folder / "standby", BASE_PORT + 50, 1)
+        there = f"--endpoint=127.0.0.1:{BASE_PORT + 50}"
+        run(PROGRAM, "standby", "follow", there, "--from", self.nodes()[0]["peer"])
+        until(lambda: self.bucket[1:].encode() in self.fs("ls", there))
+        copy = self.mount(there, "--read-only")
+        for change in ["mkdir d; echo one >d/f; ln d/f g", "chmod 600 g", "mv d e; echo two >g"]:
+            run("sh", "-ec", change, cwd=self.a)
+            until(lambda: outcome(tree, copy) == tree(self.a))
+        run(PROGRAM, "standby", "switch", there)
+        self.assertEqual(outcome(os.mkdir, self.a / "late"), "EROFS")
+        (self.mount(there) / "g").write_text("three")
+        self.assertEqual(self.fs("cat", there, self.bucket + "/e/f"), b"three")

@@ -1,0 +1,224 @@
+"""Two mounts, S3 and `onefold fs` on the same files."""
+
+import fcntl
+import hashlib
+import os
+import random
+import signal
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+
+from calls import NOISE, compare, same_trees, tree
+from rig import PROGRAM, Rig, outcome, run, until
+
+AT_ONCE = fcntl.LOCK_EX | fcntl.LOCK_NB
+VERSIONS = b"<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+ENCRYPTION = b"""<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>
+<SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule>
+</ServerSideEncryptionConfiguration>"""
+
+
+def read(file):
+    os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+    return os.pread(file, len(NOISE), 0)
+
+
+class Sharing(Rig):
+    def play(self, seed, steps):
+        name = str(seed)
+        (self.a / name).mkdir()
+        with tempfile.TemporaryDirectory() as local:
+            compare(local, self.a / name, seed, steps)
+            same_trees(local, self.b / name, f"seed {seed}, on the other mount")
+
+    def test_calls_do_what_they_do_on_a_local_disk(self):
+        for seed in [0, 1, random.randrange(2, 1 << 32)]:
+            self.play(seed, 1500)
+
+    def test_what_is_closed_is_seen_at_once(self):
+        for size in [0, 10, 10, 5000, 9_000_000, 3]:
+            data = NOISE[random.randrange(1000) :][:size]
+            (self.a / "f").write_bytes(data)
+            self.assertTrue((self.b / "f").read_bytes() == data == self.s3("GET", "f"))
+            self.assertIn(
+                hashlib.md5(data).hexdigest().encode(), self.fs("stat", self.bucket + "/f")
+            )
+            (self.b / "f").write_bytes(data[::-1])
+            self.assertTrue((self.a / "f").read_bytes() == data[::-1])
+            self.s3("PUT", "f", data)
+            self.assertTrue((self.b / "f").read_bytes() == data)
+        os.utime(self.a / "f", ns=(0, 1_500_000_000))
+        self.assertIn(b"x-amz-meta-mtime: 1.500000000", self.s3("GET", "f", flags=["-i"]))
+
+    def test_a_file_that_stays_open_shows_what_others_write(self):
+        (self.a / "f").write_bytes(b"old")
+        writer, reader = self.open(self.a / "f"), self.open(self.b / "f")
+        self.assertEqual(os.pread(reader, 9, 0), b"old")
+        os.write(writer, b"new")
+        until(lambda: os.pread(reader, 9, 0) == b"new")
+        self.fs("append", self.bucket + "/f", input=b"er")
+        until(lambda: os.pread(reader, 9, 0) == b"newer")
+
+    def test_an_open_file_follows_renames_and_outlives_its_name(self):
+        self.s3("PUT", "d/e/f", NOISE[:9000])
+        file = self.open(self.a / "d/e/f")
+        number = os.fstat(file).st_ino
+        self.fs("mv", self.bucket + "/d", self.bucket + "/x")
+        os.rename(self.b / "x/e/f", self.b / "x/g")
+        os.write(file, b"one")
+        os.fsync(file)
+        self.assertEqual(self.s3("GET", "x/g"), b"one" + NOISE[3:9000])
+        self.assertEqual((self.mount() / "x/g").stat().st_ino, number)
+        self.s3("PUT", "x/g", b"other")
+        os.write(file, b"two")
+        os.fsync(file)
+        self.assertEqual(read(file), b"onetwo" + NOISE[6:9000])
+        self.assertEqual((self.a / "x/g").read_bytes(), b"other")
+        self.assertEqual(os.listdir(self.a / "x/e"), [])
+
+    def test_scattered_writes_stay_right_while_they_are_joined(self):
+        wanted, chance = bytearray(NOISE[: 4 << 20]), random.Random(0)
+        file = self.open(self.a / "f")
+        os.write(file, wanted)
+        for number in range(1, 3001):
+            at = chance.randrange(len(wanted) - 4096)
+            wanted[at : at + 4096] = page = NOISE[number : number + 4096]
+            os.pwrite(file, page, at)
+            if number % 100 == 0:
+                os.fsync(file)
+        self.assertTrue(read(file) == wanted == self.s3("GET", "f"))
+
+    def test_appends_stay_whole(self):
+        def lines(name):
+            return [f"{name} {it} {'x' * (it * 37 % 6000)}\n".encode() for it in range(300)]
+
+        def append(top):
+            file = self.open(top / "log", os.O_APPEND)
+            for number, line in enumerate(lines(top.name), 1):
+                os.write(file, line)
+                if number % 3 == 0:
+                    os.fsync(file)
+
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(append, [self.a, self.b]))
+        found = (self.a / "log").read_bytes().splitlines(keepends=True)
+        self.assertTrue(sorted(found) == sorted(lines(self.a.name) + lines(self.b.name)))
+
+    def test_locks_hold_across_mounts_and_a_signal_ends_the_wait(self):
+        one, other = self.open(self.a / "f"), self.open(self.b / "f")
+        fcntl.lockf(one, AT_ONCE, 10, 0)
+        self.assertEqual(outcome(fcntl.lockf, other, AT_ONCE, 10, 9), "EAGAIN")
+        fcntl.lockf(other, AT_ONCE, 10, 10)
+        fcntl.flock(other, AT_ONCE)
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        signal.alarm(1)
+        self.assertRaises(KeyboardInterrupt, fcntl.flock, one, fcntl.LOCK_SH)
+        os.write(other, b"under the lock")
+        fcntl.flock(other, fcntl.LOCK_UN)
+        fcntl.flock(one, AT_ONCE)
+        self.assertEqual(os.read(one, 99), b"under the lock")
+
+    def test_every_key_has_a_name(self):
+        names = {"a": "%file%a", "a/b": "a/b", "a//c": "a/%dir%/c", "a/..": "a/%file%.."}
+        names.update({"d/": "d/%file%", "n%00": "%file%n%00", "l" * 900: "l" * 900})
+        for key in names:
+            self.s3("PUT", key, key.encode())
+        found = {
+            it.read_text(): str(it.relative_to(self.a)) for it in self.a.rglob("*") if it.is_file()
+        }
+        self.assertEqual(found, names)
+        for name in reversed(names.values()):
+            (self.a / name).unlink()
+        run("rm", "-r", *self.a.iterdir())
+        self.fs("rm", "-r", self.bucket)
+        self.assertEqual(outcome(os.listdir, self.a), "ESTALE")
+
+    def test_a_large_directory_is_listed_once(self):
+        with tempfile.TemporaryDirectory() as local:
+            run("touch", *map(str, range(2100)), cwd=local)
+            self.fs("sync", local, self.bucket)
+            self.assertEqual(sorted(os.listdir(self.a)), sorted(os.listdir(local)))
+
+    def test_each_close_makes_one_version(self):
+        self.s3("PUT", "?versioning=", VERSIONS)
+        run("sh", "-ec", "echo one >f; echo two >f; echo three >>f; chmod 600 f; cat f", cwd=self.a)
+        self.assertEqual(self.s3("GET", "?versions=").count(b"<Version>"), 3)
+        run("sh", "-ec", "mkdir d; mv f d; mv d e", cwd=self.a)
+        self.assertEqual(outcome(os.rename, self.a / "e", self.a / "d"), "EXDEV")
+        self.assertEqual((self.b / "e/f").read_text(), "two\nthree\n")
+
+    def test_a_bucket_that_encrypts_gets_no_plain_bytes(self):
+        self.s3("PUT", "?encryption=", ENCRYPTION)
+        data = b"a well-kept secret" * 500_000
+        (self.a / "f").write_bytes(data)
+        with open(self.b / "f", "ab") as file:
+            file.write(b"!")
+        self.assertTrue(self.s3("GET", "f") == data + b"!")
+        stored = (outcome(it.read_bytes) for it in self.data.rglob("*") if it.is_file())
+        self.assertFalse(any(isinstance(it, bytes) and data[:18] in it for it in stored))
+        self.play(2, 500)
+
+    def test_moves_backups_snapshots_and_undelete_carry_attributes(self):
+        self.play(3, 500)
+        run("sh", "-ec", "mkdir -m 700 d; echo one >d/f; ln d/f g; mv d e", cwd=self.a)
+        before, file = tree(self.a), self.open(self.a / "g")
+        fcntl.flock(file, AT_ONCE)
+        other = "files" if self.group()["name"] != "files" else "files/1"
+        self.fs("groups", "--move", self.bucket, "--to", other)
+        self.assertEqual(tree(self.mount()), before)
+        self.assertEqual(outcome(fcntl.flock, self.open(self.b / "e/f"), AT_ONCE), "EAGAIN")
+
+        run(PROGRAM, "backup", "create", self.folder / "backups")
+        run(
+            PROGRAM,
+            "backup",
+            "restore",
+            self.folder / "backups",
+            "--path",
+            self.bucket,
+            "--to",
+            "rescued",
+        )
+        self.assertEqual(tree(self.mount(source="/rescued")), before)
+
+        self.fs("snapshot", self.bucket + "/e", self.bucket + "/then")
+        os.write(file, b"two")
+        os.fsync(file)
+        self.assertEqual(
+            [(self.b / it).read_text() for it in ("then/f", "e/f")], ["one\n", "two\n"]
+        )
+        self.assertEqual((self.b / "then").stat().st_mode, 0o40700)
+        (self.a / "then/f").chmod(0o400)
+        (self.a / "then/f").unlink()
+        self.fs("undelete", self.bucket + "/then/f")
+        self.assertEqual((self.a / "then/f").stat().st_mode, 0o100400)
+
+    def test_a_quota_is_shown_and_kept(self):
+        self.fs("quota", self.bucket, "--bytes=1M", "--files=1")
+        file = self.open(self.a / "f")
+        os.write(file, NOISE[:8192])
+        os.fsync(file)
+        space = os.statvfs(self.b)
+        self.assertEqual((space.f_blocks, space.f_bavail, space.f_ffree), (256, 254, 0))
+        self.assertEqual(outcome(os.mkdir, self.a / "d"), "EDQUOT")
+        os.pwrite(file, b"x", 1 << 20)
+        self.assertEqual(outcome(os.fsync, file), "EDQUOT")
+        os.write(file, NOISE[8192:9000])
+        os.fsync(file)
+        self.assertEqual(self.s3("GET", "f"), NOISE[:9000])
+
+    def test_it_is_the_helper_of_mount(self):
+        self.s3("PUT", "d/f", b"text")
+        at = tempfile.mkdtemp(dir=self.folder)
+        run("mount.onefold", self.bucket + "/d", at, "-o", "ro,_netdev", executable=PROGRAM)
+        try:
+            self.assertEqual(run("cat", at + "/f"), b"text")
+            self.assertEqual(outcome(os.unlink, at + "/f"), "EROFS")
+            self.assertRaisesRegex(
+                AssertionError, "mounted already", self.fs, "mount", self.bucket, at
+            )
+        finally:
+            run("umount", at)
+        missing = ("mount", "--background", self.bucket + "/none", at)
+        self.assertRaisesRegex(AssertionError, "there is no folder", self.fs, *missing)
+        until(lambda: at not in str(self.json("fs", "mounts")))
