@@ -18,7 +18,7 @@ pub(super) fn collect(scope: &mut Scope, redundancy: Option<&Redundancy>, degrad
         let help = "On the leader of the files: data in sealed chunks, by how it is stored.";
         scope.labelled(&[("code", &code.to_string())]).table(&[("sealed_bytes", help, bytes)]);
     }
-    let Some(Tolerance { disks, nodes, racks, zones }) = redundancy.tolerance else { return };
+    let Some(Tolerance { disks, nodes, racks, zones, .. }) = redundancy.tolerance else { return };
     for (domain, count) in [("disk", disks), ("node", nodes), ("rack", racks), ("zone", zones)] {
         let help = "On the leader of the files: how many may still fail before a chunk is lost.";
         scope.labelled(&[("domain", &domain)]).table(&[("failures_tolerated", help, count.into())]);

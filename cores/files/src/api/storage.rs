@@ -78,6 +78,7 @@ impl fmt::Display for Code {
 /// A bucket's setting. Of two, the greater one is the safer in a cluster that is large enough for both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
+#[non_exhaustive]
 pub enum Storage {
     /// Three copies.
     #[default]
@@ -183,6 +184,7 @@ fn no_storage(text: &str) -> FilesError {
 /// How many of each may fail, whichever they are, with the data still readable. The four do not add up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each counts what it is named for")]
+#[non_exhaustive]
 pub struct Tolerance {
     pub disks: u32,
     pub nodes: u32,

@@ -157,7 +157,7 @@ fn no_disk_gets_two_fragments_of_a_stripe_whether_unread_open_or_on_their_way() 
     let mut node = Node::with_disks(2);
     node.list(2, sealed([STRIPE]));
     node.create(STRIPE + 1);
-    node.copy(STRIPE + 255);
+    node.copy(STRIPE + 5);
     loop {
         node.create(STRIPE + 3);
         node.copy(STRIPE + 4);
