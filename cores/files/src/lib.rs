@@ -21,6 +21,7 @@ pub mod etag;
 pub mod host;
 #[cfg(feature = "node")]
 pub mod master;
+pub mod mount;
 #[cfg(feature = "node")]
 pub mod namespace;
 #[cfg(feature = "node")]

@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use onefold_files_core::api::mount::{Ino, Named, Outcome, Question};
+use onefold_files_core::mount::{Ino, Named, Outcome, Question};
 
 use crate::inode::{CACHE_TIME, Inode, Moment};
 use crate::{Attr, Error, HandleId, Host, Mount, Mutex, Result, names};

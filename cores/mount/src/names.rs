@@ -6,7 +6,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use onefold_files_core::api::mount::Refusal;
+use onefold_files_core::mount::Refusal;
 
 use crate::Result;
 

@@ -9,10 +9,10 @@ use core::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use md5::{Digest, Md5};
 use onefold_files_core::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX};
-use onefold_files_core::api::mount::{
+use onefold_files_core::content::Extent;
+use onefold_files_core::mount::{
     Edit, Operation, Outcome, PIECES_MAX, Piece, Refusal, Stamp, Stat, Update,
 };
-use onefold_files_core::content::Extent;
 
 use crate::file::{Data, Dirty};
 use crate::inode::Inode;

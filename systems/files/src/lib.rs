@@ -77,8 +77,8 @@ pub use api::{
     RangeSource, RecordPage, Removal, RemoveCondition, RemoveTarget, Removed, RemovedInfo, Request,
     Response, Scrub, ServerUsage, Setting, Split, SplitPage, SplitRequest, Totals, UploadInfo,
     UploadPage, Usage, VERSION_HEADER, Version, VersionEntry, VersionPage, VersionedFiles,
-    Versioning, VersionsRequest, WriteTarget, image, import, limits, lock, mount,
-    validate_bucket_name, validate_key,
+    Versioning, VersionsRequest, WriteTarget, image, import, limits, lock, validate_bucket_name,
+    validate_key,
 };
 #[cfg(feature = "node")]
 pub use chunk::{ChunkError, Disks, StoreError, StoredChunks};
@@ -98,4 +98,10 @@ pub use namespace::{
     Query, TransferId, finished, unfinished,
 };
 pub use onefold_files_core::content::pieces;
-pub use remote::{MountClient, MountError, RemoteFiles, StoredBytes, methods, vouchers};
+pub use remote::{RemoteFiles, methods, vouchers};
+
+// The protocol between mounts and nodes is internal, although the client re-exports this crate.
+#[doc(hidden)]
+pub use onefold_files_core::mount;
+#[doc(hidden)]
+pub use remote::{MountClient, MountError, StoredBytes};

@@ -10,7 +10,6 @@ mod info;
 pub mod limits;
 pub mod lock;
 mod metrics;
-pub mod mount;
 mod path;
 pub mod storage;
 mod versions;

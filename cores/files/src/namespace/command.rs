@@ -15,11 +15,11 @@ use super::records::{ChunkRecord, Content, Extent};
 use super::storage::StorageCommand;
 use crate::api::image::Load;
 use crate::api::import::Import;
-use crate::api::mount::{MountCommand, Outcome};
 use crate::api::{
     Appended, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FilesError, FinishOptions,
     HeaderChanges, Quota, Removal, RemoveTarget, Removed, Setting, Totals, Version, Versioning,
 };
+use crate::mount::{MountCommand, Outcome};
 
 /// The format of commands and answers that this version writes.
 const COMMAND_FORMAT: u8 = 2;

@@ -47,8 +47,8 @@ use onefold_types::{ChunkId, GroupId, NodeId, Timestamp};
 use super::Class;
 use super::records::{BucketId, SharedId, UploadId, encode};
 use crate::api::Setting;
-use crate::api::mount::{Ino, MountId};
 use crate::api::storage::Storage;
+use crate::mount::{Ino, MountId};
 
 pub(super) const COUNTERS: &[u8] = b"N";
 pub(super) const FENCE: &[u8] = b"F";

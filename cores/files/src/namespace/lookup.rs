@@ -20,12 +20,12 @@ use super::{
     Wanted, Work,
 };
 use crate::api::image::BucketPlace;
-use crate::api::mount::{MountInfo, Outcome, Question};
 use crate::api::storage::{FilesPage, Storage};
 use crate::api::{
     BucketInfo, FilePath, FilesError, Setting, SplitRequest, Version, VersionPage, Versioning,
     VersionsRequest,
 };
+use crate::mount::{MountInfo, Outcome, Question};
 use crate::request::{Request, Response, WriteTarget};
 
 /// A read of one state of the namespace. Nodes send it to each other, so variants are only appended.

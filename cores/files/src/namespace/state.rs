@@ -17,8 +17,8 @@ use super::keys;
 use super::load::Fence;
 use super::records::{BucketRecord, Counters, corrupt, decode, encode};
 use super::tree::{get_any_bucket, get_bucket, no_such_bucket};
-use crate::api::mount::{Outcome, Refusal};
 use crate::api::{FilesError, Removal, Totals};
+use crate::mount::{Outcome, Refusal};
 
 /// Most bytes of a row's key; the table needs some in front of it.
 const ROW_KEY_BYTES_MAX: usize = KEY_BYTES_MAX - 64;

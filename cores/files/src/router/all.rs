@@ -15,8 +15,8 @@ use onefold_types::{GroupId, SessionTag};
 
 use super::Router;
 use crate::api::image::{Load, LoadStep};
-use crate::api::mount::MountInfo;
 use crate::api::{BucketInfo, FilesError, Setting, SplitPage, SplitRequest, Usage};
+use crate::mount::MountInfo;
 use crate::namespace::{Command, Counters, Directory, Enrolled, Lookup, ROOT, Reply, SplitFiles};
 use crate::request::{Request, Response};
 

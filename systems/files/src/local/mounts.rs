@@ -14,11 +14,11 @@ use parking_lot::Mutex;
 
 use super::LocalFiles;
 use crate::api::FilesError;
-use crate::api::mount::{
-    CALL_BYTES_MAX, MountCommand, MountId, Operation, Outcome, PIECES_MAX, Piece, Question, Token,
-};
 use crate::content::{PIECES_AHEAD, extents_in, pieces};
 use crate::methods::{AskMount, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount};
+use crate::mount::{
+    CALL_BYTES_MAX, MountCommand, MountId, Operation, Outcome, PIECES_MAX, Piece, Question, Token,
+};
 use crate::namespace::{Command, Content, Extent, FileRecord, Lookup, Reply, scattered};
 use crate::sessions::Once;
 

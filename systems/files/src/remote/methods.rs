@@ -5,13 +5,13 @@ use onefold_transport::methods;
 use onefold_types::GroupId;
 use serde::{Deserialize, Serialize};
 
-use crate::api::mount::{MountCommand, MountId, MountInfo, Outcome, Question};
 use crate::api::{
     AppendRequest, Appended, FileInfo, FilePath, FilesError, FinishOptions, NamespaceGroupInfo,
     Request, Response, WriteTarget,
 };
 use crate::content::{Content, Extent};
 use crate::image::BucketPlace;
+use crate::mount::{MountCommand, MountId, MountInfo, Outcome, Question};
 use crate::sessions::Once;
 use crate::storage::{FilesPage, Redundancy, Storage, StorageInfo};
 

@@ -14,12 +14,12 @@ use super::failover::is_transient;
 use super::methods::{AskMount, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount};
 use super::reader::{OpenFile, RemoteSource};
 use super::vouchers::Wallet;
-use crate::api::mount::{
-    MountCommand, MountId, MountInfo, Nanos, Operation, Outcome, Question, Refusal, Token,
-};
 use crate::api::{Attributes, FileInfo, FileReader, FilesError};
 use crate::content::{Content, Extent, class, extents_in};
 use crate::encryption::{FileKey, needs_customer_key};
+use crate::mount::{
+    MountCommand, MountId, MountInfo, Nanos, Operation, Outcome, Question, Refusal, Token,
+};
 use crate::sessions::Once;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use onefold_files_core::api::mount::{Ino, Posix, Update, mode};
 use onefold_files_core::api::{Condition, CreateOptions, FilePath, Removal};
 use onefold_files_core::content::Content;
+use onefold_files_core::mount::{Ino, Posix, Update, mode};
 use onefold_files_core::namespace::{Command, Query};
 use onefold_mount_core::{Error, HandleId};
 

@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::api::Attributes;
-use crate::api::mount::{Nanos, Posix, SECOND};
 use crate::etag::hexadecimal;
+use crate::mount::{Nanos, Posix, SECOND};
 
 /// `SALT MODE UID GID RDEV ATIME MTIME CTIME HISTORY`, and for some directories `PLACE GENERATION`.
 const POSIX_HEADER: &str = "x-onefold-posix";

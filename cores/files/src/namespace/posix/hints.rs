@@ -14,7 +14,7 @@ use bytes::Bytes;
 use onefold_table_core::{KeyRange, Order, View};
 
 use super::nodes::{Node, Tree};
-use crate::api::mount::Ino;
+use crate::mount::Ino;
 use crate::namespace::keys;
 use crate::namespace::records::{corrupt, encode};
 use crate::namespace::state::{Applied, Change};

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::require;
 use crate::api::FilesError;
 use crate::api::limits::KEY_BYTES_MAX;
-use crate::api::mount::{
+use crate::mount::{
     FILE_LOCKS_MAX, LEASE_MS_MAX, Lock, MountId, MountInfo, Mounted, Outcome, Refusal, Target,
     Token,
 };

@@ -1,4 +1,4 @@
-//! What mounts need of the namespace (`docs/decisions/0065-mounts.md`).
+//! What mounts need of the namespace (`docs/decisions/0061-mounts.md`).
 //!
 //! ```text
 //! header    a file's attributes, in a header of its record; a directory's, in that of its marker
@@ -32,7 +32,7 @@ use super::groups::Access;
 use super::state::{Applied, Change, Stop};
 use crate::api::FilesError;
 use crate::api::image::LoadStep;
-use crate::api::mount::{MountCommand, Operation, Question, Refusal};
+use crate::mount::{MountCommand, Operation, Question, Refusal};
 
 impl From<Refusal> for Stop {
     fn from(refusal: Refusal) -> Self {

@@ -16,9 +16,9 @@ use onefold_types::Timestamp;
 
 use super::header::{Header, History, has_xattrs, metadata_time};
 use super::require;
-use crate::api::mount::{Ino, Nanos, Posix, Refusal, Rules, Stamp, Stat, Target, mode};
 use crate::api::{Attributes, FileInfo, Setting, Versioning};
 use crate::etag;
+use crate::mount::{Ino, Nanos, Posix, Refusal, Rules, Stamp, Stat, Target, mode};
 use crate::namespace::groups::Access;
 use crate::namespace::keys;
 use crate::namespace::records::{

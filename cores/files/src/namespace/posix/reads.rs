@@ -12,7 +12,7 @@ use super::nodes::{Node, Tree};
 use super::require;
 use crate::api::FilesError;
 use crate::api::limits::PAGE_ENTRIES_MAX;
-use crate::api::mount::{CHECKS_MAX, Ino, Named, Outcome, Question, Refusal, Target};
+use crate::mount::{CHECKS_MAX, Ino, Named, Outcome, Question, Refusal, Target};
 use crate::namespace::layers::Entries;
 use crate::namespace::query::{Query, text};
 use crate::namespace::records::FileRecord;

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX};
-use crate::api::mount::{Edit, Piece};
+use crate::mount::{Edit, Piece};
 use crate::namespace::{Content, Extent};
 
 /// So many extents in a row are joined if they have at most so many bytes. A file then keeps fewer than 32 extents for

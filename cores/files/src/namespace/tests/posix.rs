@@ -3,7 +3,7 @@
 use super::*;
 use crate::api::image::LoadStep;
 use crate::api::lock::{HOLD_HEADER, ON};
-use crate::api::mount::*;
+use crate::mount::*;
 
 impl Store {
     fn operate(&mut self, operation: Operation) -> Outcome {

@@ -1,4 +1,4 @@
-//! What a mount says to the namespace, and what it hears (`docs/decisions/0065-mounts.md`).
+//! What a mount says to the namespace, and what it hears (`docs/decisions/0061-mounts.md`).
 //!
 //! The order of variants and fields is the format of the wire and of the log, so new ones go last.
 
@@ -10,9 +10,9 @@ use md5::{Digest, Md5};
 use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::content::{Content, Extent};
-use super::limits::INLINE_BYTES_MAX;
-use super::{FileInfo, Quota, Totals};
+use crate::api::content::{Content, Extent};
+use crate::api::limits::INLINE_BYTES_MAX;
+use crate::api::{FileInfo, Quota, Totals};
 
 /// Most bytes of a file in one call.
 pub const CALL_BYTES_MAX: usize = 8 << 20;
@@ -388,7 +388,7 @@ pub struct Rules {
     pub encrypts: bool,
 }
 
-/// Why a request was not carried out, where a [`FilesError`](super::FilesError) does not say it.
+/// Why a request was not carried out, where a [`FilesError`](crate::api::FilesError) does not say it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
     /// The key of a [`Target`] does not lead to its number.
