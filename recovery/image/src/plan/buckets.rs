@@ -93,7 +93,9 @@ impl Plan<'_> {
             if let Some(old) = old.as_ref().filter(|old| old.slot.sequence.is_none()) {
                 latest = Some(old.clone());
             }
-            match (new.filter(|new| is_within(&new.slot.key, folder)), old) {
+            // The marker of a folder whose snapshot became a bucket has no key, and no load takes it.
+            let is_wanted = |key: &str| !key.is_empty() && is_within(key, folder);
+            match (new.filter(|new| is_wanted(&new.slot.key)), old) {
                 (None, None) => {}
                 (None, Some(old)) => steps.push(LoadStep::Drop(name.to_owned(), old.slot)).await?,
                 (Some(new), Some(old)) if is_same(&new, &old) => {}
