@@ -1,127 +1,167 @@
-"""The steps of work.py on Onefold and on MooseFS, in turns. Runs in a network namespace of its own."""
+"""The steps of work.py on Onefold and its peers, in turns. Runs in a network namespace of its own."""
+
+from __future__ import annotations
 
 import argparse
-import json
-import socket
-import statistics
+import filecmp
+import os
+import shutil
+import signal
 import subprocess
 import sys
 import tempfile
+import threading
 from collections import defaultdict
+from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
-from nodes import Setup, running, wait_until
+from figures import (
+    Cost,
+    Outcome,
+    cells,
+    combined,
+    cost_of,
+    median,
+    names_of,
+    parser_for,
+    ratio,
+    table,
+)
+from nodes import Setup
+from systems import BUCKET, PROGRAMS, SYSTEMS, Mount, Onefold, set_up_network, variables
+from work import Sizes, Work, expect, measure, too_long
 
-# MooseFS refuses a master at 127.0.0.1, so the namespace's loopback device gets this address too.
-ADDRESS = "192.0.2.1"
+EVERYDAY = ("untar", "find", "grep", "git_clone", "git_status", "git_commit", "compile", "remove")
+COLD = ("find", "grep", "read", "random_read")
+NEEDS = {
+    "find": "untar",
+    "grep": "untar",
+    "remove": "untar",
+    "git_status": "git_clone",
+    "git_commit": "git_clone",
+    "read": "write",
+    "random_read": "write",
+    "random_write": "write",
+}
+WITHOUT_MOUNT = {"write": "fs put", "read": "fs cat"}
 
 
-def start(stack: ExitStack, *command: str) -> int:
-    quiet = subprocess.DEVNULL
-    process = stack.enter_context(subprocess.Popen(command, stdout=quiet, stderr=quiet))
-    stack.callback(process.terminate)
-    return process.pid
+def put_and_cat(mount: Onefold, work: Work) -> Iterator[tuple[str, Outcome]]:
+    """The command's own CPU time counts, in place of the mount's."""
+    local, back, path = work.scratch / "big", work.scratch / "back", f"/{BUCKET}/put"
+    with local.open("wb") as file:
+        file.writelines(map(work.piece, range(work.sizes.mib)))
+        os.fsync(file)
 
-
-def mount(stack: ExitStack, at: Path, *command: str) -> int:
-    at.mkdir()
-    pid = start(stack, *command, str(at))
-    wait_until(f"{at.name} is mounted", at.is_mount)
-    stack.callback(lambda: subprocess.run(["umount", at], check=False))
-    return pid
-
-
-def onefold(stack: ExitStack, at: Path, setup: Setup) -> list[int]:
-    cluster = stack.enter_context(running(setup, 3))
-    cluster.run("fs", "mkdir", "/work")
-    reach = ["--login=none", f"--endpoint={cluster.nodes[0].peer}"]
-    pid = mount(stack, at, setup.program, *reach, "fs", "mount", "/work")
-    return [pid, *(node.pid for node in cluster.nodes)]
-
-
-def moosefs(stack: ExitStack, at: Path, port: int) -> list[int]:
-    """One master, and three chunkservers that each sync a copy."""
-
-    def serve(program: str, home: Path, **settings: object) -> int:
-        settings.update(WORKING_USER="root", WORKING_GROUP="root", DATA_PATH=home, NICE_LEVEL=0)
-        (home / "cfg").write_text("".join(f"{name} = {it}\n" for name, it in settings.items()))
-        return start(stack, program, "-f", "-c", str(home / "cfg"))
-
-    def listens() -> bool:
-        with socket.socket() as probe:
-            return probe.connect_ex((ADDRESS, port + 2)) == 0
-
-    home = at.with_name("master")
-    home.mkdir()
-    (home / "metadata.mfs").write_text("MFSM NEW")
-    (home / "exports").write_text("* / rw,alldirs,admin,maproot=0:0\n")
-    ports = {f"MATO{it}_LISTEN_PORT": port + n for n, it in enumerate(["ML", "CS", "CL"])}
-    pids = [serve("mfsmaster", home, EXPORTS_FILENAME=home / "exports", **ports)]
-    wait_until("the master listens", listens)
-    for number in range(3):
-        home = at.with_name(f"chunkserver{number}")
-        (home / "disk").mkdir(parents=True)
-        (home / "disks").write_text(f"{home}/disk\n")
-        own = {"CSSERV_LISTEN_PORT": port + 3 + number, "HDD_CONF_FILENAME": home / "disks"}
-        pids.append(
-            serve(
-                "mfschunkserver",
-                home,
-                MASTER_HOST=ADDRESS,
-                MASTER_PORT=port + 1,
-                HDD_FSYNC_BEFORE_CLOSE=1,
-                **own,
-            )
+    def fs(*words: str | Path) -> None:
+        subprocess.run(
+            [*mount.fs, *words], env=variables(mount.setup), stdout=subprocess.DEVNULL, check=True
         )
-    pids.append(
-        mount(stack, at, "mfsmount", "-f", "-H", ADDRESS, "-P", str(port + 2), "-o", "mfsnice=0")
-    )
-    subprocess.run(["mfssetgoal", "3", at], check=True, capture_output=True)
 
-    def has_three_copies() -> bool:
-        (at / "probe").write_text("probe")
-        return b"copy 3" in subprocess.check_output(["mfsfileinfo", at / "probe"])
-
-    wait_until("all chunkservers serve", has_three_copies)
-    return pids
+    yield "fs put", cost_of(mount, lambda: fs("put", local, path), with_caller=True)
+    yield "fs cat", cost_of(mount, lambda: fs("cat", path), with_caller=True)
+    fs("get", path, back)
+    expect("what was put is right", filecmp.cmp(local, back, shallow=False), True)
+    for it in (local, back):
+        it.unlink()
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("program")
-    parser.add_argument("--data-dir", required=True)
-    parser.add_argument("--base-port", type=int, default=23000)
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--scale", default="1", help="a part of all counts and sizes")
-    options = parser.parse_args()
-    if subprocess.check_output(["ip", "link", "show", "up"]):
-        raise SystemExit("this needs a network namespace of its own; start it with run.sh")
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    subprocess.run(["ip", "address", "add", ADDRESS, "dev", "lo"], check=True)
+def attempt(mount: Mount, work: Work, step: str, patience: int) -> Outcome:
+    # No signal ends a call that a mount has taken and does not answer. The check has a patience too.
+    watchdog = threading.Timer(2 * patience + 5, mount.process.kill)
+    watchdog.start()
+    try:
+        result = measure(work, step, mount.watched(), patience)
+    finally:
+        watchdog.cancel()
+    if result.problem:
+        print(f"  {step}: {result.problem}", flush=True)
+        mount.renew()
+    if result.ran_to_its_end:
+        return Cost(result.seconds, result.cpu_seconds["system"], bool(result.problem))
+    return f"over {patience} s" if result.seconds > patience - 1 else "failed"
 
-    figures: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
+
+def turn(name: str, steps: list[str], options: argparse.Namespace) -> dict[str, Outcome]:
+    """On new servers, so that what one system does in the background never slows the next."""
+    found: dict[str, Outcome] = {}
     with tempfile.TemporaryDirectory(dir=options.data_dir) as folder, ExitStack() as stack:
         setup = Setup(options.program, folder, options.base_port, yields_to_clients=False)
-        systems = {
-            "Onefold": onefold(stack, Path(folder, "Onefold"), setup),
-            "MooseFS": moosefs(stack, Path(folder, "MooseFS"), options.base_port + 500),
-        }
-        for name, pids in list(systems.items()) * options.rounds:
-            flags = [
-                "--json",
-                f"--scale={options.scale}",
-                f"--watch=all={','.join(map(str, pids))}",
-            ]
-            work = Path(__file__).with_name("work.py")
-            lines = subprocess.check_output([sys.executable, work, Path(folder, name), *flags])
-            for result in map(json.loads, lines.splitlines()):
-                figures[result["step"]][f"{name} s"].append(result["seconds"])
-                figures[result["step"]][f"{name} CPU s"].append(result["cpu_seconds"]["all"])
-    print(f"{'medians':14}", *(f"{column:>14}" for column in figures["untar"]))
-    for step, columns in figures.items():
-        print(f"{step:14}", *(f"{statistics.median(it):14.3f}" for it in columns.values()))
+        mount = SYSTEMS[name](stack, setup)
+        work = Work(mount.at / "work", Path(folder), Sizes().scaled(options.scale))
+        work.folder.mkdir()
+        for step in steps:
+            if step in NEEDS and not isinstance(found[NEEDS[step]], Cost):
+                found[step] = "not run"
+                continue
+            if step in COLD:
+                mount.renew()
+            found[step] = attempt(mount, work, step, options.patience)
+            if step == ("read" if "read" in steps else "write") and isinstance(mount, Onefold):
+                found.update(put_and_cat(mount, work))
+    if set(EVERYDAY) <= set(steps):
+        costs = [it for it in map(found.get, EVERYDAY) if isinstance(it, Cost)]
+        found["everyday"] = combined(costs, sum) if len(costs) == len(EVERYDAY) else "incomplete"
+    return found
+
+
+def report(medians: dict[str, dict[str, Outcome]]) -> None:
+    steps = [it for it in next(iter(medians.values())) if it not in WITHOUT_MOUNT.values()]
+    table(
+        ["medians", *(it for name in medians for it in (f"{name}, s", "CPU s"))],
+        [[step, *(it for of in medians.values() for it in cells(of[step]))] for step in steps],
+    )
+    others = {name: it for name, it in medians.items() if name != "moosefs"}
+    if others and (base := medians.get("moosefs")):
+        table(
+            ["times moosefs", *(it for name in others for it in (name, "CPU"))],
+            [
+                [step, *(it for of in others.values() for it in ratio(of[step], base[step]))]
+                for step in steps
+            ],
+        )
+    if "fs put" in (own := medians.get("onefold", {})):
+        table(
+            ["without a mount", "s", "CPU s", "the mount, times that", "CPU"],
+            [
+                [verb, *cells(own[verb]), *ratio(own.get(step, "not run"), own[verb])]
+                for step, verb in WITHOUT_MOUNT.items()
+            ],
+        )
+
+
+def main() -> int:
+    parser = parser_for(__doc__, rounds=3)
+    parser.add_argument("--systems", type=names_of(SYSTEMS), default=list(SYSTEMS))
+    parser.add_argument(
+        "--only",
+        type=names_of(Work.STEPS),
+        default=Work.STEPS,
+        help="and the steps that these need",
+    )
+    parser.add_argument("--patience", type=int, default=180, help="seconds for each step")
+    options = parser.parse_args()
+    wanted = {*options.only, *map(NEEDS.get, options.only)}
+    steps = [it for it in Work.STEPS if it in wanted]
+    set_up_network()
+    signal.signal(signal.SIGALRM, too_long)
+
+    found: dict[str, dict[str, list[Outcome]]] = defaultdict(lambda: defaultdict(list))
+    for number in range(1, options.rounds + 1):
+        for name in options.systems:
+            is_there = shutil.which(PROGRAMS.get(name, options.program))
+            print(f"round {number}: {name}{'' if is_there else ' is not installed'}", flush=True)
+            if is_there:
+                for step, outcome in turn(name, steps, options).items():
+                    found[name][step].append(outcome)
+    if not found:
+        return 1
+    medians = {name: {step: median(it) for step, it in of.items()} for name, of in found.items()}
+    report(medians)
+    own = medians.get("onefold", {}).values()
+    return int(any(isinstance(it, str) or it.failed_its_check for it in own))
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

@@ -1,9 +1,50 @@
 #!/usr/bin/env bash
-# Times everyday work on a mount, in turns with MooseFS. Needs root. Arguments go to mounts.py. Settings: bench/common/record.sh.
+# Times work on a mount. Needs root.
+#
+#   bench/mount/run.sh [FLAG]...          beside MooseFS, SeaweedFS and s3fs; the flags of mounts.py
+#   bench/mount/run.sh growth [FLAG]...   Onefold alone; the flags of growth.py
+#
+# BENCH_SEAWEEDFS and BENCH_SEAWEEDFS_VERSION are as in bench/s3/run.sh, other settings in bench/common/record.sh.
 set -euo pipefail
 cd "$(dirname "$0")"
 . ../common/record.sh
-command -v mfsmaster >/dev/null || for part in master chunkserver client; do install_package moosefs-$part; done
-command -v sqlite3 >/dev/null || install_package sqlite3
+
+# Built once, into the cache that bench/s3/run.sh uses too.
+seaweedfs_program() {
+  local version=${BENCH_SEAWEEDFS_VERSION:-v0.0.0-20261109003541-7506e5f91cd6}
+  local program=$cache/seaweedfs-$version package=github.com/seaweedfs/seaweedfs/weed module
+  if [ "$version" != none ] && [ ! -x "$program" ]; then
+    module=$(mktemp -d)
+    (
+      cd "$module" && go mod init onefold/bench && go get "$package@$version" &&
+        mkdir -p "$cache" && go build -trimpath -ldflags '-s -w' -o "$program" "$package"
+    ) >&2 || echo "SeaweedFS $version cannot be built; it is left out" >&2
+    rm -r "$module"
+  fi
+  echo "$program"
+}
+
+flags="$* $extra"
+is_wanted() { [[ $flags != *--systems* || ${flags,,} == *$1* ]]; }
+
 command -v ip >/dev/null || install_package iproute2
-PYTHONPATH=../common record mount unshare --net --mount python3 mounts.py "$(onefold_program)" --data-dir "$data" "$@" $extra
+if [ "${1:-}" = growth ]; then
+  shift
+  name=mount-growth script=growth.py
+else
+  name=mount script=mounts.py note=peers:
+  command -v sqlite3 >/dev/null || install_package sqlite3
+  if is_wanted moosefs; then
+    command -v mfsmaster >/dev/null || for part in master chunkserver client; do install_package moosefs-$part; done
+    note+=" MooseFS $(mfsmaster -v | sed -n 1p);" || true
+  fi
+  if is_wanted s3fs; then
+    command -v s3fs >/dev/null || install_package s3fs
+    note+=" s3fs $(s3fs --version | grep -o 'V[0-9][0-9.]*');" || true
+  fi
+  if is_wanted seaweedfs; then
+    export BENCH_SEAWEEDFS=${BENCH_SEAWEEDFS:-$(seaweedfs_program)}
+    note+=" SeaweedFS $("$BENCH_SEAWEEDFS" version | sed -n 1p)" || true
+  fi
+fi
+PYTHONPATH=../common record $name unshare --net --mount python3 -B $script "$(onefold_program)" --data-dir "$data" "$@" $extra
