@@ -1,4 +1,4 @@
-"""What mounts.py and growth.py share: their flags, costs and tables."""
+"""What mounts.py and scaling.py share: their flags, costs and tables."""
 
 from __future__ import annotations
 

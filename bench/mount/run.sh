@@ -2,7 +2,7 @@
 # Times work on a mount. Needs root.
 #
 #   bench/mount/run.sh [FLAG]...          beside MooseFS, SeaweedFS and s3fs; the flags of mounts.py
-#   bench/mount/run.sh growth [FLAG]...   Onefold alone; the flags of growth.py
+#   bench/mount/run.sh growth [FLAG]...   Onefold alone; the flags of scaling.py
 #
 # BENCH_SEAWEEDFS and BENCH_SEAWEEDFS_VERSION are as in bench/s3/run.sh, other settings in bench/common/record.sh.
 set -euo pipefail
@@ -30,7 +30,7 @@ is_wanted() { [[ $flags != *--systems* || ${flags,,} == *$1* ]]; }
 command -v ip >/dev/null || install_package iproute2
 if [ "${1:-}" = growth ]; then
   shift
-  name=mount-growth script=growth.py
+  name=mount-growth script=scaling.py
 else
   name=mount script=mounts.py note=peers:
   command -v sqlite3 >/dev/null || install_package sqlite3
