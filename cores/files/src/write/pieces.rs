@@ -25,7 +25,7 @@ use crate::namespace::{Content, Extent};
 
 /// Pieces that the large files of a pool together have on their way to disk, and that each of them has at least.
 /// What waits at a disk shares its next sync.
-const PIECES_AHEAD: usize = 16;
+const PIECES_AHEAD: usize = 24;
 const PIECES_AHEAD_MIN: usize = 4;
 
 /// Pieces of one file that may be overtaken on their way to a primary on another node. Each makes more
@@ -126,6 +126,7 @@ impl<A: Allocator> PieceWriter<A> {
 
     /// Starts the appends of those pieces to a chunk with copies.
     pub async fn flush(&mut self) -> Result<(), FilesError> {
+        self.striper.iter_mut().for_each(Striper::end_batch);
         for piece in core::mem::take(&mut self.gathered) {
             self.submit_copied(piece).await?;
         }
@@ -138,16 +139,17 @@ impl<A: Allocator> PieceWriter<A> {
 
     async fn submit_stripe(&mut self, cells: usize) -> Result<(), FilesError> {
         // Twice the pieces, since each makes about half the traffic.
-        while self.appends.len() >= (2 * self.pieces_ahead() / cells).max(2) {
+        let stripes_ahead = (2 * self.pieces_ahead() / cells).max(2);
+        while self.appends.len() >= stripes_ahead {
             self.settle_one().await?;
         }
-        let striper = self.striper.as_ref().expect("it has made a stripe of them");
+        let striper = self.striper.as_mut().expect("it has made a stripe of them");
         // Its chunk may have failed meanwhile.
         if !striper.is_ready() {
             return Ok(());
         }
         let cells = Vec::from_iter(self.gathered.drain(..cells));
-        let (chunk, written) = striper.write(cells.clone());
+        let (chunk, written) = striper.write(cells.clone(), stripes_ahead / 2);
         self.holder.hold(chunk);
         self.appended_at.insert(chunk, self.pool.host().now());
         self.appends.push_back(Box::pin(async move { (cells, chunk, written.await) }));
@@ -174,15 +176,15 @@ impl<A: Allocator> PieceWriter<A> {
         self.holder.hold(grant.at.chunk);
         self.appended_at.insert(grant.at.chunk, self.pool.host().now());
         let pool = self.pool.clone();
-        let mut append: Append = Box::pin(async move {
-            let result = pool.append_to(grant, piece.clone()).await;
-            (vec![piece], grant.at.chunk, result)
-        });
+        let (chunk, bytes) = (grant.at.chunk, piece.clone());
+        let mut append = async move { pool.append_to(grant, bytes).await }.boxed();
         // The first poll places the piece: so pieces lie in the chunk in the order of the file.
-        if let Some(done) = poll_immediate(&mut append).await {
-            append = ready(done).boxed();
-        }
-        self.appends.push_back(append);
+        let appended = match poll_immediate(&mut append).await {
+            Some(done) => ready(done).boxed(),
+            // It may still wait for a connection, and its writer for more input.
+            None => self.pool.detach(chunk, append).boxed(),
+        };
+        self.appends.push_back(Box::pin(async move { (vec![piece], chunk, appended.await) }));
         Ok(())
     }
 
@@ -234,6 +236,7 @@ impl<A: Allocator> PieceWriter<A> {
 
     /// Waits until at least the first `bytes` are on disk, and says where all that is on disk lies.
     pub async fn settle_first(&mut self, bytes: u64) -> Result<&Content, FilesError> {
+        self.striper.iter_mut().for_each(Striper::end_batch);
         while !self.appends.is_empty() && self.content.size() < bytes {
             self.settle_one().await?;
         }

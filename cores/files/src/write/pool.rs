@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use futures_channel::oneshot;
+use futures_util::future::BoxFuture;
 use lock_api::{Mutex, MutexGuard};
 use onefold_types::ChunkId;
 use onefold_types::limits::CHUNK_BYTES_MAX;
@@ -120,6 +121,19 @@ impl<A: Allocator> ChunkPool<A> {
                 ));
             }
         });
+    }
+
+    /// Runs a write to a chunk as a task, which goes on whether or not its writer waits for it.
+    pub(super) fn detach(
+        &self,
+        chunk: ChunkId,
+        write: BoxFuture<'static, Result<Extent, ChunkError>>,
+    ) -> impl Future<Output = Result<Extent, ChunkError>> + use<A> {
+        let ((done, written), node) = (oneshot::channel(), self.host().node());
+        self.host().spawn(async move { drop(done.send(write.await)) });
+        let stopped =
+            move |_| Err(ChunkError::Unreachable { chunk, node, reason: "the node stops".into() });
+        async move { written.await.unwrap_or_else(stopped) }
     }
 
     /// Tells it that its node has so many further pools. Together they open about as many chunks for small files

@@ -4,16 +4,17 @@
 //! K + M holders have synced their cells, so one fenced holder ends the chunk. No stripe is written twice: after a
 //! failure its bytes go into another chunk.
 
-use alloc::borrow::ToOwned;
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::pin::pin;
 use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;
 
 use bytes::Bytes;
 use futures_channel::oneshot;
-use futures_util::future::try_join_all;
+use futures_util::future::{select, try_join_all};
 use onefold_types::ChunkId;
 
 use super::{Allocator, ChunkPool};
@@ -30,6 +31,10 @@ const IDLE_MAX: usize = 8;
 
 /// For how long copies are written after the master gave no coded chunk.
 const REFUSED_FOR: Duration = Duration::from_secs(5);
+
+/// Most stripes of a [`Batch`], and how long its first one waits for the others.
+const BATCH_STRIPES_MAX: usize = 8;
+const BATCH_TIME_MAX: Duration = Duration::from_millis(250);
 
 /// Counts the writers of a node that code. Cheap to clone.
 #[derive(Clone, Default)]
@@ -157,16 +162,25 @@ pub(super) enum Next {
     Copy,
 }
 
+/// Stripes that share a sync (group commit). The first one is sent last: a holder writes nothing behind a gap, so it
+/// then writes all at once. Cells that came in order would each find the file idle, and get a sync of their own.
+struct Batch {
+    stripes: usize,
+    /// The first stripe waits until this is dropped.
+    _open: oneshot::Sender<()>,
+}
+
 /// One writer's way to coded chunks.
 pub(super) struct Striper<A: Allocator> {
     writers: StripeWriters,
     turn: Option<Turn>,
     chunk: Option<Arc<CodedChunk<A>>>,
+    batch: Option<Batch>,
 }
 
 impl<A: Allocator> Striper<A> {
     pub(super) fn new(writers: StripeWriters) -> Self {
-        Self { writers, turn: None, chunk: None }
+        Self { writers, turn: None, chunk: None, batch: None }
     }
 
     /// Decides on so many full cells, and has a chunk ready if they make a stripe.
@@ -194,20 +208,39 @@ impl<A: Allocator> Striper<A> {
         self.chunk.as_ref().is_some_and(|chunk| chunk.takes_more())
     }
 
-    /// Begins the write of a stripe. It goes on if its writer goes away, since the next stripes lie behind it.
+    /// Begins the write of a stripe, in a batch of up to `batch_max`. It goes on if its writer goes away, since the
+    /// next stripes lie behind it.
     pub(super) fn write(
-        &self,
+        &mut self,
         cells: Vec<Bytes>,
+        batch_max: usize,
     ) -> (ChunkId, impl Future<Output = Result<Extent, ChunkError>> + use<A>) {
         let owned = self.chunk.clone().expect("`next` has found a chunk");
-        let (host, chunk) = (owned.pool.host().clone(), owned.layout.chunk);
+        let (pool, chunk) = (owned.pool.clone(), owned.layout.chunk);
         let stripe = owned.stripes.fetch_add(1, Ordering::Relaxed);
-        let (done, written) = oneshot::channel();
-        host.spawn(async move { drop(done.send(owned.write(stripe, cells).await)) });
-        let stopped = move |_| {
-            let reason = "the node stops".to_owned();
-            Err(ChunkError::Unreachable { chunk, node: host.node(), reason })
+        let mut batch_ended = None;
+        let mut batch = self.batch.take().unwrap_or_else(|| {
+            let (_open, ended) = oneshot::channel();
+            batch_ended = Some(ended);
+            Batch { stripes: 0, _open }
+        });
+        batch.stripes += 1;
+        // The last stripe ends the batch as it leaves, so that the first one follows it.
+        let is_last = batch.stripes >= batch_max.min(BATCH_STRIPES_MAX) || !owned.takes_more();
+        self.batch = Some(batch);
+        let full = self.batch.take_if(|_| is_last);
+        let write = async move {
+            drop(full);
+            if let Some(ended) = batch_ended {
+                select(ended, pin!(owned.pool.host().sleep(BATCH_TIME_MAX))).await;
+            }
+            owned.write(stripe, cells).await
         };
-        (chunk, async { written.await.unwrap_or_else(stopped) })
+        (chunk, pool.detach(chunk, Box::pin(write)))
+    }
+
+    /// Lets the stripes that were begun go to the disks, without waiting for more.
+    pub(super) fn end_batch(&mut self) {
+        self.batch = None;
     }
 }

@@ -84,15 +84,22 @@ async fn a_chunk_that_only_a_writer_holds_is_repaired() {
     let mut cluster = Cluster::start(3).await;
     cluster.set_leaving(&[1]);
     let (files, data) = (cluster.files(1), content(6 << 20, 1));
-    let mut writer = files.create(BUCKET, "x", CreateOptions::default()).await.unwrap();
-    writer.write(data.clone()).await.unwrap();
+    // A writer repeats a failed append only when it is called again, so no chunk would get all the bytes.
+    let writer = eventually("a writer has stored all in one chunk", || async {
+        let mut writer = files.create(BUCKET, "x", CreateOptions::default()).await.ok()?;
+        writer.write(data.clone()).await.ok()?;
+        let stored = eventually("both have it", || async {
+            (holders(&cluster, 2..=3, 6 << 20).len() == 2).then_some(())
+        });
+        tokio::time::timeout(Duration::from_secs(20), stored).await.ok().map(|()| writer)
+    })
+    .await;
     // The disks are replaced one after the other, so that no first replica is left.
     let holds = async |cluster: &Cluster, node| {
         let has_all = || async { holders(cluster, node..=node, 6 << 20).first().copied() };
         eventually("the node has a replica", has_all).await;
     };
-    holds(&cluster, 3).await;
-    holds(&cluster, 2).await;
+
     replace_disks(&mut cluster, &[2]).await;
     cluster.set_leaving(&[1]);
     holds(&cluster, 2).await;
