@@ -51,10 +51,11 @@ enum Load {
     Get { objects: usize },
     GetHot,
     GetDegraded,
+    GetDegradedAgain,
 }
 
 /// What is done in one turn, in this order: what goes down was put before, and a dead node stays so.
-const LOADS: [(&str, Load); 7] = [
+const LOADS: [(&str, Load); 8] = [
     ("put, 1 object", Load::Put { objects: 1 }),
     ("put, 4 objects at once", Load::Put { objects: AT_ONCE }),
     ("put, 1 object in parts of 16 MiB, 4 at once", Load::PutInParts),
@@ -62,13 +63,14 @@ const LOADS: [(&str, Load); 7] = [
     ("get, 4 objects at once", Load::Get { objects: AT_ONCE }),
     ("get, 1 object that is read often", Load::GetHot),
     ("get, 4 objects at once, a node dead", Load::GetDegraded),
+    ("the same again", Load::GetDegradedAgain),
 ];
 
 impl Load {
     fn objects(self) -> usize {
         match self {
             Self::Put { objects } | Self::Get { objects } => objects,
-            Self::GetDegraded => AT_ONCE,
+            Self::GetDegraded | Self::GetDegradedAgain => AT_ONCE,
             Self::PutInParts | Self::GetHot => 1,
         }
     }
@@ -221,6 +223,10 @@ impl Transfer<'_> {
                 }
                 _ => {}
             }
+            // Or one system would read from the disk what another has in memory from the load before.
+            if matches!(load, Load::Get { .. } | Load::GetDegraded) {
+                self.contender.processes().evict_pages()?;
+            }
             thread::sleep(PAUSE);
             let outcome = self.measure(load)?;
             println!(
@@ -242,7 +248,9 @@ impl Transfer<'_> {
         at_once(objects, |at| match load {
             Load::Put { .. } => self.put(at, &path(at, objects), self.object_bytes),
             Load::PutInParts => self.put_in_parts(),
-            Load::Get { .. } | Load::GetHot | Load::GetDegraded => self.get(at, &path(at, objects)),
+            Load::Get { .. } | Load::GetHot | Load::GetDegraded | Load::GetDegradedAgain => {
+                self.get(at, &path(at, objects))
+            }
         })?;
         let elapsed = start.elapsed();
         let mib = mib((objects * self.object_bytes) as u64);

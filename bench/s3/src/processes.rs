@@ -57,6 +57,14 @@ impl Processes {
         Ok(String::from_utf8(output)?.split('\t').next().unwrap_or_default().parse()?)
     }
 
+    /// Has the kernel drop what it caches of their large files.
+    pub(crate) fn evict_pages(&self) -> Result<()> {
+        let mut find = Command::new("find");
+        find.arg(self.folder()).args(["-ignore_readdir_race", "-type", "f", "-size", "+1M"]);
+        find.args(["-exec", "dd", "if={}", "iflag=nocache", "count=0", "status=none", ";"]);
+        run(find, "").map(drop)
+    }
+
     /// CPU time of all.
     ///
     /// # Errors
