@@ -74,8 +74,9 @@ class Node:
         if nodes:
             command += ["--join=" + ",".join(node.address("listen") for node in nodes)]
         command += [f"--keyspace-port-offset={self.port_offset + self.number - 1}"]
+        env = {**ENVIRONMENT, "XDG_CONFIG_HOME": str(self.log().parent)}
         with self.log().open("a") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=ENVIRONMENT)
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=env)
 
     def moved(self, stored_port: int) -> str:
         """Where this node serves a keyspace or a service."""

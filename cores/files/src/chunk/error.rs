@@ -7,12 +7,13 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::api::FilesError;
+use crate::erasure::name_of;
 
 /// An error of one replica. It travels between nodes as it is.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum ChunkError {
     /// This node has no such replica.
-    #[error("node {node} holds no replica of chunk {chunk}")]
+    #[error("node {node} holds no replica of {}", name_of(*.chunk))]
     NotFound {
         /// The chunk.
         chunk: ChunkId,
@@ -20,7 +21,7 @@ pub enum ChunkError {
         node: NodeId,
     },
     /// The replica, or the caller, is behind: it has another version than the other side.
-    #[error("chunk {chunk} on node {node} has version {found}, the request is for {asked}")]
+    #[error("{} on node {node} has version {found}, the request is for {asked}", name_of(*.chunk))]
     Stale {
         /// The chunk.
         chunk: ChunkId,
@@ -32,7 +33,7 @@ pub enum ChunkError {
         asked: ChunkVersion,
     },
     /// The replica takes no appends (any more).
-    #[error("chunk {chunk} on node {node} takes no appends: {reason}")]
+    #[error("{} on node {node} takes no appends: {reason}", name_of(*.chunk))]
     NotWritable {
         /// The chunk.
         chunk: ChunkId,
@@ -42,13 +43,13 @@ pub enum ChunkError {
         reason: String,
     },
     /// The bytes do not fit into the chunk any more.
-    #[error("chunk {chunk} is full")]
+    #[error("{} is full", name_of(*.chunk))]
     Full {
         /// The chunk.
         chunk: ChunkId,
     },
     /// The range reaches beyond what the replica has.
-    #[error("chunk {chunk} on node {node} has {length} bytes, {asked} were asked for")]
+    #[error("{} on node {node} has {length} bytes, {asked} were asked for", name_of(*.chunk))]
     OutOfRange {
         /// The chunk.
         chunk: ChunkId,
@@ -60,7 +61,7 @@ pub enum ChunkError {
         asked: u64,
     },
     /// Bytes or bookkeeping on disk do not match their checksum.
-    #[error("chunk {chunk} on node {node} is corrupt: {reason}")]
+    #[error("{} on node {node} is corrupt: {reason}", name_of(*.chunk))]
     Corrupt {
         /// The chunk.
         chunk: ChunkId,
@@ -70,7 +71,7 @@ pub enum ChunkError {
         reason: String,
     },
     /// The disk is full.
-    #[error("node {node} has no space for chunk {chunk}")]
+    #[error("node {node} has no space for {}", name_of(*.chunk))]
     NoSpace {
         /// The chunk.
         chunk: ChunkId,
@@ -78,7 +79,7 @@ pub enum ChunkError {
         node: NodeId,
     },
     /// The disk or file system failed.
-    #[error("node {node} cannot access chunk {chunk}: {reason}")]
+    #[error("node {node} cannot access {}: {reason}", name_of(*.chunk))]
     Io {
         /// The chunk.
         chunk: ChunkId,
@@ -88,7 +89,7 @@ pub enum ChunkError {
         reason: String,
     },
     /// Another node did not answer, or not in time.
-    #[error("chunk {chunk}: node {node} did not answer: {reason}")]
+    #[error("{}: node {node} did not answer: {reason}", name_of(*.chunk))]
     Unreachable {
         /// The chunk.
         chunk: ChunkId,
@@ -98,7 +99,7 @@ pub enum ChunkError {
         reason: String,
     },
     /// The file is intact, but another cluster's, another chunk's or a newer version's.
-    #[error("chunk {chunk} on node {node} is not this node's to use: {reason}")]
+    #[error("{} on node {node} is not this node's to use: {reason}", name_of(*.chunk))]
     Foreign {
         /// The chunk.
         chunk: ChunkId,

@@ -1,5 +1,7 @@
 //! The ids under which chunkservers know fragments.
 
+use alloc::format;
+use alloc::string::String;
 use core::ops::RangeInclusive;
 
 use onefold_types::ChunkId;
@@ -51,4 +53,14 @@ impl FragmentId {
 /// The chunk of which a file is a replica or a fragment.
 pub fn chunk_of(file: ChunkId) -> ChunkId {
     FragmentId::of_file(file).map_or(file, |fragment| fragment.chunk)
+}
+
+/// What messages call a file.
+pub(crate) fn name_of(file: ChunkId) -> String {
+    match FragmentId::of_file(file) {
+        Some(FragmentId { chunk, code, index }) => {
+            format!("chunk {chunk} (fragment {index} of {code})")
+        }
+        None => format!("chunk {file}"),
+    }
 }

@@ -19,6 +19,7 @@ mod tests;
 
 pub use build::BuildRequest;
 pub use geometry::{CELL_BYTES, Geometry};
+pub(crate) use id::name_of;
 pub use id::{FragmentId, chunk_of};
 pub use matrix::interpolate;
 pub use read::Fragments;

@@ -113,3 +113,15 @@ fn a_replica_whose_name_was_not_synced_before_a_restart_keeps_later_appends() {
     let steps = [found, appended];
     recording.finish().since(1).check(|crash| check(crash, &vault, &steps)).unwrap();
 }
+
+#[test]
+fn whole_pieces_that_bypass_the_cache_are_kept_too() {
+    let (root, vault) = (scratch_folder(), Vault::default());
+    let (files, _) = open(&vault, root.path()).unwrap();
+    files.execute(WRITTEN, Operation::Create { version: VERSION }).unwrap();
+    let step = |from, to| [(WRITTEN, files.execute(WRITTEN, append(from, to)).unwrap())].into();
+    let (before, recording) = (step(0, 100), Recording::start(root.path()));
+    let steps = [before, step(100, 100 + crate::limits::PIECE_BYTES_MAX as u64)];
+    recording.acknowledge();
+    recording.finish().check(|crash| check(crash, &vault, &steps)).unwrap();
+}
