@@ -18,6 +18,8 @@ use crate::api::{FileInfo, Quota, Totals};
 pub const CALL_BYTES_MAX: usize = 8 << 20;
 /// Most ranges of one [`Edit`].
 pub const PIECES_MAX: usize = 32 << 10;
+/// Most extents of a file that mounts write: a move and a restore put its record into one command.
+pub const EXTENTS_MAX: usize = 200_000;
 /// Most ranges that one mount has locked in one file.
 pub const FILE_LOCKS_MAX: usize = 1024;
 /// Most files in one [`Question::Check`].
@@ -294,6 +296,15 @@ pub struct MountInfo {
     pub until: Timestamp,
 }
 
+/// The leases of all buckets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mounts {
+    /// Those that have not run out.
+    pub live: Vec<MountInfo>,
+    /// Those that have lately, and whose directory was not mounted again.
+    pub silent: Vec<MountInfo>,
+}
+
 /// A change that a mount asks for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "fields are described with their variants")]
@@ -441,8 +452,8 @@ pub enum Outcome {
     Done,
     /// A name has come, gone or moved. The `entry`, its `directories` and what it `replaced` are as they are now.
     Entered { entry: Stat, directories: Vec<Stat>, replaced: Option<Stat>, rules: Rules },
-    /// The file now, its bytes `before`, and whether many of its extents are short.
-    Written { stat: Stat, before: Stamp, is_scattered: bool },
+    /// The file now, its bytes `before`, and how many `extents` it has if its bytes have changed.
+    Written { stat: Stat, before: Stamp, extents: usize },
     /// The locks are held. The file as it is, unless it is gone from its key. The delegation that has just ended
     /// `is_recalled` if another mount waited for it.
     Locked { stat: Option<Stat>, is_delegated: bool, is_recalled: bool },

@@ -61,7 +61,7 @@ pub(crate) struct Dirty<H: Host> {
     /// As in an `Edit`.
     pub(crate) cut: Option<u64>,
     pub(crate) size_min: u64,
-    /// Uploads and holes. None reaches into the bytes that a record may hold.
+    /// Uploads and holes. None ends among the bytes that a record may hold.
     pub(crate) stored: Ranges<Data<H>>,
     /// Lies over those.
     pub(crate) memory: Ranges<Bytes>,
@@ -148,6 +148,8 @@ pub(crate) struct File<H: Host> {
     pub(crate) clean: Ranges<Data<H>>,
     pub(crate) clean_stamp: Stamp,
     pub(crate) clean_size: u64,
+    /// Those that have added to `clean`; each keeps its chunks by itself.
+    pub(crate) commits: usize,
     pub(crate) dirty: Option<Dirty<H>>,
     /// Of the whole file, as long as it is written from its start to its end.
     pub(crate) md5: Option<Md5>,
@@ -167,6 +169,7 @@ impl<H: Host> File<H> {
             clean: Ranges::new(),
             clean_stamp: stat.stamp,
             clean_size: stat.size,
+            commits: 0,
             dirty: None,
             md5: (stat.size == 0).then(Md5::new),
             is_new: false,

@@ -26,7 +26,7 @@ const AHEAD_BYTES_MAX: u64 = 8 << 20;
 const BLOCK_BYTES: u64 = 1 << 20;
 
 /// The kernel's own reads ahead overtake each other by up to so much.
-const DISORDER_BYTES: u64 = 512 << 10;
+const DISORDER_BYTES: u64 = 1 << 20;
 
 /// A handle that does not read for so long gives its blocks up.
 const IDLE_TIME: Duration = Duration::from_secs(5);
@@ -135,6 +135,7 @@ impl<H: Host> Mount<H> {
             rules.encrypts |= file.rules.encrypts;
             (file.rules, file.clean, file.clean_stamp, file.clean_size) =
                 (rules, Ranges::new(), stat.stamp, stat.size);
+            file.commits = 0;
             file.clean.insert(Span::new(0, stat.size, Data::stored(source)));
             removed_by.into_iter().for_each(|it| state.note_removal(it, self.moment()));
         });

@@ -9,6 +9,7 @@ use onefold_files_core::mount::{
     mode,
 };
 
+use crate::file::Dirty;
 use crate::inode::{Inode, Remover};
 use crate::names::{self, NAME_BYTES_MAX};
 use crate::sync::Turn;
@@ -87,8 +88,14 @@ impl<H: Host> Mount<H> {
     }
 
     async fn update(&self, inode: &Inode<H>, turn: &Turn<'_, H>, update: Update) -> Result<()> {
-        let joined = inode
-            .with_file(|file| file.dirty.as_mut().map(|it| it.update = it.update.then(update)));
+        let dirty = Dirty::new(self.epoch(), self.host.now(), self.write_budget.charge(0));
+        let joined = inode.with_file(|file| {
+            // Its first bytes are about to come: SQLite gives each new journal an owner.
+            if file.is_new && file.writers > 0 {
+                file.dirty.get_or_insert(dirty);
+            }
+            file.dirty.as_mut().map(|it| it.update = it.update.then(update))
+        });
         if joined == Ok(Some(())) {
             return Ok(());
         }

@@ -8,7 +8,7 @@ use core::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use md5::{Digest, Md5};
-use onefold_files_core::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX};
+use onefold_files_core::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX, PIECE_BYTES_MAX};
 use onefold_files_core::content::Extent;
 use onefold_files_core::mount::{
     Edit, Operation, Outcome, PIECES_MAX, Piece, Refusal, Stamp, Stat, Update,
@@ -31,13 +31,14 @@ const STORED_SPANS_MAX: usize = PIECES_MAX / 4;
 /// Most ranges of a file without a name, which is never committed.
 const REMOVED_SPANS_MAX: usize = 1 << 20;
 
-/// When commits have left more clean ranges, the cluster's list of extents takes their place.
-const CLEAN_SPANS_MAX: usize = 1024;
+/// After so many commits, or when they have left more clean ranges, the cluster's list of extents takes their place.
+const COMMITS_MAX: usize = 256;
+const CLEAN_SPANS_MAX: usize = 8192;
 
 /// How often an encrypted file is written anew while others change it too.
 const REWRITES_MAX: usize = 16;
 
-/// These first bytes stay in memory until the commit, since the file's record may have to take them.
+/// Writes among these first bytes stay in memory until the commit, since the file's record may have to take them.
 const HEAD_BYTES: u64 = INLINE_BYTES_MAX as u64;
 
 fn check_size(size: u64) -> Result<()> {
@@ -209,11 +210,16 @@ impl<H: Host> Mount<H> {
     fn upload(self: &Arc<Self>, inode: &Inode<H>, key: String) -> Result<()> {
         inode.with_file(|file| {
             let Some(dirty) = &mut file.dirty else { return };
-            let (head, (bytes, runs)) =
-                (dirty.runs(0..HEAD_BYTES), dirty.gather(HEAD_BYTES..u64::MAX));
+            // A file that is written in order goes in whole pieces, which are written and read at the least cost.
+            let range = match file.md5.is_some() && !self.write_budget.is_spent() {
+                true => 0..dirty.size_min - dirty.size_min % PIECE_BYTES_MAX as u64,
+                false => HEAD_BYTES..u64::MAX,
+            };
+            let rest = dirty.runs(0..range.start).chain(dirty.runs(range.end..u64::MAX));
+            let (bytes, runs) = dirty.gather(range);
             let charge = core::mem::replace(&mut dirty.charge, self.write_budget.charge(0));
             dirty.memory = Ranges::new();
-            head.for_each(|run| dirty.write(run.start, run.bytes()));
+            rest.for_each(|run| dirty.write(run.start, run.bytes()));
             if bytes.is_empty() {
                 return;
             }
@@ -298,7 +304,12 @@ impl<H: Host> Mount<H> {
                 Err(Error::Refused(Refusal::MustEncrypt | Refusal::Changed)) => {
                     self.reload(inode, turn).await?
                 }
-                Ok(()) if encrypts || inode.with_file(|it| it.clean.len() > CLEAN_SPANS_MAX)? => {
+                Ok(())
+                    if encrypts
+                        || inode.with_file(|it| {
+                            it.commits > COMMITS_MAX || it.clean.len() > CLEAN_SPANS_MAX
+                        })? =>
+                {
                     // The bytes are durable whatever becomes of this, and the next read asks again.
                     let _ = self.reload(inode, turn).await;
                     return Ok(());
@@ -371,7 +382,7 @@ impl<H: Host> Mount<H> {
                 file.clean_stamp = stat.stamp;
             }
         }
-        file.dirty = None;
+        (file.dirty, file.commits) = (None, file.commits + 1);
         // A name may have gone meanwhile.
         let links = if state.as_of > sent_at { state.stat.links } else { stat.links };
         (state.stat, state.as_of) = (Stat { links, ..stat }, self.moment());

@@ -92,7 +92,14 @@ interface Redundancy {
   classes: { storage: string; code: string | null; target: string | null; bytes: number }[];
 }
 
+interface Mount {
+  bucket: string;
+  mounted: { folder: string; at: string; user: string; is_read_only: boolean };
+  since: number;
+}
+
 interface Health {
+  mounts: Mount[];
   redundancy: Redundancy | null;
   disks: ChunkDisk[] | null;
   findings: Finding[];

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use onefold_admin::*;
+use onefold_files::mount::Mounts;
 use onefold_files::{FilePath, FileSystem, NativeFiles, RemoteFiles};
 use onefold_mapreduce::methods::{
     CancelMethod, DescribeMethod, ListMethod, LogsMethod, StatusMethod, TimelineMethod,
@@ -22,6 +23,8 @@ use crate::session::Session;
 
 /// Moving a service takes longest.
 const CALL_TIMEOUT: Duration = Duration::from_secs(90);
+/// Without a majority the health is shown without mounts.
+const MOUNTS_TIMEOUT: Duration = Duration::from_secs(1);
 
 methods! {
     /// Brief facts and the failing workers. In a large cluster they may be some seconds old.
@@ -82,7 +85,12 @@ impl Calls {
         let (peers, addresses) = self.nodes();
         let files = RemoteFiles::new(peers, addresses);
         match name {
-            "health" => json(&health(self.ask::<GetOverview>(&()).await?, parse(body)?)),
+            "health" => {
+                let mounts = tokio::time::timeout(MOUNTS_TIMEOUT, files.mounts());
+                let (overview, mounts) = tokio::join!(self.ask::<GetOverview>(&()), mounts);
+                let mounts = mounts.ok().and_then(Result::ok).unwrap_or_default();
+                json(&health(overview?, &mounts, parse(body)?))
+            }
             GetStandby::NAME => json(&with_ids_as_text(&self.ask::<GetStandby>(&()).await?)),
             "files.buckets" => json(&files.list_buckets().await.map_err(Refusal::unavailable)?),
             "files.totals" => {
@@ -109,12 +117,14 @@ fn with_ids_as_text(sites: &Sites) -> serde_json::Value {
 /// The findings and the nodes. Only the node that is `shown` keeps its list of groups; the others' are counted.
 fn health(
     (facts, details): (doctor::Facts, StatusDetails),
+    mounts: &Mounts,
     shown: Option<NodeId>,
 ) -> serde_json::Value {
     let mut findings = doctor::judge(&facts);
     findings.extend(doctor::judge_workers(&details));
     findings.extend(doctor::judge_disks(&details));
     findings.extend(doctor::judge_redundancy(&details));
+    findings.extend(doctor::judge_mounts(mounts));
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let (mut status, mut members) = (facts.status, facts.members);
     members.iter_mut().for_each(|member| member.groups.clear());
@@ -131,6 +141,6 @@ fn health(
     let disks = shown.and_then(|node| details.disks.get(&node));
     json!({
         "findings": findings, "status": status, "members": members, "groups": groups, "disks": disks,
-        "redundancy": details.redundancy
+        "redundancy": details.redundancy, "mounts": mounts.live
     })
 }

@@ -15,13 +15,13 @@ use fuser::{
     ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyLock, ReplyOpen, ReplyStatfs, ReplyWrite,
     ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
-use onefold_files::mount::{Ino, Lock, Posix, Refusal, Update, mode};
+use onefold_files::mount::{Ino, Posix, Refusal, Update, mode};
 use onefold_mount_core::{Attr, Error, HandleId, NAME_BYTES_MAX, OwnedLock};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use crate::Mount;
-use crate::convert::{file_attr, nanos};
+use crate::convert::{file_attr, nanos, open_flags, owned, owned_lock, posix};
 use crate::requests::{self, Pending, Reply};
 
 /// Most bytes of one write, and so of an append that stays in one piece.
@@ -43,34 +43,6 @@ pub(crate) struct Calls {
     runtime: Handle,
     /// The requests that wait for a lock, each with whether a signal has come.
     waiting: Arc<Mutex<BTreeMap<u64, bool>>>,
-}
-
-fn owned(name: &OsStr) -> Bytes {
-    Bytes::copy_from_slice(name.as_bytes())
-}
-
-fn posix(mode: u32, owner: Owner) -> Posix {
-    Posix { mode, uid: Some(owner.uid), gid: Some(owner.gid), ..Posix::default() }
-}
-
-/// The core tells the kernel when pages are out of date. Appends pass them by, since the kernel does not know
-/// where the file ends.
-fn open_flags(flags: i32) -> FopenFlags {
-    let mut answer = FopenFlags::FOPEN_KEEP_CACHE;
-    answer.set(FopenFlags::FOPEN_DIRECT_IO, flags & libc::O_APPEND != 0);
-    answer
-}
-
-fn owned_lock(
-    handle: FileHandle,
-    owner: LockOwner,
-    range: Option<(u64, u64)>,
-    kind: i32,
-    pid: u32,
-) -> OwnedLock {
-    let (start, last) = range.unwrap_or((0, u64::MAX));
-    let lock = Lock { is_flock: range.is_none(), is_exclusive: kind == libc::F_WRLCK, start, last };
-    OwnedLock { lock, owner: owner.0, pid, handle: HandleId(handle.0) }
 }
 
 fn send_sized(reply: ReplyXattr, room: u32, bytes: &[u8]) {

@@ -1,12 +1,15 @@
 //! Between the core's values and the kernel's.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use fuser::{Errno, FileAttr, FileType, INodeNo};
+use bytes::Bytes;
+use fuser::{Errno, FileAttr, FileHandle, FileType, FopenFlags, INodeNo, LockOwner, Owner};
 use onefold_files::ErrorKind;
-use onefold_files::mount::{Nanos, Refusal, SECOND, Stat, mode};
-use onefold_mount_core::{Attr, Error};
+use onefold_files::mount::{Lock, Nanos, Posix, Refusal, SECOND, Stat, mode};
+use onefold_mount_core::{Attr, Error, HandleId, OwnedLock};
 
 /// What programs size their buffers by.
 const IO_BYTES: u32 = 128 << 10;
@@ -110,4 +113,32 @@ pub(crate) fn errno(error: &Error) -> Errno {
         Error::TooLarge => libc::EFBIG,
         Error::BadHandle => libc::EBADF,
     })
+}
+
+pub(crate) fn owned(name: &OsStr) -> Bytes {
+    Bytes::copy_from_slice(name.as_bytes())
+}
+
+pub(crate) fn posix(mode: u32, owner: Owner) -> Posix {
+    Posix { mode, uid: Some(owner.uid), gid: Some(owner.gid), ..Posix::default() }
+}
+
+/// The core tells the kernel when pages are out of date. Appends pass them by, since the kernel does not know
+/// where the file ends.
+pub(crate) fn open_flags(flags: i32) -> FopenFlags {
+    let mut answer = FopenFlags::FOPEN_KEEP_CACHE;
+    answer.set(FopenFlags::FOPEN_DIRECT_IO, flags & libc::O_APPEND != 0);
+    answer
+}
+
+pub(crate) fn owned_lock(
+    handle: FileHandle,
+    owner: LockOwner,
+    range: Option<(u64, u64)>,
+    kind: i32,
+    pid: u32,
+) -> OwnedLock {
+    let (start, last) = range.unwrap_or((0, u64::MAX));
+    let lock = Lock { is_flock: range.is_none(), is_exclusive: kind == libc::F_WRLCK, start, last };
+    OwnedLock { lock, owner: owner.0, pid, handle: HandleId(handle.0) }
 }

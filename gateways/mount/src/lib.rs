@@ -115,6 +115,9 @@ pub async fn attach(files: RemoteFiles, options: Options) -> Result<Attached, Mo
             return Err(mountpoint::explain(&directory, &error));
         }
     };
+    if let Err(error) = mountpoint::widen_read_ahead(&directory) {
+        tracing::debug!(%error, "the kernel reads ahead by its default");
+    }
     mount.host().attach(session.notifier());
     let unmounter = session.unmount_callable();
     Ok(Attached {

@@ -4,6 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use onefold_files::limits::PIECE_BYTES_MAX;
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use rustix::io::Errno;
 use rustix::mount::UnmountFlags;
 
@@ -63,6 +65,15 @@ pub(crate) fn detach(directory: &Path) -> io::Result<()> {
         .success()
         .then_some(())
         .ok_or_else(|| io::Error::other(String::from_utf8_lossy(&output.stderr)))
+}
+
+/// Has the kernel read ahead by whole pieces instead of 128 KiB, which only root may ask for.
+pub(crate) fn widen_read_ahead(directory: &Path) -> io::Result<()> {
+    // Nobody answers the kernel's requests yet.
+    let found = statx(CWD, directory, AtFlags::STATX_DONT_SYNC, StatxFlags::empty())?;
+    let setting =
+        format!("/sys/class/bdi/{}:{}/read_ahead_kb", found.stx_dev_major, found.stx_dev_minor);
+    std::fs::write(setting, (PIECE_BYTES_MAX >> 10).to_string())
 }
 
 pub(crate) fn describe(directory: &Path) -> String {

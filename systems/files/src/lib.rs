@@ -91,7 +91,7 @@ pub use etag::has_appended;
 #[cfg(feature = "node")]
 pub use groups::{GroupPlace, NamespaceGroups};
 #[cfg(feature = "node")]
-pub use local::{FilesConfig, FilesNode, LocalFiles};
+pub use local::{FilesConfig, FilesNode, LocalFiles, MountMetrics};
 #[cfg(feature = "node")]
 pub use namespace::{
     ChunkRecord, ChunkState, Command, GroupCommand, GroupState, Layout, Namespace, NamespaceGroup,

@@ -13,6 +13,7 @@ mod cluster;
 mod disks;
 mod facts;
 mod machines;
+mod mounts;
 mod redundancy;
 mod status;
 #[cfg(test)]
@@ -32,6 +33,7 @@ pub use facts::{
     GetSupportBundle, Health, Machine, OpenFiles, SupportBundle, Syncs, Visitor,
 };
 pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, SLOW_SYNC, judge_machine};
+pub use mounts::judge_mounts;
 pub use redundancy::judge_redundancy;
 pub use status::judge_status;
 pub use workers::judge_workers;
@@ -111,6 +113,8 @@ pub enum Check {
     Writes,
     /// Whether background workers get their work done.
     Workers,
+    /// Whether they renew their leases.
+    Mounts,
 }
 
 impl Check {
@@ -130,6 +134,7 @@ impl Check {
         Self::Backups,
         Self::Writes,
         Self::Workers,
+        Self::Mounts,
     ];
 
     /// What a person calls it.
@@ -149,6 +154,7 @@ impl Check {
             Self::Backups => "backups",
             Self::Writes => "writes",
             Self::Workers => "workers",
+            Self::Mounts => "mounts",
         }
     }
 }

@@ -8,6 +8,7 @@ mod disks;
 mod files;
 mod kv;
 mod log;
+mod mounts;
 mod node;
 mod placement;
 mod redundancy;
@@ -26,7 +27,7 @@ use onefold_admin::doctor::Disk;
 use onefold_admin::{BackupSchedule, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport};
 use onefold_backup::scheduler::Scheduler;
 use onefold_files::storage::Redundancy;
-use onefold_files::{DiskInfo, FilesDurations, FilesMetrics};
+use onefold_files::{DiskInfo, FilesDurations, FilesMetrics, MountMetrics};
 use onefold_log::LogStatus;
 use onefold_membership::placement::{LocalNode, Placement};
 use onefold_metrics::{Scrape, process};
@@ -90,6 +91,7 @@ impl Metrics {
             chunk_disks: self.local.disks.list(),
             redundancy: files.cached_redundancy(),
             degraded_reads: files.degraded_reads(),
+            mounts: files.mount_metrics(),
             file_durations: files.durations(),
             s3: Arc::clone(&self.s3),
             services: services.as_ref().map(ServicesNode::running).unwrap_or_default(),
@@ -129,6 +131,7 @@ struct Reading {
     /// On the leader of the files.
     redundancy: Option<Redundancy>,
     degraded_reads: u64,
+    mounts: MountMetrics,
     file_durations: FilesDurations,
     s3: Arc<Traffic>,
     /// The services that this node is the primary of.
@@ -181,6 +184,7 @@ fn collect(reading: &Reading) -> Scrape {
     kv::collect(scope, &reading.keyspaces, &reading.names);
     files::collect(scope, &reading.files, &reading.file_durations);
     redundancy::collect(scope, reading.redundancy.as_ref(), reading.degraded_reads);
+    mounts::collect(scope, &reading.mounts);
     disks::collect(scope, &reading.chunk_disks);
     s3::collect(scope, &reading.s3);
     services::collect(scope, &reading.services, reading.compilations);

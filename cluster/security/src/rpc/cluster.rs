@@ -20,7 +20,7 @@ impl UserCall<'_> {
         if call.method == ListMounts::ID
             && self.require(Action::Read, Resource::AllBuckets).is_err()
         {
-            return EncodedAnswer::new::<ListMounts>(&Ok(Vec::new()));
+            return EncodedAnswer::new::<ListMounts>(&Ok(Default::default()));
         }
         // Their handlers serve a plain cluster, which knows no callers.
         match (call.method, &self.context.subject) {

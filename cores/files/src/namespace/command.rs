@@ -254,6 +254,11 @@ pub enum Command {
     Import(Import),
     Storage(StorageCommand),
     Mount(Box<MountCommand>),
+    /// As `Relocate`, for extents and holes at certain places of the file.
+    Join {
+        row: Bytes,
+        joined: super::Joined,
+    },
 }
 
 /// What a command answers when it was carried out.
@@ -341,6 +346,7 @@ impl Command {
                 | Self::Reclaim { .. }
                 | Self::Merge { .. }
                 | Self::Relocate { .. }
+                | Self::Join { .. }
                 | Self::Settle
                 | Self::Decision { .. }
                 | Self::Load(_)

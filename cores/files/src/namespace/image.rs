@@ -167,7 +167,7 @@ impl Query<'_> {
 
 fn next_latest(walk: &mut Walk<'_>) -> Found {
     let Some(found) = walk.next()? else { return Ok(None) };
-    let Entry::File(file) = found.entry()? else {
+    let Entry::File(file) = found.entry(walk.view)? else {
         return Err(corrupt("directory", "a walk came to a directory").into());
     };
     Ok(Some((Slot { key: text(found.key)?, sequence: None }, VersionRecord::of(file))))

@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use super::groups::{INTERNAL, IntentKind, Pin};
 use super::keys;
 use super::layers::Entries;
+use super::pages::{expand, extent_count, pages};
 use super::query::Query;
 use super::records::{
     BucketRecord, ChunkRecord, ChunkState, Content, Counters, Directory, Entry, FileRecord,
@@ -74,21 +75,32 @@ impl Checker<'_> {
             "removed entries are indexed by name"
         );
         let mut rows_of: BTreeSet<SharedId> = BTreeSet::new();
+        let mut page_rows = Vec::new();
         for (key, value) in self.rows(b'D') {
             rows_of.insert(SharedId(leading_number(&key)));
-            match Entry::decode(&value).expect(READABLE) {
+            match Entry::decode_paged(&value).expect(READABLE) {
                 Entry::Directory(directory) => {
                     assert!(key.ends_with(b"/"));
                     assert!(directory.totals.files > 0, "an empty directory is gone");
                     found.directory(self, &directory);
                 }
-                Entry::File(file) => {
+                Entry::File(mut file) => {
+                    let count = extent_count(&file.content);
+                    page_rows.extend(pages(&file.content).map(keys::page));
+                    expand(self.table, &mut file.content).expect(READABLE);
+                    assert_eq!(
+                        file.content.extents.len(),
+                        count,
+                        "an entry counts the extents in its pages"
+                    );
                     assert!(!key[keys::ENTRY_NAME_AT..].contains(&b'/'));
                     found.file(self, &file);
                 }
                 Entry::Gone => {}
             }
         }
+        page_rows.sort_unstable();
+        assert_eq!(self.keys_of(b'e'), page_rows, "each page belongs to one entry");
         let state = Query(self.table).group_state().expect(READABLE);
         for intent in &state.intents {
             if let IntentKind::Move { journal, .. } = intent.kind {
@@ -280,7 +292,7 @@ impl Checker<'_> {
         for entry in Entries::starting_at(self.table, directory, b"", false) {
             let (_, value) = entry.expect(READABLE);
             sum = sum
-                + match Entry::decode(&value).expect(READABLE) {
+                + match Entry::decode_paged(&value).expect(READABLE) {
                     Entry::Directory(directory) => self.sum(&directory),
                     Entry::File(file) => file.totals(),
                     Entry::Gone => panic!("what is gone is not seen"),

@@ -27,6 +27,7 @@
 //! | `Z` | bucket | it is gone, and what was removed from it can be given up |
 //! | `a` | | how often a storage setting was changed; in the root also that new buckets get `auto` |
 //! | `c` | chunk | what its [`Layout`](super::Layout) has beside its record, and the claims of groups |
+//! | `e` | page | [extents](super::pages) of one entry |
 //! | `g` | | in the root: the [other groups](super::groups::Enrolled) |
 //! | `h` | bucket, inode, its directory, name | a hint to a name of the inode |
 //! | `i` | | [`GroupState`](super::groups::GroupState): transfers that are under way |
@@ -79,6 +80,10 @@ pub(super) fn bucket(name: &str) -> Vec<u8> {
 /// What all buckets' keys start with.
 pub(super) fn buckets() -> Vec<u8> {
     key(b'B', &[], b"")
+}
+
+pub(super) fn page(number: u64) -> Vec<u8> {
+    key(b'e', &[number], b"")
 }
 
 pub(super) fn route(bucket: &str) -> Vec<u8> {

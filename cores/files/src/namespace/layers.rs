@@ -25,7 +25,7 @@ pub(super) struct Found {
     pub(super) is_own: bool,
 }
 
-/// The entry of a name, from the uppermost layer that has one.
+/// The entry of a name, from the uppermost layer that has one. A file may have [indirect extents](super::pages).
 pub(super) fn find_entry(
     view: &dyn View,
     directory: &Directory,
@@ -33,7 +33,7 @@ pub(super) fn find_entry(
 ) -> Result<Option<Found>, TableError> {
     for (place, layer) in directory.layers.iter().enumerate() {
         if let Some(value) = view.get(&keys::entry(*layer, name.as_bytes()))? {
-            return Ok(match Entry::decode(&value)? {
+            return Ok(match Entry::decode_paged(&value)? {
                 Entry::Gone => None,
                 entry => Some(Found { entry, is_own: place == 0 }),
             });
@@ -237,9 +237,10 @@ impl Change<'_> {
             }
             done += 1;
             if key[0] == keys::ENTRY_TAG {
-                match Entry::decode(&value)? {
+                match Entry::decode_paged(&value)? {
                     Entry::Directory(directory) => self.give_up_directory(&directory)?,
-                    Entry::File(file) => {
+                    Entry::File(mut file) => {
+                        self.take_pages(&mut file.content)?;
                         done += file.weight();
                         self.give_up_file(&file)?;
                     }

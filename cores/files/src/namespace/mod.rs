@@ -14,6 +14,7 @@
 //!                   ├─ load     copies of another cluster's buckets
 //!                   ├─ groups   routes, pins and transfers between the groups
 //!                   ├─ posix    what mounts need: inodes, links, leases, locks
+//!                   ├─ pages    long lists of extents; `join` shortens them
 //!                   ├─ storage  copies or fragments: what buckets want, and what chunks have
 //!                   └─ chunks   allocate, seal, references, garbage
 //! Lookup ─▶ query, walk         stat, list, splits: reads, never through the log
@@ -36,10 +37,12 @@ mod groups;
 mod image;
 mod imported;
 mod invariants;
+mod join;
 mod keys;
 mod layers;
 mod load;
 mod lookup;
+mod pages;
 mod posix;
 mod query;
 mod records;
@@ -69,8 +72,8 @@ pub use groups::{
     Selection, TransferId, finished, unfinished,
 };
 pub use invariants::check_invariants;
+pub use join::{Joined, RUN_EXTENTS_MIN, scattered};
 pub use lookup::{Directory, Found, Lookup};
-pub use posix::scattered;
 pub use query::Query;
 pub use records::{ChunkRecord, ChunkState, Content, Counters, Extent, FileRecord};
 pub use relocate::Users;

@@ -208,7 +208,7 @@ impl Query<'_> {
             && let Some(found) = walk.next()?
             && found.key.starts_with(prefix.as_bytes())
         {
-            let Entry::File(file) = found.entry()? else { continue };
+            let Entry::File(file) = found.entry(self.0)? else { continue };
             files.push((text(found.key)?, file));
         }
         Ok(files)

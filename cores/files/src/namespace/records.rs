@@ -318,7 +318,8 @@ impl Entry {
         }
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, TableError> {
+    /// A file may have [indirect extents](super::pages); [`load`](Self::load) leaves none.
+    pub(crate) fn decode_paged(bytes: &[u8]) -> Result<Self, TableError> {
         let corrupt = |error| corrupt("directory entry", error);
         Ok(match EntryHead::decode(bytes)? {
             EntryHead::Directory(directory) => Self::Directory(directory),

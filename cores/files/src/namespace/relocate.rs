@@ -50,7 +50,8 @@ pub(super) fn users(
         };
         for pair in view.scan(range, Order::Ascending) {
             let (row, value) = pair?;
-            let mut extents = content(&row, &value)?.map_or_else(Vec::new, |found| found.extents);
+            let mut extents =
+                content(view, &row, &value)?.map_or_else(Vec::new, |found| found.extents);
             extents.retain(|extent| chunks.contains(&extent.chunk));
             if !extents.is_empty() {
                 users.rows.push((row.clone(), extents));
@@ -65,7 +66,7 @@ pub(super) fn users(
 }
 
 /// The content of a file whose record this is.
-fn content(row: &[u8], value: &[u8]) -> Result<Option<Content>, TableError> {
+fn content(view: &dyn View, row: &[u8], value: &[u8]) -> Result<Option<Content>, TableError> {
     if row[0] == keys::VERSION_TAG {
         let version: VersionRecord = decode("version", value)?;
         return Ok(version.file.map(|file| file.content));
@@ -77,7 +78,7 @@ fn content(row: &[u8], value: &[u8]) -> Result<Option<Content>, TableError> {
             RemovedEntry::Directory(_) => None,
         });
     }
-    Ok(match Entry::decode(value)? {
+    Ok(match Entry::load(view, value)? {
         Entry::File(file) => Some(file.content),
         Entry::Directory(_) | Entry::Gone => None,
     })
@@ -115,7 +116,7 @@ impl Change<'_> {
             return Err(FilesError::Invalid { reason }.into());
         }
         let Some(value) = self.table.get(&row)? else { return Ok(Reply::Done) };
-        let Some(before) = content(&row, &value)? else { return Ok(Reply::Done) };
+        let Some(before) = content(&self.table, &row, &value)? else { return Ok(Reply::Done) };
         let moves: BTreeMap<_, _> = moves.into_iter().collect();
         let mut after = Content::inline(before.inline.clone());
         for extent in &before.extents {
@@ -139,7 +140,8 @@ impl Change<'_> {
                 file.content = after;
             }
             self.table.put(row, encode(&removed));
-        } else if let Entry::File(mut file) = Entry::decode(&value)? {
+        } else if let Entry::File(mut file) = Entry::decode_paged(&value)? {
+            self.take_pages(&mut file.content)?;
             file.content = after;
             self.table.put(row, Entry::File(file).encode());
         }

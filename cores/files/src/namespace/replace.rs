@@ -92,7 +92,7 @@ impl Change<'_> {
             if files.len() == REPLACE_FILES_MAX {
                 return Err(too_many().into());
             }
-            let Entry::File(file) = found.entry()? else { continue };
+            let Entry::File(file) = found.entry(&self.table)? else { continue };
             let key = String::from_utf8(found.key).map_err(|error| corrupt("name", error))?;
             files.push((key, file));
         }

@@ -162,7 +162,7 @@ impl Change<'_> {
             let key = keys::entry(directory.own(), &name);
             let is_own = self.table.get(&key)?.is_some();
             done += 1;
-            match Entry::decode(&value)? {
+            match Entry::load(&self.table, &value)? {
                 Entry::Gone if merge.is_sweeping => self.table.delete(key),
                 Entry::Directory(shared) if !is_own => {
                     let own = self.derive(&shared)?;

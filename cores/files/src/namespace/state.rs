@@ -254,6 +254,7 @@ impl Change<'_> {
             Command::Storage(command) => self.dispatch_storage(command),
             Command::Mount(command) => self.dispatch_mount(*command),
             Command::Settle => Ok(Reply::Done),
+            Command::Join { row, joined } => self.join(row, &joined),
             Command::Relocate { row, moves } => self.relocate(row, moves),
             Command::Append { bucket, key, extents, lengths, options, offset } => {
                 self.append((&bucket, &key), extents, lengths, options, offset)

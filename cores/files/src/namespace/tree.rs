@@ -12,6 +12,7 @@ use onefold_table_core::{TableError, View};
 
 use super::keys;
 use super::layers::{Found, find_entry};
+use super::pages::expand;
 use super::records::{BucketRecord, Directory, Entry, FileRecord, SharedId, decode};
 use super::state::{Applied, Change};
 use crate::api::image::HIDDEN;
@@ -95,7 +96,7 @@ pub(super) fn find_file(
     let (directories, name) = components(key);
     let Some(directory) = find_directory(view, root, &directories)? else { return Ok(None) };
     match find_entry(view, &directory, name)?.map(|found| found.entry) {
-        Some(Entry::File(file)) => Ok(Some(file)),
+        Some(Entry::File(mut file)) => expand(view, &mut file.content).map(|()| Some(file)),
         _ => Ok(None),
     }
 }
@@ -264,9 +265,14 @@ impl Change<'_> {
     ) -> Applied<Option<Entry>> {
         let Some((way, found)) = self.open_path_to(bucket, above, name)? else { return Ok(None) };
         let taken = match found.entry {
+            Entry::File(mut file) if found.is_own => {
+                self.take_pages(&mut file.content)?;
+                Entry::File(file)
+            }
             entry if found.is_own => entry,
             Entry::Directory(shared) => Entry::Directory(self.derive(&shared)?),
-            Entry::File(shared) => {
+            Entry::File(mut shared) => {
+                expand(&self.table, &mut shared.content)?;
                 self.share_file(&shared)?;
                 Entry::File(shared)
             }
@@ -277,7 +283,8 @@ impl Change<'_> {
         Ok(Some(taken))
     }
 
-    /// Changes the record of a file where it is. `change` keeps the references of its chunks right.
+    /// Changes the record of a file where it is. `change` keeps the references of its chunks right, and its
+    /// [pages](super::pages).
     pub(super) fn change_in_place(
         &mut self,
         bucket: &str,
@@ -291,6 +298,7 @@ impl Change<'_> {
             return Err(no_such_key(bucket, key).into());
         };
         if !is_own {
+            expand(&self.table, &mut file.content)?;
             self.share_file(&file)?;
         }
         let before = file.totals();

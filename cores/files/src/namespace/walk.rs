@@ -10,7 +10,7 @@ use super::records::{Directory, Entry, EntryHead, corrupt};
 
 /// The files of a bucket in the byte order of their keys.
 pub(super) struct Walk<'a> {
-    view: &'a dyn View,
+    pub(super) view: &'a dyn View,
     root: Directory,
     /// The directories that the walk is in, outermost first.
     frames: Vec<Frame<'a>>,
@@ -89,8 +89,8 @@ impl<'a> Walk<'a> {
 }
 
 impl Found {
-    pub(super) fn entry(&self) -> Result<Entry, TableError> {
-        Entry::decode(&self.value)
+    pub(super) fn entry(&self, view: &dyn View) -> Result<Entry, TableError> {
+        Entry::load(view, &self.value)
     }
 }
 

@@ -16,7 +16,7 @@ use onefold_types::{GroupId, SessionTag};
 use super::Router;
 use crate::api::image::{Load, LoadStep};
 use crate::api::{BucketInfo, FilesError, Setting, SplitPage, SplitRequest, Usage};
-use crate::mount::MountInfo;
+use crate::mount::{MountInfo, Mounts};
 use crate::namespace::{Command, Counters, Directory, Enrolled, Lookup, ROOT, Reply, SplitFiles};
 use crate::request::{Request, Response};
 
@@ -25,6 +25,8 @@ type Listed = (BucketInfo, Option<Bytes>);
 
 /// How long a group may take to count. Less than `status` waits for the sum, or one silent group would hide all.
 const USAGE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// How long a mount is listed after its lease has run out.
+const SILENT_MOUNT_MS: u64 = 3_600_000;
 
 impl Router<'_> {
     /// The groups beside the root.
@@ -95,8 +97,10 @@ impl Router<'_> {
     ///
     /// # Errors
     /// When the root does not answer.
-    pub async fn mounts(self) -> Result<Vec<MountInfo>, FilesError> {
-        let list = |group| self.read::<Vec<MountInfo>>(group, Lookup::Mounts(self.0.wall_time()));
+    pub async fn mounts(self) -> Result<Mounts, FilesError> {
+        let now = self.0.wall_time();
+        let since = onefold_types::Timestamp(now.0.saturating_sub(SILENT_MOUNT_MS));
+        let list = |group| self.read::<Vec<MountInfo>>(group, Lookup::Mounts(since));
         let others = self
             .others()
             .await?
@@ -106,7 +110,11 @@ impl Router<'_> {
         mounts.extend(join_all(others).await.into_iter().flatten().flatten());
         mounts.sort_by(|a, b| (&a.bucket, a.since, a.id).cmp(&(&b.bucket, b.since, b.id)));
         mounts.dedup_by_key(|it| it.id);
-        Ok(mounts)
+        let (live, mut silent): (Vec<_>, Vec<_>) =
+            mounts.into_iter().partition(|it| it.until >= now);
+        let places = alloc::collections::BTreeSet::from_iter(live.iter().map(|it| &it.mounted.at));
+        silent.retain(|it| !places.contains(&it.mounted.at));
+        Ok(Mounts { live, silent })
     }
 
     /// The ranges of a page of files, with the nodes that hold them.

@@ -10,9 +10,11 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 use onefold_admin::doctor::{
-    Check, Facts, Finding, Severity, judge, judge_disks, judge_redundancy, judge_workers,
+    Check, Facts, Finding, Severity, judge, judge_disks, judge_mounts, judge_redundancy,
+    judge_workers,
 };
 use onefold_admin::{ServiceOwner, StatusDetails};
+use onefold_files::mount::Mounts;
 use serde::Serialize;
 
 use crate::Global;
@@ -75,7 +77,12 @@ impl Report {
         Self { subject, passed: checks.iter().copied().filter(is_passed).collect(), findings }
     }
 
-    fn of_cluster(facts: &Facts, owners: &[ServiceOwner], details: Option<&StatusDetails>) -> Self {
+    fn of_cluster(
+        facts: &Facts,
+        owners: &[ServiceOwner],
+        details: Option<&StatusDetails>,
+        mounts: Option<&Mounts>,
+    ) -> Self {
         let status = &facts.status;
         let answering = status.nodes.iter().filter(|node| node.status.is_some()).count();
         let subject = format!(
@@ -92,8 +99,12 @@ impl Report {
         findings.extend(details.into_iter().flat_map(judge_workers));
         findings.extend(details.into_iter().flat_map(judge_disks));
         findings.extend(details.into_iter().flat_map(judge_redundancy));
+        findings.extend(mounts.into_iter().flat_map(judge_mounts));
         findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
         let mut report = Self::new(subject, findings, checks);
+        if mounts.is_none() {
+            report.passed.retain(|check| *check != Check::Mounts);
+        }
         if details.is_none() {
             report.passed.retain(|check| *check != Check::Workers);
         }
@@ -152,7 +163,11 @@ pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitC
                 let details =
                     crate::status::details(&client, client.status_details().await, &facts.status)
                         .await;
-                (Report::of_cluster(&facts, &owners, details.as_ref()), Some((client, facts)))
+                let mounts = crate::fs::mount::for_status(&client).await;
+                (
+                    Report::of_cluster(&facts, &owners, details.as_ref(), mounts.as_ref()),
+                    Some((client, facts)),
+                )
             }
             Err(error) => (Report::of_silence(&error), None),
         },

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use clap::{Args, value_parser};
 use onefold_client::Client;
-use onefold_files::mount::MountInfo;
+use onefold_files::mount::{MountInfo, Mounts};
 use onefold_files::{FilePath, RemoteFiles};
 use onefold_mount::Options;
 use serde_json::{Value, json};
@@ -200,9 +200,9 @@ pub(super) async fn list(
     client: &Client,
     format: Format,
 ) -> anyhow::Result<()> {
-    let mounts = files(client).mounts().await?;
+    let Mounts { live: mounts, silent } = files(client).mounts().await?;
     if let Some(id) = arguments.evict {
-        let mount = mounts.iter().find(|it| it.id.to_string() == id);
+        let mount = mounts.iter().chain(&silent).find(|it| it.id.to_string() == id);
         let mount = mount
             .with_context(|| format!("there is no mount {id:?}; `onefold fs mounts` shows them"))?;
         files(client).evict_mount(mount.bucket.clone(), mount.id).await?;
@@ -224,12 +224,8 @@ pub(super) async fn list(
 }
 
 /// None where that cannot be found out at once.
-pub async fn for_status(client: &Client) -> Vec<MountInfo> {
-    tokio::time::timeout(STATUS_TIMEOUT, files(client).mounts())
-        .await
-        .ok()
-        .and_then(Result::ok)
-        .unwrap_or_default()
+pub async fn for_status(client: &Client) -> Option<Mounts> {
+    tokio::time::timeout(STATUS_TIMEOUT, files(client).mounts()).await.ok().and_then(Result::ok)
 }
 
 pub fn print_summary(mounts: &[MountInfo], shows_all: bool) {

@@ -123,7 +123,7 @@ pub async fn run(
         mount::for_status(client),
         async { if is_text { Extras::gather(client, deadline).await } else { Extras::default() } },
     );
-    let (status, events) = (status?, events?);
+    let (status, events, mounts) = (status?, events?, mounts.unwrap_or_default().live);
     // An older node, or a cluster without a controller, still has a status.
     let placement = if arguments.placement { Some(placement?) } else { placement.ok() };
     let details = details(client, answer, &status).await;

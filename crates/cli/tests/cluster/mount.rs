@@ -44,3 +44,9 @@ fn a_mount_has_the_rights_of_its_login() {
         site.must(include_str!("../../../../tests/mount/rights.sh"));
     }
 }
+
+#[test]
+#[ignore = "needs root"]
+fn everyday_work_and_a_build_outlive_killed_nodes() {
+    run_module("test_work");
+}

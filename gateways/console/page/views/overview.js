@@ -2,8 +2,8 @@
 
 import { call } from "../lib/api.js";
 import { fill, h } from "../lib/dom.js";
-import { bytes, count, whole } from "../lib/format.js";
-import { heading, icon, live, muted, sentence, tiles } from "../lib/widgets.js";
+import { bytes, count, moment, whole } from "../lib/format.js";
+import { card, heading, icon, live, muted, sentence, table, tiles } from "../lib/widgets.js";
 import { historyCharts } from "./history.js";
 import { repairs } from "./nodes.js";
 
@@ -11,6 +11,7 @@ const TONES = /** @type {const} */ ({ note: "info", warning: "warn", failure: "b
 
 /** Findings of one check that are shown; further ones are only counted. */
 const ALIKE_SHOWN = 5;
+const MOUNTS_SHOWN = 20;
 
 /** @param {Finding[]} findings The worst first. */
 function shortened(findings) {
@@ -62,10 +63,27 @@ function verdict(findings) {
   );
 }
 
+/** @param {Mount[]} mounts */
+function mountList(mounts) {
+  const list = table(
+    [
+      ["Folder", (it) => `/${it.bucket}/${it.mounted.folder}`],
+      ["Mounted on", (it) => it.mounted.at],
+      ["User", (it) => it.mounted.user || muted("–")],
+      ["Access", (it) => (it.mounted.is_read_only ? "read" : "read and write")],
+      ["Since", (it) => moment(it.since)],
+    ],
+    mounts.slice(0, MOUNTS_SHOWN),
+    "Nothing is mounted.",
+  );
+  const rest = mounts.length > MOUNTS_SHOWN && muted(sentence("`onefold fs mounts` lists all"));
+  return card(count(mounts.length, "mount"), [list, rest]);
+}
+
 /** @param {Place} place */
 export function showOverview({ root, signal }) {
   const state = live(signal, 3, async () => {
-    const { findings, status, members } = await call("call/health", null, signal);
+    const { findings, status, members, mounts } = await call("call/health", null, signal);
     const { files, nodes } = status;
     const zones = new Set(members.filter((it) => it.state !== "removed").map((it) => it.location.zone));
     const sum = (/** @type {(server: Server) => number} */ part) =>
@@ -96,6 +114,7 @@ export function showOverview({ root, signal }) {
         ],
       ]),
       files && files.repairs_running + files.moves_running + files.missing_bytes > 0 && repairs(files),
+      mounts.length > 0 && mountList(mounts),
     ];
   });
   fill(root, heading("Overview"), state.element, historyCharts(null, signal));

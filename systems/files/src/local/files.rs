@@ -53,6 +53,7 @@ pub struct LocalFiles {
     pub(super) appender: Appender,
     pub(super) appenders: Arc<Appenders>,
     pub(super) peers: Peers,
+    pub(super) mount_counts: Arc<parking_lot::Mutex<super::MountMetrics>>,
     /// See [`for_gateway`](Self::for_gateway).
     pub(super) caller_reads_settings: bool,
 }

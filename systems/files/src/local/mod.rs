@@ -4,6 +4,7 @@ mod compact;
 mod files;
 mod image;
 mod in_place;
+mod joins;
 mod mounts;
 mod node;
 mod service;
@@ -11,4 +12,5 @@ mod storage;
 mod uploads;
 
 pub use files::LocalFiles;
+pub use mounts::MountMetrics;
 pub use node::{FilesConfig, FilesNode};

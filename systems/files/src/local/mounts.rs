@@ -1,43 +1,57 @@
 //! A node's side of [`MountClient`](crate::MountClient). It keeps nothing between calls, so any node takes the next.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt};
-use onefold_files_core::host::Host;
 use onefold_files_core::write::confirm;
 use onefold_replica::Consistency;
 use onefold_transport::Router;
 use onefold_types::limits::CHUNK_BYTES_MAX;
-use parking_lot::Mutex;
 
 use super::LocalFiles;
+use super::joins::Joins;
 use crate::api::FilesError;
-use crate::content::{PIECES_AHEAD, extents_in, pieces};
+use crate::content::extents_in;
 use crate::methods::{AskMount, ChangeMount, EvictMount, ListMounts, MountAnswer, StoreForMount};
 use crate::mount::{
     CALL_BYTES_MAX, MountCommand, MountId, Operation, Outcome, PIECES_MAX, Piece, Question, Token,
 };
-use crate::namespace::{Command, Content, Extent, FileRecord, Lookup, Reply, scattered};
+use crate::namespace::{Command, Content, Lookup, Query, Reply};
 use crate::sessions::Once;
-
-/// Files whose extents a node joins at once. Others get their turn with their next write.
-const JOINS_MAX: usize = 4;
-
-/// Runs of extents that one command joins.
-const RUNS_MAX: usize = 32;
 
 const MOUNTING: &str = "mounting";
 
 type Answer = Result<MountAnswer, FilesError>;
 
+/// What a node does for mounts.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct MountMetrics {
+    /// Those with a lease in the groups that it leads.
+    pub mounts: u64,
+    /// Their questions to it, since it started.
+    pub reads: u64,
+    /// Their operations, likewise.
+    pub changes: u64,
+    /// What it has copied to join short extents, likewise.
+    pub joined_bytes: u64,
+}
+
+impl LocalFiles {
+    /// What this node does for mounts.
+    pub fn mount_metrics(&self) -> MountMetrics {
+        let (now, led) = (crate::chunk::wall_time(), self.groups().led());
+        let lists = led.iter().filter_map(|(_, group)| Query(&group.view()).mounts(now).ok());
+        let mounts = lists.map(|it| it.len() as u64).sum();
+        MountMetrics { mounts, ..*self.mount_counts.lock() }
+    }
+}
+
 /// Cheap to clone.
 #[derive(Clone)]
 pub(super) struct MountService {
     files: LocalFiles,
-    /// By bucket and key.
-    joining: Arc<Mutex<BTreeSet<(String, String)>>>,
+    joins: Arc<Joins>,
 }
 
 fn invalid(reason: &str) -> FilesError {
@@ -46,7 +60,7 @@ fn invalid(reason: &str) -> FilesError {
 
 impl MountService {
     pub(super) fn new(files: LocalFiles) -> Self {
-        Self { files, joining: Arc::default() }
+        Self { joins: Joins::new(files.clone()), files }
     }
 
     fn answer(&self, outcome: Outcome, stored: Content) -> Answer {
@@ -54,6 +68,7 @@ impl MountService {
     }
 
     async fn ask(&self, bucket: String, question: Question) -> Answer {
+        self.files.mount_counts.lock().reads += 1;
         self.files.groups().require_latest(MOUNTING).await?;
         let outcome: Box<Outcome> = self
             .files
@@ -99,68 +114,32 @@ impl MountService {
     }
 
     async fn change(&self, mut command: MountCommand, once: Once) -> Answer {
+        self.files.mount_counts.lock().changes += 1;
         self.files.groups().require_latest(MOUNTING).await?;
-        let (stored, written) = match &mut command.operation {
+        let stored = match &mut command.operation {
             Operation::Evict(_) => return Err(invalid("an eviction has a call of its own")),
-            Operation::Write { file, edit: Some(edit), .. } => (
-                self.store_pieces(&command.bucket, &mut edit.pieces).await?,
-                Some((command.bucket.clone(), file.key.clone())),
-            ),
-            _ => Default::default(),
-        };
-        let outcome =
-            match self.files.commands.run_once(&Command::Mount(command.into()), once).await? {
-                Reply::Mount(outcome) => *outcome,
-                other => return Err(other.unexpected()),
-            };
-        if let (Outcome::Written { is_scattered: true, .. }, Some(file)) = (&outcome, written) {
-            self.join_later(file);
-        }
-        self.answer(outcome, stored)
-    }
-
-    fn join_later(&self, file: (String, String)) {
-        let (service, mut joining) = (self.clone(), self.joining.lock());
-        if joining.len() < JOINS_MAX && joining.insert(file.clone()) {
-            self.files.host().spawn(async move {
-                if let Err(error) = service.join(&file.0, &file.1).await {
-                    tracing::warn!(%error, "the short extents of a file stay for now");
-                }
-                service.joining.lock().remove(&file);
-            });
-        }
-    }
-
-    /// Copies the bytes of short extents behind each other. Those that are written over meanwhile stay as they are.
-    async fn join(&self, bucket: &str, key: &str) -> Result<(), FilesError> {
-        let (commands, reader) = (&self.files.commands, self.files.reader());
-        let lookup = Lookup::Row(bucket.to_owned(), key.to_owned());
-        let found: Option<(Bytes, FileRecord)> =
-            commands.look_up(lookup, Consistency::Linearizable).await?;
-        let Some((row, file)) = found else { return Ok(()) };
-        for runs in Vec::from_iter(scattered(&file.content.extents)).chunks(RUNS_MAX) {
-            let mut moves: Vec<(Extent, Vec<Extent>)> = Vec::new();
-            for run in runs {
-                let reads = pieces(Content::in_chunks(run.to_vec()).into(), 0..u64::MAX)
-                    .1
-                    .map(|it| reader.read(it));
-                let parts: Vec<Bytes> =
-                    futures::stream::iter(reads).buffered(PIECES_AHEAD).try_collect().await?;
-                let stored = Arc::new(Content::in_chunks(
-                    self.files.store_for(bucket, parts.concat().into()).await?,
-                ));
-                let mut end = 0;
-                for extent in *run {
-                    moves.push((*extent, extents_in(&stored, end..end + u64::from(extent.length))));
-                    end += u64::from(extent.length);
-                }
+            Operation::Write { edit: Some(edit), .. } => {
+                self.store_pieces(&command.bucket, &mut edit.pieces).await?
             }
-            // In another group the row has no such extents, or the same bytes.
-            let (router, command) =
-                (commands.router(), Command::Relocate { row: row.clone(), moves });
-            router.run_in(router.group_of(bucket), &command, None).await?;
+            _ => Content::default(),
+        };
+        let command = Command::Mount(command.into());
+        let (reply, Command::Mount(command)) =
+            (self.files.commands.run_once(&command, once).await?, command)
+        else {
+            unreachable!("it was made just now")
+        };
+        let Reply::Mount(outcome) = reply else { return Err(reply.unexpected()) };
+        match (&command.operation, &*outcome) {
+            (Operation::Write { file, edit: Some(edit), .. }, Outcome::Written { extents, .. }) => {
+                self.joins.written(&command.bucket, &file.key, edit.pieces.len(), *extents).await
+            }
+            (Operation::Rename { from, to, .. }, Outcome::Entered { .. }) => {
+                self.joins.renamed(&command.bucket, from.key(), to.key())
+            }
+            _ => {}
         }
-        Ok(())
+        self.answer(*outcome, stored)
     }
 
     async fn evict(&self, bucket: String, mount: MountId) -> Result<(), FilesError> {
@@ -186,7 +165,7 @@ impl MountService {
             Ok(if files.groups().is_latest() {
                 files.commands.router().mounts().await
             } else {
-                Ok(Vec::new())
+                Ok(Default::default())
             })
         });
         let service = self.clone();

@@ -181,6 +181,7 @@ impl FilesNode {
             leader,
             appender,
             appenders: Default::default(),
+            mount_counts: Default::default(),
             peers,
             caller_reads_settings: false,
         };

@@ -11,7 +11,7 @@ use crate::api::{
 };
 use crate::content::{Content, Extent};
 use crate::image::BucketPlace;
-use crate::mount::{MountCommand, MountId, MountInfo, Outcome, Question};
+use crate::mount::{MountCommand, MountId, Mounts, Outcome, Question};
 use crate::sessions::Once;
 use crate::storage::{FilesPage, Redundancy, Storage, StorageInfo};
 
@@ -177,7 +177,7 @@ methods! {
     /// Stores the body for the file of this bucket and key.
     202 pub StoreForMount "files.mount_store" (String, String) => Result<MountAnswer, FilesError>, Write on Files;
     /// All mounts.
-    203 pub ListMounts "files.list_mounts" () => Result<Vec<MountInfo>, FilesError>, Monitor on Cluster;
+    203 pub ListMounts "files.list_mounts" () => Result<Mounts, FilesError>, Monitor on Cluster;
     /// Ends the lease of a mount of this bucket for good.
     204 pub EvictMount "files.evict_mount" (String, MountId) => Result<(), FilesError>, Administer on Cluster;
 }

@@ -18,7 +18,7 @@ use crate::api::{Attributes, FileInfo, FileReader, FilesError};
 use crate::content::{Content, Extent, class, extents_in};
 use crate::encryption::{FileKey, needs_customer_key};
 use crate::mount::{
-    MountCommand, MountId, MountInfo, Nanos, Operation, Outcome, Question, Refusal, Token,
+    MountCommand, MountId, Mounts, Nanos, Operation, Outcome, Question, Refusal, Token,
 };
 use crate::sessions::Once;
 
@@ -232,7 +232,7 @@ impl RemoteFiles {
     ///
     /// # Errors
     /// When the namespace does not answer.
-    pub async fn mounts(&self) -> Result<Vec<MountInfo>, MountError> {
+    pub async fn mounts(&self) -> Result<Mounts, MountError> {
         let attempts = Attempts { is_final: |it| it.code == RemoteCode::Unsupported, ..SMALL };
         self.leader
             .call::<ListMounts>(&(), Bytes::new(), attempts)

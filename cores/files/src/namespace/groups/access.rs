@@ -250,6 +250,7 @@ impl Command {
             | Self::Reclaim { .. }
             | Self::Merge { .. }
             | Self::Relocate { .. }
+            | Self::Join { .. }
             | Self::Settle
             | Self::Decision { .. }
             | Self::Storage(_)

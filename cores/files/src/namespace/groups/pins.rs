@@ -113,6 +113,7 @@ impl Command {
             Self::Mount(command) => {
                 command.operation.pieces().iter().for_each(|it| visit(&it.extents))
             }
+            Self::Join { joined, .. } => joined.values().for_each(|(_, to)| visit(to)),
             Self::Relocate { moves, .. } => moves.iter().for_each(|(_, to)| visit(to)),
             Self::Import(import) => {
                 for (_, step) in &import.steps {

@@ -72,7 +72,7 @@ fn rows<'a, T: DeserializeOwned>(
 }
 
 impl Query<'_> {
-    /// The mounts of this group's buckets whose leases have not run out.
+    /// The mounts of this group's buckets whose leases had not run out at that time.
     pub fn mounts(&self, now: Timestamp) -> Result<Vec<MountInfo>, FilesError> {
         let mut mounts = Vec::new();
         for pair in rows::<Lease>(self.0, &[keys::LEASE_TAG]) {

@@ -26,7 +26,6 @@ mod write;
 
 use alloc::vec::Vec;
 
-pub use self::splice::scattered;
 use super::command::{Command, Reply};
 use super::groups::Access;
 use super::state::{Applied, Change, Stop};

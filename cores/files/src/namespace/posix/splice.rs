@@ -1,4 +1,4 @@
-//! The content of a file after an edit, in one pass over its extents; and which extents are worth joining.
+//! The content of a file after an edit, in one pass over its extents.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -7,25 +7,14 @@ use crate::api::limits::{FILE_BYTES_MAX, INLINE_BYTES_MAX};
 use crate::mount::{Edit, Piece};
 use crate::namespace::{Content, Extent};
 
-/// So many extents in a row are joined if they have at most so many bytes. A file then keeps fewer than 32 extents for
-/// each MiB, and a random write of 4 KiB costs the copying of at most 64 KiB.
-const RUN_EXTENTS: usize = 64;
-const RUN_BYTES: u64 = 2 << 20;
-
-/// For each so many extents of a file, a run may have those bytes once more, up to a factor: the record stays small at
-/// the cost of more copying.
-const EXTENTS_A_STEP: usize = 8192;
-const STEPS_MAX: usize = 16;
-
-/// Runs of short extents, whose bytes should be copied behind each other. Holes stay.
-pub fn scattered(extents: &[Extent]) -> impl Iterator<Item = &[Extent]> {
-    let bytes_max = RUN_BYTES * (1 + extents.len() / EXTENTS_A_STEP).min(STEPS_MAX) as u64;
-    let is_short =
-        move |run: &&[Extent]| run.iter().map(|it| u64::from(it.length)).sum::<u64>() <= bytes_max;
-    extents
-        .split(Extent::is_zeros)
-        .flat_map(|stored| stored.rchunks_exact(RUN_EXTENTS))
-        .filter(is_short)
+/// Tells the ranges of a file in which an edit changes something.
+pub(super) fn touched_by(edit: &Edit) -> impl Fn(Range<u64>) -> bool {
+    let range = |piece: &Piece| piece.offset.map(|at| at..at.saturating_add(piece.length()));
+    let written = Vec::from_iter(edit.pieces.iter().filter_map(range));
+    move |range| {
+        let next = written.get(written.partition_point(|it| it.end <= range.start));
+        next.is_some_and(|it| it.start < range.end) || edit.cut.is_some_and(|cut| cut < range.end)
+    }
 }
 
 /// Builds the new content from its first byte to its last.
@@ -120,24 +109,6 @@ impl Splicer<'_> {
     }
 }
 
-/// The extents of one content that another does not have at the same place.
-pub(super) fn missing_from<'a>(
-    one: &'a Content,
-    other: &'a Content,
-) -> impl Iterator<Item = &'a Extent> {
-    let placed = |content: &'a Content| {
-        content.extents.iter().scan(content.inline.len() as u64, |end, extent| {
-            *end += u64::from(extent.length);
-            Some((*end, extent))
-        })
-    };
-    let mut others = placed(other).peekable();
-    placed(one).filter_map(move |(end, extent)| {
-        while others.next_if(|(other_end, _)| *other_end < end).is_some() {}
-        (others.peek() != Some(&(end, extent))).then_some(extent)
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use onefold_types::ChunkId;
@@ -169,13 +140,5 @@ mod tests {
         ] {
             assert_eq!(spliced(pieces.clone()), None, "{pieces:?}");
         }
-    }
-
-    #[test]
-    fn only_runs_of_short_extents_are_joined() {
-        let runs = |extents: &[Extent]| scattered(extents).count();
-        assert_eq!(runs(&[extent(0, 4096); 2 * RUN_EXTENTS + 1]), 2);
-        assert_eq!(runs(&[extent(0, 1 << 20); 1000]), 0);
-        assert_eq!(runs(&[extent(0, 1), Extent::zeros(1)].repeat(1000)), 0);
     }
 }

@@ -5,17 +5,15 @@ use alloc::string::String;
 use super::header::{Header, set_metadata_time, xattr_header};
 use super::nodes::Node;
 use super::require;
-use super::splice::{missing_from, scattered, splice};
+use super::splice::{splice, touched_by};
 use crate::api::limits::ATTRIBUTE_BYTES_MAX;
 use crate::api::{Attributes, Removal, Versioning, lock};
 use crate::etag;
-use crate::mount::{Edit, Nanos, Outcome, PIECES_MAX, Refusal, Target, Update, mode};
+use crate::mount::{EXTENTS_MAX, Edit, Nanos, Outcome, PIECES_MAX, Refusal, Target, Update, mode};
 use crate::namespace::groups::Access;
+use crate::namespace::pages::extent_count;
 use crate::namespace::records::{Content, FileRecord};
 use crate::namespace::state::{Applied, Change};
-
-/// Most extents of a file: a move and a restore put its record into one command.
-const EXTENTS_MAX: usize = 200_000;
 
 /// What extended attributes leave of a record's bound, for tags, locks and keys.
 const RESERVED_BYTES: usize = 4 << 10;
@@ -23,11 +21,22 @@ const RESERVED_BYTES: usize = 4 << 10;
 /// What the names of headers start with that describe the parts of a multipart upload.
 const PART_HEADERS: &str = "x-onefold-part-";
 
-/// The bytes of a file after an edit.
+/// An edit, and what it makes of a file.
 struct Edited<'a> {
     edit: &'a Edit,
-    content: Content,
     etag: String,
+    /// These two are known once a name is written.
+    size: u64,
+    extents: usize,
+}
+
+impl Edited<'_> {
+    fn content_after(&mut self, old: &Content) -> Applied<Content> {
+        let new = splice(old, self.edit).ok_or(Refusal::Invalid)?;
+        (self.size, self.extents) = (new.size(), extent_count(&new));
+        require(self.extents <= EXTENTS_MAX.max(extent_count(old)), Refusal::RecordFull)?;
+        Ok(new)
+    }
 }
 
 impl Change<'_> {
@@ -79,7 +88,7 @@ impl Change<'_> {
 
     fn amended(&self, bucket: &str, node: &Node) -> Applied<Outcome> {
         let stat = self.tree(bucket)?.stat(node)?;
-        Ok(Outcome::Written { stat, before: stat.stamp, is_scattered: false })
+        Ok(Outcome::Written { stat, before: stat.stamp, extents: 0 })
     }
 
     pub(super) fn write_node(
@@ -104,16 +113,20 @@ impl Change<'_> {
             })?;
             return self.amended(bucket, &node);
         };
-        let (before, edited) = (node.stat_with(1).stamp, self.edited(bucket, &node, &edit)?);
+        let (before, mut edited) = (node.stat_with(1).stamp, self.edited(bucket, &node, &edit)?);
         let others = self.tree(bucket)?.other_names(&node)?;
         for name in others.iter().chain([&node]) {
-            self.write_name(bucket, name, Header { posix, ..name.header }, &edited)?;
+            self.write_name(bucket, name, Header { posix, ..name.header }, &mut edited)?;
         }
-        let is_scattered = scattered(&edited.content.extents).next().is_some();
+
         if let Some(info) = &mut node.info {
-            (info.size, info.etag) = (edited.content.size(), edited.etag);
+            (info.size, info.etag) = (edited.size, edited.etag);
         }
-        Ok(Outcome::Written { stat: node.stat_with(1 + others.len()), before, is_scattered })
+        Ok(Outcome::Written {
+            stat: node.stat_with(1 + others.len()),
+            before,
+            extents: edited.extents,
+        })
     }
 
     fn edited<'a>(&mut self, bucket: &str, node: &Node, edit: &'a Edit) -> Applied<Edited<'a>> {
@@ -133,14 +146,11 @@ impl Change<'_> {
             require(is_whole && is_small && headers.headers.is_empty(), Refusal::Invalid)?;
             require(is_base, Refusal::Changed)?;
         }
-        let old = self.record_of(bucket, node)?.content;
-        let content = splice(&old, edit).ok_or(Refusal::Invalid)?;
-        require(content.extents.len() <= EXTENTS_MAX.max(old.extents.len()), Refusal::RecordFull)?;
         let etag = match edit.md5.filter(|_| is_base || is_whole) {
             Some(digest) => etag::plain(digest),
             None => self.changed_etag(1),
         };
-        Ok(Edited { edit, content, etag })
+        Ok(Edited { edit, etag, size: 0, extents: 0 })
     }
 
     /// What a file had stays as a version where the bucket has versions, and for `onefold fs undelete` if all of it
@@ -150,14 +160,17 @@ impl Change<'_> {
         bucket: &str,
         node: &Node,
         header: Header,
-        edited: &Edited<'_>,
+        edited: &mut Edited<'_>,
     ) -> Applied<()> {
         self.claim(Access::key(bucket, &node.key))?;
         let has_versions = self.bucket(bucket)?.versioning != Versioning::Never;
         let is_empty = node.stat_with(1).size == 0;
         if !has_versions && (is_empty || edited.edit.cut != Some(0)) {
             return self.change_in_place(bucket, &node.key, |change, file| {
-                change.set_content(file, header, edited)
+                change.edit_paged(&mut file.content, &touched_by(edited.edit), |old| {
+                    edited.content_after(old)
+                })?;
+                change.describe_edited(file, header, edited)
             });
         }
         let mut file = self.record_of(bucket, node)?;
@@ -170,26 +183,22 @@ impl Change<'_> {
         {
             self.drop_file(bucket, &node.key, Removal::Final)?;
         }
-        self.set_content(&mut file, header, edited)?;
+        let content = edited.content_after(&file.content)?;
+        self.replace_content(&mut file.content, content)?;
+        self.describe_edited(&mut file, header, edited)?;
         self.lock_anew(bucket, &mut file.info.attributes)?;
         self.replaced = Removal::Undoable;
         self.place_same(bucket, &node.key, file).map(drop)
     }
 
-    fn set_content(
+    /// Brings the rest of a record in line with its new content.
+    fn describe_edited(
         &mut self,
         file: &mut FileRecord,
         header: Header,
         edited: &Edited<'_>,
     ) -> Applied<()> {
         let (FileRecord { info, content, records }, edit) = (file, edited.edit);
-        for extent in missing_from(&edited.content, content) {
-            self.reference_extent(extent, false)?;
-        }
-        for extent in missing_from(content, &edited.content) {
-            self.unreference_extent(extent)?;
-        }
-        content.clone_from(&edited.content);
         let (kept, size) = (info.size.min(edit.cut.unwrap_or(u64::MAX)), content.size());
         self.fit_records(records, info.size, kept)?;
         self.fit_records(records, kept, size)?;

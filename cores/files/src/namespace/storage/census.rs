@@ -135,7 +135,7 @@ impl Census<'_> {
                 continue;
             }
             for pair in rows(self.view, &keys::entry(layer, b"")) {
-                match Entry::decode(&pair?.1)? {
+                match Entry::load(self.view, &pair?.1)? {
                     Entry::Directory(below) => layers.extend(below.layers),
                     Entry::File(file) => self.content(&file.content, storage),
                     Entry::Gone => {}

@@ -168,3 +168,148 @@ fn undelete_is_bounded_by_name_and_all_rows_go_with_their_bucket() {
     store.run(Command::Reclaim { limit: 1000 }).unwrap();
     assert_eq!(store.rows_of_mounts(), 0);
 }
+
+/// The byte of the chunk that each byte of a file is; nothing in a hole.
+fn sources(content: &Content) -> Vec<Option<u32>> {
+    let of_extent =
+        |it: Extent| (0..it.length).map(move |at| (!it.is_zeros()).then_some(it.offset + at));
+    content.extents.iter().copied().flat_map(of_extent).collect()
+}
+
+impl Store {
+    fn content(&self, key: &str) -> Content {
+        self.query().file(BUCKET, key).unwrap().content
+    }
+
+    /// Writes three bytes at each offset, and does the same to a model of [`sources`].
+    fn scatter(
+        &mut self,
+        chunk: ChunkId,
+        cut: Option<u64>,
+        offsets: impl Iterator<Item = u32>,
+        model: &mut Vec<Option<u32>>,
+    ) {
+        model.truncate(cut.map_or(usize::MAX, |it| it as usize));
+        let piece = |at: u32| {
+            let (from, range) = (self.time as u32 * 20_000 + 2 * at, at as usize..at as usize + 3);
+            model.resize(model.len().max(range.end), None);
+            model.splice(range, (from..from + 3).map(Some));
+            Piece {
+                offset: Some(at.into()),
+                extents: vec![extent(chunk, from, 3)],
+                ..Piece::default()
+            }
+        };
+        let edit = Some(Edit { cut, pieces: offsets.map(piece).collect(), ..Edit::default() });
+        self.operate(Operation::Write {
+            file: self.target("d/g"),
+            update: Update::default(),
+            edit,
+        });
+    }
+}
+
+/// With a file `d/g` of about 2,000 extents.
+fn with_pages() -> (Store, ChunkId, Vec<Option<u32>>) {
+    let (mut store, mut model) = (mounted(), Vec::new());
+    let chunk = store.allocate(&[1]);
+    store.create("d/", "g");
+    store.scatter(chunk, None, (0..5000).step_by(5), &mut model);
+    (store, chunk, model)
+}
+
+#[test]
+fn a_write_changes_only_its_page_and_pages_go_with_their_file() {
+    let (mut store, chunk, mut model) = with_pages();
+    let pages = |store: &Store| {
+        Vec::from_iter(store.keys_of(b'e').iter().map(|it| store.table.get(it).unwrap()))
+    };
+    let before = pages(&store);
+    store.scatter(chunk, None, [2000].into_iter(), &mut model);
+    assert_eq!(
+        (before.len(), pages(&store).iter().filter(|it| !before.contains(it)).count()),
+        (16, 1)
+    );
+    let (bucket, prefix) = (BUCKET.into(), "d/".into());
+    store.run(command(Request::RemoveSome { bucket, prefix, removal: Removal::Final })).unwrap();
+    while store.run(Command::Reclaim { limit: 1000 }) == Ok(Reply::Progress { more: true }) {}
+    assert_eq!((pages(&store).len(), store.chunk(chunk).unwrap().references), (0, 0));
+}
+
+#[test]
+fn a_join_leaves_what_was_written_since_it_began() {
+    let (mut store, chunk, mut model) = with_pages();
+    let (row, file) = store.query().row(BUCKET, "d/g").unwrap().unwrap();
+    let copy = |(range, it): (core::ops::Range<u64>, &Extent)| {
+        (range.start, (*it, vec![extent(chunk, range.start as u32, it.length)]))
+    };
+    let joined = crate::namespace::pages::placed(&file.content).map(copy).collect();
+    store.scatter(chunk, None, [2001].into_iter(), &mut model);
+    store.run(Command::Join { row, joined }).unwrap();
+    store.check();
+    let expected = (0..model.len())
+        .map(|at| if (2000..2005).contains(&at) { model[at] } else { Some(at as u32) });
+    let content = store.content("d/g");
+    assert_eq!((sources(&content), content.extents.len()), (expected.collect(), 5));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+        ..ProptestConfig::with_cases(24)
+    })]
+
+    #[test]
+    fn other_commands_see_no_pages(steps in prop::collection::vec((0..9, 0..6000_u32, 3..900_usize), 20)) {
+        play_with_pages(steps);
+    }
+}
+
+fn play_with_pages(steps: Vec<(i32, u32, usize)>) {
+    let ((mut store, chunk, mut model), mut frozen) = (with_pages(), Vec::new());
+    for (number, (kind, at, stride)) in steps.into_iter().enumerate() {
+        store.scatter(
+            chunk,
+            (kind == 0).then_some(at.into()),
+            (at..6000).step_by(stride),
+            &mut model,
+        );
+        let (folder, file) = (format!("s{number}/"), format!("s{number}/g"));
+        let command = match kind {
+            1 | 2 => Command::Snapshot { from: path("d/"), to: path(&folder) },
+            3 => Command::Copy {
+                from: path("d/g"),
+                to: path(&file),
+                options: CopyOptions::default(),
+            },
+            4 => Command::Merge { limit: 1000 },
+            5 => {
+                model.resize(at as usize + 1, None);
+                Command::Truncate { file: path("d/g"), size: u64::from(at) + 1 }
+            }
+            6 => {
+                store.rename("d/g", "h");
+                store.rename("h", "d/g");
+                Command::Reclaim { limit: 1000 }
+            }
+            7 => {
+                store.operate(Operation::Link {
+                    file: store.target("d/g"),
+                    to: store.at("", &number.to_string()),
+                });
+                continue;
+            }
+            _ => continue,
+        };
+        store.run(command).unwrap();
+        store.check();
+        frozen.extend((kind <= 3).then(|| (file, model.clone())));
+    }
+    for (key, model) in frozen.into_iter().chain([("d/g".into(), model)]) {
+        let listed = store.query().files_under(BUCKET, &key, None, 1).unwrap();
+        assert!(
+            sources(&store.content(&key)) == model && sources(&listed[0].1.content) == model,
+            "{key}"
+        );
+    }
+}
