@@ -4,6 +4,7 @@
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use crate::{Location, NodeId};
 
@@ -22,8 +23,10 @@ struct Place {
 /// How well some nodes are kept apart; more is better.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Spread {
-    zones: usize,
-    racks: usize,
+    /// How many there are, and then how many pairs of nodes share one: of five voters, 2, 2 and 1 outlast the loss of
+    /// a zone, and 3, 1 and 1 do not.
+    zones: (usize, Reverse<usize>),
+    racks: (usize, Reverse<usize>),
 }
 
 /// How far it is from one node to another, nearest first.
@@ -74,9 +77,10 @@ impl Locations {
         let places: Vec<Place> = nodes.into_iter().map(|node| self.place(node)).collect();
         // A chunk has a handful of replicas.
         let distinct = |part: fn(&Place) -> usize| {
-            let is_first =
-                |at: &usize| !places[..*at].iter().any(|o| part(o) == part(&places[*at]));
-            (0..places.len()).filter(is_first).count()
+            let earlier =
+                |at: usize| places[..at].iter().filter(|o| part(o) == part(&places[at])).count();
+            let sharing = (0..places.len()).map(earlier);
+            (sharing.clone().filter(|others| *others == 0).count(), Reverse(sharing.sum()))
         };
         Spread { zones: distinct(|place| place.zone), racks: distinct(|place| place.rack) }
     }
@@ -85,7 +89,7 @@ impl Locations {
     pub fn farthest(&self, from: &[NodeId], candidates: &[NodeId]) -> Option<NodeId> {
         let spread = |node: &NodeId| self.spread(from.iter().chain([node]).copied());
         let others = candidates.iter().filter(|node| !from.contains(node));
-        others.min_by_key(|node| core::cmp::Reverse(spread(node))).copied()
+        others.min_by_key(|node| Reverse(spread(node))).copied()
     }
 
     /// So many of the candidates beside these nodes, each the one that is then best kept apart; the
@@ -153,5 +157,13 @@ mod tests {
         assert_eq!(distance(4), Distance::Rack);
         assert_eq!(distance(3), Distance::Zone);
         assert_eq!(distance(2), Distance::Far);
+    }
+
+    #[test]
+    fn no_place_gets_a_majority_that_another_could_take_from_it() {
+        for places in [["a", "a", "a", "b", "b", "c"], ["/a", "/a", "/a", "/b", "/b", "/c"]] {
+            let chosen = Locations::of(&places).choose(&[], &nodes(&[1, 2, 3, 4, 5, 6]), 5);
+            assert_eq!(chosen, nodes(&[1, 4, 6, 2, 5]));
+        }
     }
 }

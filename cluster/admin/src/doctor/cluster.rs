@@ -71,15 +71,18 @@ fn states(facts: &Facts, found: &mut Vec<Finding>) {
     }
 }
 
-/// Groups that the loss of one node or zone would stop.
+/// Groups that the loss of one node or zone would stop; within a single zone, that of a rack.
 fn votes(facts: &Facts, groups: &Groups<'_>, found: &mut Vec<Finding>) {
     let status = &facts.status;
     let up: BTreeSet<NodeId> = answering(status).map(|node| node.node).collect();
     let members = facts.members.iter().filter(|member| member.state.is_member());
-    let zones: BTreeMap<NodeId, &str> =
-        members.map(|member| (member.node, member.location.zone.as_str())).collect();
-    let has_zones = zones.values().collect::<BTreeSet<_>>().len() > 1;
-    let (mut few, mut bare, mut in_zone) = (Vec::new(), Vec::new(), BTreeMap::<_, Vec<_>>::new());
+    let has_zones = members.clone().map(|it| &it.location.zone).collect::<BTreeSet<_>>().len() > 1;
+    let kind = if has_zones { "zone" } else { "rack" };
+    let places: BTreeMap<NodeId, &str> = members
+        .map(|it| (it.node, if has_zones { &*it.location.zone } else { &*it.location.rack }))
+        .collect();
+    let has_places = places.values().collect::<BTreeSet<_>>().len() > 1;
+    let (mut few, mut bare, mut in_place) = (Vec::new(), Vec::new(), BTreeMap::<_, Vec<_>>::new());
     for (group, report) in groups {
         let voters = &report.members.voters;
         let majority = voters.len() / 2 + 1;
@@ -90,10 +93,10 @@ fn votes(facts: &Facts, groups: &Groups<'_>, found: &mut Vec<Finding>) {
         if voters.intersection(&up).count() == majority {
             bare.push(*group);
         }
-        let of_voters = || voters.iter().filter_map(|voter| zones.get(voter).copied());
-        let outside = |zone: &str| voters.len() - of_voters().filter(|it| *it == zone).count();
-        if let Some(zone) = of_voters().find(|zone| has_zones && outside(zone) < majority) {
-            in_zone.entry(zone).or_default().push(*group);
+        let of_voters = || voters.iter().filter_map(|voter| places.get(voter).copied());
+        let outside = |place: &str| voters.len() - of_voters().filter(|it| *it == place).count();
+        if let Some(place) = of_voters().find(|it| has_places && outside(it) < majority) {
+            in_place.entry(place).or_default().push(*group);
         }
     }
     if let Some(groups) = named(status, &bare) {
@@ -105,10 +108,10 @@ fn votes(facts: &Facts, groups: &Groups<'_>, found: &mut Vec<Finding>) {
         let problem = format!("with fewer than three voters, the loss of one stops {groups}");
         found.push(Finding::new(Note, Check::Replicas, problem, "add nodes until there are three"));
     }
-    for (zone, groups) in in_zone {
+    for (place, groups) in in_place {
         let Some(groups) = named(status, &groups) else { continue };
-        let problem = format!("the loss of zone {zone:?} stops {groups}");
-        let remedy = "spread the nodes that vote over three zones";
+        let problem = format!("the loss of {kind} {place:?} stops {groups}");
+        let remedy = &format!("spread the nodes that vote over three {kind}s");
         found.push(Finding::new(Note, Check::Replicas, problem, remedy));
     }
 }
