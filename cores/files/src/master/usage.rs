@@ -77,7 +77,9 @@ fn redundancy(
     examples.extend(query.chunks(None, SAMPLE)?);
     examples.extend(query.open_chunks(None, SAMPLE)?);
     for chunk in examples {
-        let found = query.layout(chunk)?.and_then(|layout| tolerance(&layout, nodes));
+        let Some(layout) = query.layout(chunk)? else { continue };
+        let found = tolerance(&layout, nodes);
+        settings.extend(layout.wanted.settings().filter(|_| found.is_some()));
         all.tolerance = all.tolerance.into_iter().chain(found).reduce(Tolerance::and);
     }
     all.problems = settings.into_iter().filter_map(|it| nodes.describe(it).problem).collect();

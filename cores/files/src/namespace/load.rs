@@ -149,6 +149,13 @@ impl Change<'_> {
     ) -> Applied<()> {
         let StoredVersion { slot, version, modified, info, content, .. } = stored;
         check_size(&content)?;
+        // The marker of a folder that becomes a bucket.
+        if let Some(marker) = info.as_ref().filter(|it| slot.key.is_empty() && it.size == 0)
+            && self.is_at_level_3()?
+        {
+            self.table.put(keys::root_marker(self.bucket(bucket)?.id), encode(marker));
+            return Ok(());
+        }
         let is_sound = !slot.key.is_empty()
             && info.as_ref().map_or(0, |info| info.size) == content.size()
             && slot.sequence.is_none_or(|sequence| sequence <= self.counters.last_id);

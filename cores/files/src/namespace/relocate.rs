@@ -13,6 +13,7 @@ use onefold_types::ChunkId;
 
 use super::command::Reply;
 use super::keys;
+use super::pages::pages;
 use super::records::{
     Content, Directory, Entry, Extent, RemovedEntry, RemovedRecord, decode, encode,
 };
@@ -128,6 +129,14 @@ impl Change<'_> {
         if after == before {
             return Ok(Reply::Done);
         }
+        if row[0] == keys::ENTRY_TAG
+            && let Entry::File(mut file) = Entry::decode_paged(&value)?
+            && pages(&file.content).next().is_some()
+        {
+            self.edit_paged(&mut file.content, &|_| true, |_| Ok(after))?;
+            self.table.put(row, Entry::File(file).encode());
+            return Ok(Reply::Done);
+        }
         self.reference(&after)?;
         self.unreference(&before)?;
         if row[0] == keys::VERSION_TAG {
@@ -141,7 +150,6 @@ impl Change<'_> {
             }
             self.table.put(row, encode(&removed));
         } else if let Entry::File(mut file) = Entry::decode_paged(&value)? {
-            self.take_pages(&mut file.content)?;
             file.content = after;
             self.table.put(row, Entry::File(file).encode());
         }

@@ -225,7 +225,9 @@ impl<A: Allocator> PieceWriter<A> {
 
     /// Writes any number of bytes. Few of them share a chunk with others, unless there is one at hand.
     pub async fn submit_all(&mut self, mut bytes: Bytes) -> Result<(), FilesError> {
-        if self.chunk.is_none() && !bytes.is_empty() && bytes.len() < PIECE_BYTES_MAX {
+        // A shared append would overtake those that are under way.
+        let is_idle = self.chunk.is_none() && self.appends.is_empty();
+        if is_idle && !bytes.is_empty() && bytes.len() < PIECE_BYTES_MAX {
             return self.submit_small(bytes).await;
         }
         while !bytes.is_empty() {

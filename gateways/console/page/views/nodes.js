@@ -312,7 +312,7 @@ function diskTable(disks) {
     [
       ["Folder", (it) => it.path],
       ["State", (it) => badge(it.problem ? "bad" : it.state === "active" ? "good" : "warn", it.state)],
-      ["Room", (it) => (it.size_bytes > 0 ? room(it) : muted(it.problem ?? "–"))],
+      ["Room", (it) => (it.size_bytes > 0 ? room(it) : muted(it.problem ?? "–")), "text"],
       ["Replicas", (it) => whole(it.replicas), "number wide"],
       ["Damaged", (it) => whole(it.replicas_damaged), "number wide"],
       ["Errors", (it) => whole(it.errors_total), "number wide"],

@@ -5,9 +5,10 @@
 //! then collected like any others. Readers notice nothing: they keep the chunks that they opened.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use futures::StreamExt;
 use onefold_files_core::router::Groups;
 use onefold_replica::Group;
@@ -19,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::LocalFiles;
 use crate::api::FilesError;
 use crate::api::limits::PIECE_BYTES_MAX;
-use crate::content::pieces;
+use crate::content::{extents_in, pieces};
 use crate::groups::GroupAccess;
 use crate::namespace::{Command, Content, Extent, Query};
 use crate::write::PieceWriter;
@@ -185,21 +186,21 @@ impl LocalFiles {
             let storage = layout.and_then(|it| it.wanted.settings().next()).unwrap_or_default();
             // Holds the new chunks until the file refers to them.
             let mut writer = PieceWriter::new(self.pools.of_group(group, storage), &self.held);
-            let mut moves = Vec::with_capacity(extents.len());
+            let (mut moves, mut unmoved) = (Vec::with_capacity(extents.len()), Vec::new());
             for extent in extents {
-                let known = moved.lock().get(extent).cloned();
-                let elsewhere = match known {
-                    Some(known) => known,
-                    None => {
-                        bytes += u64::from(extent.length);
-                        self.copy(*extent, &mut writer).await?
-                    }
-                };
+                match moved.lock().get(extent) {
+                    Some(known) => moves.push((*extent, known.clone())),
+                    None => unmoved.push(*extent),
+                }
+            }
+            bytes += unmoved.iter().map(|it| u64::from(it.length)).sum::<u64>();
+            let copies = self.copy_extents(&unmoved, &mut writer).await?;
+            for (extent, elsewhere) in unmoved.into_iter().zip(copies) {
                 let mut moved = moved.lock();
                 if moved.len() < MOVED_MAX {
-                    moved.insert(*extent, elsewhere.clone());
+                    moved.insert(extent, elsewhere.clone());
                 }
-                moves.push((*extent, elsewhere));
+                moves.push((extent, elsewhere));
             }
             writer.confirm(moves.iter().flat_map(|(_, to)| to)).await?;
             self.commands
@@ -210,19 +211,26 @@ impl LocalFiles {
         Ok(bytes)
     }
 
-    async fn copy(
+    /// Stores the bytes of extents behind each other, and says where each is then. Short ones share an append.
+    pub(super) async fn copy_extents(
         &self,
-        extent: Extent,
+        extents: &[Extent],
         writer: &mut PieceWriter,
-    ) -> Result<Vec<Extent>, FilesError> {
-        let content = Content::in_chunks(vec![extent]);
-        for piece in pieces(content.into(), 0..u64::MAX).1 {
-            let data = self.reader.read(piece).await?;
-            match extent.length as usize >= PIECE_BYTES_MAX {
-                true => writer.submit(data).await?,
-                false => writer.submit_small(data).await?,
+    ) -> Result<Vec<Vec<Extent>>, FilesError> {
+        let (_, parts) = pieces(Content::in_chunks(extents.to_vec()).into(), 0..u64::MAX);
+        let mut gathered = BytesMut::new();
+        for part in parts {
+            gathered.extend_from_slice(&self.reader.read(part).await?);
+            if gathered.len() >= PIECE_BYTES_MAX {
+                writer.submit(gathered.split_to(PIECE_BYTES_MAX).freeze()).await?;
             }
         }
-        Ok(writer.settle().await?.extents)
+        writer.submit_all(gathered.freeze()).await?;
+        let (stored, mut end) = (Arc::new(writer.settle().await?), 0);
+        let copy = |extent: &Extent| {
+            end += u64::from(extent.length);
+            extents_in(&stored, end - u64::from(extent.length)..end)
+        };
+        Ok(extents.iter().map(copy).collect())
     }
 }

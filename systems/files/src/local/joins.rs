@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt};
 use onefold_files_core::host::Host;
 use onefold_replica::Consistency;
 use parking_lot::Mutex;
@@ -17,11 +16,9 @@ use tokio::time::{Instant, sleep};
 
 use super::LocalFiles;
 use crate::api::FilesError;
-use crate::content::{PIECES_AHEAD, extents_in, pieces};
 use crate::mount::EXTENTS_MAX;
-use crate::namespace::{
-    Command, Content, Extent, FileRecord, Joined, Lookup, RUN_EXTENTS_MIN, scattered,
-};
+use crate::namespace::{Command, Extent, FileRecord, Joined, Lookup, RUN_EXTENTS_MIN, scattered};
+use crate::write::PieceWriter;
 
 /// Files that are joined at once, and that wait for it.
 const JOINS_MAX: usize = 2;
@@ -133,20 +130,12 @@ impl Joins {
 
     /// Stores the bytes of a run behind each other.
     async fn copy(&self, bucket: &str, start: u64, run: &[Extent]) -> Result<Joined, FilesError> {
-        let (_, parts) = pieces(Content::in_chunks(run.to_vec()).into(), 0..u64::MAX);
-        let reads = parts.map(|it| self.files.reader().read(it));
-        let (mut reads, mut bytes) =
-            (futures::stream::iter(reads).buffered(PIECES_AHEAD), Vec::new());
-        while let Some(part) = reads.try_next().await? {
-            bytes.extend_from_slice(&part);
-        }
-        let stored =
-            Arc::new(Content::in_chunks(self.files.store_for(bucket, bytes.into()).await?));
+        let mut writer =
+            PieceWriter::new(self.files.pools.of_bucket(bucket).await, &self.files.held);
         let (mut joined, mut at) = (Joined::new(), 0);
-        for extent in run {
-            let end = at + u64::from(extent.length);
-            joined.insert(start + at, (*extent, extents_in(&stored, at..end)));
-            at = end;
+        for (extent, copy) in run.iter().zip(self.files.copy_extents(run, &mut writer).await?) {
+            joined.insert(start + at, (*extent, copy));
+            at += u64::from(extent.length);
         }
         self.files.mount_counts.lock().joined_bytes += at;
         Ok(joined)

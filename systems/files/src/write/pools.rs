@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use onefold_files_core::router::Groups;
 use onefold_files_core::write::StripeWriters;
 use onefold_replica::Consistency;
 use onefold_types::{ChunkId, GroupId};
@@ -98,8 +99,11 @@ impl Pools {
     /// Lets the chunks of pools be sealed that were not used since the last call, or an idle node would keep some
     /// open for every group and code.
     pub(crate) fn forget_idle(&self) {
+        // The master seals idle chunks that are to be coded only if the root's own files lie in them.
+        let has_one_group = !self.commands().groups().has_several();
         self.pools.lock().retain(|kind, (pool, is_used)| {
-            let is_usual = matches!(*kind, (ROOT, Storage::Copies | Storage::Auto));
+            let is_usual =
+                *kind == (ROOT, Storage::Copies) || *kind == (ROOT, Storage::Auto) && has_one_group;
             std::mem::take(is_used) || !pool.is_unused() || is_usual
         });
     }

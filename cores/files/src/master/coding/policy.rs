@@ -169,6 +169,8 @@ impl Nodes {
     ) -> Option<Code> {
         match storage {
             Storage::Copies => None,
+            // On a single node it would leave one copy of what survives disks now.
+            Storage::Auto if self.is_single() && !is_evacuating => current,
             Storage::Auto => self.auto(current),
             Storage::Code(code) if self.promise(Some(code)).is_some() => Some(code),
             Storage::Code(_) if is_evacuating && self.promise(current).is_none() => self.auto(None),

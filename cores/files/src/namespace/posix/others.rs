@@ -25,7 +25,8 @@ impl Change<'_> {
     /// Renumbers a file, or a folder and thereby all in it. Without a header it would have the numbers of a twin
     /// that was there before, which matters if a part of that has moved away and kept its number.
     pub(in crate::namespace) fn renumber_at(&mut self, bucket: &str, key: &str) -> Applied<()> {
-        if self.header_at(bucket, key)?.is_none() && !self.has_hints(bucket)? {
+        let is_bucket = key.is_empty() && self.is_at_level_3()?;
+        if !is_bucket && self.header_at(bucket, key)?.is_none() && !self.has_hints(bucket)? {
             return Ok(());
         }
         if key.is_empty() {

@@ -129,6 +129,11 @@ impl Change<'_> {
         Ok(())
     }
 
+    /// Whether all replicas are known to be of format level 3. That is so once a bucket was created at that level.
+    pub(super) fn is_at_level_3(&self) -> Applied<bool> {
+        Ok(self.group != super::ROOT || self.table.get(keys::STORAGE)?.is_some())
+    }
+
     /// Gives a new bucket its setting, once all nodes know of it.
     pub(super) fn set_default_storage(&mut self, bucket: &str) -> Applied<()> {
         match self.table.get(keys::STORAGE)? {

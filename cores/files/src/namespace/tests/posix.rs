@@ -138,13 +138,19 @@ fn a_name_reaches_no_further_than_its_directory() {
 
 #[test]
 fn a_folder_that_becomes_a_bucket_leaves_no_empty_key() {
-    let mut store = mounted();
-    store.create("d/", "g");
-    store.run(Command::CreateBucket { bucket: "other".into() }).unwrap();
-    store.run(Command::Snapshot { from: path("d/"), to: "/other".parse().unwrap() }).unwrap();
-    let files = store.query().files_under("other", "", None, 9).unwrap();
-    assert_eq!(Vec::from_iter(files.iter().map(|it| &it.0)), ["f", "g"]);
-    store.check();
+    let (mut by_mount, mut by_s3) = (mounted(), with_bucket());
+    by_mount.create("d/", "g");
+    by_s3.run(crate::namespace::StorageCommand::Enable.into()).unwrap();
+    for key in ["d/", "d/f", "d/g"] {
+        by_s3.put(key, Content::default()).unwrap();
+    }
+    for mut store in [by_mount, by_s3] {
+        store.run(Command::CreateBucket { bucket: "other".into() }).unwrap();
+        store.run(Command::Snapshot { from: path("d/"), to: "/other".parse().unwrap() }).unwrap();
+        let files = store.query().files_under("other", "", None, 9).unwrap();
+        assert_eq!(Vec::from_iter(files.iter().map(|it| &it.0)), ["f", "g"]);
+        store.check();
+    }
 }
 
 #[test]
@@ -299,7 +305,14 @@ fn play_with_pages(steps: Vec<(i32, u32, usize)>) {
                 });
                 continue;
             }
-            _ => continue,
+            _ => {
+                let (row, file) = store.query().row(BUCKET, "d/g").unwrap().unwrap();
+                let Some(from) = file.content.extents.into_iter().rfind(|it| !it.is_zeros()) else {
+                    continue;
+                };
+                let to = Extent { chunk: store.allocate(&[1]), ..from };
+                Command::Relocate { row, moves: vec![(from, vec![to])] }
+            }
         };
         store.run(command).unwrap();
         store.check();
