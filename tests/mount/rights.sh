@@ -6,13 +6,13 @@ denied() {
 }
 onefold fs mkdir /data
 onefold user add ann --role member | onefold --login ann login
-mkdir at
+mkdir at other
 head -c 9000000 /dev/urandom >noise
-trap 'umount -l at' EXIT
+trap 'umount -l at other' EXIT
 fails onefold --login ann fs mount --background /data at
 
 onefold user grant ann read:bucket/data write:bucket/data
-onefold --login ann fs mount --background /data at
+onefold --login ann fs mount --lease-seconds 4 --background /data at
 onefold fs mounts | grep -w ann
 cp noise at/f
 mkdir at/d
@@ -31,6 +31,16 @@ denied mv at/e at/d
 denied rm at/e/f
 flock at/e/f cmp at/e/f noise
 
+onefold fs mount --background /data other
+exec 3<at/e/f
+flock 3
 onefold user revoke ann read:bucket/data
 denied cat at/e/f
 denied ls at
+timeout 120 sh -c 'until onefold doctor | grep -q "/at has died"; do sleep 1; done'
+flock --wait 120 other/e/f true
+cmp - noise <&3
+exec 3<&-
+
+onefold user remove ann
+denied cat at/e/f

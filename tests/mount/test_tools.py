@@ -5,7 +5,6 @@ import mmap
 import os
 import stat
 import tempfile
-import unittest
 from pathlib import Path
 
 from calls import NOISE
@@ -72,6 +71,5 @@ class Tools(Rig):
         for script in ["echo x 1<>f", ": >f", "truncate -s 1 f"]:
             self.assertEqual(self.mode_after(script), 0o777, script)
 
-    @unittest.expectedFailure
     def test_an_append_by_another_user_clears_setuid(self):
         self.assertEqual(self.mode_after("echo x >>f"), 0o777)

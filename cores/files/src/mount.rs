@@ -42,6 +42,10 @@ pub mod mode {
     pub const FILE: u32 = 0o100_000;
     /// `S_IFLNK`.
     pub const SYMLINK: u32 = 0o120_000;
+    /// `S_IXGRP`.
+    pub const GROUP_EXECUTE: u32 = 0o010;
+    /// `S_ISUID`.
+    pub const SET_USER: u32 = 0o4000;
     /// `S_ISGID`.
     pub const SET_GROUP: u32 = 0o2000;
     /// All that `chmod` sets.
@@ -311,8 +315,8 @@ pub struct Mounts {
 pub enum Operation {
     /// Begins the lease, and ends the one that the mount had `before`.
     Begin { mounted: Mounted, before: Option<Token> },
-    /// Prolongs it.
-    Renew,
+    /// Prolongs it, for whoever may still list this folder, which is the mounted one.
+    Renew(String),
     /// Ends it, with its locks.
     End,
     /// Ends another one for good. Needs no lease.

@@ -132,7 +132,8 @@ impl<H: Host> Mount<H> {
         operation: Operation,
         sources: Vec<Arc<H::Source>>,
     ) -> Answer<H::Source> {
-        let (token, is_renewal) = (self.token(epoch).await?, operation == Operation::Renew);
+        let (token, is_renewal) =
+            (self.token(epoch).await?, matches!(operation, Operation::Renew(_)));
         unless_refused(self.host.change(token, operation, sources).await).inspect_err(|error| {
             match error {
                 Error::Unanswered if is_renewal => {}
@@ -177,7 +178,7 @@ impl<H: Host> Mount<H> {
         let pause = Duration::from_millis((self.mounted.lease_ms / RENEWALS_PER_LEASE).into());
         while self.pause(pause).await {
             // The next call of a program meets the same error.
-            let _ = self.change_anew(Operation::Renew).await;
+            let _ = self.change_anew(Operation::Renew(self.mounted.folder.clone())).await;
         }
     }
 

@@ -65,6 +65,8 @@ impl<H: Host> Mount<H> {
         };
         match checked {
             Err(Error::Removed) if outlives_name(&inode) => {}
+            // fstat(2) needs no right.
+            Err(Error::Denied(_)) if inode.with(|it| it.file.is_some()) => {}
             checked => checked?,
         }
         Ok(inode.attr(self.host.now()))
@@ -85,6 +87,20 @@ impl<H: Host> Mount<H> {
             None => self.update(&inode, &turn, update).await?,
         }
         Ok(inode.attr(self.host.now()))
+    }
+
+    /// Clears the bits with which a program runs as its owner or group, as a write without privileges does.
+    pub async fn drop_privileges(&self, ino: Ino) -> Result<()> {
+        let inode = self.inode(ino)?;
+        let before = inode.attr(self.host.now()).stat.posix.mode;
+        let bits =
+            mode::SET_USER | if before & mode::GROUP_EXECUTE == 0 { 0 } else { mode::SET_GROUP };
+        if before & bits != 0 {
+            let update = Update { permissions: Some(before & !bits), ..Update::default() };
+            self.set_attributes(ino, update, None).await?;
+            inode.with(|it| it.changes += 1);
+        }
+        Ok(())
     }
 
     async fn update(&self, inode: &Inode<H>, turn: &Turn<'_, H>, update: Update) -> Result<()> {

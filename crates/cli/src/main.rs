@@ -273,7 +273,7 @@ fn main() -> ExitCode {
 /// has the answer: help, or what is wrong.
 fn parse(mut arguments: Vec<std::ffi::OsString>) -> anyhow::Result<Cli> {
     hadoop::accept_program_name(&mut arguments);
-    fs::mount::accept_program_name(&mut arguments);
+    fs::mount::accept_program_name(&mut arguments)?;
     if arguments.windows(2).any(|verbs| verbs[0] == "mr" && verbs[1] == "run") {
         mr::accept_single_dashes(&mut arguments)?;
     }

@@ -398,7 +398,7 @@ impl Filesystem for Calls {
     fn write(
         &self,
         request: &Request,
-        _: INodeNo,
+        ino: INodeNo,
         handle: FileHandle,
         offset: u64,
         data: &[u8],
@@ -413,6 +413,9 @@ impl Filesystem for Calls {
             (HandleId(handle.0), Bytes::copy_from_slice(data), data.len() as u32);
         self.serve(request, reply, |mount, reply| async move {
             mount.write(handle, (!appends).then_some(offset), bytes).await?;
+            if origin.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
+                mount.drop_privileges(Ino(ino.0)).await?;
+            }
             // The kernel sends no `fsync` behind a write that has passed its pages by.
             if flags.0 & libc::O_DSYNC != 0 {
                 mount.sync(handle).await?;

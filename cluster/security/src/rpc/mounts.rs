@@ -41,8 +41,9 @@ fn of_operation(operation: Operation) -> Vec<Right> {
     use Right::{List, On, Throughout};
     match operation {
         Operation::Begin { mounted, .. } => vec![List(mounted.folder)],
+        Operation::Renew(folder) => vec![List(folder)],
         // The token stands for the decision with which the lease began. An eviction is refused in this call.
-        Operation::Renew | Operation::End | Operation::Evict(_) => Vec::new(),
+        Operation::End | Operation::Evict(_) => Vec::new(),
         Operation::Lock { held, probe: None, .. } if held.is_empty() => Vec::new(),
         Operation::Lock { file, .. } => vec![On(Read, file.key)],
         Operation::Create { place, .. } => vec![On(Write, place.key())],

@@ -29,10 +29,14 @@ const SHOWN_MAX: usize = 10;
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Options of `/etc/fstab` that are for mount(8) itself, or that every mount has.
-const IMPLIED: [&str; 13] = [
+const IMPLIED: [&str; 14] = [
     "defaults", "rw", "auto", "noauto", "nofail", "_netdev", "user", "users", "nouser", "exec",
-    "nosuid", "nodev", "noatime",
+    "nosuid", "nodev", "noatime", "async",
 ];
+
+/// Options of mount(8) that no mount has.
+const REFUSED: [&str; 8] =
+    ["atime", "relatime", "strictatime", "sync", "dirsync", "suid", "dev", "remount"];
 
 #[derive(Args)]
 pub struct MountArgs {
@@ -74,20 +78,31 @@ pub struct MountsArgs {
 }
 
 /// Turns `mount.onefold SOURCE DIRECTORY -o OPTION,…` into `onefold fs mount`. An option is a flag without its dashes.
-pub fn accept_program_name(arguments: &mut Vec<OsString>) {
+pub fn accept_program_name(arguments: &mut Vec<OsString>) -> anyhow::Result<()> {
     if arguments.first().and_then(|it| Path::new(it).file_name()) != Some("mount.onefold".as_ref())
     {
-        return;
+        return Ok(());
     }
     let verb = ["onefold", "fs", "mount", "--background"].map(OsString::from);
     let mut given = std::mem::replace(arguments, verb.into()).into_iter().skip(1);
     while let Some(word) = given.next() {
         if word != "-o" {
-            // They are about /etc/mtab and messages, of which there are none.
-            arguments.extend(Some(word).filter(|it| it != "-n" && it != "-v"));
+            // They are about /etc/mtab and messages, of which there are none; autofs always adds `-s`.
+            arguments.extend(Some(word).filter(|it| it != "-n" && it != "-v" && it != "-s"));
             continue;
         }
         for option in given.next().unwrap_or_default().to_string_lossy().split(',') {
+            let option = option.replace('"', "");
+            // `endpoint=HOST:PORT,HOST:PORT`
+            if option.contains(':') && !option.contains('=') {
+                arguments.push(format!("--endpoint={option}").into());
+                continue;
+            }
+            if REFUSED.contains(&&*option) {
+                bail!(
+                    "a mount of Onefold cannot be {option}; leave the option out, and unmount to change others"
+                );
+            }
             let (name, value) = option.split_at(option.find('=').unwrap_or(option.len()));
             if !IMPLIED.contains(&name) && !name.starts_with("x-") {
                 let name = if name == "ro" { "read-only" } else { name };
@@ -95,6 +110,7 @@ pub fn accept_program_name(arguments: &mut Vec<OsString>) {
             }
         }
     }
+    Ok(())
 }
 
 fn files(client: &Client) -> RemoteFiles {
@@ -248,11 +264,10 @@ mod tests {
 
     #[test]
     fn the_options_of_fstab_become_flags() {
-        let line = "/sbin/mount.onefold /b /mnt -n -o ro,_netdev,x-systemd.automount,allow_other,login=/a_b,suid";
+        let line = "/sbin/mount.onefold /b /mnt -n -o ro,_netdev,x-systemd.automount,allow_other,login=/a_b,endpoint=a:1,b:2";
         let mut arguments = Vec::from_iter(line.split(' ').map(OsString::from));
-        accept_program_name(&mut arguments);
-        let wanted =
-            "onefold fs mount --background /b /mnt --read-only --allow-other --login=/a_b --suid";
+        accept_program_name(&mut arguments).unwrap();
+        let wanted = "onefold fs mount --background /b /mnt --read-only --allow-other --login=/a_b --endpoint=a:1 --endpoint=b:2";
         assert_eq!(arguments.join(" ".as_ref()), wanted);
     }
 }

@@ -13,7 +13,9 @@ fn has_fuse() -> bool {
 
 fn run_module(module: &str) {
     if has_fuse()
-        && ["python3", "curl", "sqlite3"].iter().all(|it| onefold_untested::program(it).is_some())
+        && ["python3", "curl", "rsync", "sqlite3"]
+            .iter()
+            .all(|it| onefold_untested::program(it).is_some())
     {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/mount");
         let command = format!("BASE_PORT={} python3 -B -m unittest {module}", free_base_port());
@@ -25,7 +27,7 @@ fn run_module(module: &str) {
 #[test]
 #[ignore = "needs root"]
 fn mounts_behave_as_a_disk_and_share_files_with_s3() {
-    run_module("test_sharing");
+    run_module("test_sharing test_tools");
 }
 
 #[test]

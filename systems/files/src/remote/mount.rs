@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use onefold_transport::Refusal::Untrusted;
 use onefold_transport::{Attempts, CallError, Class, Method, RemoteCode};
 use onefold_types::Timestamp;
 use tokio::time::{sleep, timeout};
@@ -82,6 +83,9 @@ impl From<CallError> for MountError {
     fn from(error: CallError) -> Self {
         match error.remote_code() {
             Some(RemoteCode::Denied) => Self::Denied(error.to_string()),
+            None if matches!(error, CallError::Refused { reason: Untrusted(_), .. }) => {
+                Self::Denied(error.to_string())
+            }
             Some(RemoteCode::Unsupported) => {
                 let reason = "the nodes run a release without mounts; upgrade them".to_owned();
                 Self::Files(FilesError::Invalid { reason })

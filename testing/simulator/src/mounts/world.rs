@@ -284,7 +284,8 @@ impl Machine {
         world.totals.faults.hit(FaultKind::Kill);
         world.killed.push(self.owner);
         let renew = async move {
-            while shared.lock().operate(token, Operation::Renew) == Ok(Outcome::Done) {
+            while shared.lock().operate(token, Operation::Renew(String::new())) == Ok(Outcome::Done)
+            {
                 shared.pause_ms(LEASE_MS / 2..=LEASE_MS / 2).await;
             }
         };

@@ -227,9 +227,16 @@ impl Change<'_> {
         self.put_lease(bucket, Lease { info, is_evicted: false })
     }
 
-    pub(super) fn renew_lease(&mut self, bucket: &str, mount: MountId) -> Applied<Outcome> {
+    pub(super) fn renew_lease(
+        &mut self,
+        bucket: &str,
+        mount: MountId,
+        folder: &str,
+    ) -> Applied<Outcome> {
+        let lease = self.lease(bucket, mount)?;
+        require(lease.info.mounted.folder == folder, Refusal::Invalid)?;
         self.sweep_hints(bucket)?;
-        self.put_lease(bucket, self.lease(bucket, mount)?)
+        self.put_lease(bucket, lease)
     }
 
     pub(super) fn end_lease(&mut self, bucket: &str, mount: MountId) -> Applied<Outcome> {

@@ -81,7 +81,7 @@ impl Change<'_> {
             Operation::Begin { mounted, before } => {
                 self.begin_lease(bucket, mount, mounted, before)
             }
-            Operation::Renew => self.renew_lease(bucket, mount),
+            Operation::Renew(folder) => self.renew_lease(bucket, mount, &folder),
             Operation::End => self.end_lease(bucket, mount),
             Operation::Evict(other) => self.evict(bucket, other),
             Operation::Lock { file, held, probe, wants_delegation } => {
