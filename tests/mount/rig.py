@@ -112,6 +112,12 @@ class Rig(unittest.TestCase):
     def node(self, action, number):
         run(PROGRAM, "dev", "node", action, str(number), "--data-dir", self.data)
 
+    def metric(self, name):
+        """The sum over all nodes."""
+        pages = b"".join(run("curl", "-sSf", f"{it['http']}/metrics") for it in self.nodes())
+        lines = pages.decode().splitlines()
+        return sum(float(it.split()[-1]) for it in lines if it.startswith(f"onefold_files_{name}"))
+
     def group(self):
         """The group that has the bucket."""
         groups = self.json("fs", "groups")

@@ -79,6 +79,7 @@ class Sharing(Rig):
     def test_scattered_writes_stay_right_while_they_are_joined(self):
         wanted, chance = bytearray(NOISE[: 4 << 20]), random.Random(0)
         file = self.open(self.a / "f")
+        joined = self.metric("joined_bytes_total")
         os.write(file, wanted)
         for number in range(1, 3001):
             at = chance.randrange(len(wanted) - 4096)
@@ -87,6 +88,8 @@ class Sharing(Rig):
             if number % 100 == 0:
                 os.fsync(file)
         self.assertTrue(read(file) == wanted == self.s3("GET", "f"))
+        until(lambda: self.metric("joined_bytes_total") > joined + (3 << 20))
+        self.assertTrue(read(file) == wanted == (self.b / "f").read_bytes())
 
     def test_appends_stay_whole(self):
         def lines(name):

@@ -164,7 +164,7 @@ fn pieces_go_one_at_a_time_to_a_remote_primary_once_too_many_were_overtaken() {
         submitted += pieces as u64;
         submitted - done(writer.settle_first(0)).unwrap().size()
     };
-    assert_eq!(under_way_after(100), 16);
+    assert_eq!(under_way_after(100), 24);
     assert_eq!(under_way_after(2 * OVERTAKEN_MAX), 1);
 }
 

@@ -174,6 +174,8 @@ fn nodes_that_die_one_by_one_are_replaced_and_used_again() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut program = onefold();
     program.env("ONEFOLD_REPLACE_DEAD_AFTER", "5s");
+    // Their replicas would count in each node's share too.
+    program.env("ONEFOLD_NAMESPACE_GROUPS", "0");
     let mut cluster = LocalCluster::start_from(program, folder.path(), 3, free_base_port(), &[]);
     for name in ["a", "b"] {
         cluster.must(&["kv", "keyspace", "create", name]);

@@ -305,6 +305,7 @@ fn play_with_pages(steps: Vec<(i32, u32, usize)>) {
                 });
                 continue;
             }
+            0 => continue,
             _ => {
                 let (row, file) = store.query().row(BUCKET, "d/g").unwrap().unwrap();
                 let Some(from) = file.content.extents.into_iter().rfind(|it| !it.is_zeros()) else {
