@@ -15,6 +15,7 @@ use rand::{Rng, SeedableRng};
 
 use crate::http::Blocking;
 use crate::machine::Machine;
+use crate::processes::until_ready;
 use crate::servers::{BUCKET, Contender, Servers, System, Variant};
 
 #[derive(Args)]
@@ -196,9 +197,9 @@ fn path(at: usize, objects: usize) -> String {
 
 impl Transfer<'_> {
     fn take_turn(mut self) -> Result<Turn> {
-        // A node's first large object opens connections and touches memory.
+        // A node's first large object opens connections and touches memory. MinIO's may not find all drives yet.
         for node in 0..self.contender.addresses.len() {
-            self.put(node, &format!("/{BUCKET}/first-{node}"), 2 * PART_BYTES)?;
+            until_ready(|| self.put(node, &format!("/{BUCKET}/first-{node}"), 2 * PART_BYTES))?;
         }
         let bytes_before = self.contender.processes().disk_bytes()?;
         let (puts, gets) = LOADS.split_at(LOADS.partition_point(|(_, load)| load.is_put()));
