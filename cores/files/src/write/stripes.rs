@@ -32,7 +32,8 @@ const IDLE_MAX: usize = 8;
 /// For how long copies are written after the master gave no coded chunk.
 const REFUSED_FOR: Duration = Duration::from_secs(5);
 
-/// How long the first stripe of a [`Batch`] waits for the others.
+/// Most stripes of a [`Batch`], and how long its first one waits for the others.
+const BATCH_STRIPES_MAX: usize = 8;
 const BATCH_TIME_MAX: Duration = Duration::from_millis(250);
 
 /// Counts the writers of a node that code. Cheap to clone.
@@ -225,7 +226,7 @@ impl<A: Allocator> Striper<A> {
         });
         batch.stripes += 1;
         // The last stripe ends the batch as it leaves, so that the first one follows it.
-        let is_last = batch.stripes >= batch_max || !owned.takes_more();
+        let is_last = batch.stripes >= batch_max.min(BATCH_STRIPES_MAX) || !owned.takes_more();
         self.batch = Some(batch);
         let full = self.batch.take_if(|_| is_last);
         let write = async move {
