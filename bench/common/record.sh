@@ -58,3 +58,29 @@ etcd_program() {
   command -v etcd >/dev/null || install_package etcd-server
   command -v etcd || true
 }
+
+# A program of a Go package at a version, built once into the cache; nothing where it cannot be. A module
+# of its own is made around it, since `go install` refuses modules with replacements.
+go_program() {
+  local name=$1 package=$2 version=$3
+  local program=$cache/$name-$version
+  if [ "$version" != none ] && [ ! -x "$program" ]; then
+    local module
+    module=$(mktemp -d)
+    (
+      cd "$module" &&
+        go mod init onefold/bench &&
+        go get "$package@$version" &&
+        mkdir -p "$cache" &&
+        go build -trimpath -ldflags '-s -w' -o "$program" "$package"
+    ) >&2 || echo "$name $version cannot be built; it is left out" >&2
+    rm -r "$module"
+  fi
+  [ ! -x "$program" ] || echo "$program"
+}
+
+# SeaweedFS has no versions that Go knows, so this names a commit.
+seaweedfs_program() {
+  local version=${BENCH_SEAWEEDFS_VERSION:-v0.0.0-20261109003541-7506e5f91cd6}
+  echo "${BENCH_SEAWEEDFS:-$(go_program seaweedfs github.com/seaweedfs/seaweedfs/weed "$version")}"
+}

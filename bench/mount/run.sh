@@ -9,21 +9,6 @@ set -euo pipefail
 cd "$(dirname "$0")"
 . ../common/record.sh
 
-# Built once, into the cache that bench/s3/run.sh uses too.
-seaweedfs_program() {
-  local version=${BENCH_SEAWEEDFS_VERSION:-v0.0.0-20261109003541-7506e5f91cd6}
-  local program=$cache/seaweedfs-$version package=github.com/seaweedfs/seaweedfs/weed module
-  if [ "$version" != none ] && [ ! -x "$program" ]; then
-    module=$(mktemp -d)
-    (
-      cd "$module" && go mod init onefold/bench && go get "$package@$version" &&
-        mkdir -p "$cache" && go build -trimpath -ldflags '-s -w' -o "$program" "$package"
-    ) >&2 || echo "SeaweedFS $version cannot be built; it is left out" >&2
-    rm -r "$module"
-  fi
-  echo "$program"
-}
-
 flags="$* $extra"
 is_wanted() { [[ $flags != *--systems* || ${flags,,} == *$1* ]]; }
 
@@ -43,7 +28,8 @@ else
     note+=" s3fs $(s3fs --version | grep -o 'V[0-9][0-9.]*');" || true
   fi
   if is_wanted seaweedfs; then
-    export BENCH_SEAWEEDFS=${BENCH_SEAWEEDFS:-$(seaweedfs_program)}
+    BENCH_SEAWEEDFS=$(seaweedfs_program)
+    export BENCH_SEAWEEDFS
     note+=" SeaweedFS $("$BENCH_SEAWEEDFS" version | sed -n 1p)" || true
   fi
 fi

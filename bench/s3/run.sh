@@ -14,9 +14,8 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 . ../common/record.sh
-# Neither has versions that Go knows, so these name commits; MinIO's is the last of the open repository.
+# MinIO has no versions that Go knows; this is the last commit of the open repository.
 minio_version=${BENCH_MINIO_VERSION:-v0.0.0-20260212201848-7aac2a2c5b7c}
-seaweedfs_version=${BENCH_SEAWEEDFS_VERSION:-v0.0.0-20261109003541-7506e5f91cd6}
 
 # Whether Ceph's programs are there, from the system's packages where they may be installed.
 has_ceph() {
@@ -26,26 +25,6 @@ has_ceph() {
     dpkg -s "$package" >/dev/null 2>&1 || install_package "$package"
   done
   command -v ceph ceph-mon ceph-osd radosgw radosgw-admin >/dev/null
-}
-
-# A program of a Go package at a version, built once into the cache; nothing where it cannot be. A module
-# of its own is made around it, since `go install` refuses modules with replacements.
-go_program() {
-  local name=$1 package=$2 version=$3
-  local program=$cache/$name-$version
-  if [ "$version" != none ] && [ ! -x "$program" ]; then
-    local module
-    module=$(mktemp -d)
-    (
-      cd "$module" &&
-        go mod init onefold/bench &&
-        go get "$package@$version" &&
-        mkdir -p "$cache" &&
-        go build -trimpath -ldflags '-s -w' -o "$program" "$package"
-    ) >&2 || echo "$name $version cannot be built; it is left out" >&2
-    rm -r "$module"
-  fi
-  [ ! -x "$program" ] || echo "$program"
 }
 
 # Runs one program on all servers that are there.
@@ -65,7 +44,7 @@ measure() {
   fi
   minio=${BENCH_MINIO:-$(go_program minio github.com/minio/minio "$minio_version")}
   [ -z "$minio" ] || servers+=(--minio "$minio")
-  seaweedfs=${BENCH_SEAWEEDFS:-$(go_program seaweedfs github.com/seaweedfs/seaweedfs/weed "$seaweedfs_version")}
+  seaweedfs=$(seaweedfs_program)
   [ -z "$seaweedfs" ] || servers+=(--seaweedfs "$seaweedfs")
   [ -z "${BENCH_MINIO:-}" ] || note+="; $("$minio" --version | sed -n 1p)"
   [ -z "${BENCH_SEAWEEDFS:-}" ] || note+="; SeaweedFS $("$seaweedfs" version | sed -n 1p)"

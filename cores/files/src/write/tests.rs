@@ -4,6 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt::Arguments;
+use core::task::{Context, Poll};
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -30,6 +31,8 @@ struct State {
     silent_up_to: u64,
     /// No append is answered.
     is_stalled: bool,
+    /// The next append is sent only when it is polled again.
+    is_connecting: bool,
     timeouts: usize,
     appends: u64,
     sealed: BTreeSet<ChunkId>,
@@ -61,6 +64,12 @@ impl Host for Cluster {
 
     async fn ask(&self, _: NodeId, request: Request) -> Result<Answer, ChunkError> {
         let Request::Append(At { chunk, .. }, _) = request else { unreachable!() };
+        let connected =
+            |_: &mut Context<'_>| match core::mem::take(&mut self.0.lock().is_connecting) {
+                true => Poll::Pending,
+                false => Poll::Ready(()),
+            };
+        core::future::poll_fn(connected).await;
         if self.0.lock().is_stalled {
             return core::future::pending().await;
         }
@@ -180,4 +189,13 @@ fn the_pools_of_a_node_divide_the_shared_chunks_among_them() {
         assert!(appends.iter_mut().all(|append| append.now_or_never().is_none()));
         assert_eq!(pool.writing().len(), chunks);
     }
+}
+
+#[test]
+fn an_append_that_waits_for_its_connection_goes_on_while_its_writer_is_idle() {
+    let cluster = Cluster::default();
+    cluster.0.lock().is_connecting = true;
+    let mut writer = PieceWriter::new(ChunkPool::new(cluster.clone()), &HeldChunks::default());
+    done(writer.submit(Bytes::from_static(b"x"))).unwrap();
+    assert_eq!(cluster.0.lock().appends, 1);
 }

@@ -269,5 +269,7 @@ mod tests {
         accept_program_name(&mut arguments).unwrap();
         let wanted = "onefold fs mount --background /b /mnt --read-only --allow-other --login=/a_b --endpoint=a:1 --endpoint=b:2";
         assert_eq!(arguments.join(" ".as_ref()), wanted);
+        let mut refused = ["mount.onefold", "-o", "suid"].map(OsString::from).into();
+        assert!(accept_program_name(&mut refused).is_err());
     }
 }

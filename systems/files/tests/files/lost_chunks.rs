@@ -86,8 +86,8 @@ async fn a_chunk_that_only_a_writer_holds_is_repaired() {
     let (files, data) = (cluster.files(1), content(6 << 20, 1));
     // A writer repeats a failed append only when it is called again, so no chunk would get all the bytes.
     let writer = eventually("a writer has stored all in one chunk", || async {
-        let mut writer = files.create(BUCKET, "x", CreateOptions::default()).await.ok()?;
-        writer.write(data.clone()).await.ok()?;
+        let mut writer = files.create(BUCKET, "x", CreateOptions::default()).await.unwrap();
+        writer.write(data.clone()).await.unwrap();
         let stored = eventually("both have it", || async {
             (holders(&cluster, 2..=3, 6 << 20).len() == 2).then_some(())
         });

@@ -25,8 +25,12 @@ impl Change<'_> {
     /// Renumbers a file, or a folder and thereby all in it. Without a header it would have the numbers of a twin
     /// that was there before, which matters if a part of that has moved away and kept its number.
     pub(in crate::namespace) fn renumber_at(&mut self, bucket: &str, key: &str) -> Applied<()> {
-        let is_bucket = key.is_empty() && self.is_at_level_3()?;
-        if !is_bucket && self.header_at(bucket, key)?.is_none() && !self.has_hints(bucket)? {
+        // One that holds bytes stays, or a rename would lose them.
+        let has_bare_marker = key.is_empty()
+            && self.is_at_level_3()?
+            && find_file(&self.table, &self.bucket(bucket)?.tree, key)?
+                .is_some_and(|it| it.info.size == 0);
+        if !has_bare_marker && self.header_at(bucket, key)?.is_none() && !self.has_hints(bucket)? {
             return Ok(());
         }
         if key.is_empty() {

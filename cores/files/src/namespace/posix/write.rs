@@ -25,6 +25,9 @@ const PART_HEADERS: &str = "x-onefold-part-";
 struct Edited<'a> {
     edit: &'a Edit,
     etag: String,
+    /// Of a file with several names, the content under the one that is written. Only that name is joined, so the
+    /// others follow it.
+    shared: Option<Content>,
     /// These two are known once a name is written.
     size: u64,
     extents: usize,
@@ -32,7 +35,7 @@ struct Edited<'a> {
 
 impl Edited<'_> {
     fn content_after(&mut self, old: &Content) -> Applied<Content> {
-        let new = splice(old, self.edit).ok_or(Refusal::Invalid)?;
+        let new = splice(self.shared.as_ref().unwrap_or(old), self.edit).ok_or(Refusal::Invalid)?;
         (self.size, self.extents) = (new.size(), extent_count(&new));
         require(self.extents <= EXTENTS_MAX.max(extent_count(old)), Refusal::RecordFull)?;
         Ok(new)
@@ -115,6 +118,9 @@ impl Change<'_> {
         };
         let (before, mut edited) = (node.stat_with(1).stamp, self.edited(bucket, &node, &edit)?);
         let others = self.tree(bucket)?.other_names(&node)?;
+        if !others.is_empty() {
+            edited.shared = Some(self.record_of(bucket, &node)?.content);
+        }
         for name in others.iter().chain([&node]) {
             self.write_name(bucket, name, Header { posix, ..name.header }, &mut edited)?;
         }
@@ -150,7 +156,7 @@ impl Change<'_> {
             Some(digest) => etag::plain(digest),
             None => self.changed_etag(1),
         };
-        Ok(Edited { edit, etag, size: 0, extents: 0 })
+        Ok(Edited { edit, etag, shared: None, size: 0, extents: 0 })
     }
 
     /// What a file had stays as a version where the bucket has versions, and for `onefold fs undelete` if all of it
@@ -167,7 +173,8 @@ impl Change<'_> {
         let is_empty = node.stat_with(1).size == 0;
         if !has_versions && (is_empty || edited.edit.cut != Some(0)) {
             return self.change_in_place(bucket, &node.key, |change, file| {
-                change.edit_paged(&mut file.content, &touched_by(edited.edit), |old| {
+                let (is_shared, is_touched) = (edited.shared.is_some(), touched_by(edited.edit));
+                change.edit_paged(&mut file.content, &|it| is_shared || is_touched(it), |old| {
                     edited.content_after(old)
                 })?;
                 change.describe_edited(file, header, edited)

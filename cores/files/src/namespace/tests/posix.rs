@@ -245,6 +245,7 @@ fn a_write_changes_only_its_page_and_pages_go_with_their_file() {
 #[test]
 fn a_join_leaves_what_was_written_since_it_began() {
     let (mut store, chunk, mut model) = with_pages();
+    store.operate(Operation::Link { file: store.target("d/g"), to: store.at("", "link") });
     let (row, file) = store.query().row(BUCKET, "d/g").unwrap().unwrap();
     let copy = |(range, it): (core::ops::Range<u64>, &Extent)| {
         (range.start, (*it, vec![extent(chunk, range.start as u32, it.length)]))
@@ -257,6 +258,8 @@ fn a_join_leaves_what_was_written_since_it_began() {
         .map(|at| if (2000..2005).contains(&at) { model[at] } else { Some(at as u32) });
     let content = store.content("d/g");
     assert_eq!((sources(&content), content.extents.len()), (expected.collect(), 5));
+    store.scatter(chunk, None, [0].into_iter(), &mut model);
+    assert_eq!(store.content("link"), store.content("d/g"), "other names follow");
 }
 
 proptest! {
@@ -326,4 +329,14 @@ fn play_with_pages(steps: Vec<(i32, u32, usize)>) {
             "{key}"
         );
     }
+}
+
+#[test]
+fn a_marker_keeps_its_bytes_when_its_folder_becomes_a_bucket() {
+    let mut store = with_bucket();
+    store.run(crate::namespace::StorageCommand::Enable.into()).unwrap();
+    store.put("d/", Content::inline("bytes".into())).unwrap();
+    store.run(Command::CreateBucket { bucket: "other".into() }).unwrap();
+    store.run(Command::Snapshot { from: path("d/"), to: "/other".parse().unwrap() }).unwrap();
+    assert_eq!(store.query().bucket("other").unwrap().used.bytes, 5);
 }
