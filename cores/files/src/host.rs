@@ -32,6 +32,13 @@ pub trait Host: Clone + Send + Sync + 'static {
     /// Bytes of a cell of a coded chunk. Only a simulator, whose files are tiny, has others.
     const CELL_BYTES: u32 = crate::erasure::CELL_BYTES;
 
+    /// A cell for a disk, all of whose bytes `fill` writes.
+    fn make_cell(fill: impl FnOnce(&mut [u8])) -> Bytes {
+        let mut cell = alloc::vec![0; Self::CELL_BYTES as usize];
+        fill(&mut cell);
+        cell.into()
+    }
+
     /// This node.
     fn node(&self) -> NodeId;
 

@@ -1,8 +1,9 @@
 //! From a request's body to a writer: in pieces, verified, with the next piece received while the
 //! last one is stored.
 
-use bytes::{Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use futures::StreamExt as _;
+use onefold_disk::INCOMING_BUFFERS;
 use onefold_files::FileWriter;
 use s3s::dto::StreamingBlob;
 use s3s::{S3Result, TrailingHeaders};
@@ -74,19 +75,30 @@ impl Pieces {
 
     /// The next piece. `None` only after the body's end, which is where its verification ends.
     async fn next(&mut self) -> S3Result<Option<Bytes>> {
-        let mut piece = BytesMut::new();
-        while piece.len() < PIECE_BYTES && self.receive().await? {
-            if piece.is_empty() {
-                if self.arrived.len() >= PIECE_BYTES {
-                    return Ok(Some(self.arrived.split_to(PIECE_BYTES)));
-                }
-                let coming = self.left + self.arrived.len() as u64;
-                piece.reserve(coming.min(PIECE_BYTES as u64) as usize);
-            }
-            let count = self.arrived.len().min(PIECE_BYTES - piece.len());
-            piece.extend_from_slice(&self.arrived.split_to(count));
+        if !self.receive().await? {
+            return Ok(None);
         }
-        Ok((!piece.is_empty()).then(|| piece.freeze()))
+        let coming = self.left + self.arrived.len() as u64;
+        if coming >= PIECE_BYTES as u64
+            && let Some(mut buffer) = INCOMING_BUFFERS.take()
+        {
+            let length = self.fill(&mut buffer[..]).await?;
+            return Ok(Some(buffer.freeze(length)));
+        }
+        let mut piece = BytesMut::with_capacity(coming.min(PIECE_BYTES as u64) as usize);
+        self.fill(&mut piece).await?;
+        Ok(Some(piece.freeze()))
+    }
+
+    /// Receives a piece, and answers its length.
+    async fn fill(&mut self, mut piece: impl BufMut) -> S3Result<usize> {
+        let mut length = 0;
+        while length < PIECE_BYTES && self.receive().await? {
+            let count = self.arrived.len().min(PIECE_BYTES - length);
+            piece.put_slice(&self.arrived.split_to(count));
+            length += count;
+        }
+        Ok(length)
     }
 
     /// Waits until some bytes have arrived; false at the body's end.

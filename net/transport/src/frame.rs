@@ -226,6 +226,13 @@ impl Header {
         }
     }
 
+    /// The same for a head and a body that lie apart.
+    pub(crate) fn check_parts(&self, head: &[u8], body: &[u8]) -> Result<(), DecodeError> {
+        (self.payload_checksum == crc32c_pair(head, body))
+            .then_some(())
+            .ok_or(DecodeError::PayloadChecksum)
+    }
+
     fn encode(&self, into: &mut [u8]) {
         assert!(into.len() >= HEADER_BYTES, "room for the header was left in front of the head");
         into[..4].copy_from_slice(&MAGIC);

@@ -2,11 +2,12 @@
 //! each falls back to the cache where direct I/O or a buffer cannot be had.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 
 use bytes::Bytes;
 use onefold_disk::{BufferPool, DIRECT_ALIGNMENT_BYTES, DirectBuffer, reopen_direct};
+use rustix::io::{Errno, pwritev};
 
 use crate::VaultFile;
 
@@ -30,7 +31,7 @@ impl VaultFile {
             match direct.read_exact_at(&mut buffer[..length], self.raw_offset(offset)) {
                 Ok(()) => {
                     self.apply_key(offset, &mut buffer[..length]);
-                    return Ok(Bytes::from_owner(buffer).slice(..length));
+                    return Ok(buffer.freeze(length));
                 }
                 Err(error) if is_misaligned(&error) => {}
                 Err(error) => return Err(error),
@@ -40,16 +41,33 @@ impl VaultFile {
     }
 
     /// Writes pieces behind each other, to the disk itself if possible. They are durable only after a sync.
+    /// Those in [`DirectBuffer`]s are not copied, unless they must be encrypted.
     ///
     /// # Errors
     /// The system's.
     pub fn write_direct_at<'a>(
         &self,
         pieces: impl IntoIterator<Item = &'a [u8]>,
-        offset: u64,
+        mut offset: u64,
     ) -> io::Result<()> {
-        let direct = reopen_direct(self.raw()).and_then(|it| Some((it, WRITE_BUFFERS.take()?)));
-        self.write_through(direct, pieces, offset)
+        let mut pieces = &mut Vec::from_iter(pieces.into_iter().map(IoSlice::new))[..];
+        let direct = reopen_direct(self.raw());
+        while let Some(direct) = direct.as_ref().filter(|_| self.key.is_none())
+            && offset.is_multiple_of(DIRECT_ALIGNMENT_BYTES as u64)
+            && let count @ 1.. = pieces.iter().take_while(|it| DirectBuffer::is_aligned(it)).count()
+        {
+            let written = match pwritev(direct, &pieces[..count], offset) {
+                Ok(0) | Err(Errno::INVAL | Errno::INTR) => break,
+                written => written?,
+            };
+            IoSlice::advance_slices(&mut pieces, written);
+            offset += written as u64;
+        }
+        if pieces.is_empty() {
+            return Ok(());
+        }
+        let direct = direct.and_then(|it| Some((it, WRITE_BUFFERS.take()?)));
+        self.write_through(direct, pieces.iter().map(|it| &it[..]), offset)
     }
 
     fn write_through<'a>(
@@ -140,6 +158,26 @@ mod tests {
                     assert!(file.read_vec_at(0, end).unwrap() == data[..end], "up to {end}");
                     from = end;
                 }
+            }
+        }
+    }
+
+    #[test]
+    fn pieces_in_buffers_and_others_may_alternate() {
+        static POOL: BufferPool = BufferPool::new(3);
+        let data = data(4 * MIB);
+        let pieces = Vec::from_iter(data.chunks(MIB).enumerate().map(|(at, piece)| {
+            if at == 2 {
+                return Bytes::copy_from_slice(piece);
+            }
+            let mut buffer = POOL.take().unwrap();
+            buffer[..MIB].copy_from_slice(piece);
+            buffer.freeze(MIB)
+        }));
+        for offset in [8192, 100] {
+            for file in files() {
+                file.write_direct_at(pieces.iter().map(|it| &it[..]), offset).unwrap();
+                assert!(file.read_vec_at(offset, data.len()).unwrap() == data);
             }
         }
     }

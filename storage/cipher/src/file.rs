@@ -24,7 +24,7 @@ const WRITE_BYTES_MAX: usize = 1 << 20;
 /// Whoever sees two different contents of one place learns how they differ: secrets are written once.
 pub struct VaultFile {
     file: File,
-    key: Option<[u8; 32]>,
+    pub(crate) key: Option<[u8; 32]>,
     position: u64,
 }
 

@@ -5,15 +5,21 @@ use std::fs::File;
 use std::ops::{Deref, DerefMut, Range};
 use std::os::fd::AsRawFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
 
+use bytes::Bytes;
 use memmap2::{Advice, MmapMut};
 use rustix::fs::{Mode, OFlags, fcntl_getfl};
 
 /// Offsets and lengths of direct I/O are multiples of this. A disk that needs more answers `EINVAL`.
 pub const DIRECT_ALIGNMENT_BYTES: usize = 4096;
 
-/// Buffers that are kept for reuse; further ones go back to the system.
-const IDLE_BUFFERS_MAX: usize = 16;
+/// Buffers that nobody has needed for so long go back to the system.
+const IDLE_TIME: Duration = Duration::from_secs(5);
+
+/// For pieces of files on their way from the network to a disk, which takes them from there without a copy.
+pub static INCOMING_BUFFERS: BufferPool = BufferPool::new(96);
 
 /// A second handle of an open file, with the same rights, that bypasses the page cache. Nothing where the file
 /// system cannot do that. What is written through it still needs a sync, of either handle.
@@ -32,13 +38,18 @@ pub struct BufferPool {
 
 struct Stock {
     lent: usize,
+    /// The one that was used last is last.
     idle: Vec<MmapMut>,
+    /// So many of them were not needed since the last trim.
+    spare: usize,
+    has_trimmer: bool,
 }
 
 impl BufferPool {
     /// A pool that lends at most so many buffers at once.
     pub const fn new(lent_max: usize) -> Self {
-        Self { lent_max, stock: Mutex::new(Stock { lent: 0, idle: Vec::new() }) }
+        let stock = Stock { lent: 0, idle: Vec::new(), spare: 0, has_trimmer: false };
+        Self { lent_max, stock: Mutex::new(stock) }
     }
 
     /// A buffer with whatever its last user left in it; nothing if all are lent.
@@ -49,9 +60,39 @@ impl BufferPool {
         }
         let mapping = stock.idle.pop().or_else(map_huge_page)?;
         stock.lent += 1;
+        stock.spare = stock.spare.min(stock.idle.len());
+        if !stock.has_trimmer {
+            let trim = || {
+                while self.trim() {
+                    thread::sleep(IDLE_TIME)
+                }
+            };
+            stock.has_trimmer =
+                thread::Builder::new().name("onefold-buffers".into()).spawn(trim).is_ok();
+        }
         let start = mapping.as_ptr().align_offset(DirectBuffer::BYTES);
         let page = start..start + DirectBuffer::BYTES;
         Some(DirectBuffer { pool: self, mapping: Some(mapping), page })
+    }
+
+    /// So many bytes, all of which `fill` writes: in a buffer if there is one, and else on the heap.
+    pub fn filled(&'static self, length: usize, fill: impl FnOnce(&mut [u8])) -> Bytes {
+        let Some(mut buffer) = self.take() else {
+            let mut bytes = vec![0; length];
+            fill(&mut bytes);
+            return bytes.into();
+        };
+        fill(&mut buffer[..length]);
+        buffer.freeze(length)
+    }
+
+    /// Unmaps what was not needed since the last call; false if nothing is left.
+    fn trim(&self) -> bool {
+        let stock = &mut *self.stock();
+        stock.idle.drain(..stock.spare);
+        stock.spare = stock.idle.len();
+        stock.has_trimmer = stock.lent + stock.spare > 0;
+        stock.has_trimmer
     }
 
     fn stock(&self) -> MutexGuard<'_, Stock> {
@@ -78,6 +119,17 @@ pub struct DirectBuffer {
 impl DirectBuffer {
     /// The length of each.
     pub const BYTES: usize = 2 << 20;
+
+    /// Its first bytes. It returns to its pool with their last clone.
+    pub fn freeze(self, length: usize) -> Bytes {
+        Bytes::from_owner(self).slice(..length)
+    }
+
+    /// Whether bytes are whole pages that begin where a buffer would, so that copying them into one gains nothing.
+    pub fn is_aligned(bytes: &[u8]) -> bool {
+        bytes.as_ptr().addr().is_multiple_of(Self::BYTES)
+            && bytes.len().is_multiple_of(DIRECT_ALIGNMENT_BYTES)
+    }
 }
 
 impl Deref for DirectBuffer {
@@ -104,9 +156,7 @@ impl Drop for DirectBuffer {
     fn drop(&mut self) {
         let mut stock = self.pool.stock();
         stock.lent -= 1;
-        if stock.idle.len() < IDLE_BUFFERS_MAX {
-            stock.idle.extend(self.mapping.take());
-        }
+        stock.idle.extend(self.mapping.take());
     }
 }
 
@@ -115,14 +165,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pool_bounds_what_it_lends_and_what_it_keeps() {
-        static POOL: BufferPool = BufferPool::new(IDLE_BUFFERS_MAX + 2);
-        for _ in 0..2 {
-            let lent: Vec<_> = std::iter::from_fn(|| POOL.take()).collect();
-            assert_eq!(lent.len(), IDLE_BUFFERS_MAX + 2);
-            assert!(lent.iter().all(|it| it.as_ptr().addr().is_multiple_of(DirectBuffer::BYTES)));
-            drop(lent);
-            assert_eq!(POOL.stock().idle.len(), IDLE_BUFFERS_MAX);
-        }
+    fn a_pool_bounds_what_it_lends_and_keeps_what_is_needed() {
+        static POOL: BufferPool = BufferPool::new(5);
+        // This test is the trimmer.
+        POOL.stock().has_trimmer = true;
+        let lent = Vec::from_iter(std::iter::from_fn(|| Some(POOL.take()?.freeze(1 << 20))));
+        assert_eq!(lent.len(), 5);
+        assert!(lent.iter().all(|it| DirectBuffer::is_aligned(it)));
+        drop(lent);
+        assert!(POOL.trim());
+        assert_eq!(POOL.stock().idle.len(), 5);
+        drop([POOL.take(), POOL.take()]);
+        assert!(POOL.trim());
+        assert_eq!(POOL.stock().idle.len(), 2);
+        assert!(!POOL.trim());
     }
 }

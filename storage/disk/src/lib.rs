@@ -27,7 +27,9 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
-pub use direct::{BufferPool, DIRECT_ALIGNMENT_BYTES, DirectBuffer, reopen_direct};
+pub use direct::{
+    BufferPool, DIRECT_ALIGNMENT_BYTES, DirectBuffer, INCOMING_BUFFERS, reopen_direct,
+};
 pub use folder::{
     create_folders, create_private_folder, remove_file, rename, sync_folder, sync_folder_tree,
 };

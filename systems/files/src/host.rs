@@ -64,6 +64,10 @@ impl Host for NodeHost {
     type Lock = parking_lot::RawMutex;
     type Turn = Turn;
 
+    fn make_cell(fill: impl FnOnce(&mut [u8])) -> Bytes {
+        onefold_disk::INCOMING_BUFFERS.filled(Self::CELL_BYTES as usize, fill)
+    }
+
     fn node(&self) -> NodeId {
         self.0.chunks.store().node()
     }

@@ -6,14 +6,21 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use rustfs_erasure_codec::galois_8::{div, mul, mul_slice_xor};
+use rustfs_erasure_codec::galois_8::{div, mul, mul_slice, mul_slice_xor};
 
 /// Bytes of the result that are finished at a time, so that they stay in the processor's cache.
 const STEP_BYTES: usize = 16 << 10;
 
 /// The bytes of the fragment `wanted`, from those at the same place in K others, each given with its index.
 pub fn interpolate(known: &[(usize, Bytes)], wanted: usize) -> Bytes {
-    let length = known[0].1.len();
+    let mut result = alloc::vec![0; known[0].1.len()];
+    interpolate_into(known, wanted, &mut result);
+    result.into()
+}
+
+/// The same, over whatever `result` holds.
+pub(crate) fn interpolate_into(known: &[(usize, Bytes)], wanted: usize, result: &mut [u8]) {
+    let length = result.len();
     assert!(known.iter().all(|(_, bytes)| bytes.len() == length), "cells are equally long");
     let factor = |place: usize| {
         let others = known[..place].iter().chain(&known[place + 1..]);
@@ -23,13 +30,10 @@ pub fn interpolate(known: &[(usize, Bytes)], wanted: usize) -> Bytes {
         })
     };
     let factors = Vec::from_iter((0..known.len()).map(factor));
-    let mut result = Vec::with_capacity(length);
-    for start in (0..length).step_by(STEP_BYTES) {
-        let end = length.min(start + STEP_BYTES);
-        result.resize(end, 0);
-        for (factor, (_, bytes)) in factors.iter().zip(known) {
-            mul_slice_xor(*factor, &bytes[start..end], &mut result[start..]);
+    for (start, step) in (0..).step_by(STEP_BYTES).zip(result.chunks_mut(STEP_BYTES)) {
+        for (place, (factor, (_, bytes))) in factors.iter().zip(known).enumerate() {
+            let multiply = if place == 0 { mul_slice } else { mul_slice_xor };
+            multiply(*factor, &bytes[start..][..step.len()], step);
         }
     }
-    result.into()
 }

@@ -22,4 +22,5 @@ pub use geometry::{CELL_BYTES, Geometry};
 pub(crate) use id::name_of;
 pub use id::{FragmentId, chunk_of};
 pub use matrix::interpolate;
+pub(crate) use matrix::interpolate_into;
 pub use read::Fragments;

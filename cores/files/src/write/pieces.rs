@@ -28,6 +28,9 @@ use crate::namespace::{Content, Extent};
 const PIECES_AHEAD: usize = 24;
 const PIECES_AHEAD_MIN: usize = 4;
 
+/// Two batches. More would save few syncs, and each new buffer costs its page faults.
+const STRIPES_AHEAD_MAX: usize = 8;
+
 /// Pieces of one file that may be overtaken on their way to a primary on another node. Each makes more
 /// extents, which all have to fit into one command, so further pieces go there one at a time.
 pub(super) const OVERTAKEN_MAX: usize = 10_000;
@@ -139,7 +142,7 @@ impl<A: Allocator> PieceWriter<A> {
 
     async fn submit_stripe(&mut self, cells: usize) -> Result<(), FilesError> {
         // Twice the pieces, since each makes about half the traffic.
-        let stripes_ahead = (2 * self.pieces_ahead() / cells).max(2);
+        let stripes_ahead = (2 * self.pieces_ahead() / cells).clamp(2, STRIPES_AHEAD_MAX);
         while self.appends.len() >= stripes_ahead {
             self.settle_one().await?;
         }

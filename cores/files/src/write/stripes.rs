@@ -19,7 +19,7 @@ use onefold_types::ChunkId;
 
 use super::{Allocator, ChunkPool};
 use crate::chunk::{At, ChunkError, Request, WriteRequest};
-use crate::erasure::interpolate;
+use crate::erasure::interpolate_into;
 use crate::host::Host;
 use crate::namespace::{Coded, Extent, Layout};
 
@@ -32,8 +32,7 @@ const IDLE_MAX: usize = 8;
 /// For how long copies are written after the master gave no coded chunk.
 const REFUSED_FOR: Duration = Duration::from_secs(5);
 
-/// Most stripes of a [`Batch`], and how long its first one waits for the others.
-const BATCH_STRIPES_MAX: usize = 8;
+/// How long the first stripe of a [`Batch`] waits for the others.
 const BATCH_TIME_MAX: Duration = Duration::from_millis(250);
 
 /// Counts the writers of a node that code. Cheap to clone.
@@ -121,7 +120,8 @@ impl<A: Allocator> CodedChunk<A> {
         assert_eq!(data.len(), coded.coding.code.data(), "only whole stripes are written");
         let offset = stripe * u64::from(coded.coding.cell_bytes);
         let write = |index: usize| async move {
-            let cell = data.get(index).map_or_else(|| interpolate(data, index), |it| it.1.clone());
+            let parity = || A::Host::make_cell(|cell| interpolate_into(data, index, cell));
+            let cell = data.get(index).map_or_else(parity, |it| it.1.clone());
             let at = At { chunk: coded.file(index), version: coded.record.version };
             let request = Request::Write(WriteRequest { at, offset }, cell);
             self.pool.host().ask(coded.holder(index), request).await
@@ -226,7 +226,7 @@ impl<A: Allocator> Striper<A> {
         });
         batch.stripes += 1;
         // The last stripe ends the batch as it leaves, so that the first one follows it.
-        let is_last = batch.stripes >= batch_max.min(BATCH_STRIPES_MAX) || !owned.takes_more();
+        let is_last = batch.stripes >= batch_max || !owned.takes_more();
         self.batch = Some(batch);
         let full = self.batch.take_if(|_| is_last);
         let write = async move {

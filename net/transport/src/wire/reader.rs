@@ -3,18 +3,21 @@
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes, BytesMut};
+use onefold_disk::{DirectBuffer, INCOMING_BUFFERS};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::{Activity, End};
 use crate::TransportStatus;
-use crate::frame::{DecodeError, HEADER_BYTES, Header};
+use crate::frame::{DecodeError, HEADER_BYTES, Header, Kind};
 
 /// Bytes that a read asks for when no large frame is under way.
 const READ_BYTES: usize = 64 << 10;
+/// A piece of a file.
+const PIECE_BYTES: usize = 1 << 20;
 /// Bytes of a large frame that are made room for before any of it came: a piece of a file with what
 /// stands before it, which then is never moved. Beyond that there is never more room than as much
 /// again as came already: an announced length costs nothing by itself.
-const ANNOUNCED_BYTES_MAX: usize = (1 << 20) + (4 << 10);
+const ANNOUNCED_BYTES_MAX: usize = PIECE_BYTES + (4 << 10);
 /// Free room below which the buffer is renewed instead of being filled up by tiny reads.
 const READ_ROOM_MIN: usize = 4 << 10;
 
@@ -63,16 +66,43 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// The head and the body that follow a header.
     pub(crate) async fn payload(&mut self, header: &Header) -> Result<(Bytes, Bytes), End> {
-        let length = header.payload_length();
+        if header.kind == Kind::Request
+            && header.payload_length() - header.head_length() == PIECE_BYTES
+            && let Some(buffer) = INCOMING_BUFFERS.take()
+        {
+            let head = Bytes::copy_from_slice(&self.take(header.head_length()).await?);
+            let body = self.take_piece(buffer).await?;
+            header.check_parts(&head, &body)?;
+            return Ok((head, body));
+        }
+        let mut body = self.take(header.payload_length()).await?;
+        header.check_payload(&body)?;
+        let head = body.split_to(header.head_length());
+        Ok((head, body))
+    }
+
+    async fn take(&mut self, length: usize) -> Result<Bytes, End> {
         while self.buffer.len() < length {
             if self.read(length).await? == 0 {
                 return Err(DecodeError::Truncated.into());
             }
         }
-        let mut body = self.buffer.split_to(length).freeze();
-        header.check_payload(&body)?;
-        let head = body.split_to(header.head_length());
-        Ok((head, body))
+        Ok(self.buffer.split_to(length).freeze())
+    }
+
+    /// A piece in a request is on its way to a disk, so it is read into memory that the disk can take it from.
+    async fn take_piece(&mut self, mut piece: DirectBuffer) -> Result<Bytes, End> {
+        let mut filled = self.buffer.len().min(PIECE_BYTES);
+        self.buffer.copy_to_slice(&mut piece[..filled]);
+        while filled < PIECE_BYTES {
+            let count = self.stream.read(&mut piece[filled..PIECE_BYTES]).await?;
+            if count == 0 {
+                return Err(DecodeError::Truncated.into());
+            }
+            self.note_received(count);
+            filled += count;
+        }
+        Ok(piece.freeze(PIECE_BYTES))
     }
 
     /// Passes over the payload that follows a header without holding it in memory.
@@ -112,9 +142,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             self.buffer.reserve(missing.min(believed_bytes).max(READ_BYTES));
         }
         let count = self.stream.read_buf(&mut self.buffer).await?;
+        self.note_received(count);
+        Ok(count)
+    }
+
+    fn note_received(&self, count: usize) {
         self.activity.received(count);
         self.status.bytes_received_total.add(count as u64);
-        Ok(count)
     }
 }
 
@@ -124,7 +158,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::frame::{Frame, Kind, PAYLOAD_BYTES_MAX, empty_head};
+    use crate::frame::{Frame, PAYLOAD_BYTES_MAX, empty_head};
 
     fn reader(bytes: &[u8]) -> FrameReader<&[u8]> {
         FrameReader::new(bytes, PAYLOAD_BYTES_MAX, Arc::default(), Arc::default())
@@ -133,7 +167,7 @@ mod tests {
     fn frame(head: &[u8], body: &[u8]) -> Vec<u8> {
         let head = [empty_head(), head.to_vec()].concat();
         let body = Bytes::copy_from_slice(body);
-        let frame = Frame::seal(Header::new(Kind::Response), head, body).expect("small enough");
+        let frame = Frame::seal(Header::new(Kind::Request), head, body).expect("small enough");
         [frame.prefix.as_ref(), &frame.body].concat()
     }
 
@@ -167,6 +201,26 @@ mod tests {
             assert!(matches!(payload, Err(End::Malformed(DecodeError::Truncated))));
         });
         assert!(reader.buffer.capacity() <= 2 * ANNOUNCED_BYTES_MAX);
+    }
+
+    #[test]
+    fn a_piece_arrives_aligned_and_checked() {
+        let piece = Vec::from_iter((0..PIECE_BYTES).map(|at| (at % 251) as u8));
+        let good = frame(b"head", &piece);
+        let mut flipped = good.clone();
+        flipped[PIECE_BYTES] ^= 1;
+        let bytes = [&good, &flipped, &good[..PIECE_BYTES]].concat();
+        let mut reader = reader(&bytes);
+        let mut next = || {
+            block_on(async {
+                let header = reader.header().await?;
+                reader.payload(&header).await
+            })
+        };
+        let (head, body) = next().expect("the first frame is whole");
+        assert!(head == b"head"[..] && body == piece && DirectBuffer::is_aligned(&body));
+        assert!(matches!(next(), Err(End::Malformed(DecodeError::PayloadChecksum))));
+        assert!(matches!(next(), Err(End::Malformed(DecodeError::Truncated))));
     }
 
     #[test]
