@@ -25,6 +25,9 @@ const REASON: &str = "the cluster is a standby; write to its primary";
 /// How often the primary is asked where its nodes are.
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(60);
 
+/// Longest pause after rounds that have copied bytes and then failed. Each leaves its copies as garbage.
+const WASTE_PAUSE_MAX: Duration = Duration::from_secs(60);
+
 type Outcome<T = ()> = Result<T, ImageError>;
 
 struct Follower {
@@ -118,11 +121,22 @@ impl Follower {
     async fn follow(&mut self) -> Outcome {
         let (interval, mut asked) =
             (Duration::from_millis(self.order.following.interval_ms), Instant::now());
+        let mut waste_pause = Duration::ZERO;
         loop {
-            let began = Instant::now();
+            let (began, copied) = (Instant::now(), self.copier.bytes());
             match self.ordinary_round().await {
-                Ok(()) => sleep_until(began.checked_add(interval).unwrap_or(began)).await,
-                Err(error) => self.note(&error).await?,
+                Ok(()) => {
+                    waste_pause = Duration::ZERO;
+                    sleep_until(began.checked_add(interval).unwrap_or(began)).await;
+                }
+                Err(error) => {
+                    let has_copied = self.copier.bytes() > copied;
+                    self.note(&error).await?;
+                    if has_copied {
+                        sleep(waste_pause).await;
+                        waste_pause = (2 * waste_pause).clamp(RETRY_PAUSE, WASTE_PAUSE_MAX);
+                    }
+                }
             }
             if asked.elapsed() > MEMBERS_INTERVAL && self.state.problem.is_none() {
                 asked = Instant::now();
