@@ -5,10 +5,9 @@
 //! then collected like any others. Readers notice nothing: they keep the chunks that they opened.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures::StreamExt;
 use onefold_files_core::router::Groups;
 use onefold_replica::Group;
@@ -19,11 +18,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::LocalFiles;
 use crate::api::FilesError;
-use crate::api::limits::PIECE_BYTES_MAX;
-use crate::content::{extents_in, pieces};
 use crate::groups::GroupAccess;
-use crate::namespace::{Command, Content, Extent, Query};
-use crate::write::PieceWriter;
+use crate::namespace::{Command, Extent, Query};
+use crate::write::{PieceWriter, copy_extents};
 
 /// Pause between two looks for empty chunks.
 const EVERY: Duration = Duration::from_secs(30);
@@ -194,7 +191,7 @@ impl LocalFiles {
                 }
             }
             bytes += unmoved.iter().map(|it| u64::from(it.length)).sum::<u64>();
-            let copies = self.copy_extents(&unmoved, &mut writer).await?;
+            let copies = copy_extents(&self.reader, &unmoved, &mut writer).await?;
             for (extent, elsewhere) in unmoved.into_iter().zip(copies) {
                 let mut moved = moved.lock();
                 if moved.len() < MOVED_MAX {
@@ -209,28 +206,5 @@ impl LocalFiles {
                 .await?;
         }
         Ok(bytes)
-    }
-
-    /// Stores the bytes of extents behind each other, and says where each is then. Short ones share an append.
-    pub(super) async fn copy_extents(
-        &self,
-        extents: &[Extent],
-        writer: &mut PieceWriter,
-    ) -> Result<Vec<Vec<Extent>>, FilesError> {
-        let (_, parts) = pieces(Content::in_chunks(extents.to_vec()).into(), 0..u64::MAX);
-        let mut gathered = BytesMut::new();
-        for part in parts {
-            gathered.extend_from_slice(&self.reader.read(part).await?);
-            if gathered.len() >= PIECE_BYTES_MAX {
-                writer.submit(gathered.split_to(PIECE_BYTES_MAX).freeze()).await?;
-            }
-        }
-        writer.submit_all(gathered.freeze()).await?;
-        let (stored, mut end) = (Arc::new(writer.settle().await?), 0);
-        let copy = |extent: &Extent| {
-            end += u64::from(extent.length);
-            extents_in(&stored, end - u64::from(extent.length)..end)
-        };
-        Ok(extents.iter().map(copy).collect())
     }
 }

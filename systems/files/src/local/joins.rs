@@ -18,7 +18,7 @@ use super::LocalFiles;
 use crate::api::FilesError;
 use crate::mount::EXTENTS_MAX;
 use crate::namespace::{Command, Extent, FileRecord, Joined, Lookup, RUN_EXTENTS_MIN, scattered};
-use crate::write::PieceWriter;
+use crate::write::{PieceWriter, copy_extents};
 
 /// Files that are joined at once, and that wait for it.
 const JOINS_MAX: usize = 2;
@@ -133,7 +133,9 @@ impl Joins {
         let mut writer =
             PieceWriter::new(self.files.pools.of_bucket(bucket).await, &self.files.held);
         let (mut joined, mut at) = (Joined::new(), 0);
-        for (extent, copy) in run.iter().zip(self.files.copy_extents(run, &mut writer).await?) {
+        for (extent, copy) in
+            run.iter().zip(copy_extents(&self.files.reader, run, &mut writer).await?)
+        {
             joined.insert(start + at, (*extent, copy));
             at += u64::from(extent.length);
         }

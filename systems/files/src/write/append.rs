@@ -16,7 +16,7 @@ use onefold_worker::spawn;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::{HeldChunks, OwnedChunk, PieceWriter, Pools};
+use super::{HeldChunks, OwnedChunk, PieceWriter, Pools, copy_extents};
 use crate::api::limits::{APPEND_BYTES_MAX, APPEND_RECORDS_MAX};
 use crate::api::{AppendRequest, Appended, FilesError, validate_key};
 use crate::commands::Commands;
@@ -187,12 +187,8 @@ impl Appender {
         }
         let mut pieces = PieceWriter::new(self.0.pools.of_bucket(bucket).await, &self.0.held);
         pieces.go_on(None).await?;
-        let mut moves = Vec::new();
-        for extent in short {
-            pieces.submit(self.0.reader.read(extent).await?).await?;
-            moves.push((extent, pieces.settle().await?.extents));
-        }
-        pieces.confirm(moves.iter().flat_map(|(_, to)| to)).await?;
+        let copies = copy_extents(&self.0.reader, &short, &mut pieces).await?;
+        let moves = short.into_iter().zip(copies).collect();
         // In another group the row has no such extents, or the same bytes.
         let router = self.0.commands.router();
         router.run_in(router.group_of(bucket), &Command::Relocate { row, moves }, None).await?;

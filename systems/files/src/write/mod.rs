@@ -10,12 +10,14 @@
 
 mod append;
 mod appenders;
+mod copy;
 mod pools;
 mod writer;
 
 use onefold_files_core::write;
 
 pub(crate) use self::append::{Appender, check as check_append};
+pub(crate) use self::copy::copy_extents;
 pub(crate) use self::pools::Pools;
 pub(crate) use self::writer::LocalWriter;
 use crate::master::ChunkAllocator;
