@@ -38,6 +38,11 @@ pub trait StateMachine: Send + 'static {
         false
     }
 
+    /// Whether anybody can hear of changes on a follower. If not, a leader need not hurry to tell of commits.
+    fn is_watchable(&self) -> bool {
+        true
+    }
+
     /// The content of the table was read or replaced (start, snapshot): rebuild the caches. Mostly it
     /// is further than before; when a wrong state was replaced, it may be of an earlier index.
     ///

@@ -8,9 +8,11 @@ use onefold_types::LogIndex;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
+use crate::forward::proposals::{Awaited, submit};
 use crate::forward::reads::forward;
 use crate::leader::Search;
 use crate::shared::cell::GroupCell;
+use crate::shared::inbox::Inbox;
 use crate::shared::{Shared, Unanswered};
 use crate::{Consistency, ReadError, clock};
 
@@ -111,7 +113,9 @@ pub(crate) async fn confirm_here(
         return Ok(index);
     }
     let (reply, answer) = oneshot::channel();
-    shared.inbox.read(cell.id, reply)?;
+    let put = |inbox: &Inbox| inbox.read(cell.id, reply);
+    if shared.confirming.get() == 0 { submit(shared, 0, put) } else { put(&shared.inbox) }?;
+    let _awaited = Awaited::new(&shared.confirming);
     answered(shared, cell, answer, until).await
 }
 

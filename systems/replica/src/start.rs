@@ -84,6 +84,7 @@ pub(crate) fn start(
         failure: watch::Sender::new(None),
         counters: Arc::default(),
         awaited: Counter::default(),
+        confirming: Counter::default(),
         lives: watch::Sender::default(),
         clocks: Mutex::default(),
         config,

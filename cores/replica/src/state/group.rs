@@ -129,6 +129,11 @@ impl GroupState {
         self.machine.may_gather()
     }
 
+    /// See [`StateMachine::is_watchable`].
+    pub fn is_watchable(&self) -> bool {
+        self.machine.is_watchable()
+    }
+
     /// The last entry that was applied.
     pub fn applied(&self) -> LogIndex {
         self.state.applied

@@ -9,6 +9,9 @@ use std::time::{Duration, Instant};
 /// Longest wait for the next command.
 const WAIT_MAX: Duration = Duration::from_millis(1);
 
+/// The same while only groups commit that nobody can watch.
+const UNWATCHED_WAIT_MAX: Duration = Duration::from_millis(5);
+
 /// For how long after a command that came in time commits may wait.
 const BRISK: Duration = Duration::from_millis(20);
 
@@ -21,11 +24,27 @@ pub(super) struct Commits {
     waiting_since: Option<Instant>,
     brisk_until: Instant,
     hurried_until: Instant,
+    watched_until: Instant,
 }
 
 impl Commits {
     pub(super) fn new(now: Instant) -> Self {
-        Self { committed: None, waiting_since: None, brisk_until: now, hurried_until: now }
+        Self {
+            committed: None,
+            waiting_since: None,
+            brisk_until: now,
+            hurried_until: now,
+            watched_until: now,
+        }
+    }
+
+    /// A group has committed whose followers may have watchers.
+    pub(super) fn note_watched(&mut self, now: Instant) {
+        self.watched_until = now + BRISK;
+    }
+
+    fn wait_max(&self, now: Instant) -> Duration {
+        if now < self.watched_until { WAIT_MAX } else { UNWATCHED_WAIT_MAX }
     }
 
     /// Somebody on a follower may wait for commits.
@@ -36,7 +55,7 @@ impl Commits {
     /// Whether the commits that a round has left are to be sent now.
     pub(super) fn are_due(&mut self, now: Instant, has_proposals: bool, has_commits: bool) -> bool {
         let committed = self.committed.take_if(|_| has_proposals);
-        if committed.is_some_and(|at| now < at + WAIT_MAX) && now >= self.hurried_until {
+        if committed.is_some_and(|at| now < at + self.wait_max(now)) && now >= self.hurried_until {
             self.brisk_until = now + BRISK;
         }
         let waiting_since = self.waiting_since.take();
@@ -45,7 +64,7 @@ impl Commits {
         }
         let since = waiting_since.unwrap_or(now);
         self.committed = Some(since);
-        if now >= since + WAIT_MAX {
+        if now >= since + self.wait_max(now) {
             self.hurry(now);
         }
         self.waiting_since = (now < self.brisk_until).then_some(since);
@@ -55,7 +74,9 @@ impl Commits {
     /// When to ask again. While commits may wait that is always soon, so that a wait which begins on another
     /// thread need not wake the consensus thread.
     pub(super) fn next_look(&self, now: Instant) -> Option<Instant> {
-        self.waiting_since.or((now < self.brisk_until).then_some(now)).map(|at| at + WAIT_MAX)
+        self.waiting_since
+            .or((now < self.brisk_until).then_some(now))
+            .map(|at| at + self.wait_max(now))
     }
 }
 
@@ -65,10 +86,14 @@ mod tests {
 
     const SOON: Duration = Duration::from_micros(200);
 
+    fn watched(start: Instant) -> Commits {
+        Commits { watched_until: start + Duration::from_secs(60), ..Commits::new(start) }
+    }
+
     /// Commits of which one waits since the time answered.
     fn waiting() -> (Commits, Instant) {
         let start = Instant::now();
-        let mut commits = Commits::new(start);
+        let mut commits = watched(start);
         assert!(commits.are_due(start, false, true), "nothing says that a command will follow");
         assert!(!commits.are_due(start + SOON, true, false));
         assert!(!commits.are_due(start + 2 * SOON, false, true));
@@ -78,7 +103,7 @@ mod tests {
     #[test]
     fn commits_of_commands_that_come_seldom_never_wait() {
         let start = Instant::now();
-        let mut commits = Commits::new(start);
+        let mut commits = watched(start);
         for now in (0..5).map(|command| start + 2 * WAIT_MAX * command) {
             commits.are_due(now, true, false);
             assert!(commits.are_due(now + SOON, false, true));
@@ -97,6 +122,17 @@ mod tests {
             now += 2 * SOON;
         }
         assert!((HURRIED..HURRIED + 2 * WAIT_MAX).contains(&(now - since)));
+    }
+
+    #[test]
+    fn commits_wait_longer_until_one_may_be_watched() {
+        let (mut commits, since) = waiting();
+        commits.watched_until = since;
+        let now = since + 2 * WAIT_MAX;
+        assert!(!commits.are_due(now, false, true));
+        assert_eq!(commits.next_look(now), Some(since + UNWATCHED_WAIT_MAX));
+        commits.note_watched(now);
+        assert!(commits.are_due(now, false, true));
     }
 
     #[test]

@@ -99,6 +99,9 @@ impl Rounds for Driver {
         if shared.has_follower_asked.swap(false, Ordering::Relaxed) {
             commits.hurry(now);
         }
+        if std::mem::take(&mut out.has_watched_commit) {
+            commits.note_watched(now);
+        }
         if commits.are_due(now, has_proposals, has_commits) {
             consensus.send_commits(out);
         }

@@ -1,6 +1,6 @@
 //! Where the outputs of consensus go: to peers, log, apply threads and those who wait.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -31,6 +31,10 @@ pub(crate) struct Wiring {
     appliers: Appliers,
     /// Which apply thread has each group.
     pinned: BTreeMap<GroupId, usize>,
+    /// The groups that are not [watchable](GroupState::is_watchable).
+    unwatched: BTreeSet<GroupId>,
+    /// Whether a command that was proposed here has been committed in any other, since the driver looked.
+    pub(super) has_watched_commit: bool,
     notices: Notices,
     /// The next append.
     writes: Vec<Write>,
@@ -51,6 +55,8 @@ impl Wiring {
             log,
             appliers,
             pinned: BTreeMap::new(),
+            unwatched: BTreeSet::new(),
+            has_watched_commit: false,
             notices: Notices::new(),
             writes: Vec::new(),
             persists: Vec::new(),
@@ -68,6 +74,7 @@ impl Wiring {
         }
         let freest = (0..groups.len()).min_by_key(|&applier| groups[applier]).unwrap_or(0);
         self.pinned.insert(cell.id, freest);
+        self.unwatched.extend((!state.is_watchable()).then_some(cell.id));
         cell.set_applier(self.appliers.0[freest].clone());
         cell.send_to_applier(Work::Host { cell: cell.clone(), state: Box::new(state) });
     }
@@ -75,6 +82,7 @@ impl Wiring {
     /// Log and apply thread forget a group.
     pub(super) fn forget(&mut self, group: GroupId) {
         let Some(applier) = self.pinned.remove(&group) else { return };
+        self.unwatched.remove(&group);
         self.writes.push(Write::RemoveGroup { group });
         self.hand_out();
         self.appliers.0[applier].push(Work::Abandon { group });
@@ -150,6 +158,7 @@ impl Outputs for Wiring {
     }
 
     fn apply(&mut self, cell: &Arc<GroupCell>, entries: Vec<Entry>, waiters: Vec<Waiter>) {
+        self.has_watched_commit |= !waiters.is_empty() && !self.unwatched.contains(&cell.id);
         self.work.push((cell.clone(), Work::Apply { group: cell.id, entries, waiters }));
     }
 

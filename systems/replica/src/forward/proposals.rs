@@ -299,11 +299,11 @@ pub(crate) async fn outcome(
     }
 }
 
-/// Somebody waits for the outcome of a command.
-struct Awaited<'a>(&'a Counter);
+/// Counts somebody who waits for consensus.
+pub(crate) struct Awaited<'a>(&'a Counter);
 
 impl<'a> Awaited<'a> {
-    fn new(awaited: &'a Counter) -> Self {
+    pub(crate) fn new(awaited: &'a Counter) -> Self {
         awaited.increment();
         Self(awaited)
     }

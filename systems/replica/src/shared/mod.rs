@@ -54,6 +54,8 @@ pub(crate) struct Shared {
     pub(crate) counters: Arc<NodeCounters>,
     /// Commands that this node proposed, or was sent, and whose outcome somebody waits for.
     pub(crate) awaited: Counter,
+    /// Reads that wait until this node is confirmed as the leader.
+    pub(crate) confirming: Counter,
     /// What other nodes' clocks show.
     pub(crate) clocks: Mutex<Clocks>,
 }
