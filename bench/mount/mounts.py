@@ -14,8 +14,10 @@ import threading
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
+from bare_log import append_in_turn
 from figures import (
     Cost,
     Outcome,
@@ -33,7 +35,7 @@ from systems import BUCKET, PROGRAMS, SYSTEMS, Mount, Onefold, set_up_network, v
 from work import Sizes, Work, expect, measure, too_long
 
 EVERYDAY = ("untar", "find", "grep", "git_clone", "git_status", "git_commit", "compile", "remove")
-COLD = ("find", "grep", "read", "random_read")
+COLD = ("find", "grep", "read", "random_read", "remove")
 NEEDS = {
     "find": "untar",
     "grep": "untar",
@@ -44,7 +46,12 @@ NEEDS = {
     "random_read": "write",
     "random_write": "write",
 }
-WITHOUT_MOUNT = {"write": "fs put", "read": "fs cat"}
+WITHOUT_MOUNT = {
+    "fs put": "write",
+    "fs cat": "read",
+    "fs cat into a pipe": "read",
+    "a bare log": "remove",
+}
 
 
 def put_and_cat(mount: Onefold, work: Work) -> Iterator[tuple[str, Outcome]]:
@@ -59,8 +66,13 @@ def put_and_cat(mount: Onefold, work: Work) -> Iterator[tuple[str, Outcome]]:
             [*mount.fs, *words], env=variables(mount.setup), stdout=subprocess.DEVNULL, check=True
         )
 
+    def cat_into_pipe() -> None:
+        line = ["bash", "-o", "pipefail", "-c", '"$@" | dd of=/dev/null bs=1M status=none', "-"]
+        subprocess.run([*line, *mount.fs, "cat", path], env=variables(mount.setup), check=True)
+
     yield "fs put", cost_of(mount, lambda: fs("put", local, path), with_caller=True)
     yield "fs cat", cost_of(mount, lambda: fs("cat", path), with_caller=True)
+    yield "fs cat into a pipe", cost_of(mount, cat_into_pipe, with_caller=True)
     fs("get", path, back)
     expect("what was put is right", filecmp.cmp(local, back, shallow=False), True)
     for it in (local, back):
@@ -95,6 +107,9 @@ def turn(name: str, steps: list[str], options: argparse.Namespace) -> dict[str, 
             if step in NEEDS and not isinstance(found[NEEDS[step]], Cost):
                 found[step] = "not run"
                 continue
+            if step == "remove" and isinstance(mount, Onefold):
+                appends = partial(append_in_turn, work.scratch, len(list(work.folder.rglob("*"))))
+                found["a bare log"] = cost_of(mount, appends, with_caller=True)
             if step in COLD:
                 mount.renew()
             found[step] = attempt(mount, work, step, options.patience)
@@ -107,7 +122,7 @@ def turn(name: str, steps: list[str], options: argparse.Namespace) -> dict[str, 
 
 
 def report(medians: dict[str, dict[str, Outcome]]) -> None:
-    steps = [it for it in next(iter(medians.values())) if it not in WITHOUT_MOUNT.values()]
+    steps = [it for it in next(iter(medians.values())) if it not in WITHOUT_MOUNT]
     table(
         ["medians", *(it for name in medians for it in (f"{name}, s", "CPU s"))],
         [[step, *(it for of in medians.values() for it in cells(of[step]))] for step in steps],
@@ -121,12 +136,13 @@ def report(medians: dict[str, dict[str, Outcome]]) -> None:
                 for step in steps
             ],
         )
-    if "fs put" in (own := medians.get("onefold", {})):
+    if set(own := medians.get("onefold", {})) & set(WITHOUT_MOUNT):
         table(
             ["without a mount", "s", "CPU s", "the mount, times that", "CPU"],
             [
                 [verb, *cells(own[verb]), *ratio(own.get(step, "not run"), own[verb])]
-                for step, verb in WITHOUT_MOUNT.items()
+                for verb, step in WITHOUT_MOUNT.items()
+                if verb in own
             ],
         )
 

@@ -31,7 +31,7 @@ pub(crate) struct Arguments {
 }
 
 /// Connections of an upload in parts, and objects that are moved at once.
-const AT_ONCE: usize = 4;
+pub(crate) const AT_ONCE: usize = 4;
 /// Bytes of a part.
 const PART_BYTES: usize = 16 << 20;
 /// Bytes that go to a socket at once.
@@ -141,7 +141,9 @@ fn report(systems: &[(String, System<'_>)], rounds: &[Round]) {
     println!(
         "\nmedians (least–greatest). The limit of a put is the disk's; that of a get over TLS is"
     );
-    println!("what the cipher and the plaintext rate allow together\n");
+    println!(
+        "what the cipher and the plaintext rate allow together; that of a coded get, loopback at 1.5 hops\n"
+    );
     println!("| load | system | MiB/s | ÷ limit | ÷ MinIO's | server CPU, s a GiB | ÷ MinIO's |");
     println!("| --- | --- | ---: | ---: | ---: | ---: | ---: |");
     for (row, (title, load)) in LOADS.iter().enumerate() {
@@ -157,6 +159,10 @@ fn report(systems: &[(String, System<'_>)], rounds: &[Round]) {
                     let plain = System::Onefold(program, Variant::Copies);
                     let plain = systems.iter().position(|(_, system)| *system == plain)?;
                     Some(round.machine.tls_limit(rate(round, plain)?, load.objects()))
+                }
+                // A node has at most half of the cells that it needs.
+                System::Onefold(_, Variant::Coded) | System::MinIo(_) => {
+                    Some(round.machine.get_limit(1.5))
                 }
                 _ => None,
             };

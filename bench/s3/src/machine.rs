@@ -11,7 +11,7 @@ use onefold_bench_common::process::mib;
 use onefold_bench_common::{NODES, loopback};
 use onefold_disk::{BufferPool, reopen_direct};
 
-use crate::large::at_once;
+use crate::large::{AT_ONCE, at_once};
 use crate::processes::run;
 
 /// How long the network's limit is measured.
@@ -32,7 +32,7 @@ impl Machine {
     pub(crate) fn measure(folder: &Path, source: &[u8], bytes: usize) -> Result<Self> {
         Ok(Self {
             direct: write_rate(folder, source, bytes, true)?,
-            loopback: loopback::stream(LOOPBACK_DURATION)?,
+            loopback: at_once(AT_ONCE, |_| loopback::stream(LOOPBACK_DURATION))?.iter().sum(),
             buffered: write_rate(folder, source, bytes, false)?,
             cipher: cipher_rate()?,
             cores: thread::available_parallelism()?.get(),
@@ -42,6 +42,11 @@ impl Machine {
     /// The rate of puts at which the disk is busy, when it gets so many bytes for each of theirs.
     pub(crate) fn put_limit(&self, redundancy: f64) -> f64 {
         self.buffered.max(self.direct) / redundancy
+    }
+
+    /// The rate of gets at which sockets alone keep the cores busy, when each byte passes so many.
+    pub(crate) fn get_limit(&self, hops: f64) -> f64 {
+        self.loopback / hops
     }
 
     /// What is left of the plaintext rate of so many streams when each byte is encrypted and decrypted on this
@@ -57,7 +62,7 @@ impl fmt::Display for Machine {
         let Self { buffered, direct, loopback, cipher, .. } = self;
         write!(
             f,
-            "MiB/s: the disk takes {buffered:.0} buffered and {direct:.0} direct; one stream on \
+            "MiB/s: the disk takes {buffered:.0} buffered and {direct:.0} direct; {AT_ONCE} streams on \
              loopback {loopback:.0}; OpenSSL's AES-256-GCM {cipher:.0} a core"
         )
     }
