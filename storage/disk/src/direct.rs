@@ -15,8 +15,8 @@ use rustix::fs::{Mode, OFlags, fcntl_getfl};
 /// Offsets and lengths of direct I/O are multiples of this. A disk that needs more answers `EINVAL`.
 pub const DIRECT_ALIGNMENT_BYTES: usize = 4096;
 
-/// Buffers that nobody has needed for so long go back to the system.
-const IDLE_TIME: Duration = Duration::from_secs(5);
+/// Buffers that nobody has needed for so long go back to the system. A new one costs up to 2 ms in a virtual machine.
+const IDLE_TIME: Duration = Duration::from_secs(30);
 
 /// For pieces of files on their way from the network to a disk, which takes them from there without a copy.
 pub static INCOMING_BUFFERS: BufferPool = BufferPool::new(96);

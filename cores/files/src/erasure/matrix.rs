@@ -13,27 +13,32 @@ const STEP_BYTES: usize = 16 << 10;
 
 /// The bytes of the fragment `wanted`, from those at the same place in K others, each given with its index.
 pub fn interpolate(known: &[(usize, Bytes)], wanted: usize) -> Bytes {
-    let mut result = alloc::vec![0; known[0].1.len()];
-    interpolate_into(known, wanted, &mut result);
+    let length = known[0].1.len();
+    let mut result = Vec::with_capacity(length);
+    for start in (0..length).step_by(STEP_BYTES) {
+        result.resize(length.min(start + STEP_BYTES), 0);
+        interpolate_step(known, wanted, start, &mut result[start..]);
+    }
     result.into()
 }
 
 /// The same, over whatever `result` holds.
 pub(crate) fn interpolate_into(known: &[(usize, Bytes)], wanted: usize, result: &mut [u8]) {
-    let length = result.len();
-    assert!(known.iter().all(|(_, bytes)| bytes.len() == length), "cells are equally long");
-    let factor = |place: usize| {
-        let others = known[..place].iter().chain(&known[place + 1..]);
-        others.fold(1, |product, (other, _)| {
-            assert_ne!(known[place].0, *other, "no fragment is given twice");
-            mul(product, div((wanted ^ other) as u8, (known[place].0 ^ other) as u8))
-        })
-    };
-    let factors = Vec::from_iter((0..known.len()).map(factor));
+    assert_eq!(result.len(), known[0].1.len(), "the result is as long as a cell");
     for (start, step) in (0..).step_by(STEP_BYTES).zip(result.chunks_mut(STEP_BYTES)) {
-        for (place, (factor, (_, bytes))) in factors.iter().zip(known).enumerate() {
-            let multiply = if place == 0 { mul_slice } else { mul_slice_xor };
-            multiply(*factor, &bytes[start..][..step.len()], step);
-        }
+        interpolate_step(known, wanted, start, step);
+    }
+}
+
+fn interpolate_step(known: &[(usize, Bytes)], wanted: usize, start: usize, step: &mut [u8]) {
+    for (place, (index, bytes)) in known.iter().enumerate() {
+        assert_eq!(bytes.len(), known[0].1.len(), "cells are equally long");
+        let others = known[..place].iter().chain(&known[place + 1..]);
+        let factor = others.fold(1, |product, (other, _)| {
+            assert_ne!(index, other, "no fragment is given twice");
+            mul(product, div((wanted ^ other) as u8, (index ^ other) as u8))
+        });
+        let multiply = if place == 0 { mul_slice } else { mul_slice_xor };
+        multiply(factor, &bytes[start..][..step.len()], step);
     }
 }
