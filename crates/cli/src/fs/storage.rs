@@ -84,14 +84,18 @@ pub fn summary(redundancy: &Redundancy) -> Option<String> {
 
 /// Prints paths as they are found; as JSON, a string on each line.
 pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Result<()> {
-    let chunks = client.redundancy().await??.unavailable_chunks;
-    if chunks == 0 {
+    // The count spares a search. Only operators get it; any other failure shows again below.
+    let chunks =
+        client.redundancy().await.ok().and_then(Result::ok).map(|it| it.unavailable_chunks);
+    if chunks == Some(0) {
         return Ok(());
     }
+    let mut files = 0;
     for bucket in client.files().list_buckets().await? {
         let mut from = None;
         loop {
             let page = client.unavailable_files(&bucket.name, from).await??;
+            files += page.paths.len();
             for path in &page.paths {
                 print_outcome(format, path, &plain(path.clone()))?;
             }
@@ -99,6 +103,13 @@ pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Resu
             from = Some(next);
         }
     }
+    let Some(chunks) = chunks else {
+        ensure!(
+            files == 0,
+            "{files} files cannot be read; an operator's `onefold doctor` says why"
+        );
+        return Ok(());
+    };
     bail!(
         "{chunks} chunks cannot be read; their files are listed for the buckets that you may list"
     )

@@ -59,7 +59,7 @@ const TABLE: &[(&str, &str)] = &[
     ("peer fs groups", "A--------"),
     ("peer fs mounts", "AOR------"),
     ("peer fs storage", "AOR------"),
-    ("peer fs unavailable", "AOR------"),
+    ("peer fs unavailable", "AORCMG---"),
     ("peer status --events", "AOR------"),
     ("peer node maintenance 1 --end", "AO-------"),
     ("peer node invite", "A--------"),
