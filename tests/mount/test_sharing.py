@@ -210,6 +210,12 @@ class Sharing(Rig):
         os.fsync(file)
         self.assertEqual(self.s3("GET", "f"), NOISE[:9000])
 
+    def test_a_full_quota_allows_a_rename(self):
+        self.s3("PUT", "d/f", b"text")
+        self.fs("quota", self.bucket, "--files=1")
+        os.rename(self.a / "d/f", self.a / "d/g")
+        self.assertEqual(self.s3("GET", "d/g"), b"text")
+
     def test_it_is_the_helper_of_mount(self):
         self.s3("PUT", "d/f", b"text")
         at = tempfile.mkdtemp(dir=self.folder)

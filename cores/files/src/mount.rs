@@ -307,6 +307,8 @@ pub struct Mounts {
     pub live: Vec<MountInfo>,
     /// Those that have lately, and whose directory was not mounted again.
     pub silent: Vec<MountInfo>,
+    /// Both lists are empty because the caller may not read all buckets.
+    pub are_hidden: bool,
 }
 
 /// A change that a mount asks for.

@@ -254,7 +254,12 @@ fn main() -> ExitCode {
     if !matches!(cli.command, Command::Start(_)) {
         exit_on_broken_pipe();
     }
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if matches!(cli.command, Command::Fs(fs::FsCommand::Mount(_))) {
+        // Its tasks only pass calls on, and each one would wake a second worker in vain.
+        builder.worker_threads(1);
+    }
+    let runtime = match builder.enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return fail(&anyhow::Error::new(error), 1),
     };

@@ -3,6 +3,7 @@
 use onefold_admin::{GetBusiestBuckets, OpenConsole, SetBackupSchedule};
 use onefold_authz::{Action, Resource};
 use onefold_files::methods::ListMounts;
+use onefold_files::mount::Mounts;
 use onefold_transport::{EncodedAnswer, Method, PendingCall};
 
 use super::{Answer, UserCall};
@@ -20,7 +21,8 @@ impl UserCall<'_> {
         if call.method == ListMounts::ID
             && self.require(Action::Read, Resource::AllBuckets).is_err()
         {
-            return EncodedAnswer::new::<ListMounts>(&Ok(Default::default()));
+            let hidden = Mounts { are_hidden: true, ..Mounts::default() };
+            return EncodedAnswer::new::<ListMounts>(&Ok(hidden));
         }
         // Their handlers serve a plain cluster, which knows no callers.
         match (call.method, &self.context.subject) {

@@ -62,7 +62,7 @@ impl Load {
 
 impl Change<'_> {
     pub(super) fn load(&mut self, Load { epoch, steps }: Load) -> Applied<Reply> {
-        self.is_loading = true;
+        self.ignores_quota = true;
         for step in steps {
             self.check_loader(epoch, &step)?;
             let exists =

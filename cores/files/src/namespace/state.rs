@@ -73,8 +73,8 @@ pub(super) struct Change<'a> {
     pub(super) counters: Counters,
     /// What becomes of a file that another one replaces in a bucket without versions.
     pub(super) replaced: Removal,
-    /// Whether it copies what another cluster has taken: then no quota refuses it.
-    pub(super) is_loading: bool,
+    /// Set by a command that copies what another cluster has taken, or that adds no more than a directory's marker.
+    pub(super) ignores_quota: bool,
     /// Buckets that the command changes, as they are now, and what they held before.
     buckets: BTreeMap<String, (BucketRecord, Totals)>,
     /// Buckets whose content it changes, which need a new stamp even if their record stays.
@@ -152,7 +152,7 @@ impl Change<'_> {
                 None => exceeds(used.files, before.files, record.quota.files)
                     .map(|most| format!("{} files of {most}", used.files)),
             };
-            if let Some(reason) = broken.filter(|_| !self.is_loading && !is_internal(&name)) {
+            if let Some(reason) = broken.filter(|_| !self.ignores_quota && !is_internal(&name)) {
                 // Files that have been renamed into another group may still be counted here.
                 Access::prefix(&name, "").check((self.group, &self.state), &self.table)?;
                 return Err(FilesError::QuotaExceeded { bucket: name, reason }.into());
@@ -320,7 +320,7 @@ pub fn apply_in(
         table: Overlay::new(&*table),
         counters,
         replaced: Removal::Final,
-        is_loading: false,
+        ignores_quota: false,
         buckets: BTreeMap::new(),
         touched: Vec::new(),
     };
@@ -364,6 +364,10 @@ impl StateMachine for Namespace {
         NamespaceGroup(ROOT).may_gather()
     }
 
+    fn is_watchable(&self) -> bool {
+        NamespaceGroup(ROOT).is_watchable()
+    }
+
     fn restored(&mut self, view: &SpaceView) -> Result<(), TableError> {
         NamespaceGroup(ROOT).restored(view)
     }
@@ -382,6 +386,10 @@ impl StateMachine for NamespaceGroup {
     fn may_gather(&self) -> bool {
         // Nobody is told of changes.
         true
+    }
+
+    fn is_watchable(&self) -> bool {
+        false
     }
 
     fn restored(&mut self, view: &SpaceView) -> Result<(), TableError> {

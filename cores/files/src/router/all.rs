@@ -114,7 +114,7 @@ impl Router<'_> {
             mounts.into_iter().partition(|it| it.until >= now);
         let places = alloc::collections::BTreeSet::from_iter(live.iter().map(|it| &it.mounted.at));
         silent.retain(|it| !places.contains(&it.mounted.at));
-        Ok(Mounts { live, silent })
+        Ok(Mounts { live, silent, are_hidden: false })
     }
 
     /// The ranges of a page of files, with the nodes that hold them.

@@ -216,7 +216,10 @@ pub(super) async fn list(
     client: &Client,
     format: Format,
 ) -> anyhow::Result<()> {
-    let Mounts { live: mounts, silent } = files(client).mounts().await?;
+    let Mounts { live: mounts, silent, are_hidden } = files(client).mounts().await?;
+    if are_hidden {
+        eprintln!("mounts are shown only to those who may read all buckets");
+    }
     if let Some(id) = arguments.evict {
         let mount = mounts.iter().chain(&silent).find(|it| it.id.to_string() == id);
         let mount = mount
@@ -241,7 +244,8 @@ pub(super) async fn list(
 
 /// None where that cannot be found out at once.
 pub async fn for_status(client: &Client) -> Option<Mounts> {
-    tokio::time::timeout(STATUS_TIMEOUT, files(client).mounts()).await.ok().and_then(Result::ok)
+    let mounts = tokio::time::timeout(STATUS_TIMEOUT, files(client).mounts()).await.ok()?;
+    mounts.ok().filter(|it| !it.are_hidden)
 }
 
 pub fn print_summary(mounts: &[MountInfo], shows_all: bool) {

@@ -1,12 +1,14 @@
 //! A node's side of [`MountClient`](crate::MountClient). It keeps nothing between calls, so any node takes the next.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_files_core::write::confirm;
 use onefold_replica::Consistency;
 use onefold_transport::Router;
 use onefold_types::limits::CHUNK_BYTES_MAX;
+use tokio::time::timeout;
 
 use super::LocalFiles;
 use super::joins::Joins;
@@ -19,6 +21,9 @@ use crate::mount::{
 use crate::namespace::{Command, Content, Lookup, Query, Reply};
 use crate::sessions::Once;
 
+/// A file of up to this size comes with the answer to `open`, if it is read in this time.
+const PREFETCHED_BYTES_MAX: u32 = 32 << 10;
+const PREFETCH_TIME_MAX: Duration = Duration::from_millis(20);
 const MOUNTING: &str = "mounting";
 
 type Answer = Result<MountAnswer, FilesError>;
@@ -70,12 +75,30 @@ impl MountService {
     async fn ask(&self, bucket: String, question: Question) -> Answer {
         self.files.mount_counts.lock().reads += 1;
         self.files.groups().require_latest(MOUNTING).await?;
-        let outcome: Box<Outcome> = self
+        let is_for_reading = matches!(question, Question::Open { is_for_writing: false, .. });
+        let mut outcome: Box<Outcome> = self
             .files
             .commands
             .look_up(Lookup::Mount(bucket, question), Consistency::Linearizable)
             .await?;
+        if let Outcome::Opened { content, .. } = &mut *outcome
+            && is_for_reading
+        {
+            self.prefetch(content).await;
+        }
         self.answer(*outcome, Content::default())
+    }
+
+    /// Puts the bytes of a small file into its content, which spares its reader a call.
+    async fn prefetch(&self, content: &mut Content) {
+        if let [extent] = content.extents[..]
+            && content.inline.is_empty()
+            && extent.length <= PREFETCHED_BYTES_MAX
+            && let Ok(Ok(bytes)) =
+                timeout(PREFETCH_TIME_MAX, self.files.reader().read(extent)).await
+        {
+            *content = Content::inline(bytes);
+        }
     }
 
     async fn store(&self, bucket: &str, bytes: Bytes) -> Result<Content, FilesError> {

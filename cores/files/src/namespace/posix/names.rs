@@ -203,7 +203,7 @@ impl Change<'_> {
         let Slot { mut directory, same, has_other } = self.slot(bucket, place)?;
         let node = same.ok_or(if has_other { wrong_kind(place) } else { Refusal::NotFound })?;
         // The marker that the directory may get must not keep anybody from making room.
-        self.is_loading = true;
+        self.ignores_quota = true;
         let entry = self.unlink(bucket, &node, false, now)?;
         directory.info.take_if(|_| node.is_marker());
         let directories = vec![self.touch_directory(bucket, &mut directory, now)?];
@@ -232,6 +232,8 @@ impl Change<'_> {
         self.claim(Access::file_or_folder(bucket, &node.key))?;
         self.claim(Access::file_or_folder(bucket, &key))?;
 
+        // Without versions, a rename adds at most the markers of its directories, which a full quota must not refuse.
+        self.ignores_quota = self.bucket(bucket)?.versioning == Versioning::Never;
         let mut directories = vec![self.touch_directory(bucket, &mut source.directory, now)?];
         if target.directory.ino != source.directory.ino {
             directories.push(self.touch_directory(bucket, &mut target.directory, now)?);

@@ -68,7 +68,7 @@ impl Change<'_> {
         let reply = command(self)?;
         let has_versions = self.bucket(bucket)?.versioning != Versioning::Never;
         // No quota refuses a rename for the marker that its folder may get.
-        self.is_loading |= !has_versions;
+        self.ignores_quota |= !has_versions;
         // In a bucket with versions a folder moves file by file, and each is a new one.
         if let Some(before) = before
             && !(before.directory.is_some() && has_versions)
