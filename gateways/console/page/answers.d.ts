@@ -102,6 +102,7 @@ interface Health {
   mounts: Mount[];
   redundancy: Redundancy | null;
   disks: ChunkDisk[] | null;
+  failed_disks: Record<number, number>;
   findings: Finding[];
   members: Member[];
   groups: Record<number, { holds: number; leads: number }>;

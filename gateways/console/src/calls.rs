@@ -139,8 +139,13 @@ fn health(
     let named = status.nodes.iter().flat_map(|report| &report.status).flat_map(|it| &it.groups);
     status.keyspaces = named.filter_map(|it| status.keyspaces.remove_entry(&it.group)).collect();
     let disks = shown.and_then(|node| details.disks.get(&node));
+    let failed_disks: BTreeMap<_, _> = details
+        .disks
+        .iter()
+        .map(|(node, disks)| (node, disks.iter().filter(|it| it.problem.is_some()).count()))
+        .collect();
     json!({
         "findings": findings, "status": status, "members": members, "groups": groups, "disks": disks,
-        "redundancy": details.redundancy, "mounts": mounts.live
+        "failed_disks": failed_disks, "redundancy": details.redundancy, "mounts": mounts.live
     })
 }

@@ -29,12 +29,13 @@ const OWN_GROUPS = { 1: "system", 2: "kv", 3: "files" };
  * @param {Health} health
  * @param {ClusterEvent[]} happened
  */
-function joined({ status, members, groups }, happened) {
+function joined({ status, members, groups, failed_disks }, happened) {
   return status.nodes.map((report) => ({
     ...report,
     member: members.find((it) => it.node === report.node),
     lastSign: happened.findLast((it) => it.node === report.node && ["silent", "died", "returned"].includes(it.kind)),
     groups: groups[report.node],
+    failedDisks: failed_disks[report.node] ?? 0,
     server: status.files?.servers.find((it) => it.node === report.node),
   }));
 }
@@ -57,7 +58,8 @@ function state({ status, member, lastSign }) {
 }
 
 /** @param {Known} node */
-function disk({ server, status }) {
+function disk({ server, status, failedDisks }) {
+  if (failedDisks > 0) return badge("bad", `${count(failedDisks, "disk")} out of service`);
   if (!server || !status) return muted("–");
   const used = server.used_bytes + status.log_bytes + status.table_bytes;
   const bar = meter(
@@ -253,7 +255,9 @@ export function showNodes({ root, signal, me }) {
     ]);
     const nodes = joined(health, happened).sort((a, b) => placeOf(a).localeCompare(placeOf(b)));
     const isLarge = nodes.length > SMALL_CLUSTER;
-    const troubled = nodes.filter((it) => !it.status || it.server?.is_full || it.member?.state !== "active");
+    const troubled = nodes.filter(
+      (it) => !it.status || it.failedDisks > 0 || it.server?.is_full || it.member?.state !== "active",
+    );
     const verify = () =>
       call("call/node.scrub_files", null).then(() => toast("good", "every node reads and verifies its replicas"));
     return [
@@ -261,7 +265,7 @@ export function showNodes({ root, signal, me }) {
       isLarge &&
         card(
           `${nodes.filter((it) => it.status).length} of ${nodes.length} nodes answer`,
-          troubled.length > 0 ? nodeTable(troubled, placement) : empty("All are active, and no disk is full."),
+          troubled.length > 0 ? nodeTable(troubled, placement) : empty("All are active, and no disk is full or out of service."),
         ),
       health.status.files &&
         repairs(health.status.files, operates(me) && button("Verify all replicas", verify, "small")),
