@@ -60,19 +60,23 @@ fn redundancy(
     let (counters, is_evacuating) = (query.counters()?, is_evacuating(query, nodes)?);
     let (mut all, mut settings) = (Redundancy::default(), BTreeSet::new());
     let mut rest = counters.live_bytes + counters.garbage_bytes;
+    // Classes of shared chunks differ in settings that are not shown.
+    let mut add = |storage, code, target, bytes| {
+        let is_alike =
+            |it: &&mut ClassUsage| (it.storage, it.code, it.target) == (storage, code, target);
+        match all.classes.iter_mut().find(is_alike) {
+            Some(class) => class.bytes += bytes,
+            None => all.classes.push(ClassUsage { storage, code, target, bytes }),
+        }
+    };
     for (class @ (wanted, code), totals) in query.classes()? {
         let (storage, target) = nodes.resolve(class, is_evacuating);
-        all.classes.push(ClassUsage { storage, code, target, bytes: totals.bytes });
+        add(storage, code, target, totals.bytes);
         rest = rest.saturating_sub(totals.bytes);
         settings.extend(wanted.settings());
         examples.extend(query.chunks_of_class(class, None, SAMPLE)?);
     }
-    all.classes.push(ClassUsage {
-        storage: Storage::Copies,
-        code: None,
-        target: None,
-        bytes: rest,
-    });
+    add(Storage::Copies, None, None, rest);
     all.classes.retain(|class| class.bytes > 0);
     examples.extend(query.chunks(None, SAMPLE)?);
     examples.extend(query.open_chunks(None, SAMPLE)?);

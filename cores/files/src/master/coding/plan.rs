@@ -3,6 +3,7 @@
 //! Fragments are not interchangeable as replicas are. Each has one holder, who stays in the record until that very
 //! fragment is durable elsewhere.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use onefold_types::NodeId;
@@ -118,9 +119,13 @@ pub(in crate::master) fn spread(
         return None;
     }
     let crowding = |index, node| nodes.crowding(node, &holders_without(coded, index));
-    let (worst, index) = coded.indexes().map(|it| (crowding(it, coded.holder(it)), it)).max()?;
-    let target = best_holder(coded, index, nodes, candidates)?;
-    (crowding(index, target) < worst).then(|| copy(coded, index, nodes, target))
+    // The most crowded one may have nowhere to go. One of each degree is tried, since all chunks come here.
+    let degrees =
+        BTreeMap::from_iter(coded.indexes().map(|it| (crowding(it, coded.holder(it)), it)));
+    degrees.into_iter().rev().find_map(|(degree, index)| {
+        let target = best_holder(coded, index, nodes, candidates)?;
+        (crowding(index, target) < degree).then(|| copy(coded, index, nodes, target))
+    })
 }
 
 /// The move of a fragment to the first of the targets that has room for it and is no more crowded.

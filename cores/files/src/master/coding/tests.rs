@@ -99,6 +99,13 @@ fn fragments_move_apart_and_then_stay() {
 }
 
 #[test]
+fn a_crowded_zone_keeps_no_rack_of_another_one_crowded() {
+    let (nodes, layout) = (at("a/1 a/2 a/3 b/1 b/1 c/1 b/2"), four_and_two(&ids(6)));
+    let found = plan::spread(layout.coded().unwrap(), &nodes, &ids(7)).unwrap();
+    assert_eq!((found.instead_of, found.target), (Some(NodeId(5)), NodeId(7)));
+}
+
+#[test]
 fn shared_chunks_get_what_survives_most_in_this_cluster() {
     let target = |nodes: Nodes, settings, code| nodes.target((wanted(settings), code), false);
     let (weak, code) = (Code::new(2, 1), Code::new(4, 2));
