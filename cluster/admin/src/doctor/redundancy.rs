@@ -24,5 +24,10 @@ pub fn judge_redundancy(details: &StatusDetails) -> Vec<Finding> {
             "bring back or replace what is missing, and stop no other node until then",
         ));
     }
+    if is_short && details.workers.len() == 1 && details.disks.values().any(|it| it.len() >= 3) {
+        let problem = "some file data does not survive the loss of one of this node's disks";
+        let remedy = "a single node keeps one copy unless a bucket has a code: `onefold fs storage /BUCKET 2+1`";
+        found.push(Finding::new(Severity::Note, Check::Replicas, problem.to_owned(), remedy));
+    }
     found
 }

@@ -49,9 +49,17 @@ pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
     let servers = status.files.iter().flat_map(|files| &files.servers);
     for server in servers.filter(|server| server.is_full) {
         let (node, free) = (server.node, bytes(server.free_bytes));
-        let problem =
-            format!("the disk of node {node} is full, {free} are free: it takes no new chunks");
-        let remedy = "make room there, or add nodes";
+        let (problem, remedy) = match (server.used_bytes, server.free_bytes) {
+            (0, 0) => (
+                format!("node {node} has no disk in service that has room"),
+                "`onefold disk list` says why",
+            ),
+            _ => (
+                format!("the disk of node {node} is full, {free} are free"),
+                "make room there, or add nodes",
+            ),
+        };
+        let problem = format!("{problem}: it takes no new chunks");
         found.push(Finding::new(Failure, Check::Space, problem, remedy).at(node));
     }
     found
@@ -70,7 +78,7 @@ fn chunks(files: Option<&Usage>) -> Option<Finding> {
                 "{} chunks have no replica on a running node, or too few fragments",
                 files.chunks_unavailable
             ),
-            "start the nodes that hold them; if those run or are gone for good, restore the files from a backup. `onefold fs unavailable` lists them",
+            "bring back the nodes and disks that hold them; if none is missing or they are gone for good, restore the files from a backup. `onefold fs unavailable` lists them",
         ),
         Some(files) if files.chunks_under_replicated > 0 => (
             Warning,

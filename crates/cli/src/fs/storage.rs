@@ -1,11 +1,15 @@
 //! `onefold fs storage` and `onefold fs unavailable`.
 
-use anyhow::{bail, ensure};
+use anyhow::ensure;
+use futures::{StreamExt, stream};
 use onefold_client::Client;
 use onefold_files::storage::{Code, Redundancy, Storage, StorageInfo};
 use onefold_files::{FilePath, FilesError};
 
 use crate::output::{Format, bytes, plain, print_json, print_outcome, print_rows};
+
+/// Buckets that are searched at once: each one of a group without a leader takes the whole timeout.
+const SEARCHES_MAX: usize = 16;
 
 pub(super) fn parse(text: &str) -> Result<Storage, String> {
     text.parse().map_err(|error| match error {
@@ -84,33 +88,52 @@ pub fn summary(redundancy: &Redundancy) -> Option<String> {
 
 /// Prints paths as they are found; as JSON, a string on each line.
 pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Result<()> {
+    let buckets = client.files().list_buckets().await?;
     // The count spares a search. Only operators get it; any other failure shows again below.
     let chunks =
         client.redundancy().await.ok().and_then(Result::ok).map(|it| it.unavailable_chunks);
-    if chunks == Some(0) {
-        return Ok(());
-    }
-    let mut files = 0;
-    for bucket in client.files().list_buckets().await? {
-        let mut from = None;
-        loop {
-            let page = client.unavailable_files(&bucket.name, from).await??;
-            files += page.paths.len();
-            for path in &page.paths {
-                print_outcome(format, path, &plain(path.clone()))?;
+    let search = |name: String| async move {
+        let found = match client.files().head_bucket(&name).await {
+            Err(FilesError::NoSuchBucket { .. }) => Ok(0),
+            Err(error) => Err(error.into()),
+            Ok(_) if chunks == Some(0) => Ok(0),
+            Ok(_) => print_unavailable(client, &name, format).await,
+        };
+        (found, name)
+    };
+    let mut searches =
+        stream::iter(buckets).map(|it| search(it.name)).buffer_unordered(SEARCHES_MAX);
+    let (mut files, mut is_complete) = (0, true);
+    while let Some((found, bucket)) = searches.next().await {
+        match found {
+            Ok(found) => files += found,
+            Err(error) if error.is::<std::io::Error>() => return Err(error),
+            Err(error) => {
+                eprintln!("warning: /{bucket} was not searched: {error:#}");
+                is_complete = false;
             }
-            let Some(next) = page.next else { break };
-            from = Some(next);
         }
     }
-    let Some(chunks) = chunks else {
-        ensure!(
-            files == 0,
-            "{files} files cannot be read; an operator's `onefold doctor` says why"
-        );
-        return Ok(());
-    };
-    bail!(
+    let chunks = chunks.unwrap_or(0);
+    ensure!(
+        chunks == 0,
         "{chunks} chunks cannot be read; their files are listed for the buckets that you may list"
-    )
+    );
+    ensure!(files == 0, "{files} files cannot be read; an operator's `onefold doctor` says why");
+    ensure!(is_complete, "the files of the buckets named above may be unreadable");
+    Ok(())
+}
+
+/// Answers how many files of the bucket it has printed.
+async fn print_unavailable(client: &Client, bucket: &str, format: Format) -> anyhow::Result<usize> {
+    let (mut files, mut from) = (0, None);
+    loop {
+        let page = client.unavailable_files(bucket, from).await??;
+        files += page.paths.len();
+        for path in &page.paths {
+            print_outcome(format, path, &plain(path.clone()))?;
+        }
+        let Some(next) = page.next else { return Ok(files) };
+        from = Some(next);
+    }
 }

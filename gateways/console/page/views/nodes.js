@@ -16,6 +16,7 @@ import {
   live,
   meter,
   muted,
+  sentence,
   table,
   toast,
 } from "../lib/widgets.js";
@@ -265,7 +266,9 @@ export function showNodes({ root, signal, me }) {
       isLarge &&
         card(
           `${nodes.filter((it) => it.status).length} of ${nodes.length} nodes answer`,
-          troubled.length > 0 ? nodeTable(troubled, placement) : empty("All are active, and no disk is full or out of service."),
+          troubled.length > 0
+            ? nodeTable(troubled, placement)
+            : empty("All are active, and no disk is full or out of service."),
         ),
       health.status.files &&
         repairs(health.status.files, operates(me) && button("Verify all replicas", verify, "small")),
@@ -316,7 +319,7 @@ function diskTable(disks) {
     [
       ["Folder", (it) => it.path],
       ["State", (it) => badge(it.problem ? "bad" : it.state === "active" ? "good" : "warn", it.state)],
-      ["Room", (it) => (it.size_bytes > 0 ? room(it) : muted(it.problem ?? "–")), "text"],
+      ["Room", (it) => (it.size_bytes > 0 ? room(it) : it.problem ? sentence(it.problem) : muted("–")), "text"],
       ["Replicas", (it) => whole(it.replicas), "number wide"],
       ["Damaged", (it) => whole(it.replicas_damaged), "number wide"],
       ["Errors", (it) => whole(it.errors_total), "number wide"],
@@ -348,7 +351,7 @@ export function showNode({ root, query, signal, me }) {
       !!status && ["Running", `version ${status.version}, for ${duration(status.uptime_s)}`],
       ["Disk", disk(node)],
       !!status && [
-        "Of that",
+        "Stored",
         `${bytes(node.server?.used_bytes ?? 0)} chunks, ${bytes(status.log_bytes)} log, ${bytes(status.table_bytes)} table`,
       ],
       ["Replicas verified", verified(node)],
