@@ -32,15 +32,20 @@ denied rm at/e/f
 flock at/e/f cmp at/e/f noise
 
 onefold fs mount --background /data other
-exec 3<at/e/f
+cp noise other/unlocked
+exec 3<at/e/f 4<at/unlocked
 flock 3
+# Waits for the end of the delegation, so that only a renewal can meet the missing right.
+fails flock --nonblock other/e/f true
 onefold user revoke ann read:bucket/data
 denied cat at/e/f
 denied ls at
 timeout 120 sh -c 'until onefold doctor | grep -q "/at has died"; do sleep 1; done'
 flock --wait 120 other/e/f true
-cmp - noise <&3
-exec 3<&-
+if cmp - noise <&3 2>said; then exit 1; fi
+grep -q 'Input/output error' said
+cmp - noise <&4
+exec 3<&- 4<&-
 
 onefold user remove ann
 denied cat at/e/f

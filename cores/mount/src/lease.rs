@@ -82,6 +82,10 @@ impl<H: Host> Mount<H> {
         self.host.warn(format_args!("{what}"));
     }
 
+    fn has_locks(&self) -> bool {
+        self.open_inodes().iter().any(|inode| inode.with(|it| !it.locks.is_empty()))
+    }
+
     fn held_token(&self, epoch: u64) -> Result<Option<Token>> {
         let lease = self.lease.lock();
         lease.check_not_evicted()?;
@@ -137,6 +141,8 @@ impl<H: Host> Mount<H> {
         unless_refused(self.host.change(token, operation, sources).await).inspect_err(|error| {
             match error {
                 Error::Unanswered if is_renewal => {}
+                // This mount would not be told when another one takes them.
+                Error::Denied(_) if is_renewal && self.has_locks() => self.end_epoch(epoch, error),
                 Error::Unanswered | Error::Refused(Refusal::LeaseEnded | Refusal::Evicted) => {
                     self.end_epoch(epoch, error)
                 }
