@@ -230,7 +230,7 @@ impl<H: Host> Master<H> {
                         if is_replica {
                             state.servers.suspect(target);
                         }
-                        state.scheduler.retries.failed(chunk, now);
+                        state.scheduler.failed(now, chunk, need);
                     }
                 }
             }

@@ -64,6 +64,10 @@ impl Queue {
         Some((chunk, need))
     }
 
+    pub(super) fn contains(&self, chunk: ChunkId) -> bool {
+        self.places.contains_key(&chunk)
+    }
+
     pub(super) fn is_full(&self) -> bool {
         self.order.len() >= CHUNKS_MAX
     }

@@ -34,6 +34,9 @@ const BLOCKED_PER_NODE: usize = 2;
 /// After so many failures a damaged replica is made anew on another node.
 const TRIES_IN_PLACE: u32 = 3;
 
+/// Most failed moves that are remembered; the next survey finds further ones.
+const POSTPONED_MAX: usize = 100_000;
+
 /// The namespace's records of chunks.
 pub(super) trait Chunks {
     fn layout(&self, chunk: ChunkId) -> Result<Option<Layout>, FilesError>;
@@ -83,6 +86,8 @@ pub(super) struct Scheduler {
     queue: Queue,
     running: BTreeMap<ChunkId, Running>,
     recoding: BTreeSet<ChunkId>,
+    /// Failed moves that keep replicas apart, by when they are tried again.
+    postponed: BTreeSet<(u64, ChunkId)>,
     slots: BTreeMap<NodeId, Slots>,
     domains: Domains,
     pub(super) retries: Retries,
@@ -120,10 +125,33 @@ struct Slots {
 }
 
 impl Scheduler {
-    /// Notes that a chunk needs a copy. After a failure it has to come here again.
+    /// Notes that a chunk needs a copy. A repair that has failed has to come here again.
     pub(super) fn need(&mut self, now: u64, chunk: ChunkId, need: Need) {
         if self.may_begin(now, chunk) && !self.may_wait(chunk, need) {
             self.queue.put(chunk, need);
+        }
+    }
+
+    /// A copy was not made. Moves often fail at first: a node that returns refuses a fragment until the spare one of
+    /// the same chunk is off its disk. They cannot wait for the next survey, which takes hours with many chunks.
+    pub(super) fn failed(&mut self, now: u64, chunk: ChunkId, need: Need) {
+        self.retries.failed(chunk, now);
+        let next_ms = self.retries.next_ms(chunk);
+        if need == Need::Spread && next_ms > now && self.postponed.len() < POSTPONED_MAX {
+            self.postponed.insert((next_ms, chunk));
+        }
+    }
+
+    fn enter_postponed(&mut self, now: u64) {
+        while let Some(&(next_ms, chunk)) = self.postponed.first()
+            && next_ms <= now
+            && self.has_room()
+        {
+            self.postponed.pop_first();
+            // It may wait for a repair by now, which is more urgent.
+            if !self.queue.contains(chunk) {
+                self.need(now, chunk, Need::Spread);
+            }
         }
     }
 
@@ -195,6 +223,7 @@ impl Scheduler {
     /// # Errors
     /// When a record cannot be read. The copies that were begun until then stand.
     pub(super) fn plan(&mut self, round: &mut Round<'_>) -> Result<(), FilesError> {
+        self.enter_postponed(round.now);
         if !self.queue.is_empty() {
             self.plan_queued(round)?;
         }
@@ -365,5 +394,24 @@ impl Scheduler {
             self.balance.missed(from, next);
         }
         Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_move_is_entered_again_after_its_pause_and_displaces_no_repair() {
+        let (mut scheduler, [moved, damaged]) = (Scheduler::default(), [1, 2].map(ChunkId));
+        scheduler.failed(0, moved, Need::Spread);
+        scheduler.failed(0, damaged, Need::Spread);
+        let due = scheduler.retries.next_ms(moved);
+        scheduler.enter_postponed(due - 1);
+        assert!(!scheduler.has_waiting());
+        scheduler.need(due, damaged, Need::Repair(1));
+        scheduler.enter_postponed(due);
+        assert_eq!(scheduler.queue.take(), Some((damaged, Need::Repair(1))));
+        assert_eq!(scheduler.queue.take(), Some((moved, Need::Spread)));
     }
 }

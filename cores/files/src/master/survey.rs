@@ -19,10 +19,6 @@ use crate::namespace::{ChunkState, Command, Query};
 /// Ticks between two rounds while nothing about the nodes changes.
 const PAUSE_TICKS: u32 = 600;
 
-/// The same after a round that asked for moves, since nothing else repeats one that fails. That is common: a node
-/// that returns refuses a fragment until the spare one of the same chunk is removed from its disk.
-const RETRY_TICKS: u32 = 10;
-
 /// Where the survey is.
 #[derive(Default)]
 pub(super) struct State {
@@ -31,8 +27,6 @@ pub(super) struct State {
     nodes: Nodes,
     /// Another round follows this one at once.
     again: bool,
-    /// This round has asked for a move.
-    has_moves: bool,
     pause_ticks: u32,
     /// A chunk for each tolerance that was seen, so that status finds the weakest without reading all.
     pub(super) examples: BTreeMap<Tolerance, ChunkId>,
@@ -56,8 +50,7 @@ impl State {
     fn advance(&mut self, through: Option<ChunkId>) {
         self.after = through;
         if through.is_none() && !core::mem::take(&mut self.again) {
-            let has_moves = core::mem::take(&mut self.has_moves);
-            self.pause_ticks = if has_moves { RETRY_TICKS } else { PAUSE_TICKS };
+            self.pause_ticks = PAUSE_TICKS;
         }
     }
 }
@@ -102,9 +95,7 @@ impl<H: Host> Master<H> {
                 None => plan::spread(chunk, record, &nodes, targets.shortlist()).is_some(),
             };
             if is_near && record.state == ChunkState::Sealed {
-                let mut state = self.state(term);
-                state.scheduler.need(now, chunk, Need::Spread);
-                state.survey.has_moves = true;
+                self.state(term).scheduler.need(now, chunk, Need::Spread);
             } else if is_near {
                 // Only then can it be moved; its writer goes on in a chunk that is placed well.
                 self.seal_soon(chunk);
@@ -121,15 +112,6 @@ mod tests {
     use onefold_types::NodeId;
 
     use super::*;
-
-    #[test]
-    fn a_round_that_asks_for_moves_is_soon_repeated() {
-        let mut state = State { has_moves: true, ..State::default() };
-        for pause in [RETRY_TICKS, PAUSE_TICKS] {
-            state.advance(None);
-            assert_eq!((1..=PAUSE_TICKS).find(|_| state.is_due(&Nodes::default())), Some(pause));
-        }
-    }
 
     #[test]
     fn another_round_follows_when_the_nodes_change_and_else_a_pause() {
