@@ -45,6 +45,14 @@ fn newest_reports(status: &ClusterStatus) -> Groups<'_> {
     newest
 }
 
+/// How many more nodes may fail, whichever they are, before a group that has names of files loses its quorum.
+pub fn namespace_tolerance(status: &ClusterStatus) -> Option<usize> {
+    let up: BTreeSet<NodeId> = answering(status).map(|node| node.node).collect();
+    let reports = newest_reports(status).into_values().filter(|it| it.group.is_namespace());
+    let voters = reports.map(|it| &it.members.voters);
+    voters.map(|it| it.intersection(&up).count().saturating_sub(it.len() / 2 + 1)).min()
+}
+
 /// The first of some groups by name, and how many more: a node is in hundreds.
 fn named(status: &ClusterStatus, groups: &[GroupId]) -> Option<String> {
     let first = status.group_name(*groups.first()?);

@@ -27,6 +27,7 @@ use std::fmt;
 use onefold_types::NodeId;
 use serde::Serialize;
 
+pub use cluster::namespace_tolerance;
 pub use disks::judge_disks;
 pub use facts::{
     Certificate, ClosedPort, Disk, Examined, Facts, GetBriefFacts, GetFacts, GetHealth,

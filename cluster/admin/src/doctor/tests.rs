@@ -137,6 +137,7 @@ fn a_lost_node_endangers_three_and_not_five() {
     let silent = (Failure, "node 3 does not answer");
     finds(&three, &[silent, (Warning, "one more node can stop system and 2 more groups")]);
     finds(&five, &[silent]);
+    assert_eq!([&three, &five].map(|it| namespace_tolerance(&it.status)), [Some(0), Some(1)]);
     finds(&healthy(1), &[(Note, "fewer than three voters")]);
     assert!(judge_status(&healthy(1).status).is_empty(), "`onefold status` ends with 0");
 }

@@ -117,9 +117,9 @@ pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Resu
     let chunks = chunks.unwrap_or(0);
     ensure!(
         chunks == 0,
-        "{chunks} chunks cannot be read; their files are listed for the buckets that you may list"
+        "unreadable chunks: {chunks}; their files are listed for the buckets that you may list"
     );
-    ensure!(files == 0, "{files} files cannot be read; an operator's `onefold doctor` says why");
+    ensure!(files == 0, "unreadable files: {files}; an operator's `onefold doctor` says why");
     ensure!(is_complete, "the files of the buckets named above may be unreadable");
     Ok(())
 }
