@@ -70,7 +70,7 @@ impl fmt::Display for Machine {
 
 /// Of a file for each node, all written at once and synced at their ends.
 fn write_rate(folder: &Path, source: &[u8], bytes: usize, is_direct: bool) -> Result<f64> {
-    static BUFFERS: BufferPool = BufferPool::new(NODES);
+    static BUFFERS: BufferPool = BufferPool::of_whole_pages(NODES);
     let start = Instant::now();
     // They are removed after the time is taken.
     let _files = at_once(NODES, |_| {

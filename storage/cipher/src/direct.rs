@@ -6,17 +6,19 @@ use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 
 use bytes::Bytes;
-use onefold_disk::{BufferPool, DIRECT_ALIGNMENT_BYTES, DirectBuffer, reopen_direct};
+use onefold_disk::{
+    BufferPool, DIRECT_ALIGNMENT_BYTES, DirectBuffer, HUGE_PAGE_BYTES, reopen_direct,
+};
 use rustix::io::{Errno, pwritev};
 
 use crate::VaultFile;
 
-/// Buffers in use for each direction.
-const BUFFERS_MAX: usize = 64;
+/// Reads have their own, since they hold a buffer until a client has taken the bytes, however slowly.
+static READ_BUFFERS: BufferPool = BufferPool::new(64);
+static WRITE_BUFFERS: BufferPool = BufferPool::of_whole_pages(64);
 
-/// Two pools, since a read holds its buffer until a client has taken the bytes, however slowly.
-static READ_BUFFERS: BufferPool = BufferPool::new(BUFFERS_MAX);
-static WRITE_BUFFERS: BufferPool = BufferPool::new(BUFFERS_MAX);
+/// A piece that does not begin with a block is read with one more block.
+static LONG_READ_BUFFERS: BufferPool = BufferPool::of_whole_pages(32);
 
 impl VaultFile {
     /// As [`read_vec_at`](Self::read_vec_at), from the disk itself if possible.
@@ -24,9 +26,11 @@ impl VaultFile {
     /// # Errors
     /// The system's, or [`io::ErrorKind::UnexpectedEof`].
     pub fn read_direct_at(&self, offset: u64, length: usize) -> io::Result<Bytes> {
-        if length <= DirectBuffer::BYTES
+        let pool =
+            if length <= DirectBuffer::PIECE_BYTES { &READ_BUFFERS } else { &LONG_READ_BUFFERS };
+        if length <= HUGE_PAGE_BYTES
             && let Some(direct) = reopen_direct(self.raw())
-            && let Some(mut buffer) = READ_BUFFERS.take()
+            && let Some(mut buffer) = pool.take()
         {
             match direct.read_exact_at(&mut buffer[..length], self.raw_offset(offset)) {
                 Ok(()) => {

@@ -2,15 +2,16 @@
 //! `docs/decisions/0059-large-transfers.md` has the measurements.
 
 use std::fs::File;
-use std::ops::{Deref, DerefMut, Range};
+use std::ops::{Deref, DerefMut};
 use std::os::fd::AsRawFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use memmap2::{Advice, MmapMut};
 use rustix::fs::{Mode, OFlags, fcntl_getfl};
+
+use crate::huge_page::{HUGE_PAGE_BYTES, Part, map_parts};
 
 /// Offsets and lengths of direct I/O are multiples of this. A disk that needs more answers `EINVAL`.
 pub const DIRECT_ALIGNMENT_BYTES: usize = 4096;
@@ -33,23 +34,33 @@ pub fn reopen_direct(file: &File) -> Option<File> {
 /// A bounded number of [`DirectBuffer`]s, mapped when they are first needed.
 pub struct BufferPool {
     lent_max: usize,
+    buffer_bytes: usize,
     stock: Mutex<Stock>,
 }
 
 struct Stock {
     lent: usize,
     /// The one that was used last is last.
-    idle: Vec<MmapMut>,
+    idle: Vec<Part>,
     /// So many of them were not needed since the last trim.
     spare: usize,
     has_trimmer: bool,
 }
 
 impl BufferPool {
-    /// A pool that lends at most so many buffers at once.
+    /// A pool that lends at most so many buffers of [`DirectBuffer::PIECE_BYTES`] at once.
     pub const fn new(lent_max: usize) -> Self {
+        Self::sized(lent_max, DirectBuffer::PIECE_BYTES)
+    }
+
+    /// The same with buffers of [`HUGE_PAGE_BYTES`].
+    pub const fn of_whole_pages(lent_max: usize) -> Self {
+        Self::sized(lent_max, HUGE_PAGE_BYTES)
+    }
+
+    const fn sized(lent_max: usize, buffer_bytes: usize) -> Self {
         let stock = Stock { lent: 0, idle: Vec::new(), spare: 0, has_trimmer: false };
-        Self { lent_max, stock: Mutex::new(stock) }
+        Self { lent_max, buffer_bytes, stock: Mutex::new(stock) }
     }
 
     /// A buffer with whatever its last user left in it; nothing if all are lent.
@@ -58,7 +69,10 @@ impl BufferPool {
         if stock.lent == self.lent_max {
             return None;
         }
-        let mapping = stock.idle.pop().or_else(map_huge_page)?;
+        if stock.idle.is_empty() {
+            stock.idle.extend(map_parts(self.buffer_bytes)?);
+        }
+        let part = stock.idle.pop()?;
         stock.lent += 1;
         stock.spare = stock.spare.min(stock.idle.len());
         if !stock.has_trimmer {
@@ -70,9 +84,7 @@ impl BufferPool {
             stock.has_trimmer =
                 thread::Builder::new().name("onefold-buffers".into()).spawn(trim).is_ok();
         }
-        let start = mapping.as_ptr().align_offset(DirectBuffer::BYTES);
-        let page = start..start + DirectBuffer::BYTES;
-        Some(DirectBuffer { pool: self, mapping: Some(mapping), page })
+        Some(DirectBuffer { pool: self, part: Some(part) })
     }
 
     /// So many bytes, all of which `fill` writes: in a buffer if there is one, and else on the heap.
@@ -86,7 +98,7 @@ impl BufferPool {
         buffer.freeze(length)
     }
 
-    /// Unmaps what was not needed since the last call; false if nothing is left.
+    /// Drops what was not needed since the last call; false if nothing is left.
     fn trim(&self) -> bool {
         let stock = &mut *self.stock();
         stock.idle.drain(..stock.spare);
@@ -100,25 +112,16 @@ impl BufferPool {
     }
 }
 
-/// Twice a page's size, so that an aligned one lies within. The rest is never touched, and takes no memory.
-fn map_huge_page() -> Option<MmapMut> {
-    let mapping = MmapMut::map_anon(2 * DirectBuffer::BYTES).ok()?;
-    // Small pages work too.
-    let _ = mapping.advise(Advice::HugePage);
-    Some(mapping)
-}
-
-/// Aligned memory, and one huge page if the system grants that: a request to the disk then has one segment instead
+/// Aligned memory, within one huge page if the system grants that: a request to the disk then has one segment instead
 /// of hundreds. Returns to its pool when dropped.
 pub struct DirectBuffer {
     pool: &'static BufferPool,
-    mapping: Option<MmapMut>,
-    page: Range<usize>,
+    part: Option<Part>,
 }
 
 impl DirectBuffer {
-    /// The length of each.
-    pub const BYTES: usize = 2 << 20;
+    /// The usual length: that of a piece of a file.
+    pub const PIECE_BYTES: usize = HUGE_PAGE_BYTES / 2;
 
     /// Its first bytes. It returns to its pool with their last clone.
     pub fn freeze(self, length: usize) -> Bytes {
@@ -127,7 +130,7 @@ impl DirectBuffer {
 
     /// Whether bytes are whole pages that begin where a buffer would, so that copying them into one gains nothing.
     pub fn is_aligned(bytes: &[u8]) -> bool {
-        bytes.as_ptr().addr().is_multiple_of(Self::BYTES)
+        bytes.as_ptr().addr().is_multiple_of(Self::PIECE_BYTES)
             && bytes.len().is_multiple_of(DIRECT_ALIGNMENT_BYTES)
     }
 }
@@ -136,13 +139,13 @@ impl Deref for DirectBuffer {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        &self.mapping.as_ref().expect("only dropping takes it")[self.page.clone()]
+        self.part.as_ref().expect("only dropping takes it").bytes()
     }
 }
 
 impl DerefMut for DirectBuffer {
     fn deref_mut(&mut self) -> &mut [u8] {
-        &mut self.mapping.as_mut().expect("only dropping takes it")[self.page.clone()]
+        self.part.as_mut().expect("only dropping takes it").bytes_mut()
     }
 }
 
@@ -156,7 +159,7 @@ impl Drop for DirectBuffer {
     fn drop(&mut self) {
         let mut stock = self.pool.stock();
         stock.lent -= 1;
-        stock.idle.extend(self.mapping.take());
+        stock.idle.extend(self.part.take());
     }
 }
 
@@ -174,7 +177,7 @@ mod tests {
         assert!(lent.iter().all(|it| DirectBuffer::is_aligned(it)));
         drop(lent);
         assert!(POOL.trim());
-        assert_eq!(POOL.stock().idle.len(), 5);
+        assert_eq!(POOL.stock().idle.len(), 6, "three pages");
         drop([POOL.take(), POOL.take()]);
         assert!(POOL.trim());
         assert_eq!(POOL.stock().idle.len(), 2);

@@ -20,6 +20,7 @@
 
 mod direct;
 mod folder;
+mod huge_page;
 mod observer;
 mod staged;
 
@@ -33,6 +34,7 @@ pub use direct::{
 pub use folder::{
     create_folders, create_private_folder, remove_file, rename, sync_folder, sync_folder_tree,
 };
+pub use huge_page::HUGE_PAGE_BYTES;
 pub use observer::{Observation, Observer, observe};
 pub use staged::{Staged, replace};
 
