@@ -412,7 +412,14 @@ impl FileReader {
         let Some(first) = stream.next().await.transpose()? else {
             return Ok(Bytes::new());
         };
+        let second = stream.next().await.transpose()?;
+        // Less than a piece may be a slice of a much larger buffer, which it would keep alive.
+        let is_whole = first.len() >= crate::api::limits::PIECE_BYTES_MAX;
+        let Some(second) = second else {
+            return Ok(if is_whole { first } else { BytesMut::from(first).freeze() });
+        };
         let mut all = BytesMut::from(first);
+        all.extend_from_slice(&second);
         while let Some(piece) = stream.next().await.transpose()? {
             all.extend_from_slice(&piece);
         }
