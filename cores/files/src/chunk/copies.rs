@@ -77,6 +77,9 @@ impl<W> Replicas<W> {
         if self.copying.values().filter(|copy| copy.source().is_none()).count() >= COPIES_MAX {
             return Err(self.refuse(chunk, "this node makes as many copies as it may"));
         }
+        if self.is_taken_by_siblings(chunk) {
+            return Err(self.refuse(chunk, "each disk still has another fragment of it"));
+        }
         self.place(chunk, request.length).map(Some)
     }
 

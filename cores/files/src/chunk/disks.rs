@@ -119,16 +119,25 @@ impl<W> Replicas<W> {
         self.copying.iter().filter(move |(_, copy)| copy.target == disk).map(|(chunk, _)| *chunk)
     }
 
+    /// Whether the disk has or is getting another fragment of the same stripe.
+    fn has_sibling(&self, disk: &Disk<W>, chunk: ChunkId) -> bool {
+        FragmentId::of_file(chunk).map(FragmentId::siblings).is_some_and(|stripe| {
+            let mut all = disk.chunks_in(stripe.clone()).chain(self.copies_to(disk.id));
+            all.any(|other| other != chunk && stripe.contains(&other))
+        })
+    }
+
+    /// Whether there are disks, and all of them [have a sibling](Self::has_sibling).
+    pub(super) fn is_taken_by_siblings(&self, chunk: ChunkId) -> bool {
+        self.staying().next().is_some() && self.staying().all(|disk| self.has_sibling(disk, chunk))
+    }
+
     /// Chooses the disk for a new file, and takes room there: the one that writes the fewest chunks, and
     /// of these the one with most room. A damaged file is replaced where it is. No disk gets two fragments of one stripe.
     pub(super) fn place(&mut self, chunk: ChunkId, bytes: u64) -> Result<DiskId, ChunkError> {
-        let has_sibling = |disk: &Disk<W>| {
-            FragmentId::of_file(chunk).map(FragmentId::siblings).is_some_and(|stripe| {
-                let mut all = disk.chunks_in(stripe.clone()).chain(self.copies_to(disk.id));
-                all.any(|other| other != chunk && stripe.contains(&other))
-            })
-        };
-        let usable = self.staying().filter(|disk| disk.free_space.has(bytes) && !has_sibling(disk));
+        let usable = self
+            .staying()
+            .filter(|disk| disk.free_space.has(bytes) && !self.has_sibling(disk, chunk));
         let best = usable.min_by_key(|disk| {
             let writes = disk.active.len() + self.copies_to(disk.id).count();
             let room = &disk.free_space;
