@@ -119,6 +119,10 @@ impl Node {
         self.replicas.damaged_page(usize::MAX).iter().map(|it| it.chunk.0).collect()
     }
 
+    fn had_siblings(&mut self) -> bool {
+        matches!(self.answers.pop(), Some(Err(it)) if it.to_string().contains("another fragment"))
+    }
+
     fn had_no_space(&mut self) -> bool {
         matches!(self.answers.pop(), Some(Err(ChunkError::NoSpace { .. })))
     }
@@ -161,7 +165,7 @@ fn no_disk_gets_two_fragments_of_a_stripe_whether_unread_open_or_on_their_way() 
     loop {
         node.create(STRIPE + 3);
         node.copy(STRIPE + 4);
-        assert!(node.had_no_space() && node.had_no_space());
+        assert!(node.had_siblings() && node.had_no_space());
         if !node.work_once() {
             break;
         }
@@ -297,7 +301,7 @@ fn what_cannot_move_within_the_node_is_left_to_the_leader_and_stays_readable() {
     assert_eq!(node.damaged(), [7, STRIPE]);
     assert_eq!(node.replicas.disk_of(ChunkId(STRIPE)), Some(DiskId(0)));
     node.copy(STRIPE);
-    assert!(node.had_no_space());
+    assert!(node.had_siblings());
     node.delete(STRIPE);
     node.ask(Request::Seal(SealRequest { order: ORDER, at: at(7), length: 100 }));
     node.work();
