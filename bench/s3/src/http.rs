@@ -276,7 +276,7 @@ impl Blocking {
     pub(crate) fn call<'a>(
         &mut self,
         (method, path, query): (&'static str, &str, &str),
-        body: impl Iterator<Item = &'a [u8]> + Clone,
+        mut body: impl Iterator<Item = &'a [u8]> + Clone,
         mut on_body: impl FnMut(&[u8]),
     ) -> Result<Outcome> {
         let body_bytes = body.clone().map(|piece| piece.len() as u64).sum();
@@ -284,10 +284,9 @@ impl Blocking {
         let mut out = Vec::new();
         self.signer.head(&head, &mut out);
         self.socket.write_all(&out)?;
-        for piece in body {
-            self.socket.write_all(piece)?;
-        }
-        self.socket.flush()?;
+        // A server that refuses midway closes the connection, and its answer says why.
+        let sent =
+            body.try_for_each(|it| self.socket.write_all(it)).and_then(|()| self.socket.flush());
         let (mut answer, mut bytes, mut refusal) = (Answer::new(method == "HEAD"), 0, Vec::new());
         while !answer.is_over() {
             let count = self.socket.read(&mut self.buffer)?;
@@ -304,6 +303,7 @@ impl Blocking {
             let status = answer.status;
             bail!("{method} {path}: {status} {}", String::from_utf8_lossy(&refusal));
         }
+        sent?;
         Ok(Outcome { etag: answer.header("etag").unwrap_or_default().to_owned(), bytes })
     }
 }

@@ -26,6 +26,10 @@ use crate::storage::{Storage, StorageInfo};
 /// How long the leader is looked for.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(12);
 
+/// Leaders that are asked for one chunk, and how long after a failure the next one may take to become known.
+const LEADERS_MAX: usize = 5;
+const SUCCESSION_WAIT: Duration = Duration::from_secs(2);
+
 /// How long a chunkserver may take to begin a scrub.
 const SCRUB_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -268,6 +272,17 @@ pub(crate) struct ChunkAllocator {
     pub(crate) storage: Storage,
 }
 
+impl ChunkAllocator {
+    async fn allocate_once(&self) -> Result<Grant, FilesError> {
+        let (leader, node) = (&self.leader, self.host().node());
+        match (leader.master.term(), self.storage) {
+            (Ok(_), storage) => leader.master.allocate(node, storage).await,
+            (Err(_), Storage::Copies) => leader.call::<Allocate>(&node).await?,
+            (Err(_), storage) => leader.call::<AllocateFor>(&(node, storage)).await?,
+        }
+    }
+}
+
 impl Allocator for ChunkAllocator {
     type Host = NodeHost;
 
@@ -275,13 +290,22 @@ impl Allocator for ChunkAllocator {
         &self.leader.host
     }
 
+    /// Leaders change routinely, for balance and upgrades, and an upload over S3 cannot be resumed. A chunk that the
+    /// old leader has entered is sealed empty when its lease ends.
     async fn allocate(&self) -> Result<Grant, FilesError> {
-        let (leader, node) = (&self.leader, self.host().node());
-        match (leader.master.term(), self.storage) {
-            (Ok(_), storage) => leader.master.allocate(node, storage).await,
-            (Err(_), Storage::Copies) => leader.call::<Allocate>(&node).await?,
-            (Err(_), storage) => leader.call::<AllocateFor>(&(node, storage)).await?,
+        let mut leadership = self.host().0.commands.root().leadership();
+        for _ in 1..LEADERS_MAX {
+            let term = leadership.borrow().term;
+            let outcome = self.allocate_once().await;
+            if matches!(outcome, Ok(_) | Err(FilesError::NoSpace { .. })) {
+                return outcome;
+            }
+            let successor = leadership.wait_for(|it| it.term > term && it.leader.is_some());
+            if !matches!(tokio::time::timeout(SUCCESSION_WAIT, successor).await, Ok(Ok(_))) {
+                return outcome;
+            }
         }
+        self.allocate_once().await
     }
 
     async fn allocate_coded(&self) -> Result<Option<Layout>, FilesError> {

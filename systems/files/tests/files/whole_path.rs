@@ -375,3 +375,29 @@ async fn one_node_alone_works_and_refuses_another_clusters_folder() {
     cluster.restart(1).await;
     assert!(get(&cluster.files(1), "x").await.unwrap() == data);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_of_leader_during_an_allocation_fails_no_upload() {
+    let (cluster, data) = (&Cluster::start(3).await, &content(1 << 20, 1));
+    let mut writers = Vec::new();
+    for round in 0..12 {
+        for node in 1..=3 {
+            let (files, key) = (cluster.files(node), format!("{round}-{node}"));
+            writers.push(files.create(BUCKET, &key, CreateOptions::default()).await.unwrap());
+        }
+        // Earlier writers keep their chunks, so each of these needs a new one.
+        let writes = writers.iter_mut().rev().take(3).map(|writer| async move {
+            writer.write(data.clone()).await?;
+            writer.write(data.slice(..1)).await
+        });
+        let hand_over = async {
+            tokio::time::sleep(Duration::from_millis(round % 4)).await;
+            cluster.hand_over().await;
+        };
+        tokio::join!(futures::future::try_join_all(writes), hand_over).0.unwrap();
+    }
+    for writer in writers {
+        let info = writer.finish(FinishOptions::default()).await.unwrap();
+        assert_eq!(info.size, data.len() as u64 + 1);
+    }
+}

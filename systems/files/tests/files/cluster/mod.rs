@@ -158,6 +158,13 @@ impl Cluster {
         self.node(node).files.files()
     }
 
+    /// Has each node in turn give up what it leads.
+    pub(crate) async fn hand_over(&self) {
+        for node in self.nodes.iter().flatten() {
+            node.host.hand_over_leadership(Duration::from_secs(5)).await;
+        }
+    }
+
     /// The file system as a client sees it, through any of the nodes.
     pub(crate) fn client(&self) -> RemoteFiles {
         let identity = Arc::new(IdentityCell::new(Identity::CLIENT));
