@@ -8,7 +8,7 @@ use onefold_files::{FilePath, FilesError};
 
 use crate::output::{Format, bytes, plain, print_json, print_outcome, print_rows};
 
-/// Buckets that are searched at once: each one of a group without a leader takes the whole timeout.
+/// Buckets that are searched at once.
 const SEARCHES_MAX: usize = 16;
 
 pub(super) fn parse(text: &str) -> Result<Storage, String> {
@@ -88,25 +88,24 @@ pub fn summary(redundancy: &Redundancy) -> Option<String> {
 
 /// Prints paths as they are found; as JSON, a string on each line.
 pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Result<()> {
+    // First, since it fails while a group has no majority, which the count of chunks does not show.
     let buckets = client.files().list_buckets().await?;
     // The count spares a search. Only operators get it; any other failure shows again below.
     let chunks =
         client.redundancy().await.ok().and_then(Result::ok).map(|it| it.unavailable_chunks);
-    let search = |name: String| async move {
-        let found = match client.files().head_bucket(&name).await {
-            Err(FilesError::NoSuchBucket { .. }) => Ok(0),
-            Err(error) => Err(error.into()),
-            Ok(_) if chunks == Some(0) => Ok(0),
-            Ok(_) => print_unavailable(client, &name, format).await,
-        };
-        (found, name)
-    };
+    if chunks == Some(0) {
+        return Ok(());
+    }
+    let search =
+        |name: String| async move { (print_unavailable(client, &name, format).await, name) };
     let mut searches =
         stream::iter(buckets).map(|it| search(it.name)).buffer_unordered(SEARCHES_MAX);
     let (mut files, mut is_complete) = (0, true);
     while let Some((found, bucket)) = searches.next().await {
         match found {
             Ok(found) => files += found,
+            Err(error) if matches!(error.downcast_ref(), Some(FilesError::NoSuchBucket { .. })) => {
+            }
             Err(error) if error.is::<std::io::Error>() => return Err(error),
             Err(error) => {
                 eprintln!("warning: /{bucket} was not searched: {error:#}");
