@@ -42,7 +42,8 @@ denied cat at/e/f
 denied ls at
 timeout 120 sh -c 'until onefold doctor | grep -q "/at has died"; do sleep 1; done'
 flock --wait 120 other/e/f true
-if cmp - noise <&3 2>said; then exit 1; fi
+# The kernel would serve the pages that it cached under the lock.
+if dd iflag=direct of=/dev/null count=1 <&3 2>said; then exit 1; fi
 grep -q 'Input/output error' said
 cmp - noise <&4
 exec 3<&- 4<&-
