@@ -141,7 +141,7 @@ impl<H: Host> Mount<H> {
         unless_refused(self.host.change(token, operation, sources).await).inspect_err(|error| {
             match error {
                 Error::Unanswered if is_renewal => {}
-                // This mount would not be told when another one takes them.
+                // This mount would not be told when another one takes its locks.
                 Error::Denied(_) if is_renewal && self.has_locks() => self.end_epoch(epoch, error),
                 Error::Unanswered | Error::Refused(Refusal::LeaseEnded | Refusal::Evicted) => {
                     self.end_epoch(epoch, error)
