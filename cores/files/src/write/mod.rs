@@ -28,6 +28,9 @@ pub trait Allocator: Clone + Send + Sync + 'static {
     /// What the writers run on.
     type Host: Host;
 
+    /// Whether the host runs tasks that wait. If not, only its writer drives an append.
+    const HAS_EXECUTOR: bool = true;
+
     /// The writers' node.
     fn host(&self) -> &Self::Host;
 

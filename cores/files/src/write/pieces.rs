@@ -185,7 +185,8 @@ impl<A: Allocator> PieceWriter<A> {
         let appended = match poll_immediate(&mut append).await {
             Some(done) => ready(done).boxed(),
             // It may still wait for a connection, and its writer for more input.
-            None => self.pool.detach(chunk, append).boxed(),
+            None if A::HAS_EXECUTOR => self.pool.detach(chunk, append).boxed(),
+            None => append,
         };
         self.appends.push_back(Box::pin(async move { (vec![piece], chunk, appended.await) }));
         Ok(())

@@ -56,7 +56,7 @@ fn a_replica_is_placed_and_created() {
     assert!(matches!(outputs[..], [Output::Reply(7, Ok(Answer::Done))]));
 }
 
-/// Its first chunk takes no append.
+/// Its first chunk takes no append, and no append ends at once.
 #[derive(Default)]
 struct FailsOnce {
     allocated: Mutex<u64>,
@@ -66,6 +66,7 @@ struct FailsOnce {
 #[async_trait]
 impl Driver for FailsOnce {
     async fn append(&self, grant: Grant, _: Bytes) -> Result<u64, ChunkError> {
+        tokio::task::yield_now().await;
         let chunk = grant.at.chunk;
         if chunk == ChunkId(1) { Err(ChunkError::Full { chunk }) } else { Ok(0) }
     }

@@ -100,6 +100,7 @@ struct DriverHost(Arc<dyn Driver>);
 
 impl Allocator for DriverHost {
     type Host = Self;
+    const HAS_EXECUTOR: bool = false;
 
     fn host(&self) -> &Self {
         self
@@ -133,6 +134,11 @@ impl Host for DriverHost {
         Duration::ZERO
     }
 
+    /// No node has this number, so every primary counts as remote.
+    fn node(&self) -> NodeId {
+        NodeId(0)
+    }
+
     async fn sleep(&self, time: Duration) {
         self.0.pause(time).await;
     }
@@ -159,7 +165,6 @@ impl Host for DriverHost {
     }
 
     not_for_writers! {
-        fn node() -> NodeId;
         fn wall_time() -> Timestamp;
         fn hosts() -> BTreeSet<NodeId>;
         fn leaving() -> BTreeSet<NodeId>;
