@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use crc_fast::CrcAlgorithm;
 use hyper::HeaderMap;
-use s3s::crypto::{Checksum as _, Crc32, Crc32c, Crc64Nvme, Md5, Sha1, Sha256};
+use s3s::crypto::{Checksum as _, Md5, Sha1, Sha256};
 use s3s::{S3Error, S3Result, s3_error};
 use sha2::{Digest as _, Sha512};
 use xxhash_rust::xxh3::Xxh3;
@@ -279,9 +279,9 @@ fn text(value: &hyper::header::HeaderValue) -> S3Result<&str> {
 
 /// A checksum being computed.
 pub(crate) enum Hasher {
-    Crc32(Crc32),
-    Crc32c(Crc32c),
-    Crc64Nvme(Crc64Nvme),
+    /// With its length in bytes. Not the wrappers of `s3s`: the loops are compiled into the crate that makes the digest,
+    /// and take twice as long in one that is optimized for size.
+    Crc(Box<crc_fast::Digest>, usize),
     Sha1(Sha1),
     Sha256(Sha256),
     Sha512(Sha512),
@@ -294,9 +294,10 @@ pub(crate) enum Hasher {
 impl Hasher {
     pub(crate) fn new(algorithm: Algorithm) -> Self {
         match algorithm {
-            Algorithm::Crc32 => Self::Crc32(Crc32::new()),
-            Algorithm::Crc32c => Self::Crc32c(Crc32c::new()),
-            Algorithm::Crc64Nvme => Self::Crc64Nvme(Crc64Nvme::new()),
+            Algorithm::Crc32 | Algorithm::Crc32c | Algorithm::Crc64Nvme => {
+                let crc = algorithm.crc().expect("these are CRCs");
+                Self::Crc(Box::new(crc_fast::Digest::new(crc)), algorithm.bytes())
+            }
             Algorithm::Sha1 => Self::Sha1(Sha1::new()),
             Algorithm::Sha256 => Self::Sha256(Sha256::new()),
             Algorithm::Sha512 => Self::Sha512(Sha512::new()),
@@ -309,9 +310,7 @@ impl Hasher {
 
     pub(crate) fn update(&mut self, bytes: &[u8]) {
         match self {
-            Self::Crc32(hasher) => hasher.update(bytes),
-            Self::Crc32c(hasher) => hasher.update(bytes),
-            Self::Crc64Nvme(hasher) => hasher.update(bytes),
+            Self::Crc(hasher, _) => hasher.update(bytes),
             Self::Sha1(hasher) => hasher.update(bytes),
             Self::Sha256(hasher) => hasher.update(bytes),
             Self::Sha512(hasher) => hasher.update(bytes),
@@ -338,9 +337,7 @@ impl Hasher {
 
     pub(crate) fn finish(self) -> Vec<u8> {
         match self {
-            Self::Crc32(hasher) => hasher.finalize().to_vec(),
-            Self::Crc32c(hasher) => hasher.finalize().to_vec(),
-            Self::Crc64Nvme(hasher) => hasher.finalize().to_vec(),
+            Self::Crc(hasher, length) => hasher.finalize().to_be_bytes()[8 - length..].to_vec(),
             Self::Sha1(hasher) => hasher.finalize().to_vec(),
             Self::Sha256(hasher) => hasher.finalize().to_vec(),
             Self::Sha512(hasher) => hasher.finalize().to_vec(),
