@@ -49,6 +49,7 @@ const DEATH_PAUSE: Duration = Duration::from_secs(6);
 enum Load {
     Put { objects: usize },
     PutInParts,
+    PutToOneNode,
     Get { objects: usize },
     GetHot,
     GetDegraded,
@@ -56,10 +57,11 @@ enum Load {
 }
 
 /// What is done in one turn, in this order: what goes down was put before, and a dead node stays so.
-const LOADS: [(&str, Load); 8] = [
+const LOADS: [(&str, Load); 9] = [
     ("put, 1 object", Load::Put { objects: 1 }),
     ("put, 4 objects at once", Load::Put { objects: AT_ONCE }),
     ("put, 1 object in parts of 16 MiB, 4 at once", Load::PutInParts),
+    ("put, 4 objects at once to one node", Load::PutToOneNode),
     ("get, 1 object", Load::Get { objects: 1 }),
     ("get, 4 objects at once", Load::Get { objects: AT_ONCE }),
     ("get, 1 object that is read often", Load::GetHot),
@@ -71,13 +73,13 @@ impl Load {
     fn objects(self) -> usize {
         match self {
             Self::Put { objects } | Self::Get { objects } => objects,
-            Self::GetDegraded | Self::GetDegradedAgain => AT_ONCE,
+            Self::PutToOneNode | Self::GetDegraded | Self::GetDegradedAgain => AT_ONCE,
             Self::PutInParts | Self::GetHot => 1,
         }
     }
 
     fn is_put(self) -> bool {
-        matches!(self, Self::Put { .. } | Self::PutInParts)
+        matches!(self, Self::Put { .. } | Self::PutInParts | Self::PutToOneNode)
     }
 }
 
@@ -254,6 +256,7 @@ impl Transfer<'_> {
         let (start, objects) = (Instant::now(), load.objects());
         at_once(objects, |at| match load {
             Load::Put { .. } => self.put(at, &path(at, objects), self.object_bytes),
+            Load::PutToOneNode => self.put(0, &format!("/{BUCKET}/near-{at}"), self.object_bytes),
             Load::PutInParts => self.put_in_parts(),
             Load::Get { .. } | Load::GetHot | Load::GetDegraded | Load::GetDegradedAgain => {
                 self.get(at, &path(at, objects))
