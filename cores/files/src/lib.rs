@@ -21,6 +21,8 @@ pub mod etag;
 pub mod host;
 #[cfg(feature = "node")]
 pub mod master;
+#[cfg(feature = "node")]
+pub mod md5;
 pub mod mount;
 #[cfg(feature = "node")]
 pub mod namespace;

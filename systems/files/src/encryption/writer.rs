@@ -58,7 +58,7 @@ impl FileWriter for Encrypting {
     async fn write(&mut self, bytes: Bytes) -> Result<(), FilesError> {
         self.pending.extend_from_slice(&bytes);
         if let Some(hasher) = &mut self.hasher {
-            hasher.update(bytes).await?;
+            hasher.update(bytes).await;
         }
         self.encrypt_and_write(self.pending.len() / SECTOR_BYTES * SECTOR_BYTES).await
     }
@@ -69,7 +69,7 @@ impl FileWriter for Encrypting {
     ) -> Result<FileInfo, FilesError> {
         self.encrypt_and_write(self.pending.len()).await?;
         if let Some(hasher) = &mut self.hasher {
-            let digest = hasher.finish().await?;
+            let digest = hasher.finish().await;
             etag::check(options.expected_md5.take(), digest)?;
             if !self.hides_digest {
                 options.etag.get_or_insert_with(|| etag::plain(digest));

@@ -76,7 +76,7 @@ impl LocalWriter {
             Box::pin(self.pieces.flush()).await?;
         }
         self.checkpointed = self.size;
-        let (size, digest) = (self.size, self.hasher.state().await?);
+        let (size, digest) = (self.size, self.hasher.state().await);
         self.write(bytes).await?;
         let stored = self.pieces.settle_first(size).await?;
         Ok((stored.size() == size).then_some((digest, stored)))
@@ -135,7 +135,7 @@ impl FileWriter for LocalWriter {
             let piece = bytes.split_to(bytes.len().min(PIECE_BYTES_MAX));
             self.size += piece.len() as u64;
             if !self.skips_md5 {
-                self.hasher.update(piece.clone()).await?;
+                self.hasher.update(piece.clone()).await;
             }
             if self.buffer.is_empty() && piece.len() == PIECE_BYTES_MAX {
                 self.submit(piece).await?;
@@ -159,9 +159,9 @@ impl FileWriter for LocalWriter {
         }
         let commands = self.commands.clone();
         let _timer = Timer::start(&commands.histograms().writes);
-        let content = self.content().await?;
-        let digest = self.hasher.finish().await?;
-        let command = self.target.into_command(content, digest, finish)?;
+        let mut hasher = std::mem::replace(&mut self.hasher, Hasher::new());
+        let (content, digest) = futures::join!(self.content(), hasher.finish());
+        let command = self.target.into_command(content?, digest, finish)?;
         commands.run(&command).await?.into_response()?.try_into()
     }
 

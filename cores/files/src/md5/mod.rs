@@ -1,71 +1,17 @@
-//! The MD5 of a stream, computed beside its transport.
+//! MD5 with a state that can be saved, of one stream or of several in step.
+
+mod lanes;
+
+use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut, Bytes};
 use fast_md5::{BLOCK_SIZE, transform};
-use onefold_files_core::api::FilesError;
-use tokio::task::JoinHandle;
 
-/// Pieces up to this size are hashed at once: handing them over would cost more.
-const INLINE_BYTES: usize = 32 << 10;
-
-/// A running MD5.
-pub(crate) enum Hasher {
-    Idle(Md5),
-    /// A thread has it, with the piece it works on.
-    Busy(JoinHandle<Md5>),
-}
-
-impl Hasher {
-    pub(crate) fn new() -> Self {
-        Self::Idle(Md5::new())
-    }
-
-    /// Goes on from a [`state`](Self::state); nothing if the bytes are none.
-    pub(crate) fn from_state(state: &[u8]) -> Option<Self> {
-        Md5::decode(state).map(Self::Idle)
-    }
-
-    /// What another process needs to go on behind the bytes taken in so far.
-    pub(crate) async fn state(&mut self) -> Result<Bytes, FilesError> {
-        let md5 = self.settle().await?;
-        let state = md5.encode();
-        *self = Self::Idle(md5);
-        Ok(state)
-    }
-
-    /// Takes in bytes; waits only for those before them.
-    pub(crate) async fn update(&mut self, bytes: Bytes) -> Result<(), FilesError> {
-        let mut md5 = self.settle().await?;
-        *self = if bytes.len() <= INLINE_BYTES {
-            md5.update(&bytes);
-            Self::Idle(md5)
-        } else {
-            Self::Busy(tokio::task::spawn_blocking(move || {
-                md5.update(&bytes);
-                md5
-            }))
-        };
-        Ok(())
-    }
-
-    /// The digest of everything taken in.
-    pub(crate) async fn finish(&mut self) -> Result<[u8; 16], FilesError> {
-        Ok(self.settle().await?.finish())
-    }
-
-    async fn settle(&mut self) -> Result<Md5, FilesError> {
-        match self {
-            Self::Idle(md5) => Ok(md5.clone()),
-            Self::Busy(task) => task.await.map_err(|error| FilesError::Internal {
-                reason: format!("the checksum was not finished: {error}"),
-            }),
-        }
-    }
-}
+pub use self::lanes::LANES;
 
 /// MD5 (RFC 1321) around the compression function of `fast-md5`, whose own hasher does not give its state away.
 #[derive(Clone)]
-pub(crate) struct Md5 {
+pub struct Md5 {
     words: [u32; 4],
     /// Blocks that `words` covers.
     blocks: u64,
@@ -74,17 +20,25 @@ pub(crate) struct Md5 {
     tail_bytes: usize,
 }
 
+impl Default for Md5 {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Md5 {
     /// Words, blocks, the tail's length in a byte, and the tail with zeros behind it. Nodes of all releases resume
     /// each other's uploads from this.
     const ENCODED_BYTES: usize = 16 + 8 + BLOCK_SIZE;
 
-    fn new() -> Self {
+    /// That of no bytes.
+    pub fn new() -> Self {
         let words = [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476];
         Self { words, blocks: 0, tail: [0; BLOCK_SIZE], tail_bytes: 0 }
     }
 
-    fn update(&mut self, mut bytes: &[u8]) {
+    /// Takes in bytes.
+    pub fn update(&mut self, mut bytes: &[u8]) {
         if self.tail_bytes > 0 {
             let (now, later) = bytes.split_at(bytes.len().min(BLOCK_SIZE - self.tail_bytes));
             self.tail[self.tail_bytes..][..now.len()].copy_from_slice(now);
@@ -101,6 +55,32 @@ impl Md5 {
         self.tail_bytes = tail.len();
     }
 
+    /// Takes in the bytes of up to [`LANES`] streams until one has none left, and leaves the others theirs.
+    pub fn update_together(streams: &mut [(Self, Bytes)]) {
+        assert!((1..=LANES).contains(&streams.len()));
+        let (count, mut blocks) = (streams.len(), usize::MAX);
+        for (md5, bytes) in &mut *streams {
+            let to_boundary = (BLOCK_SIZE - md5.tail_bytes) % BLOCK_SIZE;
+            md5.update(&bytes.split_to(to_boundary.min(bytes.len())));
+            blocks = blocks.min(bytes.len() / BLOCK_SIZE);
+        }
+        if count > 1 {
+            // Spare lanes repeat a stream.
+            let inputs: [_; LANES] = core::array::from_fn(|lane| &streams[lane % count]);
+            let words = lanes::compress(
+                inputs.map(|it| it.0.words),
+                inputs.map(|it| &it.1.as_chunks().0[..blocks]),
+            );
+            for ((md5, bytes), words) in streams.iter_mut().zip(words) {
+                (md5.words, md5.blocks) = (words, md5.blocks.wrapping_add(blocks as u64));
+                bytes.advance(blocks * BLOCK_SIZE);
+            }
+        }
+        for (md5, bytes) in streams.iter_mut().filter(|it| count == 1 || it.1.len() < BLOCK_SIZE) {
+            md5.update(&core::mem::take(bytes));
+        }
+    }
+
     fn compress(&mut self, blocks: &[[u8; BLOCK_SIZE]]) {
         for block in blocks {
             transform(&mut self.words, block);
@@ -108,17 +88,18 @@ impl Md5 {
         self.blocks = self.blocks.wrapping_add(blocks.len() as u64);
     }
 
-    /// Sections 3.1, 3.2 and 3.5.
-    fn finish(mut self) -> [u8; 16] {
+    /// The digest (sections 3.1, 3.2 and 3.5).
+    pub fn finish(mut self) -> [u8; 16] {
         let bits = self.blocks.wrapping_mul(8 * BLOCK_SIZE as u64) + 8 * self.tail_bytes as u64;
         self.update(&[0x80]);
         let zeros = (2 * BLOCK_SIZE - size_of::<u64>() - self.tail_bytes) % BLOCK_SIZE;
         self.update(&[0; BLOCK_SIZE][..zeros]);
         self.update(&bits.to_le_bytes());
-        std::array::from_fn(|at| self.words[at / 4].to_le_bytes()[at % 4])
+        core::array::from_fn(|at| self.words[at / 4].to_le_bytes()[at % 4])
     }
 
-    fn encode(&self) -> Bytes {
+    /// The state, from which another process can go on.
+    pub fn encode(&self) -> Bytes {
         let mut state = Vec::with_capacity(Self::ENCODED_BYTES);
         self.words.iter().for_each(|word| state.put_u32_le(*word));
         state.put_u64_le(self.blocks);
@@ -128,23 +109,17 @@ impl Md5 {
         state.into()
     }
 
-    fn decode(mut state: &[u8]) -> Option<Self> {
+    /// Nothing if the bytes are no state.
+    pub fn decode(mut state: &[u8]) -> Option<Self> {
         if state.len() != Self::ENCODED_BYTES {
             return None;
         }
-        let words = std::array::from_fn(|_| state.get_u32_le());
+        let words = core::array::from_fn(|_| state.get_u32_le());
         let (blocks, tail_bytes) = (state.get_u64_le(), state.get_u8());
         let (tail, zeros) = state.split_at_checked(tail_bytes.into())?;
         let mut md5 = Self { words, blocks, ..Self::new() };
         md5.update(tail);
         zeros.iter().all(|byte| *byte == 0).then_some(md5)
-    }
-}
-
-/// The error of a writer that is asked for the MD5 which it was told to skip.
-pub(crate) fn skipped() -> FilesError {
-    FilesError::Internal {
-        reason: "the MD5 of the file is needed, and was not computed".to_owned(),
     }
 }
 
@@ -167,6 +142,27 @@ mod tests {
                 let theirs = md5::Md5::new_with_prefix(&data[..end]);
                 assert_eq!(resumed.encode()[..], theirs.serialize()[..]);
                 assert_eq!(resumed.finish()[..], theirs.finalize()[..]);
+            }
+        }
+    }
+
+    #[test]
+    fn streams_in_step_have_the_states_that_they_would_have_alone() {
+        let data = Bytes::from_iter((0..1000_u32).map(|at| (at * at % 251) as u8));
+        for case in 0..2000 {
+            let stream = |lane: usize| {
+                let (mut md5, before) = (Md5::new(), case * (lane + 1) % 131);
+                md5.update(&data[..before]);
+                (md5, data.slice(before..before + case * (7 + lane) % 701))
+            };
+            let mut streams = Vec::from_iter((0..=case % LANES).map(stream));
+            Md5::update_together(&mut streams);
+            assert!(streams.iter().any(|(_, rest)| rest.is_empty()));
+            for (lane, (mut md5, rest)) in streams.into_iter().enumerate() {
+                let (mut alone, all) = stream(lane);
+                alone.update(&all);
+                md5.update(&rest);
+                assert_eq!(md5.encode(), alone.encode());
             }
         }
     }
