@@ -78,13 +78,14 @@ async fn a_flipped_bit_and_a_swapped_fragment_give_no_wrong_byte_and_are_rebuilt
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_goes_on_when_a_holder_dies_and_its_fragment_is_rebuilt() {
-    let (mut cluster, data) = (start(4, "2+1").await, content((21 << 20) + 5, 3));
+    let (mut cluster, data) = (start(4, "2+1").await, content((29 << 20) + 5, 3));
     let files = cluster.files(1);
     let mut writer = files.create(BUCKET, "x", Default::default()).await.unwrap();
-    writer.write(data.slice(..11 << 20)).await.unwrap();
+    // More stripes than may be under way, so that one is acknowledged and stays coded.
+    writer.write(data.slice(..19 << 20)).await.unwrap();
     let holder = (2..=4).find(|node| !stored(&cluster, &[*node]).is_empty()).unwrap();
     cluster.stop(holder).await;
-    writer.write(data.slice(11 << 20..)).await.unwrap();
+    writer.write(data.slice(19 << 20..)).await.unwrap();
     writer.finish(Default::default()).await.unwrap();
     assert!(get(&files, "x").await.unwrap() == data);
     eventually("all chunks are whole without it", || async {
