@@ -21,7 +21,6 @@ pub mod etag;
 pub mod host;
 #[cfg(feature = "node")]
 pub mod master;
-#[cfg(feature = "node")]
 pub mod md5;
 pub mod mount;
 #[cfg(feature = "node")]
