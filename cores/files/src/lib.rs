@@ -21,6 +21,8 @@ pub mod etag;
 pub mod host;
 #[cfg(feature = "node")]
 pub mod master;
+// `wide` does not compile for x86-64 without SSE2.
+#[cfg(not(target_os = "none"))]
 pub mod md5;
 pub mod mount;
 #[cfg(feature = "node")]
