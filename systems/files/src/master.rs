@@ -15,6 +15,7 @@ use onefold_transport::{
     Class, LeaderSearch, Method, Peers, RemoteCode, RemoteError, Router, methods,
 };
 use onefold_types::{ChunkId, NodeId, Timestamp};
+use tokio::sync::oneshot;
 
 use crate::api::{FilesError, FilesMetrics, NamespaceGroupInfo, Usage};
 use crate::chunk::Scrubber;
@@ -81,6 +82,32 @@ impl Leader {
             }
         }
         Err(FilesError::Unavailable { reason })
+    }
+
+    async fn allocate(&self, writer: NodeId, storage: Storage) -> Result<Grant, FilesError> {
+        let master = self.master.clone();
+        self.detached(async move { master.allocate(writer, storage).await }).await
+    }
+
+    async fn allocate_coded(
+        &self,
+        writer: NodeId,
+        storage: Storage,
+    ) -> Result<Option<Layout>, FilesError> {
+        let master = self.master.clone();
+        self.detached(async move { master.allocate_coded(writer, storage).await }).await
+    }
+
+    /// Lets an allocation end although its writer has gone: a record without its files would count as damage.
+    async fn detached<T: Send + 'static>(
+        &self,
+        allocation: impl Future<Output = Result<T, FilesError>> + Send + 'static,
+    ) -> Result<T, FilesError> {
+        let (sender, outcome) = oneshot::channel();
+        self.host.spawn(async move { drop(sender.send(allocation.await)) });
+        outcome
+            .await
+            .map_err(|_| FilesError::Unavailable { reason: "the node stops".to_owned() })?
     }
 
     pub(crate) fn usage(&self) -> BoxFuture<'_, Result<Usage, FilesError>> {
@@ -233,13 +260,13 @@ impl Leader {
             async move { leader_only(answer).map(|term| (term, Bytes::new())) }
         });
         self.route::<Allocate, _>(router, async |own, _, writer| {
-            own.master.allocate(writer, Storage::Copies).await
+            own.allocate(writer, Storage::Copies).await
         });
         self.route::<AllocateFor, _>(router, async |own, _, (writer, storage)| {
-            own.master.allocate(writer, storage).await
+            own.allocate(writer, storage).await
         });
         self.route::<AllocateCoded, _>(router, async |own, _, (writer, storage)| {
-            own.master.allocate_coded(writer, storage).await
+            own.allocate_coded(writer, storage).await
         });
         self.route::<DescribeStorage, _>(router, async |own, _, it| own.master.describe(it).await);
         self.route::<GetStock, _>(router, async |own, _, ()| own.master.stock().await);
@@ -273,10 +300,39 @@ pub(crate) struct ChunkAllocator {
 }
 
 impl ChunkAllocator {
+    /// Leaders change routinely, for balance and upgrades, and an upload over S3 cannot be resumed. A chunk that the
+    /// old leader has entered is sealed empty when its lease ends.
+    async fn across_leaders<T, F: Future<Output = Result<T, FilesError>>>(
+        &self,
+        allocate: impl Fn() -> F,
+    ) -> Result<T, FilesError> {
+        let mut leadership = self.host().0.commands.root().leadership();
+        for _ in 1..LEADERS_MAX {
+            let term = leadership.borrow().term;
+            let outcome = allocate().await;
+            if matches!(outcome, Ok(_) | Err(FilesError::NoSpace { .. })) {
+                return outcome;
+            }
+            let successor = leadership.wait_for(|it| it.term > term && it.leader.is_some());
+            if !matches!(tokio::time::timeout(SUCCESSION_WAIT, successor).await, Ok(Ok(_))) {
+                return outcome;
+            }
+        }
+        allocate().await
+    }
+
+    async fn allocate_coded_once(&self) -> Result<Option<Layout>, FilesError> {
+        let (leader, node) = (&self.leader, self.host().node());
+        match leader.master.term() {
+            Ok(_) => leader.allocate_coded(node, self.storage).await,
+            Err(_) => leader.call::<AllocateCoded>(&(node, self.storage)).await?,
+        }
+    }
+
     async fn allocate_once(&self) -> Result<Grant, FilesError> {
         let (leader, node) = (&self.leader, self.host().node());
         match (leader.master.term(), self.storage) {
-            (Ok(_), storage) => leader.master.allocate(node, storage).await,
+            (Ok(_), storage) => leader.allocate(node, storage).await,
             (Err(_), Storage::Copies) => leader.call::<Allocate>(&node).await?,
             (Err(_), storage) => leader.call::<AllocateFor>(&(node, storage)).await?,
         }
@@ -290,30 +346,12 @@ impl Allocator for ChunkAllocator {
         &self.leader.host
     }
 
-    /// Leaders change routinely, for balance and upgrades, and an upload over S3 cannot be resumed. A chunk that the
-    /// old leader has entered is sealed empty when its lease ends.
     async fn allocate(&self) -> Result<Grant, FilesError> {
-        let mut leadership = self.host().0.commands.root().leadership();
-        for _ in 1..LEADERS_MAX {
-            let term = leadership.borrow().term;
-            let outcome = self.allocate_once().await;
-            if matches!(outcome, Ok(_) | Err(FilesError::NoSpace { .. })) {
-                return outcome;
-            }
-            let successor = leadership.wait_for(|it| it.term > term && it.leader.is_some());
-            if !matches!(tokio::time::timeout(SUCCESSION_WAIT, successor).await, Ok(Ok(_))) {
-                return outcome;
-            }
-        }
-        self.allocate_once().await
+        self.across_leaders(|| self.allocate_once()).await
     }
 
     async fn allocate_coded(&self) -> Result<Option<Layout>, FilesError> {
-        let (leader, node) = (&self.leader, self.host().node());
-        match leader.master.term() {
-            Ok(_) => leader.master.allocate_coded(node, self.storage).await,
-            Err(_) => leader.call::<AllocateCoded>(&(node, self.storage)).await?,
-        }
+        self.across_leaders(|| self.allocate_coded_once()).await
     }
 
     async fn seal(&self, chunk: ChunkId) -> Result<(), FilesError> {

@@ -27,6 +27,7 @@ const SERVERS_WAIT: Duration = Duration::from_secs(3);
 
 /// How long a new leader waits for more chunkservers than it needs: those that live greet it at once.
 const GREETING_WAIT: Duration = Duration::from_millis(500);
+const GREETING_POLL: Duration = Duration::from_millis(50);
 
 /// The right to append to a new chunk through its primary.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +89,9 @@ impl<H: Host> Master<H> {
         storage: Storage,
     ) -> Result<Option<Layout>, FilesError> {
         for _ in 0..PLACEMENTS_MAX {
+            while self.awaits_greetings(self.term()?) {
+                self.host.sleep(GREETING_POLL).await;
+            }
             let term = self.term()?;
             let (nodes, now) = (self.nodes(term), self.now());
             let Some(code) = nodes.target((storage.into(), None), false) else { break };
@@ -121,6 +125,13 @@ impl<H: Host> Master<H> {
         // A new leader has yet to hear of the nodes' disks.
         self.host.sleep(SERVERS_WAIT.saturating_sub(led_for)).await;
         Ok(self.nodes(term).describe(storage))
+    }
+
+    /// Whether this node was just elected, and has not heard of all others.
+    fn awaits_greetings(&self, term: u64) -> bool {
+        let (nodes, since_ms) = (self.nodes(term), self.state(term).since_ms);
+        self.now() < since_ms + GREETING_WAIT.as_millis() as u64
+            && nodes.members.difference(&nodes.leaving).any(|it| !nodes.alive.contains(it))
     }
 
     /// Nodes for a new chunk. A new leader first has to hear of them.
@@ -160,7 +171,7 @@ impl<H: Host> Master<H> {
                     return Err(FilesError::NoSpace { reason });
                 }
             }
-            self.host.sleep(Duration::from_millis(50)).await;
+            self.host.sleep(GREETING_POLL).await;
         }
     }
 

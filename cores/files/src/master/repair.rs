@@ -13,7 +13,10 @@ use crate::api::FilesError;
 use crate::chunk::{At, ChunkError, DeleteRequest, ReplicaReport, ReportPage, Request};
 use crate::erasure::chunk_of;
 use crate::host::Host;
-use crate::namespace::{Command, Layout, Query};
+use crate::namespace::{ChunkState, Command, Layout, Query};
+
+/// A chunk gets its record before its files. For this long, this leader or the last one may still be creating them.
+const CREATION_MS: u64 = 2_000;
 
 /// Chunks of each kind that are looked at in one tick.
 pub(super) const PAGE: usize = 1000;
@@ -199,6 +202,11 @@ impl<H: Host> Master<H> {
         chunk: ChunkId,
     ) -> Result<bool, FilesError> {
         let Some(layout) = Query(view).layout(chunk_of(chunk))? else { return Ok(true) };
+        let (open_ms, _) = self.state(term).servers.open_and_idle_ms(layout.chunk, self.now());
+        let is_unused = layout.record.state == ChunkState::Open && layout.record.committed_end == 0;
+        if is_unused && open_ms < CREATION_MS {
+            return Ok(true);
+        }
         let Ok(answer) = self.host.ask(node, Request::Stat(chunk)).await else { return Ok(false) };
         let nothing = ReplicaReport {
             chunk,

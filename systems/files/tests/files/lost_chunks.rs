@@ -141,3 +141,24 @@ async fn an_unused_chunk_that_only_a_dead_node_may_have_does_not_stay_unavailabl
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn uploads_that_are_aborted_during_an_allocation_leave_no_damage() {
+    let (cluster, data) = (Cluster::start(3).await, content(2 << 20, 3));
+    let files = cluster.files(cluster.leader().await);
+    let mut first = files.create(BUCKET, "first", CreateOptions::default()).await.unwrap();
+    first.write(data.clone()).await.unwrap();
+    for round in 0..24 {
+        let files = cluster.files(1 + round % 3);
+        let mut writer = files.create(BUCKET, "aborted", CreateOptions::default()).await.unwrap();
+        let writing = writer.write(data.clone());
+        drop(tokio::time::timeout(Duration::from_millis(round / 3), writing).await);
+    }
+    eventually("all chunks have their files", || async {
+        let usage = files.usage().await.ok()?;
+        assert_eq!(usage.chunks_under_replicated, 0);
+        let has_all = |node| chunk_files(&cluster.folder(node)).len() as u64 == usage.chunks;
+        (1..=3).all(has_all).then_some(())
+    })
+    .await;
+}

@@ -378,12 +378,34 @@ async fn one_node_alone_works_and_refuses_another_clusters_folder() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_leader_during_an_allocation_fails_no_upload() {
-    let (cluster, data) = (&Cluster::start(3).await, &content(1 << 20, 1));
+    upload_while_leaders_change(&Cluster::start(3).await, &content(1 << 20, 1)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_of_leader_during_an_allocation_makes_no_upload_use_copies() {
+    // Copies are right when a node greets its new leader late, as it may on a busy machine.
+    eventually("a run in which only the files' last bytes are copied", || async {
+        let cluster = Cluster::start(3).await;
+        cluster.set_storage("2+1").await;
+        upload_while_leaders_change(&cluster, &content(4 << 20, 1)).await;
+        let mut replicas = chunk_files(&cluster.folder(1));
+        replicas.retain(|it| !it.file_name().unwrap().to_string_lossy().starts_with('8'));
+        replicas.iter().all(|it| it.metadata().unwrap().len() < 1 << 20).then_some(())
+    })
+    .await;
+}
+
+async fn upload_while_leaders_change(cluster: &Cluster, data: &bytes::Bytes) {
     let mut writers = Vec::new();
     for round in 0..12 {
         for node in 1..=3 {
             let (files, key) = (cluster.files(node), format!("{round}-{node}"));
-            writers.push(files.create(BUCKET, &key, CreateOptions::default()).await.unwrap());
+            writers.push(
+                files
+                    .create(BUCKET, &key, CreateOptions::default())
+                    .await
+                    .expect("no upload fails"),
+            );
         }
         // Earlier writers keep their chunks, so each of these needs a new one.
         let writes = writers.iter_mut().rev().take(3).map(|writer| async move {
@@ -394,10 +416,10 @@ async fn a_change_of_leader_during_an_allocation_fails_no_upload() {
             tokio::time::sleep(Duration::from_millis(round % 4)).await;
             cluster.hand_over().await;
         };
-        tokio::join!(futures::future::try_join_all(writes), hand_over).0.unwrap();
+        tokio::join!(futures::future::try_join_all(writes), hand_over).0.expect("no upload fails");
     }
     for writer in writers {
-        let info = writer.finish(FinishOptions::default()).await.unwrap();
+        let info = writer.finish(FinishOptions::default()).await.expect("no upload fails");
         assert_eq!(info.size, data.len() as u64 + 1);
     }
 }
