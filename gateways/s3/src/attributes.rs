@@ -7,7 +7,7 @@ use onefold_files::Attributes;
 use s3s::dto::StorageClass;
 use s3s::{S3Result, s3_error};
 
-use crate::checksums::{Algorithm, TYPE_HEADER};
+use crate::checksums::{Algorithm, FULL_OBJECT, TYPE_HEADER};
 use crate::parts;
 use crate::tags::{self, Tags};
 
@@ -107,6 +107,15 @@ pub(crate) fn checksum_headers(attributes: &Attributes) -> BTreeMap<String, Stri
     let is_checksum = |name: &str| name == TYPE_HEADER || Algorithm::of_header(name).is_some();
     let headers = attributes.headers.iter().filter(|(name, _)| is_checksum(name));
     headers.map(|(name, value)| (name.clone(), value.clone())).collect()
+}
+
+/// Gives an object a checksum of all its bytes, in place of its former one and those of its parts.
+pub(crate) fn replace_checksum(attributes: &mut Attributes, algorithm: Algorithm, value: String) {
+    let former = checksum_headers(attributes);
+    let headers = &mut attributes.headers;
+    headers.retain(|name, _| !former.contains_key(name) && name != parts::CHECKSUMS_HEADER);
+    headers.insert(algorithm.header().to_owned(), value);
+    headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
 }
 
 #[cfg(test)]

@@ -99,6 +99,13 @@ impl Algorithm {
         Self::ALL.into_iter().find(|algorithm| algorithm.name() == name)
     }
 
+    /// The one that a request asks for.
+    pub(crate) fn requested(name: &str) -> S3Result<Self> {
+        Self::from_name(name).ok_or_else(|| {
+            s3_error!(InvalidRequest, "the checksum algorithm {name} is not supported")
+        })
+    }
+
     /// The algorithm whose checksum the header carries.
     pub(crate) fn of_header(header: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|algorithm| algorithm.header() == header)

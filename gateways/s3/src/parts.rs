@@ -9,7 +9,7 @@ use onefold_files::{Attributes, FileInfo};
 use crate::checksums::{Algorithm, encode};
 
 const SIZES_HEADER: &str = "x-onefold-part-sizes";
-const CHECKSUMS_HEADER: &str = "x-onefold-part-checksums";
+pub(crate) const CHECKSUMS_HEADER: &str = "x-onefold-part-checksums";
 /// Both headers.
 pub(crate) const HEADERS: [&str; 2] = [SIZES_HEADER, CHECKSUMS_HEADER];
 

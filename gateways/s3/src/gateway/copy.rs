@@ -33,7 +33,7 @@ const OF_SOURCE: &str = "x-amz-copy-source-";
 /// How often a copy starts again because its source was replaced under it.
 const ATTEMPTS_MAX: usize = 4;
 
-/// Copies share their bytes, so the size does not matter, unless the kind of encryption changes.
+/// Copies share their bytes, so the size does not matter, unless the kind of encryption or checksum changes.
 pub(super) async fn copy_object(
     gateway: &Gateway,
     request: S3Request<CopyObjectInput>,
@@ -51,10 +51,15 @@ pub(super) async fn copy_object(
     let encryption_mode = gateway.encryption(&headers, &extensions).await?;
     let names_key = !matches!(encryption_mode, EncryptionMode::Plain)
         || headers.contains_key(encryption::OF_SOURCE[1]);
-    if from == to && version.is_none() && !(replaces || replaces_tags || names_class || names_key) {
+    let asked = input
+        .checksum_algorithm
+        .map(|it| Algorithm::requested(&it.as_str().to_ascii_uppercase()))
+        .transpose()?;
+    let changes = replaces || replaces_tags || names_class || names_key || asked.is_some();
+    if from == to && version.is_none() && !changes {
         return Err(s3_error!(
             InvalidRequest,
-            "an object can be copied to itself only with its metadata, tags, class or encryption given"
+            "an object can be copied to itself only with its metadata, tags, class, checksum or encryption given"
         ));
     }
     let replacement = if replaces {
@@ -85,8 +90,8 @@ pub(super) async fn copy_object(
             LOCK_HEADERS.contains(&name) || acl::HEADERS.contains(&name) || name == CLASS_HEADER
         };
         let has_own = source.attributes.headers.keys().any(|name| is_own(name));
-        let gets_own = !lock_headers.is_empty() || !ownership.is_empty() || names_class;
-        if replaces || replaces_tags || has_own || gets_own || names_key {
+        let gets_own = !lock_headers.is_empty() || !ownership.is_empty();
+        if changes || has_own || gets_own {
             let kept = source.attributes.headers.get(tags::HEADER);
             let tags = if replaces_tags { tags.as_ref() } else { kept };
             // The bytes stay, and so does what belongs to them.
@@ -99,12 +104,19 @@ pub(super) async fn copy_object(
             attributes.headers.extend(lock_headers.clone());
             attributes.headers.extend(ownership.clone());
             attributes.headers.extend(attributes::class_header(&headers));
+            let former = attributes::checksum(&source.attributes).map(|(algorithm, _)| algorithm);
+            // As with a put, an object under a customer's key keeps none.
+            let algorithm = asked.or(former).unwrap_or(Announced::DEFAULT.algorithm);
+            let algorithm = encryption_mode.customer().is_none().then_some(algorithm);
             if !encryption_mode.can_share(&source.attributes) {
                 let options = CreateOptions { attributes, condition: options.condition };
-                break (
-                    rewrite(gateway, &reader.with_key(key), &to, options, &encryption_mode).await?,
-                    source,
-                );
+                let reader = reader.with_key(key);
+                let copy = rewrite(gateway, &reader, &to, options, &encryption_mode, algorithm);
+                break (copy.await?, source);
+            }
+            if let Some(algorithm) = asked.and(algorithm).filter(|it| Some(*it) != former) {
+                let value = checksum_of(gateway, &reader, algorithm).await?;
+                attributes::replace_checksum(&mut attributes, algorithm, value);
             }
             // The namespace takes a key along by itself. A wrapped one fits only these bytes, as their ETag does.
             attributes.forget_encryption();
@@ -147,6 +159,20 @@ pub(super) async fn copy_object(
     Ok(with_encryption_headers(S3Response::new(output), &info.attributes, &headers))
 }
 
+async fn checksum_of(
+    gateway: &Gateway,
+    source: &FileReader,
+    algorithm: Algorithm,
+) -> S3Result<String> {
+    let size = source.info().size;
+    let _place = gateway.admission.transfer(size).await?;
+    let (mut pieces, mut hasher) = (source.read(0..size), Hasher::new(algorithm));
+    while let Some(piece) = pieces.next().await {
+        hasher = hasher.update_large(piece.map_err(|error| from_files(&error))?).await?;
+    }
+    Ok(encode(&hasher.finish()))
+}
+
 /// Makes a copy with bytes of its own.
 async fn rewrite(
     gateway: &Gateway,
@@ -154,6 +180,7 @@ async fn rewrite(
     to: &FilePath,
     mut options: CreateOptions,
     encryption_mode: &EncryptionMode,
+    algorithm: Option<Algorithm>,
 ) -> S3Result<FileInfo> {
     let bytes = part_range(None, source.info().size)
         .map_err(|_| too_large("copy with another encryption", PART_BYTES_MAX))?;
@@ -167,7 +194,6 @@ async fn rewrite(
         .create(to.bucket(), to.key(), options)
         .await
         .map_err(|error| from_files(&error))?;
-    let algorithm = encryption_mode.customer().is_none().then_some(Announced::DEFAULT.algorithm);
     let copied = copy_bytes(source, bytes, encrypting(key, writer, WHOLE, None), algorithm).await;
     copied.map(|(info, _)| info).map_err(|error| from_files(&error))
 }

@@ -96,9 +96,7 @@ impl UploadChecksum {
                 )),
             };
         };
-        let algorithm = Algorithm::from_name(name).ok_or_else(|| {
-            s3_error!(InvalidRequest, "the checksum algorithm {name} is not supported")
-        })?;
+        let algorithm = Algorithm::requested(name)?;
         let kind = kind.unwrap_or(algorithm.default_type());
         if !algorithm.allows_type(kind) {
             return Err(s3_error!(

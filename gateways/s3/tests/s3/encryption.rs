@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures::TryStreamExt;
 use onefold_files::{Content, FileInfo, FileSystem};
-use s3s::crypto::{Checksum as _, Md5};
+use s3s::crypto::{Checksum as _, Md5, Sha1, Sha256};
 
 use crate::client::{Request, hex};
 use crate::server::Server;
@@ -126,6 +126,34 @@ async fn parts_are_encrypted_and_copies_change_the_kind_or_the_key() {
                     == body[5000..]
             );
             assert_ne!(client.send(Customer(1).using("HEAD", "/bucket/b")).await.status, 200);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_copy_gets_the_checksum_that_it_asks_for_or_else_that_of_its_source() {
+    let (_server, client) = Server::start_with_bucket().await;
+    let body = text((1 << 20) + 5);
+    let sha1 = STANDARD.encode(Sha1::checksum(&body));
+    let sha256 = STANDARD.encode(Sha256::checksum(&body));
+    let checksums = async |path| {
+        let head = Request::new("HEAD", path).header("x-amz-checksum-mode", "ENABLED");
+        let head = client.send(head).await;
+        ["x-amz-checksum-sha1", "x-amz-checksum-sha256"]
+            .map(|it| head.header(it).map(str::to_owned))
+    };
+    for (from, to) in [(Plain, Plain), (Plain, Managed), (Managed, Managed), (Managed, Plain)] {
+        let put = from.creating("PUT", "/bucket/a").header("x-amz-checksum-sha1", &sha1);
+        client.send(put.body(&body)).await;
+        let copy = |path| to.creating("PUT", path).header("x-amz-copy-source", "/bucket/a");
+        client.send(copy("/bucket/b")).await;
+        assert_eq!(checksums("/bucket/b").await, [Some(sha1.clone()), None]);
+        for path in ["/bucket/b", "/bucket/a"] {
+            let asking = |name| client.send(copy(path).header("x-amz-checksum-algorithm", name));
+            assert_eq!(asking("ADLER32").await.error(), (400, "InvalidRequest"));
+            assert_eq!(asking("SHA256").await.one("ChecksumSHA256"), sha256);
+            assert_eq!(checksums(path).await, [None, Some(sha256.clone())]);
+            assert!(client.get(path).await.body == body);
         }
     }
 }
