@@ -101,6 +101,7 @@ interface Mount {
 interface Health {
   mounts: Mount[];
   redundancy: Redundancy | null;
+  namespace_tolerance: number | null;
   disks: ChunkDisk[] | null;
   failed_disks: Record<number, number>;
   findings: Finding[];

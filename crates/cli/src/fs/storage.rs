@@ -88,19 +88,17 @@ pub fn summary(redundancy: &Redundancy) -> Option<String> {
 
 /// Prints paths as they are found; as JSON, a string on each line.
 pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Result<()> {
-    // First, since it fails while a group has no majority, which the count of chunks does not show.
-    let buckets = client.files().list_buckets().await?;
+    let (mut buckets, mut is_complete) = searchable_buckets(client).await?;
     // The count spares a search. Only operators get it; any other failure shows again below.
     let chunks =
         client.redundancy().await.ok().and_then(Result::ok).map(|it| it.unavailable_chunks);
     if chunks == Some(0) {
-        return Ok(());
+        buckets.clear();
     }
     let search =
         |name: String| async move { (print_unavailable(client, &name, format).await, name) };
-    let mut searches =
-        stream::iter(buckets).map(|it| search(it.name)).buffer_unordered(SEARCHES_MAX);
-    let (mut files, mut is_complete) = (0, true);
+    let mut searches = stream::iter(buckets).map(search).buffer_unordered(SEARCHES_MAX);
+    let mut files = 0;
     while let Some((found, bucket)) = searches.next().await {
         match found {
             Ok(found) => files += found,
@@ -121,6 +119,29 @@ pub(super) async fn unavailable(client: &Client, format: Format) -> anyhow::Resu
     ensure!(files == 0, "unreadable files: {files}; an operator's `onefold doctor` says why");
     ensure!(is_complete, "the files of the buckets named above may be unreadable");
     Ok(())
+}
+
+/// The buckets whose groups answer, and whether those are all. The others get a warning.
+async fn searchable_buckets(client: &Client) -> anyhow::Result<(Vec<String>, bool)> {
+    let error = match client.files().list_buckets().await {
+        Ok(all) => return Ok((all.into_iter().map(|it| it.name).collect(), true)),
+        Err(error @ FilesError::Unavailable { .. }) => error,
+        Err(error) => return Err(error.into()),
+    };
+    // The listing needs every group. The root has the names too, but does not show them to every user.
+    let Ok(Ok(groups)) = client.namespace_groups().await else { return Err(error.into()) };
+    let (mut names, mut are_all) = (Vec::new(), true);
+    for group in groups {
+        let buckets = group.buckets.into_iter().map(|it| it.name);
+        match group.problem {
+            None => names.extend(buckets),
+            Some(problem) => {
+                buckets.for_each(|it| eprintln!("warning: /{it} was not searched: {problem}"));
+                are_all = false;
+            }
+        }
+    }
+    Ok((names, are_all))
 }
 
 /// Answers how many files of the bucket it has printed.

@@ -250,6 +250,7 @@ fn trouble_lines(
 /// What no node could report is `null`.
 fn add_details(value: &mut Value, status: &ClusterStatus, details: Option<&StatusDetails>) {
     value["redundancy"] = json!(details.and_then(|it| it.redundancy.as_ref()));
+    value["namespace_tolerance"] = json!(namespace_tolerance(status));
     for (place, report) in status.nodes.iter().enumerate() {
         value["nodes"][place]["disks"] = json!(details.and_then(|it| it.disks.get(&report.node)));
         value["nodes"][place]["workers"] =

@@ -24,6 +24,9 @@ fn files_beyond_their_code_are_named_and_come_back_with_their_fragments() {
     let status =
         |it: &LocalCluster| String::from_utf8_lossy(&it.run(&["status"]).stdout).into_owned();
     cluster.wait_for("the margin to show", |it| status(it).contains("loss of 1 disk or 1 node"));
+    let json = cluster.must(&["status", "--output", "json"]);
+    let json: serde_json::Value = serde_json::from_str(&json).expect("it is JSON");
+    assert_eq!(json["namespace_tolerance"], 1);
 
     cluster.act("kill", 2);
     cluster.wait_for("the margin to be gone", |it| status(it).contains("loss of no disk"));

@@ -115,6 +115,7 @@ async fn buckets_spread_as_the_cluster_grows_and_a_lost_group_is_restored() {
         let said = cluster.run(&["status", "--placement"]).stdout;
         String::from_utf8_lossy(&said).contains(&format!("{lost} has no leader; it is on nodes"))
     });
+    refuses(&cluster, here, "onefold fs unavailable", "/logs was not searched");
     cluster.wait_for("the group to be given up", |cluster| {
         let said = cluster.run(&["fs", "groups", "--give-up", &lost]).stdout;
         String::from_utf8_lossy(&said).contains("deleted /logs")

@@ -112,8 +112,11 @@ export function repairs(files, ...offered) {
   return card("Repair", content, offered);
 }
 
-/** @param {Redundancy} redundancy */
-function storage({ tolerance, classes }) {
+/**
+ * @param {Redundancy} redundancy
+ * @param {number | null} voters How many nodes every group of the namespace may still lose.
+ */
+function storage({ tolerance, classes }, voters) {
   const margin =
     tolerance &&
     facts([
@@ -121,6 +124,11 @@ function storage({ tolerance, classes }) {
       ["Or nodes", whole(tolerance.nodes)],
       tolerance.racks > 0 && ["Or racks", whole(tolerance.racks)],
       tolerance.zones > 0 && ["Or zones", whole(tolerance.zones)],
+      voters !== null &&
+        voters < tolerance.nodes && [
+          "Names need a quorum",
+          `the loss of ${count(voters + 1, "more node")} can make buckets unavailable`,
+        ],
     ]);
   const codes = table(
     [
@@ -272,7 +280,7 @@ export function showNodes({ root, signal, me }) {
         ),
       health.status.files &&
         repairs(health.status.files, operates(me) && button("Verify all replicas", verify, "small")),
-      health.redundancy && storage(health.redundancy),
+      health.redundancy && storage(health.redundancy, health.namespace_tolerance),
       placement && moves(placement),
       placement && busiestGroups(placement),
       buckets && busiestBuckets(buckets),
