@@ -109,13 +109,15 @@ pub(crate) fn checksum_headers(attributes: &Attributes) -> BTreeMap<String, Stri
     headers.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
-/// Gives an object a checksum of all its bytes, in place of its former one and those of its parts.
-pub(crate) fn replace_checksum(attributes: &mut Attributes, algorithm: Algorithm, value: String) {
+/// Gives an object a checksum of all its bytes, or none, in place of its former one and those of its parts.
+pub(crate) fn replace_checksum(attributes: &mut Attributes, new: Option<(Algorithm, String)>) {
     let former = checksum_headers(attributes);
     let headers = &mut attributes.headers;
     headers.retain(|name, _| !former.contains_key(name) && name != parts::CHECKSUMS_HEADER);
-    headers.insert(algorithm.header().to_owned(), value);
-    headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
+    if let Some((algorithm, value)) = new {
+        headers.insert(algorithm.header().to_owned(), value);
+        headers.insert(TYPE_HEADER.to_owned(), FULL_OBJECT.to_owned());
+    }
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use super::versions::{parse_version_id, version_id};
 use super::{Gateway, upload_id};
 use crate::access::Opened;
 use crate::attributes::{self, CLASS_HEADER, headers_of_bytes};
-use crate::checksums::{Algorithm, Announced, FULL_OBJECT, Hasher, TYPE_HEADER, encode};
+use crate::checksums::{Algorithm, Announced, COMPOSITE, FULL_OBJECT, Hasher, TYPE_HEADER, encode};
 use crate::conditions::{ReadConditions, write_condition};
 use crate::convert::{etag, part_number, set_checksum, timestamp};
 use crate::errors::{from_files, from_read, not_implemented, too_large};
@@ -114,9 +114,14 @@ pub(super) async fn copy_object(
                 let copy = rewrite(gateway, &reader, &to, options, &encryption_mode, algorithm);
                 break (copy.await?, source);
             }
-            if let Some(algorithm) = asked.and(algorithm).filter(|it| Some(*it) != former) {
-                let value = checksum_of(gateway, &reader, algorithm).await?;
-                attributes::replace_checksum(&mut attributes, algorithm, value);
+            let is_composite =
+                attributes.headers.get(TYPE_HEADER).is_some_and(|it| it == COMPOSITE);
+            if asked.is_some() && (algorithm != former || is_composite) {
+                let checksum = match algorithm {
+                    Some(it) => Some((it, checksum_of(gateway, &reader, it).await?)),
+                    None => None,
+                };
+                attributes::replace_checksum(&mut attributes, checksum);
             }
             // The namespace takes a key along by itself. A wrapped one fits only these bytes, as their ETag does.
             attributes.forget_encryption();

@@ -159,6 +159,32 @@ async fn a_copy_gets_the_checksum_that_it_asks_for_or_else_that_of_its_source() 
 }
 
 #[tokio::test]
+async fn a_copy_that_asks_for_a_checksum_keeps_no_composite_one() {
+    let (_server, client) = Server::start_with_bucket().await;
+    let sha256 = STANDARD.encode(Sha256::checksum(b"text"));
+    for kind in [Plain, Customer(1)] {
+        let asking =
+            |method, path| kind.creating(method, path).header("x-amz-checksum-algorithm", "SHA256");
+        let upload = client.send(asking("POST", "/bucket/a?uploads")).await.one("UploadId");
+        let path = format!("/bucket/a?uploadId={upload}");
+        let part =
+            client.send(kind.using("PUT", &format!("{path}&partNumber=1")).body("text")).await;
+        let parts = format!(
+            "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>{}</ETag></Part></CompleteMultipartUpload>",
+            part.header("etag").unwrap()
+        );
+        assert!(client.post(&path, &parts).await.one("ChecksumSHA256").ends_with("-1"));
+        let copy = asking("PUT", "/bucket/b").header("x-amz-copy-source", "/bucket/a");
+        client.send(kind.with_key(copy, OF_SOURCE)).await;
+        let got = client
+            .send(kind.using("GET", "/bucket/b").header("x-amz-checksum-mode", "ENABLED"))
+            .await;
+        assert_eq!(got.text(), "text");
+        assert_eq!(got.header("x-amz-checksum-sha256"), (kind == Plain).then_some(&*sha256));
+    }
+}
+
+#[tokio::test]
 async fn a_bucket_encrypts_by_default_until_that_is_removed() {
     let (server, client) = Server::start_with_bucket().await;
     let rule = b"<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
