@@ -129,7 +129,11 @@ async fn searchable_buckets(client: &Client) -> anyhow::Result<(Vec<String>, boo
         Err(error) => return Err(error.into()),
     };
     // The listing needs every group. The root has the names too, but does not show them to every user.
-    let Ok(Ok(groups)) = client.namespace_groups().await else { return Err(error.into()) };
+    let Ok(Ok(groups)) = client.namespace_groups().await else {
+        let hint =
+            "no bucket was searched (an administrator can skip a failed group other than `files`)";
+        return Err(anyhow::Error::new(error).context(hint));
+    };
     let (mut names, mut are_all) = (Vec::new(), true);
     for group in groups {
         let buckets = group.buckets.into_iter().map(|it| it.name);
