@@ -127,10 +127,14 @@ impl<H: Host> Master<H> {
         Ok(self.nodes(term).describe(storage))
     }
 
+    fn is_just_elected(&self, since_ms: u64) -> bool {
+        self.now() < since_ms + GREETING_WAIT.as_millis() as u64
+    }
+
     /// Whether this node was just elected, and has not heard of all others.
     fn awaits_greetings(&self, term: u64) -> bool {
         let (nodes, since_ms) = (self.nodes(term), self.state(term).since_ms);
-        self.now() < since_ms + GREETING_WAIT.as_millis() as u64
+        self.is_just_elected(since_ms)
             && nodes.members.difference(&nodes.leaving).any(|it| !nodes.alive.contains(it))
     }
 
@@ -148,7 +152,7 @@ impl<H: Host> Master<H> {
                 let now = self.now();
                 let placed = state.servers.place(now, writer, needed, &leaving, &locations);
                 // Just elected: whoever was not heard yet may be alive all the same.
-                let is_new = self.now() - state.since_ms < GREETING_WAIT.as_millis() as u64;
+                let is_new = self.is_just_elected(state.since_ms);
                 placed.map(|nodes| {
                     (nodes.len() >= full || !is_new).then(|| {
                         state.servers.reserve(&nodes);

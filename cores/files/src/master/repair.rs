@@ -203,8 +203,10 @@ impl<H: Host> Master<H> {
     ) -> Result<bool, FilesError> {
         let Some(layout) = Query(view).layout(chunk_of(chunk))? else { return Ok(true) };
         let (open_ms, _) = self.state(term).servers.open_and_idle_ms(layout.chunk, self.now());
-        let is_unused = layout.record.state == ChunkState::Open && layout.record.committed_end == 0;
-        if is_unused && open_ms < CREATION_MS {
+        // The root does not see other groups' commits, so after an election their open chunks wait too.
+        let may_be_new =
+            layout.record.state == ChunkState::Open && layout.record.committed_end == 0;
+        if may_be_new && open_ms < CREATION_MS {
             return Ok(true);
         }
         let Ok(answer) = self.host.ask(node, Request::Stat(chunk)).await else { return Ok(false) };

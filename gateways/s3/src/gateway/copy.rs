@@ -200,7 +200,7 @@ async fn rewrite(
         .await
         .map_err(|error| from_files(&error))?;
     let copied = copy_bytes(source, bytes, encrypting(key, writer, WHOLE, None), algorithm).await;
-    copied.map(|(info, _)| info).map_err(|error| from_files(&error))
+    copied.map(|(info, _)| info)
 }
 
 /// Whether metadata or tags come with the request, and not from the source.
@@ -244,9 +244,7 @@ pub(super) async fn upload_part_copy(
         .await
         .map_err(|error| from_files(&error))?;
     let (info, checksum) =
-        copy_bytes(&reader, bytes, encrypting(key, writer, number, None), Some(algorithm))
-            .await
-            .map_err(|error| from_files(&error))?;
+        copy_bytes(&reader, bytes, encrypting(key, writer, number, None), Some(algorithm)).await?;
     let mut result = CopyPartResult {
         e_tag: Some(etag(&info.etag)),
         last_modified: Some(timestamp(info.modified)),
@@ -266,18 +264,22 @@ async fn copy_bytes(
     bytes: Bytes<u64>,
     mut writer: Box<dyn FileWriter>,
     algorithm: Option<Algorithm>,
-) -> Result<(FileInfo, Option<(Algorithm, String)>), FilesError> {
+) -> S3Result<(FileInfo, Option<(Algorithm, String)>)> {
+    let failed = |error| from_files(&error);
     let (mut pieces, mut hasher) = (reader.read(bytes), algorithm.map(Hasher::new));
-    while let Some(piece) = pieces.next().await.transpose()? {
-        hasher.iter_mut().for_each(|it| it.update(&piece));
-        writer.write(piece).await?;
+    while let Some(piece) = pieces.next().await.transpose().map_err(failed)? {
+        if let Some(running) = hasher {
+            hasher = Some(running.update_large(piece.clone()).await?);
+        }
+        writer.write(piece).await.map_err(failed)?;
     }
     let checksum = algorithm.zip(hasher.map(|it| encode(&it.finish())));
     let headers = checksum
         .iter()
         .map(|(algorithm, value)| (algorithm.header().to_owned(), value.clone()))
         .collect();
-    Ok((writer.finish(FinishOptions { headers, ..FinishOptions::default() }).await?, checksum))
+    let options = FinishOptions { headers, ..FinishOptions::default() };
+    Ok((writer.finish(options).await.map_err(failed)?, checksum))
 }
 
 /// The range of a part's source: `bytes=FIRST-LAST`, which must lie within the object.
