@@ -6,8 +6,8 @@ use onefold_transport::methods;
 use onefold_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// The level of this build, at which replicas move between nodes. Release 0.1.0 has level 1.
-pub const LEVEL: u32 = 3;
+/// The level of this build. Release 0.1.0 has level 1.
+pub const LEVEL: u32 = onefold_types::LEVEL;
 
 /// The level of release 0.2.0, which services, backups and users need.
 pub const LEVEL_2: u32 = 2;

@@ -42,8 +42,10 @@ pub use self::shared::{SharedDataDir, blocking};
 pub use self::storage::decrypted;
 
 /// The newest layout of data directories that this program reads. A directory has it once its cluster has reached
-/// level 3.
-pub const DATA_DIR_FORMAT: u32 = 6;
+/// level 4.
+pub const DATA_DIR_FORMAT: u32 = 7;
+/// The layout of a directory whose cluster has reached level 3, or whose node has further disks.
+const LEVEL_3_FORMAT: u32 = 6;
 /// The layout of a directory whose node was made a new cluster by force.
 const FORCED_FORMAT: u32 = 5;
 /// The layout of a directory that is encrypted, or whose cluster has reached level 2.
@@ -222,7 +224,8 @@ impl DataDir {
         let format = match level {
             ..2 => FORMER_FORMAT,
             2 => LEVEL_2_FORMAT,
-            3.. => DATA_DIR_FORMAT,
+            3 => LEVEL_3_FORMAT,
+            4.. => DATA_DIR_FORMAT,
         };
         if self.identity.format >= format {
             return Ok(());

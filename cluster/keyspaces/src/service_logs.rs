@@ -12,7 +12,7 @@ use onefold_node_core::catalog::{change, service_log_shards};
 use onefold_node_core::grants::service_log_name;
 use onefold_services::Journals;
 use onefold_transport::{CallError, RemoteCode};
-use onefold_types::GroupId;
+use onefold_types::{Feature, GroupId};
 
 /// How long finding or creating a keyspace may take.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
@@ -29,7 +29,7 @@ pub struct ServiceLogs(pub Arc<Membership>);
 impl Journals for ServiceLogs {
     fn shards(&self) -> u16 {
         // An earlier release would look for every log in the first shard.
-        if !self.0.level.is_latest() {
+        if !self.0.level.has(Feature::ServiceLogShards) {
             return 1;
         }
         service_log_shards(self.0.registry.get().having(|it| it == NodeState::Active).count())

@@ -12,7 +12,7 @@ use onefold_data_dir::SharedDataDir;
 use onefold_kv::{Kv, KvError, PutRequest, RangeRequest, RoutedKv};
 use onefold_node_core::registry::NodeRecord;
 use onefold_transport::{CallError, Peers, RemoteCode, RemoteError, Router};
-use onefold_types::NodeId;
+use onefold_types::{Feature, NodeId};
 use onefold_worker::Worker;
 use tokio::sync::watch;
 
@@ -62,14 +62,15 @@ impl Level {
         });
     }
 
-    /// Whether the cluster uses the level of this build, as far as this node has heard.
-    pub fn is_latest(&self) -> bool {
-        self.seen.load(Ordering::Relaxed) >= LEVEL
+    /// Whether the cluster's level has a feature, as far as this node has heard.
+    pub fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.seen.load(Ordering::Relaxed))
     }
 
     /// The same after asking the leader, if this node has not heard so yet.
-    pub async fn confirm_latest(&self) -> bool {
-        self.is_latest() || Box::pin(self.refresh(false)).await.is_ok_and(|level| level >= LEVEL)
+    pub async fn confirm(&self, feature: Feature) -> bool {
+        self.has(feature)
+            || Box::pin(self.refresh(false)).await.is_ok_and(|level| feature.is_in(level))
     }
 
     /// The level as far as this node has heard; none until the leader has answered once.
@@ -92,14 +93,12 @@ impl Level {
         Ok(self.seen.load(Ordering::Relaxed))
     }
 
-    /// Checks that the cluster uses level 2 or a later one, which the feature `what` needs.
+    /// Checks that the cluster's level has a feature. `what` names it in the refusal.
     ///
     /// # Errors
     /// When it does not, or the system keyspace does not answer.
-    pub async fn require(&self, what: &str) -> Result<(), RemoteError> {
-        if self.seen.load(Ordering::Relaxed) >= LEVEL_2
-            || Box::pin(self.refresh(false)).await? >= LEVEL_2
-        {
+    pub async fn require(&self, feature: Feature, what: &str) -> Result<(), RemoteError> {
+        if self.has(feature) || feature.is_in(Box::pin(self.refresh(false)).await?) {
             return Ok(());
         }
         let reason = format!(

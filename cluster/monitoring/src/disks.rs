@@ -9,7 +9,7 @@ use onefold_files::{DiskInfo, StoreError};
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
 use onefold_transport::{CallError, Method, RemoteCode, RemoteError, Router};
-use onefold_types::NodeId;
+use onefold_types::{Feature, NodeId};
 
 use crate::status::LocalStatus;
 
@@ -23,7 +23,7 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
         if disk.node != local.member.id {
             return pass_on::<AddDisk>(&local, disk.node, &disk, CHANGE_TIMEOUT).await;
         }
-        if !local.member.level.confirm_latest().await {
+        if !local.member.level.confirm(Feature::Disks).await {
             let reason = "the release before would not see a further disk; when all nodes are upgraded, \
                           run `onefold upgrade finish`";
             return Err(RemoteError::new(RemoteCode::Conflict, reason));

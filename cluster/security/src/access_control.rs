@@ -13,7 +13,7 @@ use onefold_mapreduce::{JobId, MapReduceError};
 use onefold_node_core::catalog::DEFAULT_NAME;
 use onefold_services::ServicesNode;
 use onefold_transport::{Peers, RemoteCode, RemoteError};
-use onefold_types::{GroupId, NodeId};
+use onefold_types::{Feature, GroupId, NodeId};
 
 use crate::{S3Keys, Security};
 
@@ -28,11 +28,15 @@ pub trait Cluster: Send + Sync {
     /// The group that holds a keyspace.
     fn keyspace_group(&self, name: &str) -> Option<GroupId>;
 
-    /// Refuses `what` until `onefold upgrade finish` has been run.
-    fn require_upgrade<'a>(&'a self, what: &'a str) -> BoxFuture<'a, Result<(), RemoteError>>;
+    /// Refuses `what` until the cluster's level has its feature.
+    fn require_feature<'a>(
+        &'a self,
+        feature: Feature,
+        what: &'a str,
+    ) -> BoxFuture<'a, Result<(), RemoteError>>;
 
-    /// Whether it is known that no node of 0.2.0 serves any more.
-    fn is_at_level_3(&self) -> BoxFuture<'_, bool>;
+    /// Whether the cluster's level is known to have a feature.
+    fn has_feature(&self, feature: Feature) -> BoxFuture<'_, bool>;
 
     /// Whether this user submitted a job.
     fn is_job_owner<'a>(
@@ -122,7 +126,7 @@ impl AccessControl {
     pub(crate) async fn check_level_for(&self, policy: Option<&str>) -> Result<(), RemoteError> {
         let is_new =
             policy.is_some_and(|text| Policy::of_key(text).is_ok_and(|it| it.needs_level_3()));
-        if is_new && !self.cluster.is_at_level_3().await {
+        if is_new && !self.cluster.has_feature(Feature::PolicyConditions).await {
             return Err(RemoteError::new(RemoteCode::Conflict, Policy::NEEDS_LEVEL_3));
         }
         Ok(())

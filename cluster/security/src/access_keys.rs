@@ -12,6 +12,7 @@ use onefold_kv::{
 };
 use onefold_s3::{Account, ObjectOwnership, Secret, check_key_policy};
 use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_types::Feature;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
@@ -64,7 +65,7 @@ pub(crate) fn register(control: &Arc<AccessControl>, router: &mut Router) {
     });
     router.answer(CreateAccountKey, control, async |control, new| {
         // A node that knows no accounts would take the key for one of the first.
-        control.cluster.require_upgrade("a second account").await?;
+        control.cluster.require_feature(Feature::Users, "a second account").await?;
         control.check_level_for(new.key.policy.as_deref()).await?;
         propagated(&control, control.keys.create_for(&new.account, new.key)).await
     });

@@ -8,6 +8,7 @@ use onefold_authz::{AuditEvent, AuditLog, Origin, Outcome, RequestContext, Subje
 use onefold_s3::{AccessKeys, Account, KeysUnavailable, ObjectOwnership, Secret};
 use onefold_tls::{Authenticator, Revocation};
 use onefold_transport::RemoteCode;
+use onefold_types::Feature;
 use serde_json::Value;
 
 use crate::AccessControl;
@@ -117,7 +118,12 @@ impl AccessKeys for S3Authenticator {
             if is_managed && !self.0.is_encrypted_at_rest {
                 WARNED.call_once(|| tracing::warn!("a client asks for SSE-S3, and without --encryption-key-file this node keeps the objects' keys in the clear"));
             }
-            match self.0.cluster.require_upgrade("server-side encryption").await {
+            match self
+                .0
+                .cluster
+                .require_feature(Feature::ObjectEncryption, "server-side encryption")
+                .await
+            {
                 Err(error) if error.code == RemoteCode::Unavailable => {
                     Err(unavailable(error.message))
                 }
@@ -126,8 +132,8 @@ impl AccessKeys for S3Authenticator {
         })
     }
 
-    fn is_at_level_3(&self) -> BoxFuture<'_, bool> {
-        Box::pin(async move { self.0.cluster.is_at_level_3().await })
+    fn has_feature(&self, feature: Feature) -> BoxFuture<'_, bool> {
+        Box::pin(async move { self.0.cluster.has_feature(feature).await })
     }
 
     fn audit_log(&self) -> Option<&dyn AuditLog> {

@@ -14,6 +14,7 @@ use onefold_kv::{
 };
 use onefold_tls::Role;
 use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_types::Feature;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -189,7 +190,7 @@ pub(crate) fn check_role(user: &User) -> Result<(), RemoteError> {
 async fn add(control: &AccessControl, user: User) -> Result<UserRecord, RemoteError> {
     let (name, count) = (&user.name, control.security.directory.with(|it| it.users.len()));
     check_role(&user)?;
-    control.cluster.require_upgrade("adding users").await?;
+    control.cluster.require_feature(Feature::Users, "adding users").await?;
     update(control, format!("{USERS}{name}"), |known: Option<UserRecord>| match known {
         Some(known) if known.user == user => Ok(known),
         Some(known) => invalid(format!(
@@ -211,7 +212,7 @@ async fn change(
     holder: &Holder,
     wanted: &RightsChange,
 ) -> Result<(), RemoteError> {
-    control.cluster.require_upgrade("changing rights").await?;
+    control.cluster.require_feature(Feature::Users, "changing rights").await?;
     if let RightsChange::Policy(policy) = wanted {
         control.check_level_for(policy.as_deref()).await?;
     }
@@ -296,7 +297,7 @@ pub(crate) async fn create_key(
     new: NewS3Key,
 ) -> Result<S3Key, RemoteError> {
     // A node that knows no users' keys would let this one do everything.
-    control.cluster.require_upgrade("an access key of a user").await?;
+    control.cluster.require_feature(Feature::Users, "an access key of a user").await?;
     control.check_level_for(new.policy.as_deref()).await?;
     let user = (name.to_owned(), number_of(&*current(control).await?, name)?);
     if control.keys.of_users().await?.values().filter(|it| **it == user).count() >= KEYS_MAX {

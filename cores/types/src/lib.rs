@@ -15,6 +15,7 @@ extern crate std;
 mod adaptive_timeout;
 pub mod address;
 mod durations;
+mod feature;
 mod identifiers;
 mod leadership;
 pub mod limits;
@@ -28,6 +29,7 @@ pub mod share;
 
 pub use adaptive_timeout::AdaptiveTimeout;
 pub use durations::{BUCKET_BOUNDS_SECONDS, DurationCounts, DurationHistogram};
+pub use feature::{Feature, LEVEL};
 pub use identifiers::{
     ChunkId, ChunkVersion, ClusterId, GroupId, LogIndex, NodeId, Revision, SessionId, Term,
     Timestamp,

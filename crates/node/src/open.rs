@@ -25,7 +25,7 @@ use onefold_security::Security;
 use onefold_services::{ServicesNode, SystemLeader};
 use onefold_table::Table;
 use onefold_transport::Peers;
-use onefold_types::{GroupId, LogIndex};
+use onefold_types::{Feature, GroupId, LogIndex};
 
 use crate::config::{NodeConfig, NodeError};
 use crate::open_files::OpenFiles;
@@ -102,7 +102,7 @@ pub(crate) async fn open(
     let files = start_files(config, &data_dir, &member).await?;
     if !config.chunk_dirs.is_empty() {
         // An earlier release would not see these disks, and take their chunks for lost.
-        data_dir.raise_format(onefold_admin::LEVEL)?;
+        data_dir.raise_format(Feature::Disks.level())?;
     }
     let mapreduce = start_mapreduce(config, &data_dir, &member, security, &kv, &files).await?;
     let services = start_services(config, &data_dir, &member, security, &stores, &kv, &files);

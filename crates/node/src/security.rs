@@ -13,7 +13,7 @@ use onefold_membership::Membership;
 use onefold_membership::addresses::client_address;
 use onefold_security::{AccessControl, Cluster, Parts, S3Keys, Security, SecurityError, Startup};
 use onefold_transport::RemoteError;
-use onefold_types::{GroupId, NodeId};
+use onefold_types::{Feature, GroupId, NodeId};
 
 use crate::config::NodeConfig;
 use crate::open::Systems;
@@ -79,12 +79,16 @@ impl Cluster for MemberCluster {
         self.member.catalog.get().all.values().find(|it| it.name == name).map(|record| record.group)
     }
 
-    fn require_upgrade<'a>(&'a self, what: &'a str) -> BoxFuture<'a, Result<(), RemoteError>> {
-        Box::pin(async move { self.member.level.require(what).await })
+    fn require_feature<'a>(
+        &'a self,
+        feature: Feature,
+        what: &'a str,
+    ) -> BoxFuture<'a, Result<(), RemoteError>> {
+        Box::pin(async move { self.member.level.require(feature, what).await })
     }
 
-    fn is_at_level_3(&self) -> BoxFuture<'_, bool> {
-        Box::pin(async move { self.member.level.confirm_latest().await })
+    fn has_feature(&self, feature: Feature) -> BoxFuture<'_, bool> {
+        Box::pin(async move { self.member.level.confirm(feature).await })
     }
 
     fn is_job_owner<'a>(

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use onefold_authz::s3::{Account, Requester};
 use onefold_authz::{AuditEvent, AuditLog, Origin, Outcome, Permissions, RequestContext};
+use onefold_types::Feature;
 use parking_lot::Mutex;
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
@@ -113,8 +114,8 @@ pub trait AccessKeys: Send + Sync {
         Box::pin(async move { Ok(None) })
     }
 
-    /// Whether it is known that no node of 0.2.0 serves any more.
-    fn is_at_level_3(&self) -> BoxFuture<'_, bool> {
+    /// Whether the cluster's level is known to have a feature.
+    fn has_feature(&self, _feature: Feature) -> BoxFuture<'_, bool> {
         Box::pin(async move { true })
     }
 

@@ -10,6 +10,7 @@ use onefold_image::server::from_files;
 use onefold_s3::AccessKeys;
 use onefold_s3::import::{bucket_setting, is_same_setting};
 use onefold_transport::{RemoteCode, RemoteError, Router};
+use onefold_types::Feature;
 
 use crate::methods::*;
 
@@ -61,7 +62,7 @@ impl Server {
     async fn check(&self, bucket: &str) -> Result<(), RemoteError> {
         let reason = if bucket == SERVICES_BUCKET {
             "that bucket has the state of services; import into another"
-        } else if !self.keys.is_at_level_3().await {
+        } else if !self.keys.has_feature(Feature::Imports).await {
             "importing is off, so that nodes can go back to the release before; when all are upgraded, run `onefold upgrade finish`"
         } else {
             return Ok(());

@@ -9,7 +9,7 @@ use onefold_files_core::router::{Groups, Name, Router};
 use onefold_replica::{Consistency, RoutedGroup};
 use onefold_table::SpaceView;
 use onefold_transport::Sessions;
-use onefold_types::{ChunkId, SessionTag};
+use onefold_types::{ChunkId, Feature, SessionTag};
 use onefold_worker::spawn;
 use quick_cache::sync::Cache;
 use tokio::sync::watch;
@@ -31,9 +31,6 @@ const CHUNK_CACHE_TIME: Duration = Duration::from_secs(60);
 
 /// The format level that the cluster uses; nothing while the node does not know yet.
 pub type FormatLevel = watch::Receiver<Option<u32>>;
-
-/// The level of this release.
-pub(crate) const LEVEL_3: u32 = 3;
 
 /// The namespace as a node reaches it. Cheap to clone.
 #[derive(Clone)]
@@ -122,7 +119,8 @@ impl Commands {
 
     /// Has new buckets get `auto`, once all nodes know what that is.
     async fn enable_storage(&self) -> Result<(), FilesError> {
-        if self.groups().level().await? < LEVEL_3 || self.inner.has_storage.load(Ordering::Relaxed)
+        if !Feature::ErasureCoding.is_in(self.groups().level().await?)
+            || self.inner.has_storage.load(Ordering::Relaxed)
         {
             return Ok(());
         }

@@ -14,7 +14,7 @@ use onefold_files_core::write::Allocator;
 use onefold_transport::{
     Class, LeaderSearch, Method, Peers, RemoteCode, RemoteError, Router, methods,
 };
-use onefold_types::{ChunkId, NodeId, Timestamp};
+use onefold_types::{ChunkId, Feature, NodeId, Timestamp};
 use tokio::sync::oneshot;
 
 use crate::api::{FilesError, FilesMetrics, NamespaceGroupInfo, Usage};
@@ -130,7 +130,12 @@ impl Leader {
         if self.master.term().is_ok() {
             return self.master.stock().await;
         }
-        self.host.0.commands.groups().require_latest("the report on redundancy").await?;
+        self.host
+            .0
+            .commands
+            .groups()
+            .require(Feature::ErasureCoding, "the report on redundancy")
+            .await?;
         self.call::<GetStock>(&()).await?
     }
 

@@ -25,7 +25,7 @@ use onefold_admin::{
 use onefold_node_core::placement::{Contents, World};
 use onefold_node_core::registry::Registry;
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router};
-use onefold_types::{GroupId, NodeId, Timestamp};
+use onefold_types::{Feature, GroupId, NodeId, Timestamp};
 use parking_lot::Mutex;
 
 use self::pinned::PinnedLeaders;
@@ -138,7 +138,8 @@ impl Placement {
         let chunks_left = self.local.chunks_left(&registry).await;
         let (catalog, assignments) = (self.member.catalog.get(), self.member.assignments.get());
         let mut world = World::new(registry, &catalog, &assignments, &statuses, chunks_left);
-        world.may_move = self.member.level.is_latest() && self.member.assignments.is_read();
+        world.may_move =
+            self.member.level.has(Feature::ReplicaMoves) && self.member.assignments.is_read();
         (world, statuses)
     }
 

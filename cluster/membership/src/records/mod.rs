@@ -20,7 +20,7 @@ use onefold_kv::{
 };
 use onefold_node_core::records::{Change, Record, Records};
 use onefold_transport::{RemoteCode, RemoteError};
-use onefold_types::Revision;
+use onefold_types::{Feature, Revision};
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -29,9 +29,6 @@ use self::copy::{Journal, apply_events, apply_put};
 
 /// Where the system keyspace has the cluster's level.
 pub(crate) const LEVEL_KEY: &str = "cluster/level";
-
-/// The level from which every node writes the key of the next number with each change.
-const LEVEL_ONE_KEY_COMPARED: u32 = 3;
 
 /// How long a read waits for the watch to bring the latest change, before it fetches the whole set.
 const WATCH_LAG_MAX: Duration = Duration::from_millis(250);
@@ -187,7 +184,7 @@ impl<R: Record> WatchedRecords<R> {
         let found = self.kv.range(RangeRequest::key(LEVEL_KEY)).await.map_err(kv_error::<R>)?;
         let level = found.kvs.first().and_then(|it| str::from_utf8(&it.value).ok()?.parse().ok());
         let (records, _) = self.fetch().await?;
-        if level < Some(LEVEL_ONE_KEY_COMPARED) {
+        if level < Some(Feature::GuardedRecords.level()) {
             return Ok((records, Compared::AllKeys));
         }
         self.is_tracked.store(true, Ordering::Release);

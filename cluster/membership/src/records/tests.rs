@@ -67,7 +67,7 @@ async fn add(pets: &WatchedRecords<Pet>, name: &str) {
 }
 
 async fn raise_level(kv: &dyn Kv) {
-    kv.put(PutRequest::new(LEVEL_KEY, LEVEL_ONE_KEY_COMPARED.to_string())).await.unwrap();
+    kv.put(PutRequest::new(LEVEL_KEY, Feature::GuardedRecords.level().to_string())).await.unwrap();
 }
 
 #[test]

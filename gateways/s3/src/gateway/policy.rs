@@ -2,6 +2,7 @@
 
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use onefold_files::{Setting, VersionedFiles};
+use onefold_types::Feature;
 use s3s::dto::*;
 use s3s::{S3Error, S3ErrorCode, S3Request, S3Response, S3Result, s3_error};
 
@@ -68,7 +69,7 @@ pub(crate) async fn check_policy(
 ) -> S3Result<()> {
     let policy = policy::Policy::of_bucket(text, bucket)
         .map_err(|error| S3Error::with_message(S3ErrorCode::MalformedPolicy, error.to_string()))?;
-    if policy.needs_level_3() && !credentials.is_at_level_3().await {
+    if policy.needs_level_3() && !credentials.has_feature(Feature::PolicyConditions).await {
         return Err(s3_error!(MalformedPolicy, "{}", policy::Policy::NEEDS_LEVEL_3));
     }
     let accounts = credentials.accounts().await;

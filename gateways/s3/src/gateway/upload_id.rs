@@ -4,6 +4,7 @@
 //! get a prefix, once no node is left that would refuse it.
 
 use super::Gateway;
+use onefold_types::Feature;
 
 const PREFIX: &str = "u";
 
@@ -14,5 +15,5 @@ pub(super) fn stored(id: &str) -> &str {
 
 /// What answers put before the namespace's ids.
 pub(super) async fn prefix(gateway: &Gateway) -> &'static str {
-    if gateway.credentials.is_at_level_3().await { PREFIX } else { "" }
+    if gateway.credentials.has_feature(Feature::UploadIdPrefix).await { PREFIX } else { "" }
 }

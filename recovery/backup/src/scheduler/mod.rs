@@ -20,7 +20,7 @@ use onefold_kv::{
 };
 use onefold_membership::Membership;
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router, methods};
-use onefold_types::{NodeId, Revision, Timestamp};
+use onefold_types::{Feature, NodeId, Revision, Timestamp};
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -218,10 +218,10 @@ pub async fn set(
     plan: BackupPlan,
     owner: Option<Principal>,
 ) -> Result<(), RemoteError> {
-    member.level.require("a schedule of backups").await?;
+    member.level.require(Feature::BackupSchedule, "a schedule of backups").await?;
     if let onefold_admin::BackupTarget::S3(s3) = &plan.target
         && (s3.access_key.is_empty() || s3.endpoint.as_ref().is_some_and(|it| it.contains('{')))
-        && !member.level.confirm_latest().await
+        && !member.level.confirm(Feature::BackupRoles).await
     {
         let reason = "older nodes know neither roles nor virtual hosts; when all are upgraded, run `onefold upgrade finish`";
         return Err(RemoteError::new(RemoteCode::Conflict, reason));

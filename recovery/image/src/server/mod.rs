@@ -21,6 +21,7 @@ use onefold_kv::{Keyspaces, Kv, KvError, PutRequest};
 use onefold_membership::Membership;
 use onefold_membership::placement::Placement;
 use onefold_transport::{AnyNode, CallError, RemoteCode, RemoteError, Router};
+use onefold_types::Feature;
 use onefold_worker::Worker;
 
 pub use self::cut::{Contents, Head, contents};
@@ -109,7 +110,7 @@ fn register(server: &Arc<ImageServer>, router: &mut Router) {
 /// # Errors
 /// Until `onefold upgrade finish` has been run.
 pub async fn require_level(member: &Membership) -> Result<(), RemoteError> {
-    member.level.require("restoring and following another cluster").await
+    member.level.require(Feature::Images, "restoring and following another cluster").await
 }
 
 fn unavailable(reason: impl ToString) -> RemoteError {

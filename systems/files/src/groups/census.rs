@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use onefold_replica::Group;
 use onefold_table::SpaceView;
-use onefold_types::{GroupId, LogIndex};
+use onefold_types::{Feature, GroupId, LogIndex};
 use onefold_worker::Worker;
 
 use super::NamespaceGroups;
@@ -41,7 +41,9 @@ pub(super) async fn run(groups: &NamespaceGroups, worker: &Worker) {
     loop {
         tokio::time::sleep(INTERVAL).await;
         let (mut before, mut outcome) = (std::mem::take(&mut taken), Ok(()));
-        for (access, replica) in groups.led().into_iter().filter(|_| groups.is_latest()) {
+        for (access, replica) in
+            groups.led().into_iter().filter(|_| groups.has(Feature::ErasureCoding))
+        {
             let group = access.id();
             match take_if_due(groups, (group, &replica), before.remove(&group), worker).await {
                 Ok(census) => drop(taken.insert(group, census)),

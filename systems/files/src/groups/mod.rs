@@ -25,7 +25,7 @@ use futures::future::BoxFuture;
 use onefold_files_core::router::{Groups, Router, Survey};
 use onefold_replica::{Consistency, Group, Route, RoutedGroup};
 use onefold_transport::{Peers, Sessions};
-use onefold_types::{GroupId, NodeId, SessionTag, Timestamp};
+use onefold_types::{Feature, GroupId, NodeId, SessionTag, Timestamp};
 use parking_lot::RwLock;
 use quick_cache::sync::Cache;
 use tokio::sync::watch;
@@ -36,7 +36,7 @@ use self::holders::{LookUp, LookUpMany, Propose};
 pub(crate) use self::load::Load;
 use crate::api::FilesError;
 use crate::chunk::wall_time;
-use crate::commands::{DEADLINE, FormatLevel, LEVEL_3};
+use crate::commands::{DEADLINE, FormatLevel};
 use crate::namespace::{
     Command, Declined, Found, Located, Lookup, ROOT, Reply, decode_answer, not_yet,
 };
@@ -235,20 +235,20 @@ impl NamespaceGroups {
         })
     }
 
-    /// Whether all nodes know the commands of this release, as far as this node has heard.
-    pub(crate) fn is_latest(&self) -> bool {
-        *self.level.borrow() >= Some(LEVEL_3)
+    /// Whether the cluster's level has a feature, as far as this node has heard.
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        self.level.borrow().is_some_and(|level| feature.is_in(level))
     }
 
-    /// Refuses the feature `what` unless they do.
-    pub(crate) async fn require_latest(&self, what: &str) -> Result<(), FilesError> {
-        if self.level().await? >= LEVEL_3 { Ok(()) } else { Err(not_yet(what)) }
+    /// Checks that the cluster's level has a feature. `what` names it in the refusal.
+    pub(crate) async fn require(&self, feature: Feature, what: &str) -> Result<(), FilesError> {
+        if feature.is_in(self.level().await?) { Ok(()) } else { Err(not_yet(what)) }
     }
 
     /// A command in a form that every node knows.
     async fn encode(&self, command: &Command) -> Result<Bytes, FilesError> {
-        if !self.is_latest() && command.is_of_mounts() {
-            self.require_latest("keeping the files of mounts").await?;
+        if !self.has(Feature::Mounts) && command.is_of_mounts() {
+            self.require(Feature::Mounts, "keeping the files of mounts").await?;
         }
         match self.level().await? {
             1 => Ok(command.clone().into_former()?.encode()),

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use onefold_files_core::write::confirm;
 use onefold_replica::Consistency;
 use onefold_transport::Router;
+use onefold_types::Feature;
 use onefold_types::limits::CHUNK_BYTES_MAX;
 use tokio::time::timeout;
 
@@ -74,7 +75,7 @@ impl MountService {
 
     async fn ask(&self, bucket: String, question: Question) -> Answer {
         self.files.mount_counts.lock().reads += 1;
-        self.files.groups().require_latest(MOUNTING).await?;
+        self.files.groups().require(Feature::Mounts, MOUNTING).await?;
         let is_for_reading = matches!(question, Question::Open { is_for_writing: false, .. });
         let mut outcome: Box<Outcome> = self
             .files
@@ -138,7 +139,7 @@ impl MountService {
 
     async fn change(&self, mut command: MountCommand, once: Once) -> Answer {
         self.files.mount_counts.lock().changes += 1;
-        self.files.groups().require_latest(MOUNTING).await?;
+        self.files.groups().require(Feature::Mounts, MOUNTING).await?;
         let stored = match &mut command.operation {
             Operation::Evict(_) => return Err(invalid("an eviction has a call of its own")),
             Operation::Write { edit: Some(edit), .. } => {
@@ -185,7 +186,7 @@ impl MountService {
             Ok(service.evict(bucket, mount).await)
         });
         router.answer(ListMounts, &self.files, async |files, ()| {
-            Ok(if files.groups().is_latest() {
+            Ok(if files.groups().has(Feature::Mounts) {
                 files.commands.router().mounts().await
             } else {
                 Ok(Default::default())

@@ -12,7 +12,7 @@ use onefold_files_core::read::keep_chunks;
 use onefold_files_core::router::Graces;
 use onefold_replica::{Group, RoutedGroup};
 use onefold_transport::{Peers, Router};
-use onefold_types::{ClusterId, Locations, NodeId, Timestamp};
+use onefold_types::{ClusterId, LEVEL, Locations, NodeId, Timestamp};
 use onefold_worker::{Worker, boxed};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -21,7 +21,7 @@ use super::LocalFiles;
 use super::mounts::MountService;
 use super::service::RemoteService;
 use crate::chunk::{ChunkServer, Disks, DisksConfig, Scrubber, StoreError};
-use crate::commands::{Commands, FormatLevel, LEVEL_3};
+use crate::commands::{Commands, FormatLevel};
 use crate::groups::{NamespaceGroups, work};
 use crate::host::NodeHost;
 use crate::master::Leader;
@@ -119,7 +119,7 @@ impl FilesNode {
         group: Group,
         peers: Peers,
     ) -> Result<Self, StoreError> {
-        let (_, level) = tokio::sync::watch::channel(Some(LEVEL_3));
+        let (_, level) = tokio::sync::watch::channel(Some(LEVEL));
         Self::start_in(Vault::default(), level, config, RoutedGroup::new(group), peers).await
     }
 

@@ -2,6 +2,7 @@
 
 use onefold_replica::Consistency;
 use onefold_transport::Router;
+use onefold_types::Feature;
 
 use super::LocalFiles;
 use crate::api::{FilesError, validate_bucket_name};
@@ -16,7 +17,7 @@ impl LocalFiles {
     /// # Errors
     /// `NoSuchBucket`, `Unavailable`; `Invalid` before format level 3.
     pub async fn storage(&self, bucket: String) -> Result<StorageInfo, FilesError> {
-        self.groups().require_latest("erasure coding").await?;
+        self.groups().require(Feature::ErasureCoding, "erasure coding").await?;
         let (_, storage): (bool, Storage) =
             self.commands.look_up(Lookup::WriteSettings(bucket), Consistency::Linearizable).await?;
         self.leader.describe(storage).await
@@ -32,7 +33,7 @@ impl LocalFiles {
         storage: Storage,
     ) -> Result<StorageInfo, FilesError> {
         validate_bucket_name(&bucket)?;
-        self.groups().require_latest("erasure coding").await?;
+        self.groups().require(Feature::ErasureCoding, "erasure coding").await?;
         let info = self.leader.describe(storage).await?;
         if let Some(reason) = info.problem {
             return Err(FilesError::Invalid { reason });

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use onefold_files_core::router::Groups;
 use onefold_files_core::write::StripeWriters;
 use onefold_replica::Consistency;
-use onefold_types::{ChunkId, GroupId};
+use onefold_types::{ChunkId, Feature, GroupId};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 
@@ -47,7 +47,7 @@ impl Pools {
 
     /// A restore may bring settings into a cluster whose older nodes know only copies.
     fn usable(&self, storage: Storage) -> Storage {
-        if self.commands().groups().is_latest() { storage } else { Storage::Copies }
+        if self.commands().groups().has(Feature::ErasureCoding) { storage } else { Storage::Copies }
     }
 
     pub(crate) fn of_group(&self, group: GroupId, storage: Storage) -> ChunkPool {

@@ -1,0 +1,68 @@
+//! The one table of features and the format levels that they need.
+//!
+//! A cluster uses the level that all of its nodes know. Code asks whether that level has a feature, and never
+//! whether it is the newest: a later build must go on doing at an older level all that this level allows.
+
+/// The format level of this build. Release 0.1.0 has level 1, 0.2.0 has level 2, and 0.3.0 has level 3.
+pub const LEVEL: u32 = 4;
+
+/// Something that nodes of an earlier release could not read, or would get wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Feature {
+    /// Users, accounts, their rights and their access keys.
+    Users,
+    /// Objects that are encrypted on a client's request.
+    ObjectEncryption,
+    /// Restoring a backup, and following another cluster.
+    Images,
+    /// Scheduled backups.
+    BackupSchedule,
+    /// Replicas move between nodes that stay in the cluster.
+    ReplicaMoves,
+    /// Each change of registry or catalog writes the one key that guards the set.
+    GuardedRecords,
+    /// Puts through a node without a replica share a log entry.
+    BatchedPuts,
+    /// The logs of durable services are spread over several keyspaces.
+    ServiceLogShards,
+    /// A node has more than one disk for chunks.
+    Disks,
+    /// Storage settings of buckets, and erasure codes.
+    ErasureCoding,
+    /// The attributes, leases and locks of mounts.
+    Mounts,
+    /// Importing a bucket from another S3 store.
+    Imports,
+    /// Conditions on tags and sets in policies.
+    PolicyConditions,
+    /// Identifiers of multipart uploads begin with a letter.
+    UploadIdPrefix,
+    /// Backups reach their bucket by a role or a virtual host.
+    BackupRoles,
+}
+
+impl Feature {
+    /// The first level that has the feature.
+    pub const fn level(self) -> u32 {
+        match self {
+            Self::Users | Self::ObjectEncryption | Self::Images | Self::BackupSchedule => 2,
+            Self::ReplicaMoves
+            | Self::GuardedRecords
+            | Self::BatchedPuts
+            | Self::ServiceLogShards
+            | Self::Disks
+            | Self::ErasureCoding
+            | Self::Mounts
+            | Self::Imports
+            | Self::PolicyConditions
+            | Self::UploadIdPrefix
+            | Self::BackupRoles => 3,
+        }
+    }
+
+    /// Whether a cluster that uses `level` has the feature.
+    pub const fn is_in(self, level: u32) -> bool {
+        self.level() <= level
+    }
+}
