@@ -40,6 +40,10 @@ pub enum Feature {
     UploadIdPrefix,
     /// Backups reach their bucket by a role or a virtual host.
     BackupRoles,
+    /// Groups have as many replicas as their data needs, or as an operator has chosen.
+    ReplicaCounts,
+    /// A group that has lost its majority is revived in place.
+    Revival,
 }
 
 impl Feature {
@@ -58,6 +62,7 @@ impl Feature {
             | Self::PolicyConditions
             | Self::UploadIdPrefix
             | Self::BackupRoles => 3,
+            Self::ReplicaCounts | Self::Revival => 4,
         }
     }
 

@@ -104,6 +104,24 @@ impl Locations {
         all.split_off(beside.len())
     }
 
+    /// How many failure domains may be lost, whichever they are, with `needed` of the `holders` left. Nodes that are
+    /// no farther apart than `within` are one domain. A node that holds several things is listed once for each.
+    pub fn losses_survived(&self, holders: &[NodeId], needed: usize, within: Distance) -> u32 {
+        let mut sizes = alloc::vec![0; holders.len()];
+        for node in holders {
+            let first = holders.iter().position(|other| self.distance(*other, *node) <= within);
+            sizes[first.expect("a node is near itself")] += 1;
+        }
+        sizes.sort_unstable();
+        let spare = holders.len().saturating_sub(needed);
+        let mut lost = 0;
+        let is_survived = |size: &usize| {
+            lost += size;
+            lost <= spare
+        };
+        sizes.into_iter().rev().take_while(is_survived).count() as u32
+    }
+
     /// How far it is from one node to the other.
     pub fn distance(&self, from: NodeId, to: NodeId) -> Distance {
         let (one, other) = (self.place(from), self.place(to));

@@ -2,7 +2,6 @@
 
 use alloc::format;
 use alloc::string::String;
-use alloc::vec;
 use alloc::vec::Vec;
 
 use onefold_types::limits::CHUNK_REPLICAS;
@@ -22,20 +21,7 @@ pub(in crate::master) fn tolerance(
     locations: &Locations,
 ) -> Tolerance {
     let spare = holders.len().saturating_sub(needed);
-    let survived = |within: Distance| {
-        let mut sizes = vec![0; holders.len()];
-        for node in holders {
-            let first = holders.iter().position(|it| locations.distance(*it, *node) <= within);
-            sizes[first.expect("a node is near itself")] += 1;
-        }
-        sizes.sort_unstable();
-        let mut lost = 0;
-        let is_survived = |size: &usize| {
-            lost += size;
-            lost <= spare
-        };
-        sizes.into_iter().rev().take_while(is_survived).count() as u32
-    };
+    let survived = |within| locations.losses_survived(holders, needed, within);
     Tolerance {
         disks: spare as u32,
         nodes: survived(Distance::Same),
