@@ -52,7 +52,10 @@ pub use onefold_node_core::api::*;
 pub use onefold_pair::{Epoch, Mode, ModuleId, Position};
 pub use onefold_worker::{WorkerError, WorkerState, WorkerStatus};
 pub use owners::{ListServiceOwners, ServiceOwner, TakeOverService};
-pub use placement::{GetEvents, GetPlacement, GiveUpNamespaceGroup, SetMaintenance};
+pub use placement::{
+    GetEvents, GetPlacement, GiveUpNamespaceGroup, PlanRevival, REPLICA_COUNTS, Revive,
+    SetKeyspaceReplicas, SetMaintenance,
+};
 pub use services::{
     Compilation, DeployService, GetCompilation, GetServiceLog, ListServices, MoveService,
     NewService, Protocol, RemoveService, ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport,

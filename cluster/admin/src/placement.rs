@@ -1,9 +1,11 @@
 //! Calls about where replicas are, what moves, and what has happened. A node of 0.2.0 does not know them.
 
-use onefold_transport::methods;
-use onefold_types::{GroupId, Timestamp};
+use std::collections::BTreeSet;
 
-use crate::{ClusterEvent, Maintenance, PlacementStatus};
+use onefold_transport::methods;
+use onefold_types::{GroupId, NodeId, Timestamp};
+
+use crate::{ClusterEvent, Maintenance, PlacementStatus, Revival};
 
 methods! {
     /// What the controller saw in its last round. Any node asks it.
@@ -14,4 +16,13 @@ methods! {
     365 pub SetMaintenance "node.maintenance" Maintenance => Timestamp, Operate on Cluster;
     /// Deletes a group of the namespace that has lost its majority, with its buckets.
     369 pub GiveUpNamespaceGroup "cluster.give_up_namespace_group" GroupId => (), Administer on Cluster;
+    /// Chooses how many replicas a keyspace has: one of [`REPLICA_COUNTS`].
+    642 pub SetKeyspaceReplicas "keyspace.set_replicas" (String, u8) => (), Administer on Cluster;
+    /// Says which groups have lost their majority, and how they would be revived. Changes nothing.
+    643 pub PlanRevival "cluster.plan_revival" () => Revival, Administer on Cluster;
+    /// Removes these nodes for good, and revives the groups that have no majority without them.
+    644 pub Revive "cluster.revive" BTreeSet<NodeId> => Revival, Administer on Cluster;
 }
+
+/// The numbers of replicas that can be chosen for a group. An even number survives no more than the one below it.
+pub const REPLICA_COUNTS: [u8; 4] = [3, 5, 7, 9];

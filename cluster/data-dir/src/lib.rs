@@ -29,7 +29,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use crc_fast::crc32_iscsi as crc32c;
 use onefold_cipher::Vault;
 use onefold_node_core::registry::Formed;
-use onefold_types::NodeId;
+use onefold_types::{Feature, NodeId};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
@@ -107,6 +107,15 @@ impl IdentityFile {
             encrypted: false,
             forced: Forced::default(),
         }
+    }
+}
+
+fn format_of_level(level: u32) -> u32 {
+    match level {
+        ..2 => FORMER_FORMAT,
+        2 => LEVEL_2_FORMAT,
+        3 => LEVEL_3_FORMAT,
+        4.. => DATA_DIR_FORMAT,
     }
 }
 
@@ -219,14 +228,14 @@ impl DataDir {
         self.change(|identity| identity.table_damaged = true)
     }
 
+    /// Whether the directory is closed to the programs that do not know a feature.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.identity.format >= format_of_level(feature.level())
+    }
+
     /// Keeps programs from starting on the directory that do not know this level of its cluster.
     pub fn raise_format(&mut self, level: u32) -> Result<(), DataDirError> {
-        let format = match level {
-            ..2 => FORMER_FORMAT,
-            2 => LEVEL_2_FORMAT,
-            3 => LEVEL_3_FORMAT,
-            4.. => DATA_DIR_FORMAT,
-        };
+        let format = format_of_level(level);
         if self.identity.format >= format {
             return Ok(());
         }

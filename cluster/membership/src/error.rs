@@ -86,7 +86,7 @@ fn code(refused: &ChangeRefused) -> RemoteCode {
         ChangeRefused::Unknown(_) => RemoteCode::NotFound,
         ChangeRefused::Removed(_) => RemoteCode::Denied,
         ChangeRefused::Full => RemoteCode::Exhausted,
-        ChangeRefused::NotReady => RemoteCode::Unavailable,
+        ChangeRefused::NotReady | ChangeRefused::Suspicious { .. } => RemoteCode::Unavailable,
         ChangeRefused::NoAddress(_) => RemoteCode::Invalid,
         _ => RemoteCode::Conflict,
     }

@@ -191,6 +191,6 @@ pub(crate) fn level_of_build(answer: Result<u32, CallError>) -> Result<u32, Call
     }
 }
 
-fn unavailable(error: KvError) -> RemoteError {
+pub(crate) fn unavailable(error: KvError) -> RemoteError {
     RemoteError::new(RemoteCode::Unavailable, error.to_string())
 }

@@ -1,17 +1,20 @@
 //! A member's handle on its cluster.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use onefold_admin::GetLevel;
 use onefold_kv::{Keyspaces, LocalKv, RoutedKv};
 use onefold_node_core::catalog::{Catalog, KeyspaceRecord};
 use onefold_node_core::placement::assignments::Assignment;
 use onefold_node_core::registry::{Formed, NodeRecord, Registry};
 use onefold_replica::{Group, Host};
-use onefold_transport::Peers;
+use onefold_transport::{CallError, Peers};
 use onefold_types::{ClusterId, GroupId, NodeId};
 
+use crate::fan_out::ask_each;
 use crate::groups::common_group;
-use crate::level::Level;
+use crate::level::{Level, STATUS_TIMEOUT};
 use crate::records::WatchedRecords;
 use crate::routes::OwnRoutes;
 
@@ -104,6 +107,18 @@ impl Membership {
             (self.routes.system.holders(), self.assignments.get().holders().is_some());
         let is_led = self.routes.system.leadership().borrow().leader.is_some();
         if is_placed && is_led && !holders.is_empty() { holders } else { self.others() }
+    }
+
+    /// The members that answer now, this node among them.
+    pub async fn answering(&self) -> BTreeSet<NodeId> {
+        let ask = |id, left| self.peers.ask::<GetLevel>(id, &(), left);
+        let answers = ask_each(self.others(), STATUS_TIMEOUT, ask).await;
+        let has_answered = |answer: &Result<u32, CallError>| match answer {
+            Ok(_) => true,
+            Err(error) => error.remote_code().is_some(),
+        };
+        let others = answers.into_iter().filter(|(_, answer)| has_answered(answer));
+        others.map(|(id, _)| id).chain([self.id]).collect()
     }
 
     /// The members beside this node, as far as it knows.

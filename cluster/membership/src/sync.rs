@@ -1,7 +1,7 @@
 //! Applies the registry to this node: it learns the members' addresses, refuses removed nodes, keeps its data
 //! directory up to date, and stops when it was removed itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -14,6 +14,7 @@ use onefold_node_core::registry::{Formed, Registry, change};
 use onefold_transport::{CallError, IdentityCell, Refusal, Router, methods};
 use onefold_types::{Location, NodeId, Revision};
 use onefold_worker::Worker;
+use parking_lot::Mutex;
 
 use crate::joining::formation::{Join, JoinRequest};
 use crate::joining::probe::{Probe, ProbeResponder};
@@ -48,6 +49,8 @@ pub struct RegistrySync {
     data_dir: SharedDataDir,
     /// Whether clients of the peer port are to go to other nodes.
     refuses_clients: AtomicBool,
+    /// Nodes that an operator has declared lost, which the registry cannot record while `system` has no majority.
+    lost: Mutex<BTreeSet<NodeId>>,
 }
 
 impl RegistrySync {
@@ -58,7 +61,14 @@ impl RegistrySync {
         responder: ProbeResponder,
         data_dir: SharedDataDir,
     ) -> Self {
-        Self { member, identity, responder, data_dir, refuses_clients: false.into() }
+        Self {
+            member,
+            identity,
+            responder,
+            data_dir,
+            refuses_clients: false.into(),
+            lost: Mutex::default(),
+        }
     }
 
     /// Gives this node's registry to other nodes.
@@ -101,6 +111,12 @@ impl RegistrySync {
         self.refuse_removed(&self.member.registry.get());
     }
 
+    /// Refuses these nodes as removed from now on, whatever the registry says.
+    pub fn refuse_lost(&self, nodes: &BTreeSet<NodeId>) {
+        self.lost.lock().extend(nodes);
+        self.refuse_removed(&self.member.registry.get());
+    }
+
     /// Acts on every change of the registry until it says that this node was removed.
     async fn apply_changes(
         &self,
@@ -112,7 +128,9 @@ impl RegistrySync {
             member.formed.members.iter().map(|it| (it.id, it.address.clone())).collect();
         loop {
             let registry = changes.borrow_and_update().clone();
-            if registry.state(member.id) == Some(NodeState::Removed) {
+            if registry.state(member.id) == Some(NodeState::Removed)
+                && !registry.may_return(member.id)
+            {
                 return Ok(());
             }
             self.refuse_removed(&registry);
@@ -127,7 +145,11 @@ impl RegistrySync {
     /// nodes only.
     fn refuse_removed(&self, registry: &Registry) {
         let own = self.refuses_clients.load(Ordering::Acquire).then_some(self.member.id);
-        self.identity.set_removed(registry.removed().into_iter().chain(own).collect());
+        // Held until the set is in force, so that no older set replaces it.
+        let lost = self.lost.lock();
+        self.identity.set_removed(
+            registry.refused().into_iter().chain(own).chain(lost.iter().copied()).collect(),
+        );
     }
 
     /// Writes the members into the data directory, so that the node finds them when it starts again.
@@ -162,13 +184,8 @@ fn update_addresses(
     registry: &Registry,
     recorded: &mut BTreeMap<NodeId, String>,
 ) {
-    // A node that lost its data directory is found nowhere: its address is another node's.
-    let has_address = |id: NodeId, address: &str| {
-        let replacement = registry.replacement(id);
-        replacement.is_none_or(|record| record.address != address)
-    };
     let mut gone = member.peers.addresses();
-    for record in registry.members().filter(|r| has_address(r.id, &r.address)) {
+    for record in registry.members().filter(|record| !registry.is_displaced(record)) {
         let is_known = gone.remove(&record.id).is_some();
         let before = recorded.insert(record.id, record.address.clone());
         if !is_known || before.as_ref() != Some(&record.address) {
@@ -230,11 +247,11 @@ async fn exchange(member: &Membership) {
     }
 }
 
-/// Has the registry record this node's address, if it has moved.
+/// Has the registry record this node's address, if it has moved or an empty directory has taken its place.
 async fn report_address(member: &Membership, other: NodeId) -> Result<(), String> {
     let registry = member.registry.get();
     let own = registry.all.get(&member.id).filter(|_| registry.next > 0);
-    let moved = own.filter(|own| own.address != member.address);
+    let moved = own.filter(|own| own.address != member.address || registry.may_return(own.id));
     let Some(incarnation) = moved.and_then(|own| own.incarnation) else { return Ok(()) };
     let request = JoinRequest { incarnation, address: member.address.clone() };
     let call = member.peers.ask::<Join>(other, &request, MOVE_TIMEOUT);

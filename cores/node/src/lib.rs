@@ -26,5 +26,8 @@ pub mod records;
 pub mod recovery;
 #[cfg(feature = "node")]
 pub mod registry;
+#[cfg(feature = "node")]
+pub mod revival;
+pub mod words;
 
 pub use onefold_authz::grants;

@@ -50,6 +50,7 @@
 //! | `snapshot`, `log` | compaction, installing, rebuilding a lost state (§7) |
 //! | `persistence` | nothing is promised before it is durable (figure 2) |
 //! | `validity` | what a message must keep to be taken at all |
+//! | `revival` | going on without a majority; not in the paper |
 //! | `quiescence` | silence of idle groups; not in the paper |
 //! | `election_timeout` | timeouts that grow where elections do not help; not in the paper |
 //!
@@ -83,6 +84,7 @@ mod random;
 mod read;
 mod reconfiguration;
 mod replication;
+mod revival;
 mod snapshot;
 mod status;
 mod transfer;
@@ -96,4 +98,5 @@ pub use message::{Body, Message};
 pub use output::{Output, ReadId, ReadState, RoleChange};
 pub use persistence::{Persist, PersistSequence};
 pub use raft::{Input, Raft, SnapshotOutcome, StepError, Stepped};
+pub use revival::{NotRevived, Position, Revive};
 pub use status::{FollowerMode, FollowerStatus, Role, Status};

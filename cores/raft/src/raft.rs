@@ -1,5 +1,6 @@
 //! The state of one server of one group, and the dispatch of its inputs.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
@@ -23,6 +24,7 @@ use crate::{
     quiescence::Quiescence,
     random::Random,
     read::Reads,
+    revival::{NotRevived, Revive},
     status::{Role, Status},
 };
 
@@ -83,6 +85,9 @@ pub enum Input {
     /// [`Input::SnapshotInstalled`] nothing is handed out to be applied and nothing can be compacted;
     /// reports of what was applied before are ignored and must have ended by then.
     StateLost,
+    /// Go on without the majority, which is gone for good. Breaks Raft's guarantees unless the lost servers are
+    /// never heard again, and no other survivor gets this order.
+    Revive(Box<Revive>),
 }
 
 /// How the transfer of a snapshot to a follower went.
@@ -193,6 +198,9 @@ pub enum StepError {
         /// Who leads.
         from: NodeId,
     },
+    /// An order to [revive](Input::Revive) the group does not fit this server.
+    #[error(transparent)]
+    NotRevived(#[from] NotRevived),
     /// The driver reported something that the core did not ask for.
     #[error("the driver broke the core's contract: {what}")]
     Contract {
@@ -339,6 +347,7 @@ impl Raft {
             Input::NodeUp(id) => self.node_up(id),
             Input::Wake => {}
             Input::StateLost => self.state_lost(),
+            Input::Revive(order) => self.revive(*order)?,
         }
         Ok(Stepped::Done)
     }
@@ -593,6 +602,7 @@ fn wakes(input: &Input) -> bool {
             | Input::TransferLeadership(_)
             | Input::Campaign
             | Input::StateLost
+            | Input::Revive(_)
             | Input::Wake
     )
 }

@@ -29,6 +29,7 @@ mod reach;
 mod recovery;
 #[cfg(test)]
 mod reference;
+mod revive;
 mod s3;
 mod security;
 mod service;

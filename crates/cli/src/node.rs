@@ -21,7 +21,7 @@ use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_row
 use crate::security::keys::KeyArgs;
 use crate::security::{TokenArgs, login};
 use crate::status::SMALL_CLUSTER_NODES_MAX;
-use crate::{recovery, store_options};
+use crate::{recovery, revive, store_options};
 
 /// How often a node that goes is looked at.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -103,6 +103,10 @@ pub enum NodeCommand {
         #[command(flatten)]
         key: KeyArgs,
     },
+    /// Revive the groups that have lost their majority, from their best survivors and while the rest serves.
+    ///
+    /// Without --lost it says what it would do and what may be missing then, and changes nothing.
+    Revive(revive::ReviveArgs),
     /// Say what the data directories of stopped nodes hold, and which is best for `start
     /// --force-new-cluster`. Needs no cluster, and changes nothing.
     Inspect(recovery::InspectArgs),
@@ -186,6 +190,9 @@ pub async fn run(command: NodeCommand, global: &Global) -> anyhow::Result<()> {
             }
             let repaired = repair(login, &data_dir, RepairOptions { renew, force }).await?;
             print_repair(format, &data_dir, &repaired)
+        }
+        NodeCommand::Revive(arguments) => {
+            revive::run(arguments, &global.client().await?, format).await
         }
         NodeCommand::Inspect(arguments) => recovery::inspect(arguments, format).await,
     }
@@ -378,9 +385,11 @@ fn remaining_work(info: &NodeInfo, goal: Goal) -> anyhow::Result<Option<String>>
     let leaves = || {
         Some(match info.groups.len() {
             // Only groups with a leader are listed.
-            0 => "is in no group that has a leader; if this lasts, `onefold status` names the keyspace \
-                  that lost its majority: start its nodes, or delete it"
-                .to_owned(),
+            0 => {
+                "is in no group that has a leader; if this lasts, `onefold status` names the group \
+                  that lost its majority: start its nodes, or run `onefold node revive`"
+                    .to_owned()
+            }
             groups => format!("leaves {groups} groups"),
         })
     };

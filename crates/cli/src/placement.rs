@@ -23,6 +23,12 @@ const LOADS_SHOWN_MAX: usize = 30;
 const REPLACE_DEAD_AFTER_MIN: Duration = Duration::from_secs(5);
 const REPLACE_DEAD_AFTER_MAX: Duration = Duration::from_hours(365 * 24);
 
+/// Parses a number of replicas.
+pub fn replica_count(text: &str) -> Result<u8, String> {
+    let count = text.parse().ok().filter(|count| onefold_admin::REPLICA_COUNTS.contains(count));
+    count.ok_or_else(|| "a group has 3, 5, 7 or 9 replicas".to_owned())
+}
+
 /// Reads `--replace-dead-after`.
 pub fn replace_dead_after(text: &str) -> anyhow::Result<Duration> {
     let time = crate::store_options::time(text)?;

@@ -179,10 +179,16 @@ pub struct StartArgs {
     )]
     replace_dead_after: Duration,
 
-    /// Over how many Raft groups of three nodes the buckets are spread [default: one for every three nodes, from six
-    /// nodes on]. With 0 they are all in the group `files`, on five. All nodes should have the same.
+    /// Over how many Raft groups the buckets are spread [default: one for every three nodes, from six nodes on].
+    /// With 0 they are all in the group `files`. All nodes should have the same.
     #[arg(long, env = "ONEFOLD_NAMESPACE_GROUPS", value_name = "N")]
     namespace_groups: Option<u8>,
+
+    /// How many replicas each of those groups has: 3, 5, 7 or 9 [default: 5, and 7 from nine nodes on, so that they
+    /// survive what the storage setting `auto` does]. With 3, small objects are faster and survive one node. All nodes
+    /// should have the same.
+    #[arg(long, env = "ONEFOLD_NAMESPACE_REPLICAS", value_name = "N", value_parser = crate::placement::replica_count)]
+    namespace_replicas: Option<u8>,
 
     /// Let leaders answer reads without asking the others each time, for as long as their lease lasts.
     /// It relies on clocks: a read may miss a write that was acknowledged elsewhere while two nodes'
@@ -235,6 +241,7 @@ pub async fn run(arguments: StartArgs, settings: Option<PathBuf>) -> anyhow::Res
                 writeln!(out, "node {node} of cluster {cluster} is ready")
             }
             NodeEvent::Forced(recovery) => write!(out, "{}", recovery::describe(&recovery)),
+            NodeEvent::Revived(revival) => writeln!(out, "{}", crate::revive::describe(&revival)),
             NodeEvent::FirstS3Key { access_key, secret_key } => writeln!(
                 out,
                 "first S3 access key: {access_key} secret: {secret_key} (shown only now)"
@@ -303,6 +310,7 @@ fn config(arguments: &StartArgs) -> anyhow::Result<NodeConfig> {
         copy_bytes_per_second: arguments.copy_bytes_per_second,
         replace_dead_after: arguments.replace_dead_after,
         namespace_groups: arguments.namespace_groups,
+        namespace_replicas: arguments.namespace_replicas,
         lease_reads: arguments.lease_reads,
         undelete_grace: Duration::from_secs(3600 * u64::from(arguments.undelete_hours)),
         join,

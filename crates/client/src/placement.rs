@@ -1,20 +1,25 @@
 //! Where replicas are, what moves, and what has happened.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_admin::{
     BucketLoad, ClusterEvent, GetBusiestBuckets, GetEvents, GetPlacement, GiveUpNamespaceGroup,
-    Maintenance, PlacementStatus, SetMaintenance,
+    Maintenance, PlacementStatus, PlanRevival, Revival, Revive, SetKeyspaceReplicas,
+    SetMaintenance,
 };
 use onefold_files::methods::{ListGroups, MoveBucket};
 use onefold_files::{FilesError, NamespaceGroupInfo};
-use onefold_types::{GroupId, Timestamp};
+use onefold_types::{GroupId, NodeId, Timestamp};
 
 use crate::{Client, ClientError};
 
 /// How long the move of a bucket is waited for.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// How long a revival is waited for. Its groups elect leaders and apply their logs.
+const REVIVAL_TIMEOUT: Duration = Duration::from_secs(300);
 
 impl Client {
     /// Where the groups are, what they take, which replicas move, and which nodes are silent.
@@ -62,6 +67,31 @@ impl Client {
     /// When a majority of its nodes answers, or no node does.
     pub async fn give_up_namespace_group(&self, group: GroupId) -> Result<(), ClientError> {
         self.ask::<GiveUpNamespaceGroup>(&group).await
+    }
+
+    /// Chooses how many replicas a keyspace has: 3, 5, 7 or 9. They come and go in the background.
+    ///
+    /// # Errors
+    /// When there is no such keyspace, the cluster's upgrade is not finished, or no node answers.
+    pub async fn set_keyspace_replicas(&self, name: &str, count: u8) -> Result<(), ClientError> {
+        self.ask::<SetKeyspaceReplicas>(&(name.to_owned(), count)).await
+    }
+
+    /// The groups that have lost their majority, and how [`revive`](Self::revive) would go on with each.
+    ///
+    /// # Errors
+    /// When no node answers, or that node runs 0.3.0 or earlier.
+    pub async fn plan_revival(&self) -> Result<Revival, ClientError> {
+        self.ask::<PlanRevival>(&()).await
+    }
+
+    /// Removes the lost nodes for good, and revives each group that has no majority without them from its best
+    /// survivor. Writes that only the lost nodes had are given up.
+    ///
+    /// # Errors
+    /// When one of the nodes answers, a silent member of such a group is not among them, or no node answers.
+    pub async fn revive(&self, lost: &BTreeSet<NodeId>) -> Result<Revival, ClientError> {
+        self.ask_with::<Revive>(lost, Bytes::new(), REVIVAL_TIMEOUT).await
     }
 
     /// The latest events of nodes and groups, the oldest first.

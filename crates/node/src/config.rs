@@ -45,6 +45,8 @@ pub struct NodeConfig {
     pub replace_dead_after: Duration,
     /// How many groups beside `files` get buckets; without it, as many as the nodes call for.
     pub namespace_groups: Option<u8>,
+    /// How many replicas each of them has; without it, as many as the setting `auto` needs.
+    pub namespace_replicas: Option<u8>,
     /// Whether leaders answer reads by their leases, which relies on clocks: see
     /// [`HostConfig::lease_reads`](onefold_replica::HostConfig::lease_reads).
     pub lease_reads: bool,
@@ -95,6 +97,8 @@ pub enum NodeEvent {
     },
     /// The node was made a new cluster by force.
     Forced(Box<Recovery>),
+    /// Other nodes were running when it was to be forced, so their groups were revived in place.
+    Revived(Box<onefold_admin::Revival>),
     /// The cluster's first access key was created; nobody will show it again.
     FirstS3Key {
         /// The access key.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use onefold_backup::scheduler::Scheduler;
-use onefold_disaster::Fence;
+use onefold_disaster::{Fence, Reviver};
 use onefold_etcd::{Capacity, Options as EtcdOptions};
 use onefold_image::server::ImageServer;
 use onefold_keyspaces::{EtcdFrontend, NodeStatistics};
@@ -44,6 +44,7 @@ pub(crate) struct RecoveryParts {
     pub(crate) backups: Arc<Scheduler>,
     pub(crate) standby: Arc<StandbyServer>,
     pub(crate) fence: Arc<Fence>,
+    pub(crate) reviver: Arc<Reviver>,
 }
 
 pub(crate) struct MonitoringParts {
@@ -100,7 +101,7 @@ impl Parts {
             local: local.clone(),
             last_round: Default::default(),
         });
-        let recovery = recovery(security, &placement, &systems, fence);
+        let recovery = recovery(security, &placement, &systems, fence, &registry_sync);
         let monitoring = monitoring(process, local, &placement, &recovery, inbound);
         let etcd = Arc::new(etcd_frontend(process, &placement, &monitoring));
         let access = security::access_control(config, security, &member, &systems).await;
@@ -142,6 +143,7 @@ impl Parts {
         recovery.images.register(&mut router);
         recovery.backups.register(&mut router);
         recovery.standby.register(&mut router);
+        recovery.reviver.register(&mut router);
         onefold_import::server::register(systems.files.files(), self.access.for_s3(), &mut router);
 
         status::register(&monitoring.local, &self.placement, &mut router);
@@ -166,6 +168,7 @@ fn recovery(
     placement: &Arc<Placement>,
     systems: &Systems,
     fence: Arc<Fence>,
+    sync: &Arc<RegistrySync>,
 ) -> RecoveryParts {
     let (member, Systems { kv, stores, files, .. }) = (&placement.member, systems);
     let images = ImageServer::new(placement.clone(), stores.clone(), files.files());
@@ -177,7 +180,14 @@ fn recovery(
         Box::new(move |request, error| security.audit(request, error)),
     );
     let standby = StandbyServer::new(member.clone());
-    RecoveryParts { images: images.into(), backups: backups.into(), standby: standby.into(), fence }
+    let reviver = Arc::new(Reviver { member: member.clone(), sync: sync.clone() });
+    RecoveryParts {
+        reviver,
+        images: images.into(),
+        backups: backups.into(),
+        standby: standby.into(),
+        fence,
+    }
 }
 
 fn monitoring(

@@ -9,7 +9,7 @@ use futures::future::LocalBoxFuture;
 use onefold_admin::S3Key;
 use onefold_console::Console;
 use onefold_data_dir::{DataDir, blocking};
-use onefold_disaster::{Fence, ForceOptions, begin_forcing, finish_forcing};
+use onefold_disaster::{Fence, ForceOptions, Survivors, begin_forcing, finish_forcing};
 use onefold_etcd::Directory;
 use onefold_membership::joining::duplicate::until_duplicated;
 use onefold_membership::joining::{Joined, PeerConfig, join};
@@ -117,7 +117,7 @@ async fn serve(
 ) -> Result<(), NodeError> {
     let opening =
         AssertUnwindSafe(join_and_open(process, data_dir, lifecycle, notify).boxed_local());
-    let (server, joined, opened, fence) = tokio::select! {
+    let Member { server, joined, opened, fence, survivors } = tokio::select! {
         // The panic's own message is in the log.
         opened = opening.catch_unwind() => {
             opened.map_err(|_| NodeError::Ended { part: "opening", reason: String::new() })??
@@ -141,6 +141,7 @@ async fn serve(
 
     let outcome = tokio::select! {
         outcome = until_stop(&process.config, &parts, &mut tasks, shutdown, notify) => outcome,
+        error = take_along(survivors, &parts, notify) => Err(error),
         _ = &mut peer_port => Err(NodeError::Ended { part: "the peer port", reason: String::new() }),
     };
 
@@ -164,13 +165,22 @@ async fn serve(
     outcome
 }
 
+/// A node that belongs to a cluster and has opened its data.
+struct Member {
+    server: Server,
+    joined: Joined,
+    opened: Opened,
+    fence: Arc<Fence>,
+    survivors: Option<Survivors>,
+}
+
 /// Makes the node a member, of a new cluster if one is forced, and opens its data.
 async fn join_and_open(
     Process { config, open_files, security }: &Process,
     mut data_dir: DataDir,
     lifecycle: &Lifecycle,
     notify: Notify<'_>,
-) -> Result<(Server, Joined, Opened, Arc<Fence>), NodeError> {
+) -> Result<Member, NodeError> {
     let peer = PeerConfig {
         listen: config.listen.clone(),
         advertise: config.advertise.clone(),
@@ -185,8 +195,10 @@ async fn join_and_open(
         peer: &peer,
         table_open_files: open_files.table,
     };
-    begin_forcing(force, &mut data_dir, &|| lifecycle.set(Phase::Opening("forcing a new cluster")))
-        .await?;
+    let survivors = begin_forcing(force, &mut data_dir, &|| {
+        lifecycle.set(Phase::Opening("forcing a new cluster"))
+    })
+    .await?;
     let joined =
         join(&peer, &mut data_dir, &|responder| lifecycle.set(Phase::Joining(responder))).await?;
     let server = peer.bind().await?;
@@ -210,7 +222,19 @@ async fn join_and_open(
             });
         finishing.await?;
     }
-    Ok((server, joined, opened, fence))
+    Ok(Member { server, joined, opened, fence, survivors })
+}
+
+/// Revives the cluster with the other survivors, if `--force-new-cluster` has found any. Ends only if that fails.
+async fn take_along(survivors: Option<Survivors>, parts: &Parts, notify: Notify<'_>) -> NodeError {
+    if let Some(survivors) = survivors {
+        let data_dir = &parts.monitoring.local.storage.data_dir;
+        match survivors.revive(&parts.recovery.reviver, data_dir).await {
+            Ok(revival) => notify(NodeEvent::Revived(Box::new(revival))),
+            Err(error) => return error.into(),
+        }
+    }
+    std::future::pending().await
 }
 
 /// Reports when the node is ready, and waits until it shall or must stop.

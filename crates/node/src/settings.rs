@@ -38,6 +38,10 @@ pub(crate) fn for_bundle(
             "namespace-groups",
             config.namespace_groups.map_or("auto".to_owned(), |it| it.to_string()),
         ),
+        (
+            "namespace-replicas",
+            config.namespace_replicas.map_or("auto".to_owned(), |count| count.to_string()),
+        ),
         ("replace-dead-after", format!("{}s", config.replace_dead_after.as_secs())),
         ("undelete-hours", (config.undelete_grace.as_secs() / 3600).to_string()),
         ("lease-reads", config.lease_reads.to_string()),

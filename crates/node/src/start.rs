@@ -74,11 +74,11 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     tasks.worker("location-update", member, async move |member, worker| {
         publish_location(&member, &location, &worker).await
     });
-    let NodeConfig { replace_dead_after, namespace_groups, .. } = *config;
+    let NodeConfig { replace_dead_after, namespace_groups, namespace_replicas, .. } = *config;
     tasks.worker("placement-controller", placement, async move |placement, worker| {
         controller::run(
             &placement,
-            ControllerConfig { replace_dead_after, namespace_groups },
+            ControllerConfig { replace_dead_after, namespace_groups, namespace_replicas },
             &worker,
         )
         .await

@@ -101,7 +101,6 @@ interface Mount {
 interface Health {
   mounts: Mount[];
   redundancy: Redundancy | null;
-  namespace_tolerance: number | null;
   disks: ChunkDisk[] | null;
   failed_disks: Record<number, number>;
   findings: Finding[];

@@ -126,7 +126,6 @@ fn health(
     findings.extend(doctor::judge_redundancy(&details));
     findings.extend(doctor::judge_mounts(mounts));
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-    let namespace_tolerance = doctor::namespace_tolerance(&facts.status);
     let (mut status, mut members) = (facts.status, facts.members);
     members.iter_mut().for_each(|member| member.groups.clear());
     let mut groups = BTreeMap::new();
@@ -147,7 +146,6 @@ fn health(
         .collect();
     json!({
         "findings": findings, "status": status, "members": members, "groups": groups, "disks": disks,
-        "failed_disks": failed_disks, "redundancy": details.redundancy, "mounts": mounts.live,
-        "namespace_tolerance": namespace_tolerance
+        "failed_disks": failed_disks, "redundancy": details.redundancy, "mounts": mounts.live
     })
 }

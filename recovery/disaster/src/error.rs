@@ -12,7 +12,7 @@ pub enum RecoveryError {
     #[error(
         "--force-new-cluster is refused, since cluster {cluster} is not lost: it has a majority with \
          the nodes that answer ({}). Start this node without the flag, and remove dead nodes with \
-         `onefold node remove`",
+         `onefold node remove`; `onefold node revive` helps a single group without a majority",
         answering.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     )]
     MajorityAnswers {

@@ -5,20 +5,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
-use onefold_data_dir::{DataDir, DataDirError, Forcing, blocking, decrypted};
+use onefold_admin::Revival;
+use onefold_data_dir::{DataDir, DataDirError, Forcing, SharedDataDir, blocking, decrypted};
 use onefold_log::{Log, LogError};
 use onefold_membership::joining::PeerConfig;
+use onefold_membership::records::RETRY_PAUSE;
 use onefold_node_core::recovery::is_quorum;
 use onefold_node_core::registry::{Formed, Member};
 use onefold_replica::StoredReplica;
-use onefold_types::{ClusterId, GroupId, NodeId};
+use onefold_types::{ClusterId, Feature, GroupId, NodeId};
 
 use crate::error::RecoveryError;
 use crate::peers;
 use crate::replicas::{lacking_common_group, open_replicas};
+use crate::revive::Reviver;
 
 type Replicas = BTreeMap<GroupId, StoredReplica>;
+
+/// How long the survivors that are taken along may take to be ready.
+const REVIVAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a start was asked to do, and with what.
 pub struct ForceOptions<'a> {
@@ -30,8 +37,42 @@ pub struct ForceOptions<'a> {
     pub table_open_files: usize,
 }
 
+/// The other nodes that were running when this one was to be forced. They are taken along with their replicas and
+/// chunks, by reviving the groups in place once this node serves.
+pub struct Survivors(BTreeSet<NodeId>);
+
+impl Survivors {
+    /// Revives the groups without the members that have answered neither then nor now, and spends the flag.
+    ///
+    /// # Errors
+    /// When that has not succeeded within a minute, or the directory cannot be written.
+    pub async fn revive(
+        &self,
+        reviver: &Reviver,
+        data_dir: &SharedDataDir,
+    ) -> Result<Revival, RecoveryError> {
+        let member = &reviver.member;
+        let running = &self.0 | &member.answering().await;
+        let lost = &BTreeSet::from_iter(member.others()) - &running;
+        let until = Instant::now() + REVIVAL_TIMEOUT;
+        let revival = loop {
+            match reviver.revive(lost.clone()).await {
+                Ok(revival) => break revival,
+                // The others may be starting, too.
+                Err(error) if Instant::now() < until => {
+                    tracing::info!("not revived yet: {}", error.message)
+                }
+                Err(error) => return Err(RecoveryError::data(error.message)),
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        };
+        data_dir.write(|data_dir| data_dir.set_force_flag_spent(true)).await?;
+        Ok(revival)
+    }
+}
+
 /// Makes the directory's node the only member of a new cluster, if that is asked for or was begun. Calls
-/// `on_start` first in that case.
+/// `on_start` first in that case. Changes nothing if it finds survivors that can be taken along.
 ///
 /// # Errors
 /// When the cluster is not lost, or the directory lacks what a cluster needs.
@@ -39,10 +80,10 @@ pub async fn begin_forcing(
     ForceOptions { has_flag, peer: config, table_open_files }: ForceOptions<'_>,
     data_dir: &mut DataDir,
     on_start: &(dyn Fn() + Sync),
-) -> Result<(), RecoveryError> {
+) -> Result<Option<Survivors>, RecoveryError> {
     let is_begun = data_dir.forcing().is_some();
     if !is_begun && !is_asked(has_flag, config, data_dir)? {
-        return Ok(());
+        return Ok(None);
     }
     let (Some(node), Some(formed), true) =
         (data_dir.node(), data_dir.formed().cloned(), data_dir.is_log_begun())
@@ -62,14 +103,19 @@ pub async fn begin_forcing(
             tracing::warn!(
                 "--force-new-cluster changes nothing: this node is a majority by itself"
             );
-            return Ok(data_dir.set_force_flag_spent(true)?);
+            data_dir.set_force_flag_spent(true)?;
+            return Ok(None);
+        }
+        if !found.answering.is_empty() && data_dir.has(Feature::Revival) {
+            return Ok(Some(Survivors(found.answering)));
         }
         for other in found.answering {
             tracing::warn!("node {other} still runs; it is removed like the others, and stops");
         }
         leave_cluster(config, data_dir, node, &formed, &replicas)?;
     }
-    Ok(blocking(move || force_groups(&log, replicas)).await?)
+    blocking(move || force_groups(&log, replicas)).await?;
+    Ok(None)
 }
 
 /// Whether the flag is to act at this start.

@@ -1,6 +1,8 @@
 //! Disaster recovery from the nodes that are left when a majority is gone for good.
 //!
 //! ```text
+//! revive     groups go on from their best survivors, in place and under the same identity
+//!
 //! force      before the node opens: a new cluster identity, and every group's log names this node alone
 //!  └ peers   whether the former cluster still has a majority
 //! finish     before it serves: registry and catalog of the new cluster, and the report
@@ -27,13 +29,15 @@ mod missing;
 mod namespace;
 mod peers;
 mod replicas;
+mod revive;
 mod stopped;
 
 pub use self::error::RecoveryError;
 pub use self::fence::Fence;
 pub use self::finish::{Recovery, finish_forcing};
-pub use self::force::{ForceOptions, begin_forcing};
+pub use self::force::{ForceOptions, Survivors, begin_forcing};
 pub use self::image::StoppedImage;
 pub use self::inspect::{Candidate, Inspection, Position};
 pub use self::missing::Missing;
+pub use self::revive::Reviver;
 pub use self::stopped::StoppedNodes;

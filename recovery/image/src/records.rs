@@ -11,7 +11,7 @@ use crate::pages::Entries;
 use crate::{ImageError, Part, Source};
 
 /// What the keys that an image has begin with, ascending.
-pub const CARRIED: [&str; 12] = [
+pub const CARRIED: [&str; 13] = [
     "mapreduce/active/",
     "mapreduce/done/",
     "mapreduce/garbage/",
@@ -21,6 +21,7 @@ pub const CARRIED: [&str; 12] = [
     "mapreduce/split/",
     "mapreduce/state/",
     "mapreduce/token/",
+    "replicas/",
     "s3/",
     "security/user",
     "services/",

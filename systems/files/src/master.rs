@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use onefold_files_core::chunk::{HeartbeatRequest, Reporter};
 use onefold_files_core::host::Host;
-use onefold_files_core::master::{Grant, Master, Stock};
+use onefold_files_core::master::{Grant, Master, Stock, Voters};
 use onefold_files_core::router::Groups;
 use onefold_files_core::write::Allocator;
 use onefold_transport::{
@@ -22,7 +22,7 @@ use crate::chunk::Scrubber;
 use crate::chunk::methods::ScrubNow;
 use crate::host::NodeHost;
 use crate::namespace::Layout;
-use crate::storage::{Storage, StorageInfo};
+use crate::storage::{Redundancy, Storage, StorageInfo};
 
 /// How long the leader is looked for.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(12);
@@ -128,7 +128,7 @@ impl Leader {
     /// What is stored, and how well.
     pub(crate) async fn stock(&self) -> Result<Stock, FilesError> {
         if self.master.term().is_ok() {
-            return self.master.stock().await;
+            return self.stock_here().await;
         }
         self.host
             .0
@@ -139,10 +139,41 @@ impl Leader {
         self.call::<GetStock>(&()).await?
     }
 
+    async fn stock_here(&self) -> Result<Stock, FilesError> {
+        let voters = self.host.0.commands.groups().ask_voters().await;
+        let mut stock = self.master.stock().await?;
+        stock.redundancy = self.with_quorums(stock.redundancy, &voters)?;
+        Ok(stock)
+    }
+
+    /// How file data was kept some seconds ago, if this node leads.
+    pub(crate) fn cached_redundancy(&self) -> Option<Redundancy> {
+        let redundancy = self.master.cached_stock()?.redundancy;
+        self.with_quorums(redundancy, &self.host.0.commands.groups().known_voters()).ok()
+    }
+
+    fn with_quorums(
+        &self,
+        mut redundancy: Redundancy,
+        voters: &[Voters],
+    ) -> Result<Redundancy, FilesError> {
+        if let Some(of_chunks) = redundancy.tolerance {
+            redundancy.tolerance = Some(self.master.margin_with(of_chunks, voters)?);
+        }
+        Ok(redundancy)
+    }
+
+    async fn describe_here(&self, storage: Storage) -> Result<StorageInfo, FilesError> {
+        let voters = self.host.0.commands.groups().ask_voters().await;
+        let mut info = self.master.describe(storage).await?;
+        info.tolerance = self.master.promised_with(info.tolerance, &voters)?;
+        Ok(info)
+    }
+
     /// What a setting means in the cluster as it is now.
     pub(crate) async fn describe(&self, storage: Storage) -> Result<StorageInfo, FilesError> {
         match self.master.term() {
-            Ok(_) => self.master.describe(storage).await,
+            Ok(_) => self.describe_here(storage).await,
             Err(_) => self.call::<DescribeStorage>(&storage).await?,
         }
     }
@@ -273,8 +304,8 @@ impl Leader {
         self.route::<AllocateCoded, _>(router, async |own, _, (writer, storage)| {
             own.allocate_coded(writer, storage).await
         });
-        self.route::<DescribeStorage, _>(router, async |own, _, it| own.master.describe(it).await);
-        self.route::<GetStock, _>(router, async |own, _, ()| own.master.stock().await);
+        self.route::<DescribeStorage, _>(router, async |own, _, it| own.describe_here(it).await);
+        self.route::<GetStock, _>(router, async |own, _, ()| own.stock_here().await);
         self.route::<SealChunks, _>(router, async |own, _, chunks| {
             chunks.into_iter().for_each(|chunk| own.master.seal_soon(chunk));
         });

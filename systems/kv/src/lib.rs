@@ -43,8 +43,8 @@ pub use local::{Feed, LocalKv, LoggedChange, ScratchStore};
 #[cfg(feature = "node")]
 pub use onefold_kv_core::{
     leader::{
-        AutoCompaction, KvOptions, LEASE_CHECKPOINT_INTERVAL_DEFAULT, QUOTA_BYTES_DEFAULT,
-        RETENTION_DEFAULT, REVISIONS_KEPT_MIN,
+        AutoCompaction, KvOptions, LEASE_CHECKPOINT_INTERVAL_DEFAULT, LeaderCommand,
+        QUOTA_BYTES_DEFAULT, RETENTION_DEFAULT, REVISIONS_KEPT_MIN,
     },
     store::{Export, KvStore, StoreImage},
 };

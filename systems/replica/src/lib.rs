@@ -36,6 +36,7 @@ mod pause;
 mod persist;
 mod propose;
 mod read;
+mod revival;
 mod routed;
 mod shared;
 mod snapshot;
@@ -49,7 +50,7 @@ pub use group::Group;
 pub use host::{Formation, GroupSpec, Host};
 pub use liveness::{LivenessMap, PeerLiveness};
 pub use liveness_watch::LivenessWatch;
-pub use onefold_raft::{Membership, MembershipChange};
+pub use onefold_raft::{Membership, MembershipChange, NotRevived, Position, Revive};
 pub use onefold_replica_core::metrics::{GroupMetrics, HostMetrics, NodeMetrics, SnapshotMetrics};
 pub use onefold_replica_core::{
     Apply, ChangeError, GroupStatus, HostConfig, Limits, MemberProgress, ProgressMode,

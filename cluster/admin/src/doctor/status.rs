@@ -21,7 +21,7 @@ pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
         let problem = format!("node {node} does not answer: {reason}");
         let remedy = match leaders.get(&GroupId::SYSTEM) {
             Some(_) => format!("start it; if it is gone for good, run `onefold node remove {node}`"),
-            None => "start it; if a majority is gone for good, promote a standby, or start one survivor with --force-new-cluster (`onefold node inspect` says which), or restore a backup into a new cluster".to_owned(),
+            None => "start it; if a majority is gone for good, start all survivors and run `onefold node revive`, or promote a standby, or start the only survivor with --force-new-cluster, or restore a backup into a new cluster".to_owned(),
         };
         found.push(Finding::new(Failure, Check::Nodes, problem, &remedy).at(node));
     }
@@ -40,7 +40,7 @@ pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
             let name = status.group_name(group);
             let voters = if status.nodes.len() > 5 { "its nodes" } else { "the nodes" };
             let problem = format!("{name} has no leader: a majority of {voters} must run");
-            let remedy = "start them, and see that they reach each other";
+            let remedy = "start them, and see that they reach each other; if they are gone for good, run `onefold node revive`";
             found.push(Finding::new(Failure, Check::Leaders, problem, remedy));
         }
         found.extend(lost_state(status, group, members));

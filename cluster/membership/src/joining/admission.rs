@@ -1,13 +1,16 @@
 //! A member's side of joining: it admits a node that answers at the address that it names.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::GetLevel;
-use onefold_node_core::registry::{Formed, change};
+use onefold_node_core::registry::admission::{self, Arrival};
+use onefold_node_core::registry::{Formed, NodeRecord};
 use onefold_transport::{Class, Router};
+use onefold_types::NodeId;
 
-use super::formation::{Join, JoinRequest};
+use super::formation::{Join, JoinRepaired, JoinRequest};
 use super::probe::probe;
 use crate::error::MembershipError;
 use crate::level::level_of_build;
@@ -18,20 +21,40 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Answers nodes that want to join, or have moved.
 pub fn register(member: &Arc<Membership>, router: &mut Router) {
-    router.answer(Join, member, async |member, request| Ok(admit(&member, request).await?));
+    router.answer(Join, member, async |member, request| Ok(admit(&member, request, false).await?));
+    router.answer(JoinRepaired, member, async |member, request| {
+        Ok(admit(&member, request, true).await?)
+    });
 }
 
 /// Lets a node in, once it is certain that it is the one that answers at its address.
-async fn admit(member: &Membership, request: JoinRequest) -> Result<Formed, MembershipError> {
+async fn admit(
+    member: &Membership,
+    request: JoinRequest,
+    is_repaired: bool,
+) -> Result<Formed, MembershipError> {
     let JoinRequest { incarnation, address } = request;
     check_address(member, incarnation, &address).await?;
     check_move(member, incarnation, &address).await?;
     check_level(member, &address).await?;
+    let arrival = Arrival { incarnation, address: &address, is_repaired };
+    let answering = witnesses(member, &arrival).await;
     let id =
-        member.registry.change(|registry| change::admit(registry, incarnation, &address)).await?;
+        member.registry.change(|registry| admission::admit(registry, &arrival, &answering)).await?;
     let registry = member.registry.read().await?;
     tracing::info!("node {id} at {address} belongs to the cluster");
     Ok(Formed::joined(member.cluster, registry.as_members(), member.formed.founders()))
+}
+
+/// The members that answer, if the newcomer has the address of another one. Nobody is asked otherwise.
+async fn witnesses(member: &Membership, arrival: &Arrival<'_>) -> BTreeSet<NodeId> {
+    let is_replaced = |record: &NodeRecord| {
+        record.address == arrival.address && record.incarnation != Some(arrival.incarnation)
+    };
+    if !member.registry.get().members().any(is_replaced) {
+        return BTreeSet::new();
+    }
+    member.answering().await
 }
 
 /// A wrong address would cut off the newcomer, or the node whose address it is.

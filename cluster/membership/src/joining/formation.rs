@@ -105,6 +105,8 @@ pub enum FormationError {
 methods! {
     /// Asks a member to let a node into its cluster. Asking again gets the same answer.
     327 pub Join "node.join" JoinRequest => Formed, Peer on Cluster;
+    /// The same for a directory that `onefold node repair` has emptied: what its node held is lost for certain.
+    640 pub JoinRepaired "node.join_repaired" JoinRequest => Formed, Peer on Cluster;
 }
 
 /// Who wants to join.
@@ -138,13 +140,14 @@ pub(super) async fn form(
             return Err(FormationError::Expected { address: own.address, cluster, node });
         }
     }
+    let is_repaired = !data_dir.rejoins().is_empty();
     let mut logged = Instant::now();
     loop {
         let answers = probe_all(peers, &own).await;
         let next = if has_log { recognised(&own, &answers) } else { next(&own, &answers) };
         let waiting = match next? {
             Next::Adopt(formed) => return adopt(data_dir, responder, formed),
-            Next::Ask(members) => match ask(peers, &own, &members).await? {
+            Next::Ask(members) => match ask(peers, &own, &members, is_repaired).await? {
                 Ok(formed) => return adopt(data_dir, responder, formed),
                 Err(waiting) => waiting,
             },
@@ -164,13 +167,12 @@ async fn ask(
     peers: &Peers,
     own: &ProbeAnswer,
     members: &[String],
+    is_repaired: bool,
 ) -> Result<Result<Formed, String>, FormationError> {
     let request = JoinRequest { incarnation: own.incarnation, address: own.address.clone() };
     let mut problems = Vec::new();
     for peer in members {
-        let call =
-            peers.call_address::<Join>(peer, Class::Call, &request, Bytes::new(), JOIN_TIMEOUT);
-        match call.await {
+        match ask_one(peers, peer, &request, is_repaired).await {
             Ok((formed, _)) if formed.member(own.incarnation).is_some() => return Ok(Ok(formed)),
             Ok(_) => problems.push(format!("{peer} answered with a cluster without this node")),
             Err(CallError::Remote(error)) if is_final(error.code) => {
@@ -179,10 +181,36 @@ async fn ask(
                     reason: error.message,
                 });
             }
+            // Every member gives the same reason.
+            Err(CallError::Remote(error))
+                if problems.iter().any(|known| known.ends_with(&error.message)) => {}
             Err(error) => problems.push(format!("{peer}: {error}")),
         }
     }
     Ok(Err(format!("no member of the cluster can let it in: {}", problems.join("; "))))
+}
+
+async fn ask_one(
+    peers: &Peers,
+    peer: &str,
+    request: &JoinRequest,
+    is_repaired: bool,
+) -> Result<(Formed, Bytes), CallError> {
+    if is_repaired {
+        let call = peers.call_address::<JoinRepaired>(
+            peer,
+            Class::Call,
+            request,
+            Bytes::new(),
+            JOIN_TIMEOUT,
+        );
+        match call.await {
+            // A member of 0.3.0 or earlier takes every empty directory for that.
+            Err(error) if error.remote_code() == Some(RemoteCode::Unsupported) => {}
+            answer => return answer,
+        }
+    }
+    peers.call_address::<Join>(peer, Class::Call, request, Bytes::new(), JOIN_TIMEOUT).await
 }
 
 /// Whether asking again can't help.

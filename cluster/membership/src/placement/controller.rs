@@ -19,7 +19,7 @@ use onefold_worker::Worker;
 use super::events::{self, EventLog};
 use super::steps::{self, Outcome};
 pub use super::steps::{DrainClients, TRANSFER_TIMEOUT};
-use super::{Placement, maintenance, namespace, wall_time};
+use super::{Placement, counts, maintenance, namespace, wall_time};
 use crate::level::STATUS_TIMEOUT;
 
 /// Pause between two rounds.
@@ -48,6 +48,8 @@ pub struct ControllerConfig {
     pub replace_dead_after: Duration,
     /// How many groups the namespace has beside `files`; without it, as many as the nodes call for.
     pub namespace_groups: Option<u8>,
+    /// How many replicas each of them has; without it, as many as the setting `auto` needs.
+    pub namespace_replicas: Option<u8>,
 }
 
 /// Runs the controller. Never ends.
@@ -95,14 +97,23 @@ async fn round(
         Ok(maintenance) => maintenance,
         Err(error) => return vec![Err(error.into())],
     };
+    let replicas = match counts::read(member, config.namespace_replicas).await {
+        Ok(replicas) => replicas,
+        Err(error) => return vec![Err(error.into())],
+    };
     let is_sizing = term.rounds.is_multiple_of(SIZE_ROUNDS);
     let contents = if is_sizing { contents(placement, &world).await } else { Contents::default() };
     if term.rounds == 0 {
         term.controller.resume(&events::logged(member).await.unwrap_or_default());
     }
     term.rounds += 1;
-    let observed =
-        Observation { now: term.began.elapsed(), time: wall_time(), maintenance, contents };
+    let observed = Observation {
+        now: term.began.elapsed(),
+        time: wall_time(),
+        maintenance,
+        contents,
+        replicas,
+    };
     let Plan { steps, keyspaces, places, events, status } =
         term.controller.plan(&mut world, &member.catalog.get(), &observed);
     *placement.last_round.lock() = Some(Arc::new(status));
@@ -114,7 +125,9 @@ async fn round(
         .extend(join_all(steps.into_iter().map(|step| steps::take(member, step, &world))).await);
     outcomes.push(steps::advance_keyspaces(member, &keyspaces).await);
     outcomes.push(steps::place(member, places, &world).await);
-    outcomes.push(namespace::grow(member, &world, config.namespace_groups).await);
+    outcomes.push(
+        namespace::grow(member, &world, config.namespace_groups, observed.replicas.as_ref()).await,
+    );
     outcomes
 }
 

@@ -15,7 +15,7 @@ use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::{GroupId, NodeId};
 use tokio::time::timeout;
 
-use super::Placement;
+use super::{Placement, counts};
 use crate::records::RecordsError;
 
 /// How long the answer waits for a new keyspace to serve.
@@ -32,7 +32,8 @@ pub(super) fn register(placement: &Arc<Placement>, router: &mut Router) {
     });
     router.answer(DeleteKeyspace, placement, async |placement, name| {
         placement.local.check_writable().await?;
-        Ok(placement.member.catalog.change(|catalog| change::delete(catalog, &name)).await?)
+        placement.member.catalog.change(|catalog| change::delete(catalog, &name)).await?;
+        counts::forget(&placement.member, &name).await
     });
     router.answer(SetKeyspace, placement, async |placement, wanted| {
         placement.local.check_writable().await?;

@@ -5,6 +5,7 @@
 //! to a node under maintenance. It keeps a log of events.
 
 pub mod controller;
+mod counts;
 mod events;
 pub mod keyspaces;
 pub mod maintenance;
@@ -79,6 +80,7 @@ impl Placement {
         nodes::register(self, router);
         keyspaces::register(self, router);
         namespace::register(self, router);
+        counts::register(self, router);
         controller::register(self, router);
         steps::register(self, router);
         events::register(&self.member, router);

@@ -1,6 +1,5 @@
 //! Takes the steps that the controller has planned, on whichever node each has to be taken.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use onefold_admin::{NodeState, group_name};
 use onefold_node_core::catalog::change::Change;
 use onefold_node_core::catalog::{Catalog, Refused};
 use onefold_node_core::placement::{KeyspaceStep, Place, Step, World, assignments};
+use onefold_node_core::words::list;
 use onefold_node_core::{catalog, registry};
 use onefold_replica::{Group, MembershipChange, TransferError};
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
@@ -163,6 +163,10 @@ async fn order_change(
 /// Has a node that leaves the cluster turn its clients away first. One that does not, or of an older
 /// version, leaves all the same.
 async fn drain_clients(member: &Membership, id: NodeId) {
+    // If such a node answers, its directory is back, and it is about to be a member again.
+    if member.registry.get().may_return(id) {
+        return;
+    }
     if let Err(error) = member.peers.ask::<DrainClients>(id, &(), LEAVE_TIMEOUT).await {
         tracing::info!("node {id} may cut its clients off as it leaves: {error}");
     }
@@ -243,8 +247,4 @@ fn describe(change: &MembershipChange) -> String {
     let part = |(what, nodes)| format!("{} {what}", list(nodes));
     let parts = parts.into_iter().filter(|(_, nodes)| !nodes.is_empty()).map(part);
     parts.collect::<Vec<_>>().join("; ")
-}
-
-fn list(nodes: &BTreeSet<NodeId>) -> String {
-    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }

@@ -298,6 +298,24 @@ impl<R: Record> WatchedRecords<R> {
         Err(RecordsError::Contended { subject: R::SUBJECT })
     }
 
+    /// Has every node read the set anew after the keyspace has lost its last changes, which some copies may have.
+    /// No number that this node's copy has seen is given again.
+    ///
+    /// # Errors
+    /// When the keyspace does not answer, or a record does not decode.
+    pub async fn supersede_copies(&self) -> Outcome<R, ()> {
+        let seen = self.get().next;
+        for _ in 0..ATTEMPTS_MAX {
+            let (records, _) = self.fetch().await?;
+            let next = records.next.max(seen);
+            let change = Change { next: Some(next), ..Change::none(()) };
+            if next == 0 || self.write(&records, Compared::NextKey, &change).await? {
+                return self.fetch().await.map(drop);
+            }
+        }
+        Err(RecordsError::Contended { subject: R::SUBJECT })
+    }
+
     /// Writes a change if the set is still as it was `read`; says whether it did.
     async fn write<T>(
         &self,

@@ -181,7 +181,7 @@ fn no_storage(text: &str) -> FilesError {
     FilesError::Invalid { reason }
 }
 
-/// How many of each may fail, whichever they are, with the data still readable. The four do not add up.
+/// How many of each may fail, whichever they are, with files still read and written. The four do not add up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "each counts what it is named for")]
 #[non_exhaustive]

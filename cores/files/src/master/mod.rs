@@ -17,6 +17,7 @@ mod load;
 mod meter;
 mod plan;
 mod queue;
+mod quorums;
 mod ranking;
 mod repair;
 mod retries;
@@ -39,6 +40,7 @@ use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, NodeId, Term, Timestamp};
 
 pub use self::allocate::Grant;
+pub use self::quorums::Voters;
 use self::servers::Servers;
 pub use self::usage::Stock;
 use crate::api::{ErrorKind, FilesError};

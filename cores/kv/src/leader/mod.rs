@@ -10,9 +10,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use onefold_types::Term;
 
-use crate::LeaseId;
 use crate::store::Position;
 use crate::store::command::Command;
+use crate::{LeaseId, Line};
 
 pub use lease_table::{Found, Inherited, LeaseTable, TICK};
 pub use options::{
@@ -20,6 +20,9 @@ pub use options::{
     RETENTION_DEFAULT,
 };
 pub use upkeep::REVISIONS_KEPT_MIN;
+
+/// More revisions than a replica can be behind.
+const FORK_REVISIONS_SKIPPED: u64 = 1_000_000_000;
 
 /// A command that only a leader gives. It is no [`Change`](crate::store::Change) and cannot be
 /// deserialized, so that no client's request can carry it.
@@ -45,6 +48,11 @@ impl LeaderCommand {
     /// Removes what at most so many compacted events have left in the table.
     pub fn sweep(events_max: u32) -> Self {
         Self(Command::Sweep { events_max })
+    }
+
+    /// Has a store that may have lost its newest revisions go on as the history `line`, after all of those.
+    pub fn fork(line: Line) -> Self {
+        Self(Command::Fork { skipped: FORK_REVISIONS_SKIPPED, line })
     }
 
     /// Sets the quota or gives up history, if that is due at this tick. A tick is a second.

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use super::auth::change::AuthCommand;
 use crate::{
     Caller, CompactResponse, DeleteRangeRequest, DeleteRangeResponse, Header, ImportResponse,
-    ImportStep, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId, LeaseRevokeResponse, Load,
-    PutRequest, PutResponse, TxnRequest, TxnResponse,
+    ImportStep, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId, LeaseRevokeResponse, Line,
+    Load, PutRequest, PutResponse, TxnRequest, TxnResponse,
 };
 
 /// The format of commands and answers; the first byte of a command.
@@ -77,6 +77,14 @@ pub enum Command {
     Load(Load),
     /// Runs puts in turn, each for its own caller and with its own revision. From level 3 on.
     Puts(Vec<(Caller, PutRequest)>),
+    /// The store may have lost its newest revisions: it goes on so many later, as another history, and none before
+    /// is readable. From level 4 on.
+    Fork {
+        /// How many revisions are skipped.
+        skipped: u64,
+        /// The name of the history from now on.
+        line: Line,
+    },
 }
 
 /// Which history is kept.
@@ -127,6 +135,7 @@ pub enum Answer {
     },
     /// Where the store stands after all, and the revision or refusal of each.
     Puts(Header, Vec<Result<Revision, KvError>>),
+    Fork,
 }
 
 impl Answer {

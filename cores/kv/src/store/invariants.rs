@@ -21,7 +21,7 @@ pub(super) struct Before {
     revision: Revision,
     compacted: Revision,
     lessor_term: Term,
-    /// Imports and loads replace the history, so revisions may jump in either direction.
+    /// Imports, loads and forks replace the history, so revisions may jump in either direction.
     replaces_history: bool,
 }
 
@@ -31,7 +31,10 @@ impl Before {
             revision: state.revision,
             compacted: state.compacted,
             lessor_term: state.lessor_term,
-            replaces_history: matches!(command, Command::Import(_) | Command::Load(_)),
+            replaces_history: matches!(
+                command,
+                Command::Import(_) | Command::Load(_) | Command::Fork { .. }
+            ),
         }
     }
 

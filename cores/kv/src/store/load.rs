@@ -71,6 +71,7 @@ impl Fence {
             | Command::Sweep { .. }
             | Command::Lead(_)
             | Command::SetQuota { .. }
+            | Command::Fork { .. }
             | Command::Retain(_) => Ok(()),
             // No prefix is empty: only a store that is shut refuses these.
             _ => self.check_key(&[]),
@@ -122,10 +123,37 @@ impl KvStore {
                 return outcome.map(|_| true);
             }
         }
+        self.save_with_fence(table);
+        Ok(is_done)
+    }
+
+    /// Goes on as another history. No revision that clients, backups or a standby have seen gets a second meaning,
+    /// and whoever follows the store by its revisions has to read it anew.
+    pub(super) fn fork(
+        &mut self,
+        table: &mut Overlay<'_>,
+        skipped: u64,
+        line: Line,
+    ) -> Result<(), KvError> {
+        // A copy that has lost revisions is merely behind its source.
+        if self.fence.is_copy {
+            return Ok(());
+        }
+        let revision = Revision(self.state.revision.get().saturating_add(skipped));
+        self.state.revision = revision;
+        compact::compact(&mut self.state, revision)?;
+        table.delete(keys::SAMPLES);
+        self.fence.line = Some(line);
+        self.fence.parent = None;
+        self.save_with_fence(table);
+        self.jump();
+        Ok(())
+    }
+
+    fn save_with_fence(&self, table: &mut Overlay<'_>) {
         let fence = serialize_after(vec![FORMAT], &self.fence);
         table.put(keys::FENCE, fence.expect("plain data always serializes"));
         self.save(table);
-        Ok(is_done)
     }
 
     fn open(&mut self, table: &mut Overlay<'_>, line: Line) -> Result<(), TableError> {

@@ -184,6 +184,10 @@ impl KvStore {
             }
             Command::Auth(change) => self.change_auth(table, change),
             Command::Load(load) => Ok(Answer::Load { is_done: self.load(table, load)? }),
+            Command::Fork { skipped, line } => {
+                self.fork(table, skipped, line)?;
+                Ok(Answer::Fork)
+            }
             Command::Puts(_) => unreachable!("each of them is a step of its own"),
         }
     }

@@ -3,6 +3,7 @@
 mod keyspaces;
 mod nodes;
 mod placement;
+mod revival;
 mod status;
 
 pub use keyspaces::{
@@ -16,4 +17,5 @@ pub use placement::{
     AbsentNode, ClusterEvent, GroupLoad, LeaderlessGroup, Maintenance, NodeLoad, PlacementStatus,
     ReplicaMove,
 };
+pub use revival::{Revival, RevivedGroup};
 pub use status::{ClientPort, GroupMembers, GroupReport, NodeStatus, Role, group_name};

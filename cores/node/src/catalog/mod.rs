@@ -34,14 +34,14 @@ pub type Catalog = Records<KeyspaceRecord>;
 /// Most keyspaces at once, those that come or go included.
 pub const KEYSPACES_MAX: usize = 1_000;
 
-/// Replicas of a keyspace where there are as many nodes.
+/// Replicas of a keyspace where there are as many nodes, unless an operator has chosen more.
 pub const REPLICAS: usize = 3;
 
 /// Most groups of the namespace beside `files`.
 pub const NAMESPACE_GROUPS_MAX: usize = u8::MAX as usize;
 
 /// How many such groups a cluster of so many nodes gets unless told otherwise: one for every three nodes, once
-/// there are nodes for two. Each node then applies a share of the commands that is as large as in a cluster of three.
+/// there are nodes for two. A node's share of the commands then stays the same as the cluster grows.
 pub fn namespace_groups(nodes: usize) -> usize {
     if nodes < 2 * REPLICAS { 0 } else { NAMESPACE_GROUPS_MAX.min(nodes / REPLICAS) }
 }

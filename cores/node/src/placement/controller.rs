@@ -15,7 +15,7 @@ use super::keyspaces::KeyspacePlanner;
 use super::load::Loads;
 use super::replicas::{Conditions, ReplicaPlanner};
 use super::world::moved_with;
-use super::{KeyspaceStep, Place, Planner, Step, World};
+use super::{ChosenReplicas, KeyspaceStep, Place, Planner, Step, World};
 use crate::api::{
     AbsentNode, ClusterEvent, GroupLoad, KeyspaceState, LeaderlessGroup, NodeLoad, PlacementStatus,
     ReplicaMove, group_name,
@@ -33,6 +33,8 @@ pub struct Observation {
     pub maintenance: BTreeMap<NodeId, Timestamp>,
     /// Empty in most rounds.
     pub contents: Contents,
+    /// None while the cluster's level fixes the numbers of replicas.
+    pub replicas: Option<ChosenReplicas>,
 }
 
 /// What the groups hold.
@@ -90,9 +92,12 @@ impl Controller {
         self.history.resume(logged);
     }
 
-    /// Plans one round. Enters the dead nodes into `world`.
+    /// Plans one round. Enters the dead nodes and the numbers of replicas into `world`.
     pub fn plan(&mut self, world: &mut World, catalog: &Catalog, observed: &Observation) -> Plan {
         let Observation { now, time, .. } = *observed;
+        if let Some(replicas) = &observed.replicas {
+            replicas.apply(world, catalog);
+        }
         let mut maintenance = observed.maintenance.clone();
         maintenance.retain(|_, until| *until > time);
         let absent = self.health.observe(world, now, self.replace_dead_after, &maintenance);

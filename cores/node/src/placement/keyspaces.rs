@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use onefold_types::{GroupId, NodeId};
 
 use crate::api::{KeyspaceState, NodeState};
-use crate::catalog::{Catalog, KeyspaceRecord, REPLICAS, replicas};
+use crate::catalog::{Catalog, KeyspaceRecord, replicas};
 use crate::placement::World;
 use crate::placement::assignments::OWN_GROUPS;
 
@@ -73,9 +73,9 @@ fn loads<'a>(records: impl Iterator<Item = &'a KeyspaceRecord>) -> BTreeMap<Node
 }
 
 /// The nodes with which a new group of the namespace begins: those that hold the fewest such groups.
-pub fn namespace_founders(catalog: &Catalog, world: &World) -> BTreeSet<NodeId> {
+pub fn namespace_founders(catalog: &Catalog, world: &World, wanted: usize) -> BTreeSet<NodeId> {
     let alike = loads(catalog.namespace_groups());
-    emptiest(catalog, world, REPLICAS, &|node, all| (count(&alike, node), all))
+    emptiest(catalog, world, wanted, &|node, all| (count(&alike, node), all))
 }
 
 /// The nodes with which a new keyspace begins: those that hold the fewest groups, and of those the fewest keyspaces.

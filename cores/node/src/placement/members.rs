@@ -9,7 +9,6 @@
 //! there are more than five, or until the upgrade is finished.
 
 use alloc::collections::BTreeSet;
-use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use onefold_raft::MembershipChange;
@@ -18,8 +17,9 @@ use onefold_types::{GroupId, NodeId};
 use crate::api::{GroupMembers, NodeState, group_name};
 use crate::placement::{GroupView, World};
 use crate::registry::NodeRecord;
+use crate::words::list;
 
-/// Voters of the cluster's own groups. Until those are placed, founders keep their votes beyond that, and other
+/// Voters of the cluster's own groups, unless they need more. Until those are placed, founders keep their votes beyond that, and other
 /// nodes are learners, which take a voter's place when one goes.
 pub(crate) const VOTERS_MAX: usize = 5;
 
@@ -121,7 +121,10 @@ fn promotions(world: &World, view: &GroupView) -> BTreeSet<NodeId> {
 fn departures(world: &World, view: &GroupView) -> BTreeSet<NodeId> {
     let members = &view.members;
     let goes = |node: &NodeId| match world.registry.all.get(node) {
-        Some(record) if record.state == NodeState::Removing => is_released(world, record),
+        Some(record) if record.state == NodeState::Removing => {
+            // Its votes are of no use while its chunks are copied.
+            is_released(world, record) || world.registry.is_displaced(record)
+        }
         Some(record) => record.state == NodeState::Removed,
         None => false,
     };
@@ -219,10 +222,6 @@ pub struct MajorityLost {
     pub rest: BTreeSet<NodeId>,
     /// Those of them that answer.
     pub up: BTreeSet<NodeId>,
-}
-
-fn list(nodes: &BTreeSet<NodeId>) -> String {
-    nodes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 /// Whether the groups can go on without a node, with those who would take its seats.

@@ -5,15 +5,17 @@
 //! health       which nodes are dead, and which are steady enough to be given replicas
 //! load         what each group takes and writes
 //! keyspaces    how far each keyspace is, and where a new one begins
+//! counts       how many replicas each group shall have
 //! replicas     which nodes shall hold each placed group
 //! members      changes of a group's members towards that
 //! groups       those changes and moves of leaders, paced; when a node has joined or left
 //! events       what has happened between two rounds
-//! assignments  the record of the five nodes that hold the cluster's own groups
+//! assignments  the record of the nodes that hold the cluster's own groups
 //! ```
 
 pub mod assignments;
 mod controller;
+mod counts;
 mod events;
 mod groups;
 mod health;
@@ -30,6 +32,7 @@ mod tests;
 mod world;
 
 pub use controller::{Contents, Controller, Observation, Plan};
+pub use counts::ChosenReplicas;
 pub use groups::{CAUGHT_UP_ENTRIES, Planner, Step, election_rank};
 pub use keyspaces::{KeyspaceStep, founders, namespace_founders};
 pub use members::{MajorityLost, may_remove};

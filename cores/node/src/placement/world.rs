@@ -25,7 +25,7 @@ pub struct World {
     pub hosted: usize,
     /// The placed groups, and the nodes that shall hold them. Every node holds the others.
     pub placed: BTreeMap<GroupId, BTreeSet<NodeId>>,
-    /// How many voters each keyspace shall have where there are as many nodes.
+    /// How many voters each group shall have where there are as many nodes; five for one that is not listed.
     pub replicas: BTreeMap<GroupId, usize>,
     /// The groups that each node that answers has, whatever it is in them.
     pub hosting: BTreeMap<NodeId, BTreeSet<GroupId>>,

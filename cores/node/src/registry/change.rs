@@ -2,6 +2,7 @@
 //! records that shall replace what they name.
 
 use alloc::borrow::ToOwned;
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -45,6 +46,19 @@ pub enum ChangeRefused {
         /// Whose it is.
         node: NodeId,
     },
+    /// An empty data directory wants a member's address while other members are missing.
+    #[error(
+        "this data directory is empty, and node {node} at this address had data. It is not replaced \
+         while node {} is missing too. If a disk is not mounted, mount it and start again; if the \
+         data is lost for good, run `onefold node remove {node}`",
+        crate::words::list(missing)
+    )]
+    Suspicious {
+        /// The member at the address.
+        node: NodeId,
+        /// The other members that are missing.
+        missing: BTreeSet<NodeId>,
+    },
     /// Another node takes that place already.
     #[error("node {by} already takes the place of node {node}")]
     ReplacedAlready {
@@ -80,7 +94,7 @@ pub enum ChangeRefused {
 /// What is to be written, and what it means for who asked.
 pub type Change<T> = records::Change<NodeRecord, T>;
 
-type Decision<T> = Result<Change<T>, ChangeRefused>;
+pub(super) type Decision<T> = Result<Change<T>, ChangeRefused>;
 
 /// The first records of a cluster that was just formed.
 pub fn bootstrap(formed: &Formed) -> Change<()> {
@@ -91,54 +105,7 @@ pub fn bootstrap(formed: &Formed) -> Change<()> {
     Change { next: Some(next.get()), ..Change::put((), put) }
 }
 
-/// Lets a node in: one that is known by its folder, one that was invited to its address, or a new
-/// one. Who had the address before has lost its folder, and goes.
-pub fn admit(registry: &Registry, incarnation: u64, address: &str) -> Decision<NodeId> {
-    if let Some(known) =
-        registry.all.values().find(|record| record.incarnation == Some(incarnation))
-    {
-        return readmit(registry, known, address);
-    }
-    let at_address = |record: &&NodeRecord| record.address == address;
-    let invitation = registry.having(|state| state == NodeState::Invited).find(at_address);
-    let former = registry.having(NodeState::is_member).find(at_address);
-    let replaces = invitation
-        .and_then(|record| record.replaces)
-        .or(former.map(|record| record.id))
-        .filter(|node| registry.state(*node).is_some_and(NodeState::is_member));
-    let id = match invitation {
-        Some(record) => record.id,
-        None => new_id(registry)?,
-    };
-    let is_learner = invitation.is_some_and(|record| record.is_learner);
-    let newcomer = NodeRecord::new(id, address, Some(incarnation), NodeState::Joining);
-    let mut put = vec![NodeRecord { replaces, is_learner, ..newcomer }];
-    let planned = replaces.and_then(|node| registry.all.get(&node));
-    for old in [former, planned.filter(|old| old.address != address)].into_iter().flatten() {
-        // What a wiped folder held is gone; a node that still runs hands its chunks over first.
-        let force = old.force || old.address == address;
-        put.push(NodeRecord { state: NodeState::Removing, force, ..old.clone() });
-    }
-    Ok(numbered(registry, id, put))
-}
-
-fn readmit(registry: &Registry, known: &NodeRecord, address: &str) -> Decision<NodeId> {
-    if known.state == NodeState::Removed {
-        return Err(ChangeRefused::Removed(known.id));
-    }
-    if known.address == address {
-        return Ok(Change::none(known.id));
-    }
-    let taken = registry.members().find(|record| record.address == address);
-    if let Some(record) = taken {
-        let (address, node) = (address.to_owned(), record.id);
-        return Err(ChangeRefused::AddressTaken { address, node });
-    }
-    let moved = NodeRecord { address: address.to_owned(), ..known.clone() };
-    Ok(Change::put(known.id, vec![moved]))
-}
-
-fn new_id(registry: &Registry) -> Result<NodeId, ChangeRefused> {
+pub(super) fn new_id(registry: &Registry) -> Result<NodeId, ChangeRefused> {
     let present = registry.having(|state| state != NodeState::Removed).count();
     if present >= NODES_MAX {
         return Err(ChangeRefused::Full);
@@ -147,7 +114,7 @@ fn new_id(registry: &Registry) -> Result<NodeId, ChangeRefused> {
 }
 
 /// Writes records of a node whose number may be a new one.
-fn numbered(registry: &Registry, id: NodeId, put: Vec<NodeRecord>) -> Change<NodeId> {
+pub(super) fn numbered(registry: &Registry, id: NodeId, put: Vec<NodeRecord>) -> Change<NodeId> {
     assert!(put.iter().any(|record| record.id == id), "a node that gets a number gets a record");
     let next = (id.get() >= registry.next).then(|| id.next().get());
     Change { next, ..Change::put(id, put) }
@@ -235,7 +202,8 @@ pub fn place(registry: &Registry, node: NodeId, location: &Location) -> Decision
 pub fn retire(registry: &Registry, node: NodeId, force: bool) -> Decision<()> {
     let record = registry.all.get(&node).ok_or(ChangeRefused::Unknown(node))?;
     let state = match record.state {
-        NodeState::Removed => return Ok(Change::none(())),
+        NodeState::Removed if !registry.may_return(node) => return Ok(Change::none(())),
+        NodeState::Removed => return replace(record, NodeRecord { force: true, ..record.clone() }),
         NodeState::Invited => NodeState::Removed,
         NodeState::Joining | NodeState::Active | NodeState::Draining | NodeState::Removing => {
             NodeState::Removing
@@ -254,6 +222,17 @@ pub fn retire(registry: &Registry, node: NodeId, force: bool) -> Decision<()> {
         return Err(ChangeRefused::WrongState { node, state: record.state, hint });
     }
     replace(record, NodeRecord { state, force: record.force || force, ..record.clone() })
+}
+
+/// Removes nodes at once and for good, with all that only they hold.
+pub fn give_up(registry: &Registry, lost: &BTreeSet<NodeId>) -> Change<()> {
+    let records = lost.iter().filter_map(|node| registry.all.get(node));
+    let remove = |record: &NodeRecord| NodeRecord {
+        state: NodeState::Removed,
+        force: true,
+        ..record.clone()
+    };
+    Change::put((), records.map(remove).collect())
 }
 
 /// How many nodes but this one are in a state.
@@ -308,15 +287,25 @@ fn replace(before: &NodeRecord, after: NodeRecord) -> Decision<()> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
 
     use onefold_types::ClusterId;
 
     use super::*;
     use crate::registry::Member;
+    use crate::registry::admission::{self, Arrival};
+
+    fn admit(registry: &Registry, incarnation: u64, address: &str) -> Decision<NodeId> {
+        let answering = registry.all.keys().copied().collect();
+        admission::admit(
+            registry,
+            &Arrival { incarnation, address, is_repaired: false },
+            &answering,
+        )
+    }
 
     /// Three founders at h:1 to h:3 with incarnations 101 to 103.
-    fn registry() -> Registry {
+    pub(in crate::registry) fn registry() -> Registry {
         let members = (1..=3).map(|id| Member {
             id: NodeId(id),
             address: format!("h:{id}"),
@@ -359,19 +348,6 @@ mod tests {
             admit(&registry, 55, "h:1"),
             Err(ChangeRefused::AddressTaken { node: NodeId(1), .. })
         ));
-    }
-
-    #[test]
-    fn a_wiped_member_comes_back_as_another_node_and_its_old_self_goes() {
-        let mut registry = registry();
-        assert_eq!(registry.apply(admit(&registry, 55, "h:2").unwrap()), NodeId(4));
-        assert_eq!(registry.all[&NodeId(4)].replaces, Some(NodeId(2)));
-        assert_eq!(registry.state(NodeId(2)), Some(NodeState::Removing));
-        assert!(registry.all[&NodeId(2)].force, "its chunks are gone with its folder");
-        assert_eq!(registry.replacement(NodeId(2)).unwrap().id, NodeId(4));
-        assert_eq!(admit(&registry, 102, "h:2").unwrap().answer, NodeId(2), "until it is gone");
-        registry.apply(finish_removal(&registry, NodeId(2)).unwrap());
-        assert_eq!(admit(&registry, 102, "h:2"), Err(ChangeRefused::Removed(NodeId(2))));
     }
 
     #[test]

@@ -10,6 +10,7 @@
 //! registry says what the cluster shall be; the groups' own memberships, which decide who votes, are
 //! led there step by step by the controller.
 
+pub mod admission;
 pub mod change;
 mod formed;
 
@@ -130,6 +131,30 @@ impl Registry {
     /// The nodes that left for good.
     pub fn removed(&self) -> BTreeSet<NodeId> {
         self.having(|state| state == NodeState::Removed).map(|record| record.id).collect()
+    }
+
+    /// The removed nodes that are refused if they come back.
+    pub fn refused(&self) -> BTreeSet<NodeId> {
+        let mut refused = self.removed();
+        refused.retain(|node| !self.may_return(*node));
+        refused
+    }
+
+    /// Whether a node goes or is gone only because an empty data directory appeared at its address. That is how
+    /// a lost disk looks, and also one that was not mounted, so the node is let in again if its directory is back.
+    pub fn may_return(&self, node: NodeId) -> bool {
+        let Some(record) = self.all.get(&node) else { return false };
+        let took_its_address =
+            |other: &NodeRecord| other.replaces == Some(node) && other.address == record.address;
+        matches!(record.state, NodeState::Removing | NodeState::Removed)
+            && !record.force
+            && self.all.values().any(took_its_address)
+    }
+
+    /// Whether a node is being removed, and one that stays has its address. It is reached nowhere.
+    pub fn is_displaced(&self, record: &NodeRecord) -> bool {
+        record.state == NodeState::Removing
+            && self.having(NodeState::is_staying).any(|other| other.address == record.address)
     }
 
     /// The nodes that shall hold no files' data, and those that left. One that is replaced keeps its

@@ -8,6 +8,7 @@ mod quiescence;
 mod reads;
 mod refusals;
 mod replication;
+mod revival;
 mod scenario;
 mod scenarios;
 mod snapshots;

@@ -1,10 +1,11 @@
-//! Groups that come, replicas that retire, and groups that go.
+//! Groups that come, replicas that retire, groups that are revived, and groups that go.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use onefold_raft::{Input, Raft, Role};
+use onefold_raft::{Input, NotRevived, Raft, Revive, Role, StepError};
 use onefold_types::{GroupId, LogIndex, Term};
 
 use super::group::ConsensusGroup;
@@ -102,6 +103,21 @@ impl<O: Outputs> Consensus<O> {
         driven.publish_membership(out);
         out.discard(&driven.handle);
         Ok(true)
+    }
+
+    /// Has a group go on from this replica without its majority. See [`Input::Revive`] for when that is safe.
+    ///
+    /// # Errors
+    /// When the order is out of date, or the replica lacks data or is not here.
+    pub fn revive(&mut self, out: &mut O, group: GroupId, order: Revive) -> Result<(), NotRevived> {
+        if !self.groups.contains_key(&group) {
+            return Err(NotRevived::Changed);
+        }
+        match self.at(out, group).try_step(out, Input::Revive(Box::new(order))) {
+            Ok(_) => Ok(()),
+            Err(StepError::NotRevived(reason)) => Err(reason),
+            Err(other) => unreachable!("a revival is refused in one way, not as {other}"),
+        }
     }
 
     /// Takes no part in a group any more, if it is here. Whatever comes of it later is dropped.

@@ -34,11 +34,16 @@ pub(super) async fn of_bucket(
     let StorageInfo { storage, code, tolerance, .. } = info;
     let now = Some(Storage::from(code)).filter(|now| *now != storage);
     let now = now.map(|now| format!(" (now {now})")).unwrap_or_default();
-    let space =
-        code.map_or(f64::from(tolerance.disks + 1), |it| it.width() as f64 / it.data() as f64);
-    let text = format!(
-        "/{bucket}: {storage}{now}; new data takes {space:.2} times its size and survives the loss of {tolerance}"
-    );
+    let space = match code {
+        Some(code) => {
+            format!("takes {:.2} times its size", code.width() as f64 / code.data() as f64)
+        }
+        // Only three nodes or more survive the loss of one.
+        None if tolerance.nodes > 0 => "takes 3.00 times its size".to_owned(),
+        None => "has a copy on each node".to_owned(),
+    };
+    let text =
+        format!("/{bucket}: {storage}{now}; new data {space} and survives the loss of {tolerance}");
     print_outcome(format, &info, &text)?;
     if let Some(problem) = &info.problem {
         eprintln!("warning: {problem}");
@@ -49,7 +54,13 @@ pub(super) async fn of_bucket(
         );
     } else if setting.is_some() && code.is_some() && tolerance.nodes == 1 {
         eprintln!(
-            "warning: {storage} loses data if two nodes are lost; auto and copies on three nodes or more do not"
+            "warning: {storage} does not survive the loss of two nodes here; auto and copies do on five nodes or more"
+        );
+    } else if setting.is_some() && code.is_some_and(|code| code.parity() > tolerance.disks as usize)
+    {
+        eprintln!(
+            "warning: the fragments of {storage} survive more than the bucket's metadata does, which needs a \
+             majority of its replicas; `onefold start --namespace-replicas` gives it more"
         );
     }
     Ok(())
@@ -83,7 +94,7 @@ pub fn summary(redundancy: &Redundancy) -> Option<String> {
     }
     let waiting = Some(redundancy.bytes_to_recode()).filter(|waiting| *waiting > 0);
     let waiting = waiting.map(|it| format!("; {} to be recoded", bytes(it))).unwrap_or_default();
-    Some(format!("chunks still survive the loss of {}{waiting}", redundancy.tolerance?))
+    Some(format!("files still survive the loss of {}{waiting}", redundancy.tolerance?))
 }
 
 /// Prints paths as they are found; as JSON, a string on each line.

@@ -4,7 +4,7 @@ use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use onefold_admin::{KeyspaceInfo, KeyspaceState, KeyspaceUsage, LimitsChange, NewKeyspace};
 use onefold_client::Client;
 
@@ -23,6 +23,9 @@ const PORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new quota may take to count before it is told as it is.
 const QUOTA_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long the controller may take to name nodes for further replicas before they are told as they are.
+const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// What can be done.
 #[derive(Subcommand)]
 pub enum KeyspaceCommand {
@@ -36,13 +39,17 @@ pub enum KeyspaceCommand {
         port: Option<u16>,
         #[command(flatten)]
         limits: LimitArgs,
+        #[command(flatten)]
+        replicas: ReplicaArgs,
     },
-    /// Change what bounds a keyspace.
+    /// Change what bounds a keyspace, or its number of replicas.
     Set {
         /// Its name.
         name: String,
         #[command(flatten)]
         limits: LimitArgs,
+        #[command(flatten)]
+        replicas: ReplicaArgs,
     },
     /// List the keyspaces.
     List,
@@ -64,13 +71,24 @@ pub enum KeyspaceCommand {
     },
 }
 
+/// How many replicas a keyspace has.
+#[derive(Args)]
+pub struct ReplicaArgs {
+    /// Keep it on so many nodes: 3, 5, 7 or 9, which survive the loss of 1, 2, 3 or 4. A new keyspace has 3.
+    #[arg(long, value_name = "N", value_parser = crate::placement::replica_count)]
+    replicas: Option<u8>,
+}
+
 /// Runs the verb.
 pub async fn run(command: KeyspaceCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     match command {
-        KeyspaceCommand::Create { name, port, limits } => {
-            create(client, NewKeyspace { name, port, limits: limits.limits() }, format).await
+        KeyspaceCommand::Create { name, port, limits, replicas } => {
+            let new = NewKeyspace { name, port, limits: limits.limits() };
+            create(client, new, replicas.replicas, format).await
         }
-        KeyspaceCommand::Set { name, limits } => set(client, limits.change(name)?, format).await,
+        KeyspaceCommand::Set { name, limits, replicas } => {
+            set(client, limits.change(name), replicas.replicas, format).await
+        }
         KeyspaceCommand::List => {
             let keyspaces = client.keyspaces().await?;
             print_rows(format, &HEAD, &keyspaces, row)
@@ -93,7 +111,12 @@ pub async fn run(command: KeyspaceCommand, client: &Client, format: Format) -> a
     }
 }
 
-async fn create(client: &Client, new: NewKeyspace, format: Format) -> anyhow::Result<()> {
+async fn create(
+    client: &Client,
+    new: NewKeyspace,
+    replicas: Option<u8>,
+    format: Format,
+) -> anyhow::Result<()> {
     let (name, port) = (new.name.clone(), new.port);
     let mut info = client.create_keyspace(new).await?;
     let began = Instant::now();
@@ -120,6 +143,11 @@ async fn create(client: &Client, new: NewKeyspace, format: Format) -> anyhow::Re
             )
         })?;
     }
+    if let Some(count) = replicas {
+        let chosen = set_replicas(client, &name, count).await;
+        info = chosen
+            .with_context(|| format!("the keyspace {name} was created, with the usual replicas"))?;
+    }
     show(&info, format)?;
     ensure!(
         port.is_none() || !is_refused(&info),
@@ -129,9 +157,44 @@ async fn create(client: &Client, new: NewKeyspace, format: Format) -> anyhow::Re
     Ok(())
 }
 
-async fn set(client: &Client, change: LimitsChange, format: Format) -> anyhow::Result<()> {
+/// Chooses the number of replicas, and waits a little for nodes to be named for them.
+async fn set_replicas(client: &Client, name: &str, count: u8) -> anyhow::Result<KeyspaceInfo> {
+    client.set_keyspace_replicas(name, count).await?;
+    let is_placed = |found: Option<&KeyspaceInfo>| {
+        found.is_none_or(|info| info.members.len() == usize::from(count))
+    };
+    let found = match tokio::time::timeout(PLACEMENT_TIMEOUT, wait(client, name, is_placed)).await {
+        Ok(found) => found?,
+        Err(_) => find(client, name).await?,
+    };
+    let info = found.with_context(|| format!("the keyspace {name} is gone"))?;
+    let placed = info.members.len();
+    if placed < usize::from(count) {
+        eprintln!(
+            "warning: {name} is on {placed} nodes, and gets its other replicas when there are nodes for them"
+        );
+    }
+    Ok(info)
+}
+
+async fn set(
+    client: &Client,
+    change: LimitsChange,
+    replicas: Option<u8>,
+    format: Format,
+) -> anyhow::Result<()> {
     let (name, quota_bytes) = (change.name.clone(), change.quota_bytes.flatten());
-    client.set_keyspace(change).await?;
+    let has_limits = change.quota_bytes.is_some() || change.history.is_some();
+    ensure!(
+        has_limits || replicas.is_some(),
+        "nothing is to be changed; say --quota, --history or --replicas"
+    );
+    if has_limits {
+        client.set_keyspace(change).await?;
+    }
+    if let Some(count) = replicas {
+        set_replicas(client, &name, count).await?;
+    }
     // Who leads the keyspace hears of it a moment later.
     let is_heard = |found: Option<&KeyspaceInfo>| {
         let usage = found.and_then(|found| found.usage);

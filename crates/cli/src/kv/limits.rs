@@ -37,17 +37,12 @@ impl LimitArgs {
     }
 
     /// What is to be changed about a keyspace.
-    ///
-    /// # Errors
-    /// When nothing is.
-    pub fn change(&self, name: String) -> anyhow::Result<LimitsChange> {
-        let is_something = self.quota.is_some() || self.history.is_some();
-        ensure!(is_something, "nothing is to be changed; say --quota or --history");
-        Ok(LimitsChange {
+    pub fn change(&self, name: String) -> LimitsChange {
+        LimitsChange {
             name,
             quota_bytes: self.quota.map(|chosen| chosen.0),
             history: self.history.map(|chosen| chosen.0),
-        })
+        }
     }
 }
 

@@ -168,14 +168,6 @@ pub async fn run(
     print_files(&status);
     let redundancy = details.as_ref().and_then(|it| it.redundancy.as_ref());
     redundancy.and_then(crate::fs::storage::summary).inspect(|line| println!("{line}"));
-    if let Some(of_chunks) = redundancy.and_then(|it| it.tolerance)
-        && let Some(nodes) =
-            namespace_tolerance(&status).filter(|it| *it < of_chunks.nodes as usize)
-    {
-        let more =
-            if nodes == 0 { "1 more node".into() } else { format!("{} more nodes", nodes + 1) };
-        println!("their names need a quorum: the loss of {more} can make buckets unavailable");
-    }
     mount::print_summary(&mounts, arguments.all);
     print_services(&extras.services);
     extras.sites.iter().for_each(|sites| println!("{sites}"));

@@ -55,5 +55,6 @@ mod services_liveness;
 mod services_page;
 mod standby;
 mod surface;
+mod survival;
 mod tables;
 mod torture;

@@ -182,6 +182,52 @@ fn a_member_that_lost_its_folder_comes_back_as_another_node() {
 }
 
 #[test]
+fn nodes_that_start_without_their_mounts_come_back_with_their_data() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let here = folder.path();
+    let mut cluster = LocalCluster::start(here, 5);
+    crate::readme::must(
+        &cluster,
+        here,
+        "onefold fs mkdir /data; seq 900000 >file; onefold fs put file /data/file",
+    );
+    let (base_port, join) = (cluster.base_port(), cluster.nodes[0].peer.clone());
+    let empty = |id: u16| here.join(format!("unmounted{id}"));
+    let start_unmounted =
+        |id: u16| start_at(&empty(id), base_port + 10 * (id - 1), &["--join", &join]);
+    let stop = |mut node: Child| {
+        node.kill().expect("it runs");
+        node.wait().expect("it can be waited for");
+    };
+
+    // Two at once are not believed.
+    cluster.act_on_nodes(&["kill", "4", "5"]);
+    let waiting = [4, 5].map(start_unmounted);
+    cluster.wait_for("the nodes to say why they wait", |_| {
+        let log =
+            |id| std::fs::read_to_string(empty(id).with_extension("moved.log")).expect("a log");
+        log(4).contains("node 5 is missing too") && log(5).contains("node 4 is missing too")
+    });
+    waiting.map(stop);
+    cluster.act_on_nodes(&["start", "4", "5"]);
+    let mut expected = Vec::from_iter((1..=5).map(|id| (id, "active")));
+    wait_for_states(&mut cluster, &expected);
+
+    // One alone is replaced, until its data is back.
+    cluster.act("kill", 3);
+    let stand_in = start_unmounted(3);
+    cluster.wait_for("node 3 to be replaced", |cluster| {
+        states(cluster).get(&3).is_some_and(|state| state == "removed")
+    });
+    stop(stand_in);
+    cluster.act("start", 3);
+    expected.push((6, "removed"));
+    wait_for_states(&mut cluster, &expected);
+    crate::readme::must(&cluster, here, "onefold fs cat /data/file | cmp - file");
+    cluster.stop();
+}
+
+#[test]
 fn a_member_that_lost_its_folder_founds_no_cluster_of_its_own() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut cluster = LocalCluster::start(folder.path(), 3);

@@ -43,7 +43,10 @@ fn path(text: &str) -> FilePath {
 async fn buckets_spread_as_the_cluster_grows_and_a_lost_group_is_restored() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let here = folder.path();
-    let mut cluster = LocalCluster::start(here, 3);
+    let mut program = onefold();
+    // A group of five cannot be lost among six nodes while `files` keeps its majority.
+    program.env("ONEFOLD_NAMESPACE_REPLICAS", "3");
+    let mut cluster = LocalCluster::start_from(program, here, 3, free_base_port(), &[]);
     fill(&cluster, here);
     must(
         &cluster,

@@ -229,3 +229,35 @@ fn a_learner_says_what_it_lacks_and_the_other_folders_bring_that_back() {
     ));
     site.must(&at(4, IS_FILLED));
 }
+
+#[test]
+fn survivors_that_run_are_taken_along_with_their_chunks() {
+    let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
+    (1..=4).for_each(|node| site.start(node, founders));
+    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level 4'"));
+    site.must(&at(1, FILL));
+    // Two fragments of four are left, one on each survivor.
+    site.must(&at(1, "head -c 4194304 /dev/urandom >coded; onefold fs put coded /data/coded"));
+    site.until("ls n1/chunks/8*.chunk n2/chunks/8*.chunk");
+    site.must(&at(1, "onefold backup create saved"));
+    let team = json_of(&site, &at(1, "onefold kv keyspace show team --output json"));
+    assert!(team["members"].as_array().expect("a list").len() == 3, "one of them survives: {team}");
+    lose_all(&mut site, "ONEFOLD_ENDPOINT=$PEER1");
+
+    site.start(2, founders);
+    site.until("grep 'listens at' n2.log");
+    site.start(1, &format!("{FORCE} {founders}"));
+    site.until("grep 'removed for good: node 3, 4' n1.log");
+    site.until(&at(2, &format!("{IS_FILLED}; onefold fs cat /data/coded | cmp - coded")));
+
+    // No revision is given twice, and the cluster is still the one that its backups know.
+    let put = json_of(&site, &at(2, "onefold kv put colour red --output json"));
+    assert!(put.to_string().contains("1000000003"), "{put}");
+    site.must(&at(
+        2,
+        "onefold backup create saved; onefold backup restore saved --keyspace default --to later
+         onefold kv --keyspace later get colour | grep red",
+    ));
+    site.start(3, founders);
+    site.until("grep '^error.*node 3.* was removed' n3.log");
+}

@@ -112,11 +112,8 @@ export function repairs(files, ...offered) {
   return card("Repair", content, offered);
 }
 
-/**
- * @param {Redundancy} redundancy
- * @param {number | null} voters How many nodes every group of the namespace may still lose.
- */
-function storage({ tolerance, classes }, voters) {
+/** @param {Redundancy} redundancy */
+function storage({ tolerance, classes }) {
   const margin =
     tolerance &&
     facts([
@@ -124,11 +121,6 @@ function storage({ tolerance, classes }, voters) {
       ["Or nodes", whole(tolerance.nodes)],
       tolerance.racks > 0 && ["Or racks", whole(tolerance.racks)],
       tolerance.zones > 0 && ["Or zones", whole(tolerance.zones)],
-      voters !== null &&
-        voters < tolerance.nodes && [
-          "Names need a quorum",
-          `the loss of ${count(voters + 1, "more node")} can make buckets unavailable`,
-        ],
     ]);
   const codes = table(
     [
@@ -280,7 +272,7 @@ export function showNodes({ root, signal, me }) {
         ),
       health.status.files &&
         repairs(health.status.files, operates(me) && button("Verify all replicas", verify, "small")),
-      health.redundancy && storage(health.redundancy, health.namespace_tolerance),
+      health.redundancy && storage(health.redundancy),
       placement && moves(placement),
       placement && busiestGroups(placement),
       buckets && busiestBuckets(buckets),

@@ -5,6 +5,7 @@
 //! group   commands and reads of one group, here or at a holder
 //! holders the calls to those
 //! load    how many requests each bucket gets
+//! voters  who votes in each group
 //! work    what this node does for the groups that it leads
 //! ```
 
@@ -12,6 +13,7 @@ mod census;
 mod group;
 mod holders;
 mod load;
+mod voters;
 pub(crate) mod work;
 
 use std::collections::BTreeMap;
@@ -77,6 +79,7 @@ pub struct NamespaceGroups {
     pub(crate) sessions: Sessions,
     level: FormatLevel,
     pub(crate) load: Load,
+    voters: voters::KnownVoters,
     began: Instant,
 }
 
@@ -94,6 +97,7 @@ impl NamespaceGroups {
             sessions: sessions(),
             level,
             load: Load::default(),
+            voters: Default::default(),
             began: Instant::now(),
         }
     }
@@ -220,6 +224,7 @@ impl NamespaceGroups {
             groups.known(group).ok_or_else(|| not_here(group))?.serve_proposals(proposals).await
         });
         load::register(self, router);
+        voters::register(self, router);
     }
 
     /// The cluster's format level, as soon as this node has heard of it.

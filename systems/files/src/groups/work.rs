@@ -81,6 +81,8 @@ async fn balance(groups: &NamespaceGroups, worker: &Worker) {
             continue;
         };
         let _busy = worker.busy();
+        // For the metrics, which cannot wait for an answer.
+        groups.ask_voters().await;
         let outcome = balancer.round(groups.router(), root.view(), &groups.load.rates()).await;
         if matches!(outcome, Ok((1.., _))) {
             pause = BUSY_INTERVAL;

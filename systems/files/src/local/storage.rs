@@ -52,7 +52,7 @@ impl LocalFiles {
 
     /// The same as of some seconds ago, if this node leads.
     pub fn cached_redundancy(&self) -> Option<Redundancy> {
-        self.leader.master.cached_stock().map(|stock| stock.redundancy)
+        self.leader.cached_redundancy()
     }
 
     /// Pieces that this node has decoded from other fragments than their own, since it started.

@@ -138,6 +138,12 @@ fn step(
         Event::Retire { group, left_by, reply } => {
             let _ = reply.send(consensus.retire(out, group, left_by)?);
         }
+        Event::Position { group, reply } => {
+            let _ = reply.send(consensus.raft(group).map(onefold_raft::Raft::position));
+        }
+        Event::Revive { group, order, reply } => {
+            let _ = reply.send(consensus.revive(out, group, *order));
+        }
         Event::ChangeMembership { group, change, reply } => {
             let _ = reply.send(consensus.change_membership(out, group, change));
         }

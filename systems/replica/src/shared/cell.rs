@@ -47,6 +47,8 @@ pub(crate) struct GroupCell {
     /// at most so old.
     confirmed: Mutex<Option<(u64, LogIndex)>>,
     time: Mutex<ReplicatedTime>,
+    /// The time of the last command that was applied, in milliseconds.
+    last_command_ms: AtomicU64,
     pub(crate) pauses: Pauses,
     pub(crate) forwarding_reads: Mutex<Reads>,
     pub(crate) forwarding_proposals: Mutex<Commands>,
@@ -84,6 +86,7 @@ impl GroupCell {
             }),
             confirmed: Mutex::new(None),
             time: Mutex::new(ReplicatedTime::new(state.time(), clock::monotonic_micros())),
+            last_command_ms: state.time().get().into(),
             pauses: Pauses::default(),
             forwarding_reads: Mutex::default(),
             forwarding_proposals: Mutex::default(),
@@ -139,6 +142,11 @@ impl GroupCell {
     /// Commands up to this time were applied.
     pub(crate) fn applied_time(&self, time: Timestamp) {
         lock(&self.time).applied(time, clock::monotonic_micros());
+        self.last_command_ms.store(time.get(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn last_command_time(&self) -> Timestamp {
+        Timestamp(self.last_command_ms.load(Ordering::Relaxed))
     }
 
     /// Puts a command into its envelope, with the time that it gets if this node leads.

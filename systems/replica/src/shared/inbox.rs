@@ -10,7 +10,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
-use onefold_raft::MembershipChange;
+use onefold_raft::{MembershipChange, NotRevived, Position, Revive};
 use onefold_replica_core::consensus::{self, Arrived, ChangeStep, GroupSetup, Report};
 use onefold_replica_core::metrics::NodeCounters;
 use onefold_types::{GroupId, LogIndex, NodeId, Term, share};
@@ -47,6 +47,10 @@ pub(crate) enum Event {
     GroupDestroyed { group: GroupId, gone: oneshot::Sender<()> },
     /// A replica that has left its group shall give up its state.
     Retire { group: GroupId, left_by: (Term, LogIndex), reply: oneshot::Sender<bool> },
+    /// Somebody compares the survivors of a group.
+    Position { group: GroupId, reply: oneshot::Sender<Option<Position>> },
+    /// A group shall go on from this replica without its majority.
+    Revive { group: GroupId, order: Box<Revive>, reply: oneshot::Sender<Result<(), NotRevived>> },
     /// Somebody asked for other members.
     ChangeMembership {
         group: GroupId,

@@ -63,7 +63,7 @@ pub enum GroupCommand {
     ExpireRoutes(Vec<String>),
     /// Root: these groups are lost for good, with their buckets.
     Dismiss(Vec<GroupId>),
-    /// Root: a disaster has left each group as of another moment. No chunk is collected until `Recovered`.
+    /// A disaster has left each group as of another moment. The root collects no chunk until `Recovered`.
     Recover,
     /// Root: routes and pins agree with the groups again.
     Recovered,

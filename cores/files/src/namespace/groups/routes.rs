@@ -22,8 +22,8 @@ use crate::api::{FilesError, Totals};
 /// How long a route remembers a group that its bucket has left: longer than any client repeats a command.
 pub const FORMER_MS: u64 = 600_000;
 
-/// Numbers that the root skips after a disaster. It may have lost its last commands, and a chunk must never get
-/// the number of one that another group still refers to.
+/// Numbers that a group skips after a disaster. It may have lost its last commands, and no chunk, version or
+/// transfer must get the number of one that another group, a client or a backup still refers to.
 const NUMBERS_SKIPPED: u64 = 1 << 32;
 
 /// Where a bucket is.
@@ -211,8 +211,8 @@ impl Change<'_> {
     }
 
     pub(super) fn recover(&mut self) -> Applied<()> {
+        self.counters.last_id += NUMBERS_SKIPPED;
         if self.table.get(keys::GROUPS)?.is_some() {
-            self.counters.last_id += NUMBERS_SKIPPED;
             self.state.is_recovering = true;
         }
         Ok(())

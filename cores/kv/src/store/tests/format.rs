@@ -29,6 +29,7 @@ fn every_command_keeps_its_bytes() {
             Puts(vec![(Caller::Anonymous, PutRequest::new("k", ""))]).encode(),
             &[1, 15, 1, 1, 1, b'k', 0, 0, 0, 0, 0],
         ),
+        (Command::Fork { skipped: 7, line: 9 }.encode(), &[1, 16, 7, 9]),
         (Revoke(id).encode_for(&Caller::Anonymous), &[2, 1, 6, 2]),
     ];
     for (encoded, expected) in pinned {

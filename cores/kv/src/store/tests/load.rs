@@ -163,3 +163,25 @@ fn some_keys_can_be_closed_alone() {
     store.delete(DeleteRangeRequest::key("a/1")).unwrap_err();
     assert_eq!(store.revision(), 3);
 }
+
+#[test]
+fn a_fork_keeps_the_keys_and_gives_no_revision_a_second_meaning() {
+    let mut store = Fixture::new();
+    for value in ["old", "new"] {
+        store.put(PutRequest::new("key", value)).unwrap();
+    }
+    store.apply(&Command::Fork { skipped: 100, line: LINE }).unwrap();
+    let mut store = store.restarted();
+    let head = store.head();
+    assert_eq!(
+        (head.line, head.revision, head.compacted),
+        (Some(LINE), Revision(103), Revision(103))
+    );
+    assert_eq!(store.pairs(&RangeRequest::key("key")), [("key".to_owned(), "new".to_owned())]);
+    let earlier = store.range(&RangeRequest { revision: Revision(3), ..RangeRequest::key("key") });
+    assert!(matches!(earlier, Err(KvError::Compacted { .. })), "{earlier:?}");
+    store.put(PutRequest::new("key", "later")).unwrap();
+    assert_eq!(store.revision(), 104);
+    store.sweep();
+    store.check_invariants();
+}

@@ -62,6 +62,7 @@ const TABLE: &[(&str, &str)] = &[
     ("peer fs unavailable", "AORCMG---"),
     ("peer status --events", "AOR------"),
     ("peer node maintenance 1 --end", "AO-------"),
+    ("peer node revive", "A--------"),
     ("peer node invite", "A--------"),
     ("peer user set-role member member", "A--------"),
     ("peer user can $who discover cluster", "AORCMG---"),

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod survival;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
@@ -30,6 +32,7 @@ struct Group {
 struct Cluster {
     /// Only what shall be, and who answers.
     world: World,
+    catalog: Catalog,
     groups: BTreeMap<GroupId, Group>,
     controller: Controller,
     observed: Observation,
@@ -49,6 +52,7 @@ impl Cluster {
     fn new(nodes: u64, keyspaces: u64) -> Self {
         let mut cluster = Self {
             world: World { may_move: true, hosted: 3 + keyspaces as usize, ..World::default() },
+            catalog: Catalog::default(),
             groups: BTreeMap::new(),
             controller: Controller::new(Duration::from_secs(DEAD_AFTER_S)),
             observed: Observation::default(),
@@ -186,7 +190,7 @@ impl Cluster {
                 continue;
             }
             let Plan { steps, places, events, status, .. } =
-                self.controller.plan(&mut world, &Catalog::default(), &self.observed);
+                self.controller.plan(&mut world, &self.catalog, &self.observed);
             for node in &world.up {
                 assert!(
                     status.moves.iter().filter(|it| it.to == *node).count() <= 16,

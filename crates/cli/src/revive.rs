@@ -1,0 +1,97 @@
+//! `onefold node revive`.
+
+use std::collections::BTreeSet;
+
+use anyhow::{bail, ensure};
+use clap::Args;
+use onefold_admin::{Revival, RevivedGroup};
+use onefold_client::Client;
+use onefold_types::{GroupId, NodeId};
+
+use crate::output::{Format, print_outcome, time};
+
+/// The nodes that are gone.
+#[derive(Args)]
+pub struct ReviveArgs {
+    /// The numbers of the nodes that will never come back. They are removed for good, with what only they hold.
+    #[arg(long, value_name = "NODE,…", value_delimiter = ',')]
+    lost: Vec<u64>,
+}
+
+/// Runs the verb.
+pub async fn run(arguments: ReviveArgs, client: &Client, format: Format) -> anyhow::Result<()> {
+    let lost: BTreeSet<NodeId> = arguments.lost.into_iter().map(NodeId).collect();
+    if lost.is_empty() {
+        let plan = client.plan_revival().await?;
+        print_outcome(format, &plan, &group_lines(&plan, "would go on").join("\n"))?;
+        if !plan.groups.is_empty() {
+            let numbers = Vec::from_iter(plan.lost.iter().map(ToString::to_string)).join(",");
+            bail!(
+                "nothing was changed. Start the silent nodes if you can: that loses nothing. If they are gone for \
+                 good, run `onefold node revive --lost {numbers}`"
+            );
+        }
+        return Ok(());
+    }
+    let revival = client.revive(&lost).await?;
+    let mut text = describe(&revival);
+    for line in bucket_lines(client, &revival).await {
+        text += &format!("\n{line}");
+    }
+    print_outcome(format, &revival, &text)?;
+    ensure!(revival.without_survivor.is_empty(), "some groups have no survivor");
+    Ok(())
+}
+
+/// What was done, and what may be missing.
+pub fn describe(revival: &Revival) -> String {
+    let mut lines = group_lines(revival, "goes on");
+    if !revival.groups.is_empty() {
+        let lost = Vec::from_iter(revival.lost.iter().map(ToString::to_string)).join(", ");
+        lines.push(format!("removed for good: node {lost}"));
+        lines.push(
+            "`onefold fs unavailable` names the files that have lost too many copies or fragments"
+                .to_owned(),
+        );
+    }
+    lines.join("\n")
+}
+
+fn group_lines(revival: &Revival, verb: &str) -> Vec<String> {
+    let mut lines = Vec::new();
+    for RevivedGroup { group, name, survivor, complete_until, .. } in &revival.groups {
+        let (what, since) = (contents(*group), time(complete_until.get()));
+        lines.push(format!(
+            "{name} {verb} from node {survivor}; may be missing: {what} after {since} UTC"
+        ));
+    }
+    for name in &revival.without_survivor {
+        lines.push(format!("{name} has no replica on a node that answers; start one of its nodes, or restore it from a backup"));
+    }
+    if lines.is_empty() {
+        lines.push("every group has a majority, so nothing is revived; `onefold node remove` removes a dead node".to_owned());
+    }
+    lines
+}
+
+fn contents(group: GroupId) -> &'static str {
+    match group {
+        GroupId::SYSTEM => "changes of users, rights, access keys, keyspaces, jobs and services",
+        _ if group.is_namespace() => "changes of files and buckets",
+        _ => "changes of keys",
+    }
+}
+
+/// Names the buckets of each revived group, if the namespace says which they are.
+async fn bucket_lines(client: &Client, revival: &Revival) -> Vec<String> {
+    let is_revived = |group| revival.groups.iter().any(|revived| revived.group == group);
+    let Ok(Ok(groups)) = client.namespace_groups().await else { return Vec::new() };
+    let mut lines = Vec::new();
+    for group in groups.iter().filter(|group| is_revived(group.group) && !group.buckets.is_empty())
+    {
+        let buckets =
+            Vec::from_iter(group.buckets.iter().map(|bucket| format!("/{}", bucket.name)));
+        lines.push(format!("{} has the buckets {}", group.group, buckets.join(", ")));
+    }
+    lines
+}

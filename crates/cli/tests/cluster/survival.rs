@@ -1,0 +1,110 @@
+//! A cluster survives the losses that it claims to, and is revived in place after greater ones.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::images::refuses;
+use crate::local_cluster::{LocalCluster, free_base_port, onefold};
+use crate::readme::{bash, must};
+
+const FILL: &str = "onefold fs mkdir /data; head -c 5000000 /dev/urandom >large; echo tiny >tiny
+    onefold fs put large /data/large; onefold fs put tiny /data/tiny";
+const IS_SERVED: &str =
+    "onefold fs cat /data/large | cmp - large; onefold fs cat /data/tiny | cmp - tiny
+    onefold fs put tiny /data/another";
+
+fn json(cluster: &LocalCluster, arguments: &[&str]) -> Value {
+    let output = cluster.run(&[arguments, &["--output=json"]].concat());
+    serde_json::from_slice(&output.stdout).unwrap_or_default()
+}
+
+fn numbers(list: &Value) -> Vec<u64> {
+    list.as_array().into_iter().flatten().filter_map(Value::as_u64).collect()
+}
+
+fn nodes_survived(cluster: &LocalCluster) -> Value {
+    json(cluster, &["fs", "storage", "/data"])["tolerance"]["nodes"].clone()
+}
+
+fn act_on(cluster: &mut LocalCluster, action: &str, nodes: &[u64]) {
+    for node in nodes {
+        cluster.act(action, *node);
+    }
+}
+
+/// Commands that ask any of the nodes that run.
+fn anywhere(cluster: &LocalCluster, commands: &str) -> String {
+    format!("export ONEFOLD_ENDPOINT={}; {commands}", cluster.endpoints())
+}
+
+fn wait_until(cluster: &mut LocalCluster, folder: &Path, commands: &str) {
+    cluster.wait_for(commands, |cluster| {
+        bash(cluster, folder, &anywhere(cluster, commands)).status.success()
+    });
+}
+
+#[test]
+#[ignore = "kills fifteen pairs of nodes"]
+fn a_bucket_on_six_nodes_serves_without_any_two() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let here = folder.path();
+    let mut cluster = LocalCluster::start(here, 6);
+    wait_until(&mut cluster, here, "onefold fs groups | grep files/2");
+    must(&cluster, here, FILL);
+    for (first, second) in
+        (1..=6).flat_map(|first| (first + 1..=6).map(move |second| (first, second)))
+    {
+        wait_until(
+            &mut cluster,
+            here,
+            "onefold status | grep 'survive the loss of 2 disks or 2 nodes'",
+        );
+        act_on(&mut cluster, "kill", &[first, second]);
+        wait_until(&mut cluster, here, IS_SERVED);
+        act_on(&mut cluster, "start", &[first, second]);
+    }
+    cluster.stop();
+}
+
+#[test]
+fn groups_without_a_majority_are_revived_while_the_rest_serves() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let here = folder.path();
+    let mut program = onefold();
+    program.env("ONEFOLD_NAMESPACE_GROUPS", "1").env("ONEFOLD_NAMESPACE_REPLICAS", "3");
+    let mut cluster = LocalCluster::start_from(program, here, 5, free_base_port(), &[]);
+    wait_until(&mut cluster, here, "onefold fs groups | grep files/1");
+    must(&cluster, here, FILL);
+    must(
+        &cluster,
+        here,
+        "onefold kv keyspace create safe --replicas 5; onefold kv --keyspace safe put a 1",
+    );
+    refuses(&cluster, here, "onefold kv keyspace set safe --replicas 4", "3, 5, 7 or 9");
+    wait_until(&mut cluster, here, "[ $(onefold node list | grep -c 'group 17') = 5 ]");
+    assert_eq!(nodes_survived(&cluster), 1, "its chunks survive two nodes, and its metadata one");
+
+    let holders = numbers(&json(&cluster, &["fs", "groups"])[1]["nodes"]);
+    let (first, second) = (holders[0], holders[1]);
+    act_on(&mut cluster, "kill", &[first, second]);
+    wait_until(&mut cluster, here, "onefold kv --keyspace safe put a 2");
+    let refused =
+        |commands: &str, words: &str| refuses(&cluster, here, &anywhere(&cluster, commands), words);
+    refused("onefold node revive", &format!("--lost {first},{second}"));
+    refused(&format!("onefold node revive --lost {first}"), "does not answer either");
+    refused(&format!("onefold node revive --lost {first},{second},{}", holders[2]), "is not lost");
+
+    let said = must(
+        &cluster,
+        here,
+        &anywhere(&cluster, &format!("onefold node revive --lost {first},{second}")),
+    );
+    for words in [&format!("files/1 goes on from node {}; may be missing", holders[2]), "/data"] {
+        assert!(said.contains(words), "{words}: {said}");
+    }
+    wait_until(&mut cluster, here, IS_SERVED);
+    cluster
+        .wait_for("the group to have three voters again", |cluster| nodes_survived(cluster) == 1);
+    cluster.stop();
+}

@@ -1,0 +1,236 @@
+//! Reviving the groups that have lost their majority, in place and while the others serve.
+//!
+//! The node that an operator asks takes these steps. Each can be repeated, so a revival that broke off is finished by
+//! asking again.
+//!
+//! 1. Every node that answers refuses the lost ones, and then says how far its replicas are.
+//! 2. `system` is revived if need be, and the registry records the lost nodes as removed.
+//! 3. The other groups are revived, the root of the namespace before the groups that it keeps chunks for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+use onefold_admin::{PlanRevival, Revival, Revive};
+use onefold_files::{Command, GroupCommand};
+use onefold_kv::LeaderCommand;
+use onefold_membership::Membership;
+use onefold_membership::error::MembershipError;
+use onefold_membership::fan_out::ask_each;
+use onefold_membership::sync::RegistrySync;
+use onefold_node_core::registry::{ChangeRefused, change};
+use onefold_node_core::revival::{Plan, Replica, Stopped, Survey};
+use onefold_replica::{AnswerSize, Consistency, NotRevived};
+use onefold_transport::{RemoteCode, RemoteError, Router, methods};
+use onefold_types::{Feature, GroupId, NodeId};
+
+/// A node that takes longer to describe its replicas counts as silent.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a revived group may take to elect its leader and apply its log.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
+
+methods! {
+    /// Has a node refuse these nodes from now on, and describe its replicas.
+    645 SurveyReplicas "node.survey_replicas" BTreeSet<NodeId> => BTreeMap<GroupId, Replica>, Peer on Cluster;
+    /// Has a group go on from this node's replica. Answered when the group serves.
+    646 ReviveReplica "node.revive_replica" (GroupId, onefold_replica::Revive) => Result<(), NotRevived>, Peer on Cluster;
+}
+
+/// Revives groups for operators, and this node's replicas for the other nodes.
+pub struct Reviver {
+    /// This node's cluster.
+    pub member: Arc<Membership>,
+    /// What refuses removed nodes.
+    pub sync: Arc<RegistrySync>,
+}
+
+impl Reviver {
+    /// Enters the methods into the node's router.
+    pub fn register(self: &Arc<Self>, router: &mut Router) {
+        router.answer(PlanRevival, self, async |reviver, ()| {
+            let plan = reviver.plan(&reviver.survey(&BTreeSet::new()).await);
+            Ok(plan.outcome(plan.silent()))
+        });
+        router.answer(Revive, self, async |reviver, lost| reviver.revive(lost).await);
+        router.answer_node(SurveyReplicas, self, async |reviver, _, lost| {
+            Ok(reviver.survey_here(&lost).await)
+        });
+        router.answer_node(ReviveReplica, self, async |reviver, _, (group, order)| {
+            reviver.revive_here(group, order).await
+        });
+    }
+
+    /// Removes the `lost` nodes for good, and revives the groups that have no majority without them. Changes nothing
+    /// if there is no such group.
+    ///
+    /// # Errors
+    /// `Conflict` when the nodes contradict that word; `Unavailable` when it is worth asking again.
+    pub async fn revive(&self, lost: BTreeSet<NodeId>) -> Result<Revival, RemoteError> {
+        let member = &self.member;
+        self.check_level().await?;
+        let unknown = lost.iter().find(|node| member.registry.get().state(**node).is_none());
+        // Without `system`, a node that has just started does not know the removed nodes.
+        if let Some(unknown) = unknown.filter(|_| member.registry.is_read()) {
+            return Err(MembershipError::from(ChangeRefused::Unknown(*unknown)).into());
+        }
+        // Nobody is refused before the operator's word has been checked.
+        let plan = self.checked_plan(&BTreeSet::new(), &lost).await?;
+        if plan.groups.is_empty() {
+            return Ok(plan.outcome(BTreeSet::new()));
+        }
+        let mut plan = self.checked_plan(&lost, &lost).await?;
+
+        if let Some(system) = plan.groups.get_mut(&GroupId::SYSTEM) {
+            self.revive_group(GroupId::SYSTEM, system).await?;
+        }
+        // Also when an earlier attempt has revived `system`.
+        member.registry.supersede_copies().await.map_err(unavailable)?;
+        member.catalog.supersede_copies().await.map_err(unavailable)?;
+        member.assignments.supersede_copies().await.map_err(unavailable)?;
+        member
+            .registry
+            .change(|registry| Ok(change::give_up(registry, &lost)))
+            .await
+            .map_err(unavailable)?;
+
+        if let Some(root) = plan.groups.get_mut(&GroupId::NAMESPACE) {
+            self.revive_group(GroupId::NAMESPACE, root).await?;
+        } else if plan.groups.keys().any(|group| group.is_namespace()) {
+            // The root compares routes and pins with the groups once they all answer.
+            let told = member
+                .routes
+                .files
+                .propose_sized(recover(), None, AnswerSize::Small, ELECTION_TIMEOUT)
+                .await;
+            told.map_err(unavailable)?;
+        }
+        let is_left = |group: GroupId| group != GroupId::SYSTEM && group != GroupId::NAMESPACE;
+        let others = plan.groups.iter_mut().filter(|(group, _)| is_left(**group));
+        try_join_all(others.map(|(group, stopped)| self.revive_group(*group, stopped))).await?;
+
+        // The catalog may not have been known before.
+        let catalog = member.catalog.get();
+        let mut outcome = plan.outcome(lost);
+        for revived in &mut outcome.groups {
+            if let Some(record) = catalog.of_group(revived.group) {
+                revived.name.clone_from(&record.name);
+            }
+        }
+        let left = self.plan(&self.survey(&BTreeSet::new()).await);
+        outcome.without_survivor = left.outcome(BTreeSet::new()).without_survivor;
+        Ok(outcome)
+    }
+
+    async fn check_level(&self) -> Result<(), RemoteError> {
+        let level = &self.member.level;
+        if level.has(Feature::Revival) || Feature::Revival.is_in(level.current(true).await?) {
+            return Ok(());
+        }
+        let reason = "groups are revived only in a cluster whose upgrade from 0.3.0 was finished; \
+                      use `onefold start --force-new-cluster`, or restore a backup";
+        Err(RemoteError::new(RemoteCode::Conflict, reason))
+    }
+
+    fn plan(&self, survey: &Survey) -> Plan {
+        Plan::of(survey, &self.member.catalog.get())
+    }
+
+    async fn checked_plan(
+        &self,
+        refused: &BTreeSet<NodeId>,
+        lost: &BTreeSet<NodeId>,
+    ) -> Result<Plan, RemoteError> {
+        let survey = self.survey(refused).await;
+        let plan = self.plan(&survey);
+        plan.check(&survey, lost)
+            .map_err(|refused| RemoteError::new(RemoteCode::Conflict, refused.to_string()))?;
+        Ok(plan)
+    }
+
+    /// The replicas of all members that answer, after each has begun to refuse these nodes.
+    async fn survey(&self, refused: &BTreeSet<NodeId>) -> Survey {
+        let member = &self.member;
+        let mut survey = Survey::from([(member.id, self.survey_here(refused).await)]);
+        let ask = |id, left| member.peers.ask::<SurveyReplicas>(id, refused, left);
+        let answers = ask_each(member.others(), SURVEY_TIMEOUT, ask).await;
+        survey.extend(answers.into_iter().filter_map(|(id, replicas)| Some((id, replicas.ok()?))));
+        survey
+    }
+
+    async fn survey_here(&self, refused: &BTreeSet<NodeId>) -> BTreeMap<GroupId, Replica> {
+        self.sync.refuse_lost(refused);
+        let host = &self.member.host;
+        let describe = async |id| {
+            let group = host.group(id)?;
+            let position = group.position().await?;
+            Some((id, Replica { position, time: group.last_command_time() }))
+        };
+        let replicas =
+            join_all(host.status().into_iter().map(|status| describe(status.group))).await;
+        replicas.into_iter().flatten().collect()
+    }
+
+    /// Leaves the candidate that has revived the group first in its list.
+    async fn revive_group(&self, group: GroupId, stopped: &mut Stopped) -> Result<(), RemoteError> {
+        let name = &stopped.name;
+        while let Some(candidate) = stopped.candidates.first() {
+            let order = onefold_replica::Revive {
+                commands: vec![first_command(group)],
+                ..candidate.order.clone()
+            };
+            let node = candidate.node;
+            let answer = if node == self.member.id {
+                self.revive_here(group, order).await?
+            } else {
+                let request = (group, order);
+                let call = self.member.peers.ask::<ReviveReplica>(
+                    node,
+                    &request,
+                    ELECTION_TIMEOUT + SURVEY_TIMEOUT,
+                );
+                call.await.map_err(|error| {
+                    unavailable(format!("node {node} has not revived {name}: {error}; try again"))
+                })?
+            };
+            match answer {
+                Ok(()) => return Ok(()),
+                Err(NotRevived::Behind) => drop(stopped.candidates.remove(0)),
+                Err(changed) => return Err(unavailable(format!("{name}: {changed}; try again"))),
+            }
+        }
+        let reason = format!(
+            "no survivor has all the data of {name} that another one knows to be committed; stop the node that \
+             `onefold status` names as having lost its state, and name it as lost too"
+        );
+        Err(RemoteError::new(RemoteCode::Conflict, reason))
+    }
+
+    async fn revive_here(
+        &self,
+        id: GroupId,
+        order: onefold_replica::Revive,
+    ) -> Result<Result<(), NotRevived>, RemoteError> {
+        let Some(group) = self.member.host.group(id) else { return Ok(Err(NotRevived::Changed)) };
+        if let Err(refused) = group.revive(order).await {
+            return Ok(Err(refused));
+        }
+        tracing::warn!(group = %id, "the group goes on from this node's replica, without its majority");
+        group.read(Consistency::Linearizable, ELECTION_TIMEOUT).await.map_err(unavailable)?;
+        Ok(Ok(()))
+    }
+}
+
+/// Keeps a group from giving out again the revisions or numbers that it may have lost.
+fn first_command(group: GroupId) -> bytes::Bytes {
+    if group.is_namespace() { recover() } else { LeaderCommand::fork(rand::random()).encode() }
+}
+
+fn recover() -> bytes::Bytes {
+    Command::from(GroupCommand::Recover).encode()
+}
+
+fn unavailable(reason: impl ToString) -> RemoteError {
+    RemoteError::new(RemoteCode::Unavailable, reason.to_string())
+}
