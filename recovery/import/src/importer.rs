@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -20,6 +20,7 @@ use tokio::task::JoinSet;
 use crate::commit::{BATCH_STEPS_MAX, Pending};
 use crate::histories::Histories;
 use crate::origin::Contents;
+use crate::removals::{Deletions, Removals};
 use crate::settings::Mode;
 use crate::{Error, Report};
 
@@ -46,8 +47,8 @@ pub struct Options {
     pub parallel: usize,
     /// Of reading objects; 0 for no bound.
     pub bytes_per_second: u64,
-    /// Whether imported versions are removed when the source no longer has them.
-    pub deletes: bool,
+    /// What becomes of imported versions that the source no longer has.
+    pub deletions: Deletions,
 }
 
 /// Imports one bucket.
@@ -66,6 +67,10 @@ pub(crate) struct Job {
     pub(crate) sessions: Sessions,
     /// A permit for each byte.
     pub(crate) buffers: Semaphore,
+    /// Whether an object under SSE-S3 has matched its ETag, which shows that this store's are MD5s.
+    pub(crate) has_md5_under_sse: AtomicBool,
+    /// While removals wait for a person: the versions that were here when they began to.
+    present_at_stop: Mutex<Option<u64>>,
     throttle: Mutex<Throttle>,
     began: Instant,
 }
@@ -78,6 +83,7 @@ pub(crate) struct Pass {
     pub(crate) steps: mpsc::Sender<Pending>,
     /// Versions for which the source has failed all retries.
     pub(crate) exhausted: AtomicU32,
+    pub(crate) removals: Mutex<Removals>,
 }
 
 impl Importer {
@@ -93,6 +99,8 @@ impl Importer {
             contents: OnceCell::new(),
             sessions: Sessions::new(1),
             buffers: Semaphore::new(BUFFER_BYTES_MAX),
+            has_md5_under_sse: false.into(),
+            present_at_stop: Mutex::default(),
             throttle: Throttle::new(options.bytes_per_second).into(),
             began: Instant::now(),
         }))
@@ -112,7 +120,14 @@ impl Importer {
             self.0.report.lock().begin_pass();
             let mode = self.0.prepare_bucket().await?;
             let (steps, pending) = mpsc::channel(BATCH_STEPS_MAX);
-            let pass = Pass { job: self.0.clone(), mode, depth, steps, exhausted: 0.into() };
+            let pass = Pass {
+                job: self.0.clone(),
+                mode,
+                depth,
+                steps,
+                exhausted: 0.into(),
+                removals: Mutex::default(),
+            };
             // What was read before the source failed is still committed.
             let reconciling = async { Ok(Arc::new(pass).reconcile_all().await) };
             tokio::try_join!(reconciling, self.0.commit_all(pending, mode))?.0
@@ -166,6 +181,7 @@ impl Pass {
             join_until(&mut tasks, 0).await
         };
         tokio::try_join!(reconciling, listing)?;
+        self.settle_removals().await;
         let mut report = self.job.report.lock();
         if let keys @ 1.. = report.unlisted.saturating_sub(report.listed_late) {
             let reason = format!(
@@ -174,6 +190,29 @@ impl Pass {
             report.fail(None, None, reason);
         }
         Ok(())
+    }
+
+    /// Submits the removals of a pass that has seen the whole bucket, or reports why it does not.
+    async fn settle_removals(&self) {
+        let removals = std::mem::take(&mut *self.removals.lock());
+        let Removals { present, missing, .. } = removals;
+        {
+            let mut report = self.job.report.lock();
+            let mut present_at_stop = self.job.present_at_stop.lock();
+            let deletions = self.job.options.deletions;
+            if removals.need_confirmation(deletions, report.versions, *present_at_stop) {
+                present_at_stop.get_or_insert(present);
+                report.surplus += missing;
+                report.is_removal_stopped = true;
+                return;
+            }
+            *present_at_stop = None;
+            // Those that did not fit need another pass.
+            report.differences += missing - removals.waiting.len() as u64;
+        }
+        for (key, step) in removals.waiting {
+            self.submit(&key, step).await;
+        }
     }
 }
 

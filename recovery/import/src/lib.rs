@@ -23,6 +23,7 @@ mod importer;
 pub mod methods;
 mod origin;
 mod reconcile;
+mod removals;
 mod report;
 pub mod server;
 mod settings;
@@ -30,4 +31,5 @@ mod source;
 mod transfer;
 
 pub use importer::{Depth, Importer, Options};
+pub use removals::Deletions;
 pub use report::{Error, Finding, Report};

@@ -15,7 +15,7 @@ use onefold_types::Timestamp;
 use crate::histories::History;
 use crate::importer::Pass;
 use crate::source::VersionError;
-use crate::{Depth, Error};
+use crate::{Deletions, Depth, Error};
 
 /// With more versions that fail all retries in one pass, the source as a whole counts as failed.
 const EXHAUSTED_MAX: u32 = 20;
@@ -53,6 +53,7 @@ impl Pass {
             self.leave(&key, &source, reason);
             return Ok(());
         }
+        self.removals.lock().present += target.len() as u64;
         let mut unmatched: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();
         for (at, entry) in target.iter().enumerate() {
             unmatched
@@ -114,7 +115,7 @@ impl Pass {
         })
     }
 
-    async fn submit(&self, key: &str, step: ImportStep) {
+    pub(crate) async fn submit(&self, key: &str, step: ImportStep) {
         // Without a receiver the pass has failed, and this task is about to be dropped.
         drop(self.steps.send((key.to_owned(), step)).await);
     }
@@ -191,6 +192,13 @@ impl Pass {
         surplus: Vec<&VersionEntry>,
         is_live: bool,
     ) -> Result<(), Error> {
+        {
+            let mut removals = self.removals.lock();
+            if removals.is_full() {
+                removals.missing += surplus.len() as u64;
+                return Ok(());
+            }
+        }
         for entry in surplus.iter().filter(|it| is_live || it.file.is_some()) {
             let id = self.source_id(entry).filter(|_| self.mode.has_versions);
             let is_gone = self.job.is_gone(key, id).boxed().await.map_err(Into::into);
@@ -201,12 +209,21 @@ impl Pass {
             }
             return Ok(());
         }
-        if !self.job.options.deletes {
-            self.job.report.lock().surplus += surplus.len() as u64;
-            return Ok(());
-        }
-        for entry in surplus {
-            self.submit(key, ImportStep::Remove(entry.version, target_identity(entry))).await;
+        let count = surplus.len() as u64;
+        let steps =
+            surplus.iter().map(|entry| ImportStep::Remove(entry.version, target_identity(entry)));
+        match self.job.options.deletions {
+            Deletions::Keep => self.job.report.lock().surplus += count,
+            Deletions::Always => {
+                for step in Vec::from_iter(steps) {
+                    self.submit(key, step).await;
+                }
+            }
+            Deletions::UnlessMany | Deletions::UnlessSourceIsEmpty => {
+                let mut removals = self.removals.lock();
+                removals.missing += count;
+                removals.waiting.extend(steps.map(|step| (key.to_owned(), step)));
+            }
         }
         Ok(())
     }

@@ -59,6 +59,8 @@ pub struct Report {
     pub differences: u64,
     /// Versions that the source no longer has, and that were kept.
     pub surplus: u64,
+    /// Whether they were kept because they are so many that the source may have lost them.
+    pub is_removal_stopped: bool,
     /// How many objects, versions and settings could not be brought.
     pub failed: u64,
     /// The first of those.

@@ -111,12 +111,12 @@ impl Job {
 
     /// Lifecycle rules come last: what they expire here, the next pass would copy again.
     pub(crate) async fn finish_bucket(&self) -> Result<(), Error> {
-        let Report { differences, failed, .. } = *self.report.lock();
+        let Report { differences, failed, is_removal_stopped, .. } = *self.report.lock();
         let has_no_locks = self.settings.lock().get(&Setting::ObjectLock) == Some(&None);
         if failed > 0 && !has_no_locks {
             let reason = "lifecycle rules are not imported while a lock may be missing";
             self.report.lock().warn(reason.into());
-        } else if differences == 0 {
+        } else if differences == 0 && !is_removal_stopped {
             self.import_setting(Setting::Lifecycle, "lifecycle").await?;
         }
         for (name, element, usual) in UNSUPPORTED {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -34,6 +35,7 @@ const EXTENTS_MAX: usize = 250_000;
 /// How often the cluster hears that what was stored is still needed.
 const KEEP_INTERVAL: Duration = Duration::from_secs(60);
 const ENCRYPTION_HEADER: &str = "x-amz-server-side-encryption";
+const SSE_S3: &str = "AES256";
 
 /// A range of a version. After a broken connection it goes on where it was.
 struct Download<'a> {
@@ -245,6 +247,8 @@ struct Reading {
     content: Content,
     /// The ETag that these bytes have in S3, unless the sizes of their parts are unknown.
     etag: Option<String>,
+    /// The MD5 of each part, or of the whole.
+    digests: Vec<String>,
 }
 
 impl Job {
@@ -261,39 +265,68 @@ impl Job {
         if listed.size > FILE_BYTES_MAX {
             return Err(VersionError::Unfit("it has more than 5 TiB".into()));
         }
-        let mut read = self.read(listed, encrypts).boxed().await?;
-        let encryption = header(&read.headers, ENCRYPTION_HEADER);
+        let first = self.read(listed, encrypts).boxed().await?;
+        let encryption = header(&first.headers, ENCRYPTION_HEADER);
         if encryption.is_some_and(|it| it.starts_with("aws:kms")) {
             self.report.lock().warn("objects under SSE-KMS are encrypted with SSE-S3 here".into());
         }
-        let is_md5 = |it: &str| {
-            etag::from_hexadecimal::<16>(it.split_once('-').map_or(it, |it| it.0)).is_some()
-        };
-        let matches = |read: &Reading| {
-            read.etag.iter().zip(&listed.etag).any(|(a, b)| a.eq_ignore_ascii_case(b))
-        };
-        if matches(&read) {
-            return Ok((read.attributes, read.content));
+        if self.matches_etag(listed, &first) {
+            return Ok((first.attributes, first.content));
         }
-        // Without an MD5, MinIO makes up an ETag that ends in -1.
-        let is_checkable = listed
-            .etag
-            .as_deref()
-            .is_some_and(|it| is_md5(it) && !it.ends_with("-1") && !etag::has_appended(it));
-        if is_checkable && encryption.is_none() && read.etag.is_some() {
-            read = self.read(listed, encrypts).boxed().await?;
-            if !matches(&read) {
+        // The bytes were damaged on their way, or the ETag cannot tell. A second reading shows which.
+        let second = self.read(listed, encrypts).boxed().await?;
+        if self.matches_etag(listed, &second) {
+            return Ok((second.attributes, second.content));
+        }
+        if self.must_match_etag(listed, &second) {
+            return Err(VersionError::Unfit(
+                "its bytes do not match its ETag, read twice; check it in the source".into(),
+            ));
+        }
+        let mut agreed = second;
+        if first.digests != agreed.digests {
+            let third = self.read(listed, encrypts).boxed().await?;
+            if third.digests != first.digests && third.digests != agreed.digests {
                 return Err(VersionError::Unfit(
-                    "its bytes do not match its ETag, read twice; check it in the source".into(),
+                    "three readings gave different bytes; check the source and the network".into(),
                 ));
             }
-        } else {
-            self.report.lock().warn(
-                "some ETags are no MD5 of their objects; only --verify content checks those bytes"
-                    .into(),
-            );
+            agreed = third;
         }
-        Ok((read.attributes, read.content))
+        self.report.lock().warn(
+            "some ETags are no MD5 of their objects; those objects were read twice and compared"
+                .into(),
+        );
+        Ok((agreed.attributes, agreed.content))
+    }
+
+    fn matches_etag(&self, listed: &Listed, read: &Reading) -> bool {
+        let matches = read.etag.iter().zip(&listed.etag).any(|(a, b)| a.eq_ignore_ascii_case(b));
+        if matches && header(&read.headers, ENCRYPTION_HEADER) == Some(SSE_S3) {
+            self.has_md5_under_sse.store(true, Ordering::Relaxed);
+        }
+        matches
+    }
+
+    /// Whether the ETag is known to be made from the MD5 of the right bytes.
+    fn must_match_etag(&self, listed: &Listed, read: &Reading) -> bool {
+        let Some(etag) = listed.etag.as_deref().filter(|_| read.etag.is_some()) else {
+            return false;
+        };
+        let (digest, parts) = etag.split_once('-').unwrap_or((etag, ""));
+        // Without an MD5, MinIO makes up an ETag that ends in -1.
+        if etag::from_hexadecimal::<16>(digest).is_none()
+            || parts == "1"
+            || etag::has_appended(etag)
+        {
+            return false;
+        }
+        match header(&read.headers, ENCRYPTION_HEADER) {
+            None => true,
+            // Stores differ in this, most of all for uploads in parts.
+            Some(SSE_S3) => parts.is_empty() && self.has_md5_under_sse.load(Ordering::Relaxed),
+            Some(_) => false,
+        }
     }
 
     async fn read(&self, listed: &Listed, encrypts: bool) -> Result<Reading, VersionError> {
@@ -323,17 +356,18 @@ impl Job {
                 None => transfer.store_parts(parts.unwrap_or_default()).await,
             }
         };
-        let (content, mut digests) = tokio::select! {
+        let (content, digests) = tokio::select! {
             stored = storing => stored?,
             error = transfer.keep_chunks() => return Err(error.into()),
         };
         let etag = match sizes {
             Some(_) => Some(etag::multipart(digests.iter().map(String::as_str))),
-            None => {
-                digests.pop().filter(|_| listed.etag.as_ref().is_some_and(|it| !it.contains('-')))
-            }
+            None => digests
+                .last()
+                .cloned()
+                .filter(|_| listed.etag.as_ref().is_some_and(|it| !it.contains('-'))),
         };
-        Ok(Reading { headers, attributes, content, etag })
+        Ok(Reading { headers, attributes, content, etag, digests })
     }
 
     /// Reads a version on both sides.

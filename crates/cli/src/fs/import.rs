@@ -6,7 +6,7 @@ use anyhow::{Context, bail, ensure};
 use clap::{Args, ValueEnum};
 use onefold_client::Client;
 use onefold_image::Cluster;
-use onefold_import::{Depth, Error, Importer, Options, Report};
+use onefold_import::{Deletions, Depth, Error, Importer, Options, Report};
 use onefold_s3_client::{S3Flags, Settings, environment};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -26,15 +26,19 @@ pub struct ImportArgs {
     /// The bucket here, which is created if it is absent. Keys stay as they are.
     #[arg(value_name = "/BUCKET", value_parser = bucket)]
     target: String,
-    /// Keep bringing changes, deletions too, until Ctrl-C or SIGTERM; then verify and end.
+    /// Keep bringing changes, deletions too, until Ctrl-C or SIGTERM; then verify and end. Nothing is removed
+    /// while more than a quarter of the versions is gone from the source.
     #[arg(long)]
     follow: bool,
     /// The pause between two passes of --follow [default: 10s].
     #[arg(long, value_name = "TIME", value_parser = store_options::time, requires = "follow")]
     interval: Option<Duration>,
-    /// Remove what was imported earlier and is gone from the source.
+    /// Remove what was imported earlier and is gone from the source, unless the source is empty.
     #[arg(long)]
     delete: bool,
+    /// Remove what is gone from the source even if that is most of the bucket, or all.
+    #[arg(long)]
+    force_delete: bool,
     /// What is compared at the end.
     #[arg(long, value_name = "DEPTH", value_enum, default_value = "metadata")]
     verify: Verify,
@@ -106,10 +110,19 @@ pub async fn run(arguments: ImportArgs, client: &Client, format: Format) -> anyh
     let flags = S3Flags { endpoint, region, profile, ca_bundle };
     let (place, role) = Settings::load(flags, &environment)?.target(&source)?;
     let store = onefold_s3_client::Client::new(&place, role, &environment)?;
+    let deletions = if arguments.force_delete {
+        Deletions::Always
+    } else if follow {
+        Deletions::UnlessMany
+    } else if arguments.delete {
+        Deletions::UnlessSourceIsEmpty
+    } else {
+        Deletions::Keep
+    };
     let options = Options {
         parallel: arguments.parallel.into(),
         bytes_per_second: arguments.bytes_per_second,
-        deletes: arguments.delete || follow,
+        deletions,
     };
     let depth = match arguments.verify {
         Verify::Listing => Depth::Listing,
@@ -127,6 +140,7 @@ pub async fn run(arguments: ImportArgs, client: &Client, format: Format) -> anyh
         Err(error) => bail!("cannot import {source}: {error}"),
         Ok(()) => print_outcome(format, &report, &describe(&report))?,
     }
+    ensure!(!report.is_removal_stopped, "{}", describe_stop(report.surplus));
     ensure!(
         report.differences == 0,
         "the source is still changing; stop its writers and run this again, or use --follow"
@@ -164,6 +178,7 @@ async fn import(
 /// Ends only with an error.
 async fn follow(importer: &Importer, interval: Duration) -> Result<(), Error> {
     let mut last = None;
+    let mut was_stopped = false;
     loop {
         tokio::time::sleep(interval).await;
         match with_progress(importer, "following", importer.pass(Depth::Listing)).await {
@@ -174,7 +189,12 @@ async fn follow(importer: &Importer, interval: Duration) -> Result<(), Error> {
             }
             passed => passed?,
         }
-        let Report { differences, failed, versions, .. } = importer.report();
+        let Report { differences, failed, versions, surplus, is_removal_stopped, .. } =
+            importer.report();
+        if is_removal_stopped && !was_stopped {
+            eprintln!("{}", describe_stop(surplus));
+        }
+        was_stopped = is_removal_stopped;
         if last.replace((differences, failed)) != Some((0, failed)) || differences > 0 {
             eprintln!("{differences} changes among {versions} versions; {failed} not imported");
         }
@@ -202,6 +222,13 @@ async fn with_progress<T>(importer: &Importer, what: &str, work: impl Future<Out
     outcome
 }
 
+fn describe_stop(missing: u64) -> String {
+    format!(
+        "the source lacks {missing} of the versions here, so many that it may have lost them, and nothing is removed; \
+         check the source, and give --force-delete if they were deleted on purpose"
+    )
+}
+
 fn describe(report: &Report) -> String {
     let Report { versions, copied, updated, removed, surplus, .. } = report;
     let mut lines = Vec::from_iter(report.warnings.iter().map(|it| format!("warning: {it}")));
@@ -214,7 +241,10 @@ fn describe(report: &Report) -> String {
     if let more @ 1.. = report.failed - report.failures.len() as u64 {
         lines.push(format!("not imported: {more} more"));
     }
-    if *surplus > 0 {
+    if report.is_removal_stopped {
+        lines
+            .push(format!("{surplus} versions are gone from the source and were not removed here"));
+    } else if *surplus > 0 {
         lines.push(format!(
             "{surplus} versions are gone from the source and still here; --delete removes them"
         ));

@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import signal
 import subprocess
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -20,10 +21,13 @@ DOCUMENTS = {
     '"Resource": "arn:aws:s3:::old/*"}}',
 }
 faults = {"throttled", "cut", "damaged", "archived"}
+ENCRYPTED = {"sse-s3": "AES256", "sse-kms": "aws:kms"}
+# Keys whose next reading is damaged.
+garbled: set[str] = set()
 
 
 def etag(key: str) -> str:
-    return hashlib.md5(OBJECTS[key]).hexdigest()
+    return hashlib.md5(b"opaque" if key == "sse-kms" else OBJECTS[key]).hexdigest()
 
 
 def listing(is_first: bool) -> str:
@@ -64,9 +68,14 @@ class Store(BaseHTTPRequestHandler):
             self.answer(200 if document else 501, document.encode())
         elif key == "archived" and key in faults:
             self.refuse(403, "InvalidObjectState")
+        elif key not in OBJECTS:
+            self.refuse(404, "NoSuchKey")
         else:
             start = int(self.headers.get("range", "bytes=0-")[6:].split("-")[0])
             body = OBJECTS[key][::-1] if key == "damaged" and key in faults else OBJECTS[key]
+            if key in garbled:
+                garbled.remove(key)
+                body = body[::-1]
             sent = 90_000 if key == "cut" else None
             self.answer(
                 206,
@@ -74,14 +83,15 @@ class Store(BaseHTTPRequestHandler):
                 sent,
                 etag=etag(key),
                 content_range=f"bytes {start}-199999/200000",
+                **({"x_amz_server_side_encryption": ENCRYPTED[key]} if key in ENCRYPTED else {}),
             )
 
     do_HEAD = do_GET
 
 
-def run(code: int, source: str = "s3://old", target: str = "/new") -> str:
+def run(code: int, source: str = "s3://old", target: str = "/new", how: str = "--delete") -> str:
     endpoint = f"--s3-endpoint=http://127.0.0.1:{server.server_port}"
-    command = ["onefold", "fs", "import", source, target, "--delete", "--output=json", endpoint]
+    command = ["onefold", "fs", "import", source, target, how, "--output=json", endpoint]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == code, done
     return done.stdout or done.stderr
@@ -117,3 +127,24 @@ OBJECTS["good"] = OBJECTS.pop("damaged")
 assert [it["key"] for it in json.loads(run(1))["failures"]] == ["good"]
 for key, content in imported.items():
     assert subprocess.check_output(["onefold", "fs", "cat", f"/new/{key}"]) == content, key
+
+# Damage on the way is found under encryption too, also where the ETag is no MD5.
+OBJECTS.clear()
+OBJECTS.update({key: os.urandom(200_000) for key in [*ENCRYPTED, *"abcdefghij"]})
+garbled.update(ENCRYPTED)
+run(0, target="/last")
+for key in ENCRYPTED:
+    assert subprocess.check_output(["onefold", "fs", "cat", f"/last/{key}"]) == OBJECTS[key], key
+
+# The source loses its volume while it is followed.
+endpoint = f"--s3-endpoint=http://127.0.0.1:{server.server_port}"
+command = ["onefold", "fs", "import", "s3://old", "/last", "--follow", "--interval=1s", endpoint]
+with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as following:
+    next(line for line in following.stderr if "following;" in line)
+    OBJECTS.clear()
+    next(line for line in following.stderr if "lacks 12 of the versions" in line)
+    following.send_signal(signal.SIGTERM)
+    assert "--force-delete" in following.stderr.read()
+assert following.returncode == 1
+assert json.loads(run(1, target="/last"))["surplus"] == 12
+assert json.loads(run(0, target="/last", how="--force-delete"))["removed"] == 12

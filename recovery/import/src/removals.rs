@@ -1,0 +1,91 @@
+//! Removing what the source no longer has, unless that is so much that the source has more likely lost it.
+//!
+//! A store that comes back on an empty volume answers as one whose objects were deleted, and the bucket here is
+//! then the last copy. So removals wait for the end of their pass, when it is known how many they are.
+
+use crate::commit::Pending;
+
+/// Removals that wait in memory. Further ones are left to the next pass.
+const WAITING_MAX: usize = 100_000;
+
+/// Fewer missing versions than this are no surprise, unless nothing else is left.
+const SURPRISE_VERSIONS_MIN: u64 = 10;
+
+/// What becomes of imported versions that the source no longer has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deletions {
+    /// They stay.
+    Keep,
+    /// They are removed, unless they are more than a quarter of the versions here: for an import that nobody watches.
+    UnlessMany,
+    /// They are removed, unless the source lists nothing at all.
+    UnlessSourceIsEmpty,
+    /// They are removed, however many they are.
+    Always,
+}
+
+/// The removals of one pass.
+#[derive(Default)]
+pub(crate) struct Removals {
+    /// Versions that were here when the pass came to their key.
+    pub(crate) present: u64,
+    /// Those of them that the source lacks.
+    pub(crate) missing: u64,
+    pub(crate) waiting: Vec<Pending>,
+}
+
+impl Removals {
+    pub(crate) fn is_full(&self) -> bool {
+        self.waiting.len() >= WAITING_MAX
+    }
+
+    /// Whether a person has to confirm them. The source has `listed` so many versions. If an earlier pass has
+    /// stopped, `present_then` is what it found here: new objects in the source do not make up for lost ones.
+    pub(crate) fn need_confirmation(
+        &self,
+        deletions: Deletions,
+        listed: u64,
+        present_then: Option<u64>,
+    ) -> bool {
+        let present = self.present.min(present_then.unwrap_or(u64::MAX));
+        let is_several = self.missing >= SURPRISE_VERSIONS_MIN;
+        match deletions {
+            Deletions::Keep | Deletions::Always => false,
+            Deletions::UnlessSourceIsEmpty => listed == 0 && is_several,
+            Deletions::UnlessMany => {
+                let is_everything = self.missing > 1 && self.missing >= present;
+                is_everything || is_several && self.missing > present / 4
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stops(deletions: Deletions, missing: u64, present: u64, present_then: Option<u64>) -> bool {
+        let removals = Removals { present, missing, waiting: Vec::new() };
+        removals.need_confirmation(deletions, present - missing, present_then)
+    }
+
+    #[test]
+    fn following_stops_at_more_than_a_quarter_or_everything() {
+        let stops = |missing, present| stops(Deletions::UnlessMany, missing, present, None);
+        assert!(!stops(0, 0) && !stops(1, 1) && !stops(9, 10) && !stops(250, 1000));
+        assert!(stops(2, 2) && stops(10, 11) && stops(251, 1000));
+    }
+
+    #[test]
+    fn a_source_that_fills_with_other_objects_lifts_no_stop() {
+        assert!(stops(Deletions::UnlessMany, 100, 5000, Some(100)));
+        assert!(!stops(Deletions::UnlessMany, 3, 5000, Some(100)), "its objects are back");
+    }
+
+    #[test]
+    fn who_asks_for_deletions_is_stopped_only_by_an_empty_source() {
+        assert!(stops(Deletions::UnlessSourceIsEmpty, 100, 100, None));
+        assert!(!stops(Deletions::UnlessSourceIsEmpty, 99, 100, None));
+        assert!(!stops(Deletions::Always, 100, 100, None));
+    }
+}
