@@ -10,7 +10,7 @@ use onefold_node_core::placement::assignments::Assignment;
 use onefold_node_core::registry::{Formed, NodeRecord, Registry};
 use onefold_replica::{Group, Host};
 use onefold_transport::{CallError, Peers};
-use onefold_types::{ClusterId, GroupId, NodeId};
+use onefold_types::{ClusterId, ClusterTime, Feature, GroupId, NodeId};
 
 use crate::fan_out::ask_each;
 use crate::groups::common_group;
@@ -86,6 +86,20 @@ impl Membership {
     /// This node's replica of one of the cluster's own groups. It may be empty, or retired.
     pub fn group(&self, common: GroupId) -> Group {
         common_group(&self.host, common)
+    }
+
+    /// Tells the host as soon as the cluster's level allows a time that goes back.
+    pub async fn await_reversible_time(&self) {
+        let has_feature =
+            |level: &Option<u32>| level.is_some_and(|level| Feature::ReversibleTime.is_in(level));
+        if self.level.known().wait_for(has_feature).await.is_ok() {
+            self.host.allow_time_reversal();
+        }
+    }
+
+    /// The system group's time, as well as this node knows it without asking.
+    pub fn time(&self) -> ClusterTime {
+        self.routes.system.recent_time()
     }
 
     /// The cluster's own groups of which this node knows no leader. One that does not hold the default keyspace

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use onefold_admin::doctor::{
-    Certificate, Examined, Facts, GetBriefFacts, GetFacts, GetHealth, Health,
+    Certificate, Examined, Facts, GetBriefFacts, GetClusterTime, GetFacts, GetHealth, Health,
 };
 use onefold_admin::{LEVEL, StatusScope};
 use onefold_backup::scheduler::Scheduler;
@@ -40,6 +40,10 @@ pub struct Doctor {
 impl Doctor {
     /// Enters the methods into the node's router.
     pub fn register(self: &Arc<Self>, router: &mut Router) {
+        router.answer(GetClusterTime, self, async |doctor, ()| {
+            let time = doctor.local.member.routes.files.time();
+            Ok(tokio::time::timeout(STATUS_TIMEOUT, time).await.ok().flatten())
+        });
         router.answer(GetHealth, self, async |doctor, ()| health(&doctor).await);
         router
             .answer(GetFacts, self, async |doctor, ()| Ok(facts(&doctor, StatusScope::Full).await));

@@ -12,7 +12,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use lock_api::{Mutex, RawMutex};
 use onefold_table_core::SpaceView;
-use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
+use onefold_types::{ChunkId, ClusterTime, Locations, NodeId, Timestamp};
 
 use crate::api::FilesError;
 use crate::chunk::{Answer, ChunkError, ReadRequest, Request};
@@ -45,8 +45,13 @@ pub trait Host: Clone + Send + Sync + 'static {
     /// A clock that never goes back.
     fn now(&self) -> Duration;
 
-    /// What the system's clock shows.
+    /// The date and time of day, as well as this node knows them.
     fn wall_time(&self) -> Timestamp;
+
+    /// The time that the root would stamp on a command now.
+    fn cluster_time(&self) -> ClusterTime {
+        self.wall_time().into()
+    }
 
     /// Waits.
     fn sleep(&self, time: Duration) -> impl Future<Output = ()> + Send;

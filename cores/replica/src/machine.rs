@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use onefold_table_core::{Overlay, SpaceView, TableError};
-use onefold_types::{LogIndex, Term, Timestamp};
+use onefold_types::{ClusterTime, LogIndex, Term};
 
 /// A deterministic state machine of one group.
 ///
@@ -57,9 +57,9 @@ pub struct Apply<'a, 'v> {
     pub index: LogIndex,
     /// The term of the leader that put it there.
     pub term: Term,
-    /// Replicated time: what the proposing leader's clock said, never less than for an earlier
-    /// command. The only time that a state machine may look at.
-    pub time: Timestamp,
+    /// Replicated time: the only time that a state machine may look at. It can be before that of an earlier
+    /// command, when wrong clocks were corrected.
+    pub time: ClusterTime,
     /// The group's own key space, with the writes of earlier commands.
     pub table: &'a mut Overlay<'v>,
 }

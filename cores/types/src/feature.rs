@@ -44,6 +44,8 @@ pub enum Feature {
     ReplicaCounts,
     /// A group that has lost its majority is revived in place.
     Revival,
+    /// A command carries two times while the clocks are in doubt, and a group's time can go back.
+    ReversibleTime,
 }
 
 impl Feature {
@@ -62,7 +64,7 @@ impl Feature {
             | Self::PolicyConditions
             | Self::UploadIdPrefix
             | Self::BackupRoles => 3,
-            Self::ReplicaCounts | Self::Revival => 4,
+            Self::ReplicaCounts | Self::Revival | Self::ReversibleTime => 4,
         }
     }
 

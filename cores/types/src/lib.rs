@@ -14,6 +14,7 @@ extern crate std;
 
 mod adaptive_timeout;
 pub mod address;
+mod cluster_time;
 mod durations;
 mod feature;
 mod identifiers;
@@ -28,6 +29,7 @@ mod session;
 pub mod share;
 
 pub use adaptive_timeout::AdaptiveTimeout;
+pub use cluster_time::ClusterTime;
 pub use durations::{BUCKET_BOUNDS_SECONDS, DurationCounts, DurationHistogram};
 pub use feature::{Feature, LEVEL};
 pub use identifiers::{

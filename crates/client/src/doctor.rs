@@ -1,8 +1,10 @@
 //! What `onefold doctor` asks.
 
-use onefold_admin::doctor::{Facts, GetBriefFacts, GetFacts, GetSupportBundle, SupportBundle};
+use onefold_admin::doctor::{
+    Facts, GetBriefFacts, GetClusterTime, GetFacts, GetSupportBundle, SupportBundle,
+};
 use onefold_admin::{ClusterStatus, GetBriefStatus, GetStatusDetails, StatusDetails};
-use onefold_types::NodeId;
+use onefold_types::{ClusterTime, NodeId};
 
 use crate::{Client, ClientError, RemoteCode};
 
@@ -61,6 +63,14 @@ impl Client {
     #[deprecated(since = "0.3.0", note = "use `support_bundle`")]
     pub async fn dossier(&self, node: NodeId) -> Result<SupportBundle, ClientError> {
         self.support_bundle(node).await
+    }
+
+    /// The time by which files expire and locks end; none while the clocks of no majority are known.
+    ///
+    /// # Errors
+    /// When no node answers, or that node runs 0.3.0 or earlier.
+    pub async fn cluster_time(&self) -> Result<Option<ClusterTime>, ClientError> {
+        self.ask::<GetClusterTime>(&()).await
     }
 
     /// The background workers of every node, whether the cluster was forced, and what has no owner.

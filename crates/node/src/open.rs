@@ -257,6 +257,7 @@ fn start_services(
 ) -> Option<ServicesNode> {
     let Membership { peers, host, system, .. } = &**member;
     let (node, leadership) = (member.id, member.routes.system.leadership());
+    let system_group = member.routes.system.clone();
     Some(ServicesNode::start(onefold_services::Parts {
         node,
         peers: peers.clone(),
@@ -271,6 +272,7 @@ fn start_services(
             Some(_) => SystemLeader::Other,
             None => SystemLeader::Unknown,
         }),
+        time: Box::new(move || system_group.recent_time().latest()),
         journals: Box::new(ServiceLogs(member.clone())),
         folder: data_dir.part("services"),
         vault: data_dir.vault().clone(),

@@ -57,7 +57,7 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     });
     let state = (member.clone(), monitoring.local.storage.data_dir.clone());
     tasks.worker("level-watch", &state, async |(member, data_dir), worker| {
-        member.level.watch(&data_dir, &worker).await
+        tokio::join!(member.level.watch(&data_dir, &worker), member.await_reversible_time());
     });
 
     let etcd = config.etcd_advertise.clone();

@@ -13,7 +13,7 @@ use onefold_mapreduce::methods::{
 };
 use onefold_standby::api::{GetStandby, Status as Sites};
 use onefold_transport::{Class, Method, Peers, RequestContext, methods};
-use onefold_types::NodeId;
+use onefold_types::{ClusterTime, NodeId};
 use serde_json::json;
 
 use crate::front::ApiRequest;
@@ -87,9 +87,11 @@ impl Calls {
         match name {
             "health" => {
                 let mounts = tokio::time::timeout(MOUNTS_TIMEOUT, files.mounts());
-                let (overview, mounts) = tokio::join!(self.ask::<GetOverview>(&()), mounts);
+                let time = self.ask::<doctor::GetClusterTime>(&());
+                let (overview, mounts, time) =
+                    tokio::join!(self.ask::<GetOverview>(&()), mounts, time);
                 let mounts = mounts.ok().and_then(Result::ok).unwrap_or_default();
-                json(&health(overview?, &mounts, parse(body)?))
+                json(&health(overview?, &mounts, time.ok().flatten(), parse(body)?))
             }
             GetStandby::NAME => json(&with_ids_as_text(&self.ask::<GetStandby>(&()).await?)),
             "files.buckets" => json(&files.list_buckets().await.map_err(Refusal::unavailable)?),
@@ -118,12 +120,14 @@ fn with_ids_as_text(sites: &Sites) -> serde_json::Value {
 fn health(
     (facts, details): (doctor::Facts, StatusDetails),
     mounts: &Mounts,
+    time: Option<ClusterTime>,
     shown: Option<NodeId>,
 ) -> serde_json::Value {
     let mut findings = doctor::judge(&facts);
     findings.extend(doctor::judge_workers(&details));
     findings.extend(doctor::judge_disks(&details));
     findings.extend(doctor::judge_redundancy(&details));
+    findings.extend(time.and_then(|time| doctor::judge_time(&facts, time)));
     findings.extend(doctor::judge_mounts(mounts));
     findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
     let (mut status, mut members) = (facts.status, facts.members);

@@ -47,7 +47,7 @@ pub struct Manifest {
     pub format: u32,
     /// Whose it is.
     pub cluster: ClusterId,
-    /// It has all that was acknowledged before this time, by the clock of one of the nodes.
+    /// It has all that was acknowledged before this time, by the cluster's time.
     pub taken: Timestamp,
     /// The default one first, the others by name.
     pub keyspaces: Vec<KeyspaceImage>,

@@ -12,14 +12,14 @@ use onefold_files_core::router::Groups;
 use onefold_replica::Consistency;
 use onefold_table::SpaceView;
 use onefold_transport::Turn;
-use onefold_types::{ChunkId, Locations, NodeId, Timestamp};
+use onefold_types::{ChunkId, ClusterTime, Locations, NodeId, Timestamp};
 use onefold_worker::boxed;
 use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::api::FilesError;
-use crate::chunk::{ChunkServer, wall_time};
+use crate::chunk::ChunkServer;
 use crate::commands::Commands;
 use crate::namespace::{Command, Layout, Lookup, Query, Reply};
 
@@ -77,7 +77,11 @@ impl Host for NodeHost {
     }
 
     fn wall_time(&self) -> Timestamp {
-        wall_time()
+        self.cluster_time().latest()
+    }
+
+    fn cluster_time(&self) -> ClusterTime {
+        self.0.commands.root().recent_time()
     }
 
     async fn sleep(&self, time: Duration) {

@@ -13,7 +13,7 @@ use md5::{Digest, Md5};
 use onefold_replica::Consistency;
 use onefold_table::{MemoryTable, Overlay, Space};
 use onefold_types::limits::CHUNK_BYTES_MAX;
-use onefold_types::{ChunkId, GroupId, NodeId, Term, Timestamp};
+use onefold_types::{ChunkId, ClusterTime, GroupId, NodeId, Term, Timestamp};
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::api::{
@@ -85,6 +85,11 @@ impl MemoryFiles {
 }
 
 impl Hosted for MemoryFiles {
+    async fn cluster_time(&self) -> Result<ClusterTime, FilesError> {
+        let wall_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        Ok(Timestamp(self.state().clock_ms.max(wall_ms)).into())
+    }
+
     async fn run(&self, command: Command) -> Result<Reply, FilesError> {
         // Held to the end: it orders the commands, as a log would.
         let mut state = self.state();

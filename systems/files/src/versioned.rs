@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use onefold_replica::Consistency;
+use onefold_types::ClusterTime;
 
 use crate::api::{
     BucketInfo, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileSystem, FileWriter,
@@ -29,6 +30,9 @@ pub(crate) trait Hosted: FileSystem {
         lookup: Lookup,
         consistency: Consistency,
     ) -> impl Future<Output = Result<Found, FilesError>> + Send;
+
+    /// See [`VersionedFiles::time`].
+    fn cluster_time(&self) -> impl Future<Output = Result<ClusterTime, FilesError>> + Send;
 
     /// Starts a file without a look at its bucket.
     fn unchecked_writer(
@@ -54,6 +58,10 @@ pub(crate) trait Hosted: FileSystem {
 
 #[async_trait]
 impl<F: Hosted> VersionedFiles for F {
+    async fn time(&self) -> Result<ClusterTime, FilesError> {
+        self.cluster_time().await
+    }
+
     async fn versioning(&self, bucket: &str) -> Result<Versioning, FilesError> {
         self.look_up(Lookup::Versioning(bucket.to_owned()), Consistency::Linearizable)
             .await?

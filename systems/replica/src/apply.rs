@@ -174,7 +174,7 @@ fn round(shared: &Shared, replica: &mut Replica, backlog: &mut Backlog) -> Resul
     let mut applied = replica.state.apply(&mut backlog.entries, bytes_max)?;
     // Readers and watchers may see it before its proposers have their answers.
     replica.cell.applied.send_replace(applied.index);
-    replica.cell.applied_time(replica.state.time());
+    replica.cell.applied_time(&replica.state);
     for (index, answer) in std::mem::take(&mut applied.answers) {
         // Waiters whose index has passed are those of this index: the log has one entry there.
         if let Some(waiter) = backlog.waiters.pop_front_if(|waiter| waiter.index <= index) {
@@ -234,7 +234,7 @@ fn install(
     };
     shared.maintenance.wipe(group, replaced);
     replica.cell.applied.send_replace(mark.index);
-    replica.cell.applied_time(replica.state.time());
+    replica.cell.applied_time(&replica.state);
     tracing::info!(%group, index = %mark.index, "installed a snapshot");
     let hash = replica.state.hash();
     Ok(Report::SnapshotInstalled(group, mark, hash))

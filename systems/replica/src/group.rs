@@ -6,7 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use onefold_raft::MembershipChange;
 use onefold_table::SpaceView;
-use onefold_types::{GroupId, Leadership, LogIndex, NodeId, SessionTag, Term};
+use onefold_types::{
+    ClusterTime, GroupId, Leadership, LogIndex, NodeId, SessionTag, Term, Timestamp,
+};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -16,7 +18,8 @@ use crate::shared::cell::GroupCell;
 use crate::shared::inbox::Event;
 use crate::shared::{Shared, Unanswered};
 use crate::{
-    ChangeError, GroupStatus, Pause, ProposeError, ReadError, TransferError, change, propose, read,
+    ChangeError, GroupStatus, Pause, ProposeError, ReadError, TransferError, change, clock,
+    propose, read,
 };
 
 /// How long a transfer of leadership may take before it is asked for again.
@@ -119,6 +122,16 @@ impl Group {
             // What is there then is better than nothing.
             let _ = tokio::time::timeout(deadline, self.cell.reach(gathered)).await;
         }
+    }
+
+    /// The group's time now. `None` unless this replica hears the clocks of a majority, or its own is plausible.
+    pub fn time(&self) -> Option<ClusterTime> {
+        self.cell.time(&self.shared)
+    }
+
+    /// The same, or else this node's clock. Not for a decision that destroys something.
+    pub fn time_or_own_clock(&self) -> ClusterTime {
+        self.time().unwrap_or_else(|| Timestamp(clock::wall_micros() / 1000).into())
     }
 
     /// What this replica knows of its group.

@@ -193,6 +193,12 @@ impl Host {
         on_blocking_thread(move || lifecycle::destroy(&shared, group)).await
     }
 
+    /// All nodes understand a time that goes back: from now on, leaders here stamp [two times](onefold_types::ClusterTime)
+    /// while the clocks are in doubt. Each group remembers that from its next command on.
+    pub fn allow_time_reversal(&self) {
+        self.shared.is_time_reversible.store(true, Ordering::Relaxed);
+    }
+
     /// What this node knows of each of its groups, in the order of their numbers. Retired replicas are left out.
     pub fn status(&self) -> Vec<GroupStatus> {
         self.shared.groups.unretired().map(|cell| cell.status()).collect()

@@ -87,6 +87,7 @@ pub(crate) fn start(
         confirming: Counter::default(),
         lives: watch::Sender::default(),
         clocks: Mutex::default(),
+        is_time_reversible: false.into(),
         config,
     });
     snapshot::resume(&shared)?;

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use crate::bucket;
 use crate::catalog::Known;
-use crate::context::{Context, wall_ms};
+use crate::context::Context;
 use crate::host::forget_orders;
 use crate::methods::{HandOver, Lines, ModuleFile, NOTHING, REPORT_TIMEOUT, Replace, Report};
 use crate::node::ServicesNode;
@@ -146,7 +146,7 @@ impl ServicesNode {
                 protocol: new.protocol,
                 module: ModuleId(Sha256::digest(&module).into()),
                 memory_bytes_max: new.memory_bytes_max,
-                deployed: Timestamp(wall_ms()),
+                deployed: Timestamp(self.supervisor.context.wall_ms()),
                 problem: None,
             };
             self.compile(&deployment, module.clone()).await?;

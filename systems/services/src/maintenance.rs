@@ -12,7 +12,6 @@ use onefold_types::{NodeId, Timestamp};
 use onefold_worker::Worker;
 
 use crate::catalog::{Known, Services};
-use crate::context::wall_ms;
 use crate::host::Member;
 use crate::methods::{GetFront, ModuleFile, NOTHING};
 use crate::state::snapshots;
@@ -172,7 +171,7 @@ async fn snapshot(
         };
     last.has_failed = false;
     member.halted.saved(halt);
-    member.note_snapshot(Timestamp(wall_ms()));
+    member.note_snapshot(Timestamp(member.context.wall_ms()));
     let seconds =
         (bytes / SNAPSHOT_BYTES_PER_SECOND).max(base.image.bytes() / CHECKED_BYTES_PER_SECOND);
     last.next_at = Some(Instant::now() + Duration::from_secs(seconds).max(SNAPSHOT_INTERVAL));

@@ -59,6 +59,8 @@ pub struct Parts {
     pub liveness: LivenessWatch,
     /// Who leads the system group at the moment, and so decides for services that nobody runs any more.
     pub leader: Box<dyn Fn() -> SystemLeader + Send + Sync>,
+    /// The cluster's time. That of a service never goes back, so one wrong clock must not set it.
+    pub time: Box<dyn Fn() -> onefold_types::Timestamp + Send + Sync>,
     /// Where the durable logs of services are.
     pub journals: Box<dyn Journals>,
     /// The node's own folder for the states and the machine code of services.
@@ -92,6 +94,7 @@ impl ServicesNode {
             engine,
             liveness,
             leader,
+            time,
             journals,
             folder,
             vault,
@@ -99,8 +102,18 @@ impl ServicesNode {
         let cache = Cache::new(vault.clone(), folder.join("compiled"));
         let modules = ModuleStore::new(node, peers.clone(), engine, Arc::clone(&files), cache);
         let store = Store::new(node, peers.clone(), &keyspaces);
-        let context =
-            Arc::new(Context::new(node, peers, store.clone(), kv, files, authorizer, modules));
+        let context = Arc::new(Context {
+            node,
+            peers,
+            store: store.clone(),
+            kv,
+            files,
+            authorizer,
+            modules,
+            runtime: tokio::runtime::Handle::current(),
+            started: std::time::Instant::now(),
+            time,
+        });
         let (requests, wished) = mpsc::channel(WISHES_MAX);
         let lives = liveness.lives();
         let supervisor = Supervisor::new(

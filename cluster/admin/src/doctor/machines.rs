@@ -133,8 +133,8 @@ fn clocks(facts: &Facts) -> Vec<Finding> {
         let severity = if apart_ms > CLOCK_APART_MS_FATAL { Failure } else { Warning };
         let apart = duration(apart_ms.saturating_add(500) / 1000);
         let problem = format!("the clock of node {node} is {apart} {side} that of node {middle}");
-        let remedy = "run NTP on all nodes: S3's signatures, expiry of files and certificates \
-                      go by their clocks";
+        let remedy =
+            "run NTP on all nodes: S3's signatures, logins and certificates go by their clocks";
         Some(Finding::new(severity, Check::Clock, problem, remedy).at(node))
     };
     all.into_iter().filter_map(wrong).collect()

@@ -18,6 +18,7 @@ mod redundancy;
 mod status;
 #[cfg(test)]
 mod tests;
+mod time;
 mod workers;
 mod writes;
 
@@ -37,6 +38,7 @@ pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, SLOW_SYNC, judge_machin
 pub use mounts::judge_mounts;
 pub use redundancy::judge_redundancy;
 pub use status::judge_status;
+pub use time::{GetClusterTime, judge_time};
 pub use workers::judge_workers;
 
 /// The former name of [`SupportBundle`].

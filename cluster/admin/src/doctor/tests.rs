@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use onefold_files::Usage;
 use onefold_types::{
-    ClusterId, DurationHistogram, GroupId, Location, LogIndex, NodeId, Term, Timestamp,
+    ClusterId, ClusterTime, DurationHistogram, GroupId, Location, LogIndex, NodeId, Term, Timestamp,
 };
 
 use super::Severity::{Failure, Note, Warning};
@@ -172,6 +172,24 @@ fn the_wrong_clock_is_named_even_if_it_is_that_of_who_asks() {
         examined(&mut facts, node).health.clock_ms += 9000;
     }
     finds(&facts, &[(Warning, "node 1 is 9 s behind")]);
+}
+
+#[test]
+fn clocks_that_the_cluster_does_not_trust_are_named() {
+    let judged = |facts: &Facts, trusted_ms: u64| {
+        let time = ClusterTime { is_reversible: true, ..Timestamp(trusted_ms).into() };
+        judge_time(facts, time).map(|finding| (finding.severity, finding.to_string()))
+    };
+    let mut facts = healthy(2);
+    examined(&mut facts, 2).health.clock_ms += 365 * DAY_S * 1000;
+    assert_eq!(judged(&facts, NOW_MS), None, "one wrong clock is not the cluster's");
+    for (days_ahead, severity, words) in
+        [(7, Note, "evenly for 50 min"), (365, Warning, "ahead of"), (-1, Warning, "behind")]
+    {
+        let trusted_ms = NOW_MS.saturating_add_signed(-days_ahead * 86_400_000);
+        let (found, text) = judged(&healthy(3), trusted_ms).expect("they differ");
+        assert!(found == severity && text.contains(words), "{text}");
+    }
 }
 
 #[test]

@@ -36,7 +36,7 @@ use onefold_s3::Traffic;
 use onefold_services::ServicesNode;
 use onefold_standby::StandbyServer;
 use onefold_transport::TransportStatus;
-use onefold_types::{DurationCounts, GroupId, NodeId};
+use onefold_types::{ClusterTime, DurationCounts, GroupId, NodeId};
 
 use crate::details::Details;
 use crate::machine::{CertificateExpiry, clock_ms, disk_of};
@@ -80,6 +80,9 @@ impl Metrics {
             uptime_s: started.elapsed().as_secs(),
             certificate_expiry_s: (self.certificate_expiry)(),
             clock_s: clock_ms() / 1000,
+            cluster_time: Some(member.routes.files.replica())
+                .filter(|root| root.is_leader())
+                .and_then(|root| root.time()),
             disk: disk_of(storage.data_dir.path()),
             log: storage.log.status(),
             table_bytes: storage.table.size_bytes(),
@@ -117,6 +120,8 @@ struct Reading {
     uptime_s: u64,
     certificate_expiry_s: Option<u64>,
     clock_s: u64,
+    /// On the leader of the files.
+    cluster_time: Option<ClusterTime>,
     disk: Option<Disk>,
     log: LogStatus,
     table_bytes: u64,
@@ -170,6 +175,9 @@ fn collect(reading: &Reading) -> Scrape {
     let scope = &mut onefold.labelled(&[("node", &reading.node)]);
 
     node::collect(scope, reading.uptime_s, reading.clock_s, reading.certificate_expiry_s);
+    if let Some(time) = reading.cluster_time {
+        node::collect_time(scope, time);
+    }
     node::collect_disk(scope, reading.disk, reading.table_bytes);
     node::collect_cluster(scope, reading.is_forced, &reading.ownerless);
     if let Some(status) = &reading.placement {

@@ -3,6 +3,7 @@
 use onefold_admin::doctor::Disk;
 use onefold_admin::{LEVEL, Ownerless};
 use onefold_metrics::Scope;
+use onefold_types::ClusterTime;
 
 pub(super) fn collect(
     scope: &mut Scope,
@@ -18,6 +19,15 @@ pub(super) fn collect(
         let help = "When the first of the certificates in use expires, as Unix time.";
         scope.gauge("certificate_expiry_seconds", help, expiry_s);
     }
+}
+
+pub(super) fn collect_time(scope: &mut Scope, time: ClusterTime) {
+    let earliest_ms = time.earliest().get();
+    let doubt_ms = time.latest().get() - earliest_ms;
+    scope.prefixed("cluster").table(&[
+        ("time_seconds", "The time by which files expire and locks end, as Unix time; on the leader of the files.", earliest_ms / 1000),
+        ("time_doubt_seconds", "How far the nodes' clocks are from the last trusted time; on the leader of the files.", doubt_ms / 1000),
+    ]);
 }
 
 pub(super) fn collect_disk(scope: &mut Scope, disk: Option<Disk>, table_bytes: u64) {

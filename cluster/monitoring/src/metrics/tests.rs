@@ -67,6 +67,7 @@ fn reading() -> Reading {
         certificate_expiry_s: Some(1),
         uptime_s: 5,
         clock_s: 6,
+        cluster_time: Some(onefold_types::Timestamp(6000).into()),
         disk: Some(Disk { size_bytes: 8, free_bytes: 7 }),
         log: LogStatus { bytes: 4096, is_poisoned: true, ..LogStatus::default() },
         table_bytes: 2,

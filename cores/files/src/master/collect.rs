@@ -56,7 +56,7 @@ impl<H: Host> Master<H> {
     }
 
     fn step_of(&self, chore: Chore) -> Result<Option<Command>, FilesError> {
-        chore.step(&Query(&self.host.view()), self.host.wall_time())
+        chore.step(&Query(&self.host.view()), self.host.cluster_time())
     }
 
     /// Runs a command until it has nothing more to do, or has done enough for now.

@@ -2,13 +2,19 @@
 
 use core::time::Duration;
 
-use onefold_types::Timestamp;
+use onefold_types::{ClusterTime, Timestamp};
 
+use super::redate::Dated;
 use super::{COMMAND_CHUNKS_MAX, Command, GroupCommand, Query};
 use crate::api::FilesError;
 
 /// What one command does at most.
 const STEP: u32 = COMMAND_CHUNKS_MAX as u32;
+
+/// What is dated before this has certainly had its grace. Without a grace, the time does not matter.
+pub(super) fn grace_began_before(now: ClusterTime, grace_ms: u64) -> Timestamp {
+    if grace_ms == 0 { now.latest() } else { Timestamp(now.earliest().0.saturating_sub(grace_ms)) }
+}
 
 /// A kind of such work. Each leaves work for those after it.
 #[derive(Clone, Copy, Debug)]
@@ -32,7 +38,7 @@ impl Chore {
     pub(crate) fn step(
         self,
         query: &Query<'_>,
-        now: Timestamp,
+        now: ClusterTime,
     ) -> Result<Option<Command>, FilesError> {
         let grace_ms = match self {
             Self::Purge(grace) | Self::Collect(grace) => {
@@ -40,13 +46,22 @@ impl Chore {
             }
             _ => 0,
         };
-        let (before, limit) = (Timestamp(now.0.saturating_sub(grace_ms)), STEP);
+        let before = grace_began_before(now, grace_ms);
+        let limit = STEP;
+        let has_misdated =
+            |rows: Dated| rows.in_future(query.0, now, 1).map(|keys| !keys.is_empty());
         let (is_due, command) = match self {
-            Self::Purge(_) => (query.has_removed(before)?, Command::Purge { grace_ms, limit }),
+            Self::Purge(_) => (
+                query.has_removed(before)? || has_misdated(Dated::Removed)?,
+                Command::Purge { grace_ms, limit },
+            ),
             Self::Sweep => (query.has_discarded()?, GroupCommand::Sweep { limit }.into()),
             Self::Reclaim => (query.has_ownerless()?, Command::Reclaim { limit }),
             Self::Merge => (query.has_merges()?, Command::Merge { limit }),
-            Self::Collect(_) => (query.has_garbage(before)?, Command::Collect { grace_ms, limit }),
+            Self::Collect(_) => (
+                query.has_garbage(before)? || has_misdated(Dated::Garbage)?,
+                Command::Collect { grace_ms, limit },
+            ),
         };
         Ok(is_due.then_some(command))
     }

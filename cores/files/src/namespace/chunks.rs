@@ -13,6 +13,7 @@ use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::limits::{CHUNK_BYTES_MAX, CHUNK_REPLICAS};
 use onefold_types::{ChunkId, ChunkVersion, NodeId, Timestamp};
 
+use super::chores::grace_began_before;
 use super::command::{COMMAND_CHUNKS_MAX, Reply};
 use super::files::invalid;
 use super::groups::ROOT;
@@ -241,7 +242,8 @@ impl Change<'_> {
         if self.state.is_recovering {
             return Ok(Reply::Collected(Vec::new()));
         }
-        let before = Timestamp(self.time.0.saturating_sub(grace_ms));
+        self.redate_garbage()?;
+        let before = grace_began_before(self.cluster_time, grace_ms);
         let (start, end) = keys::garbage_until(before);
         let limit = (limit as usize).min(COMMAND_CHUNKS_MAX);
         let mut due = Vec::new();
@@ -368,13 +370,13 @@ impl Change<'_> {
         }
     }
 
-    fn enter_garbage(&mut self, chunk: ChunkId, record: &mut ChunkRecord) {
+    pub(super) fn enter_garbage(&mut self, chunk: ChunkId, record: &mut ChunkRecord) {
         record.unreferenced_since = self.time;
         self.counters.garbage_bytes += record.length;
         self.table.put(keys::garbage(record.unreferenced_since, chunk), Vec::new());
     }
 
-    fn leave_garbage(&mut self, chunk: ChunkId, record: &ChunkRecord) {
+    pub(super) fn leave_garbage(&mut self, chunk: ChunkId, record: &ChunkRecord) {
         self.counters.garbage_bytes -= record.length;
         self.table.delete(keys::garbage(record.unreferenced_since, chunk));
     }

@@ -126,13 +126,15 @@ impl Change<'_> {
 
     fn check_unlocked(&self, path: Path<'_>, record: &VersionRecord) -> Applied<()> {
         let attributes = record.file.as_ref().map(|file| &file.info.attributes);
-        let reason = attributes.and_then(|it| lock::reason(it, self.time, false));
+        let reason =
+            attributes.and_then(|it| lock::reason(it, self.cluster_time.earliest(), false));
         reason.map_or(Ok(()), |reason| Err(protected(path, &reason)))
     }
 
     fn weakens_lock(&self, before: &Attributes, after: &Attributes) -> bool {
         let strength = |it: &Attributes| {
-            let (mode, until_s) = lock::retention(it, self.time).unwrap_or_default();
+            let (mode, until_s) =
+                lock::retention(it, self.cluster_time.earliest()).unwrap_or_default();
             let is_held = it.headers.get(lock::HOLD_HEADER).is_some_and(|hold| hold == lock::ON);
             [until_s, u64::from(mode == lock::COMPLIANCE), u64::from(is_held)]
         };

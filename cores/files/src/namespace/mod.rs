@@ -46,6 +46,7 @@ mod pages;
 mod posix;
 mod query;
 mod records;
+mod redate;
 mod relocate;
 mod removed;
 mod replace;

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::Timestamp;
 
+use super::chores::grace_began_before;
 use super::command::Reply;
 use super::files::{invalid, precondition_failed};
 use super::keys;
@@ -224,7 +225,8 @@ impl Change<'_> {
             }
             return Ok(Reply::Progress { more: true });
         }
-        let before = Timestamp(self.time.0.saturating_sub(grace_ms));
+        self.redate_removed()?;
+        let before = grace_began_before(self.cluster_time, grace_ms);
         let (start, end) = keys::removed_until(before);
         let due = self.table.scan(KeyRange::half_open(start, end), Order::Ascending).take(limit);
         let due = due.map(|pair| {

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use onefold_replica_core::{Apply, StateMachine};
 use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
-use onefold_types::{GroupId, Term, Timestamp};
+use onefold_types::{ClusterTime, GroupId, Term, Timestamp};
 
 use super::command::{Command, DECLINED, Reply, encode_answer};
 use super::groups::{Access, Declined, GroupState, ROOT, is_internal};
@@ -68,7 +68,9 @@ pub(super) struct Change<'a> {
     pub(super) group: GroupId,
     pub(super) state: GroupState,
     term: Term,
+    /// What records are dated with. What expires goes by the earliest of `cluster_time`.
     pub(super) time: Timestamp,
+    pub(super) cluster_time: ClusterTime,
     pub(super) table: Overlay<'a>,
     pub(super) counters: Counters,
     /// What becomes of a file that another one replaces in a bucket without versions.
@@ -282,11 +284,11 @@ impl Change<'_> {
 /// # Errors
 /// As there.
 pub fn apply(
-    when: (Term, Timestamp),
+    (term, time): (Term, Timestamp),
     table: &mut Overlay<'_>,
     command: &[u8],
 ) -> Result<Result<Reply, FilesError>, TableError> {
-    apply_in(ROOT, when, table, command)
+    apply_in(ROOT, (term, time.into()), table, command)
 }
 
 /// Whether a session keeps this answer.
@@ -300,7 +302,7 @@ pub fn is_final(answer: &[u8]) -> bool {
 /// When the table fails or the command cannot be read. A refusal is an answer.
 pub fn apply_in(
     group: GroupId,
-    (term, time): (Term, Timestamp),
+    (term, cluster_time): (Term, ClusterTime),
     table: &mut Overlay<'_>,
     command: &[u8],
 ) -> Result<Result<Reply, FilesError>, TableError> {
@@ -316,7 +318,8 @@ pub fn apply_in(
         group,
         state,
         term,
-        time,
+        time: cluster_time.latest(),
+        cluster_time,
         table: Overlay::new(&*table),
         counters,
         replaced: Removal::Final,

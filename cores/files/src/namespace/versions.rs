@@ -438,10 +438,9 @@ impl Change<'_> {
                 None => None,
             },
         };
-        let locked = found
-            .as_ref()
-            .filter(|_| target.version.is_some())
-            .and_then(|info| lock::reason(&info.attributes, self.time, target.bypass_governance));
+        let locked = found.as_ref().filter(|_| target.version.is_some()).and_then(|info| {
+            lock::reason(&info.attributes, self.cluster_time.earliest(), target.bypass_governance)
+        });
         if let Some(reason) = locked {
             let (bucket, key) = (bucket.to_owned(), target.key.clone());
             return Ok(Some(FilesError::Protected { bucket, key, reason }));

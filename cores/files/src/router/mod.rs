@@ -35,7 +35,7 @@ use core::time::Duration;
 
 use futures_util::future::{BoxFuture, Either, select};
 use onefold_replica_core::Consistency;
-use onefold_types::{GroupId, SessionTag, Timestamp};
+use onefold_types::{ClusterTime, GroupId, SessionTag, Timestamp};
 
 pub use self::audit::Auditor;
 pub use self::balance::{Balancer, Rates};
@@ -88,8 +88,13 @@ pub trait Groups: Send + Sync {
     /// A clock that never goes back.
     fn now(&self) -> Duration;
 
-    /// What the system's clock shows.
+    /// The date and time of day, as well as this node knows them.
     fn wall_time(&self) -> Timestamp;
+
+    /// The time that a group would stamp on a command now.
+    fn cluster_time(&self, _group: GroupId) -> ClusterTime {
+        self.wall_time().into()
+    }
 
     /// Waits.
     fn sleep(&self, time: Duration) -> BoxFuture<'_, ()>;

@@ -101,7 +101,8 @@ impl Upkeep {
         {
             let until = router.0.now() + WORK;
             while router.0.now() < until {
-                let Some(command) = chore.step(&Query(&view()), router.0.wall_time())? else {
+                let Some(command) = chore.step(&Query(&view()), router.0.cluster_time(group))?
+                else {
                     break;
                 };
                 let may_have_more = match chore {

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use onefold_replica_core::{Apply, StateMachine};
 use onefold_table_core::{Overlay, SpaceView, TableError, View};
-use onefold_types::{LogIndex, Term, Timestamp};
+use onefold_types::{ClusterTime, LogIndex, Term};
 
 use super::auth::change::AuthCommand;
 use super::auth::{AuthState, permit};
@@ -96,7 +96,7 @@ impl KvStore {
     fn run_for(
         &mut self,
         table: &mut Overlay<'_>,
-        time: Timestamp,
+        time: ClusterTime,
         caller: &Caller,
         command: Command,
     ) -> Result<Answer, StoreError> {
@@ -110,7 +110,7 @@ impl KvStore {
     fn run(
         &mut self,
         table: &mut Overlay<'_>,
-        time: Timestamp,
+        time: ClusterTime,
         command: Command,
     ) -> Result<Answer, StoreError> {
         self.fence.check(&command)?;
@@ -137,7 +137,7 @@ impl KvStore {
             }
             Command::LeaseGrant(request) => {
                 self.admit(table, stored::lease_bytes())?;
-                let response = lease::grant(table, &mut self.state, time, request)?;
+                let response = lease::grant(table, &mut self.state, time.latest(), request)?;
                 self.save(table);
                 let (id, ttl_seconds) = (response.id, response.ttl_seconds);
                 self.round.leases.push(LeaseChange::Granted { id, ttl_seconds });

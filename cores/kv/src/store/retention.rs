@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use onefold_table_core::{Overlay, TableError, View};
-use onefold_types::{Revision, Timestamp};
+use onefold_types::{ClusterTime, Revision, Timestamp};
 
 use super::command::Retention;
 use super::state::State;
@@ -25,12 +25,19 @@ pub(crate) fn retain(
     table: &mut Overlay<'_>,
     state: &mut State,
     retention: Retention,
-    now: Timestamp,
+    time: ClusterTime,
 ) -> Result<(), TableError> {
     let target = match retention {
         Retention::Revisions(count) => newest(state, count),
         Retention::Age { millis, revisions_min } => {
             let mut samples = read(table)?;
+            // The steady time runs on while the clocks are in doubt, so history neither piles up nor goes early.
+            let now = time.steady;
+            if time.is_reversible {
+                for (sampled, _) in &mut samples {
+                    *sampled = now.min(*sampled);
+                }
+            }
             let old = oldest_kept(&mut samples, state.revision, millis, now);
             write(table, &samples);
             old.min(newest(state, revisions_min))

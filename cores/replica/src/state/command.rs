@@ -1,31 +1,36 @@
 //! The envelope around each command in a group's log.
 //!
 //! ```text
-//! format 1   flags 1   time 8   [session 8   sequence 8   acknowledged below 8]   command …
+//! format 1   flags 1   time 8   [clocks 8]   [session 8   sequence 8   acknowledged below 8]   command …
 //! ```
 //!
-//! Numbers are little-endian; bit 0 of the flags says that a session tag follows.
+//! Numbers are little-endian; the flags say which of the optional fields follow.
 
 use alloc::format;
 use alloc::string::String;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use onefold_types::limits::COMMAND_BYTES_MAX;
-use onefold_types::{SessionId, Timestamp};
+use onefold_types::{ClusterTime, SessionId, Timestamp};
 
 use super::records::wrong_format;
 use crate::{ProposeError, SessionTag};
 
 const FORMAT: u8 = 2;
 const WITH_SESSION: u8 = 1;
+/// The time may turn the group's time back. From level 4 on.
+const REVERSIBLE: u8 = 2;
+/// The clocks show another time. From level 4 on.
+const WITH_CLOCKS: u8 = 4;
+const CLOCKS_BYTES: usize = 8;
 const PLAIN_BYTES: usize = 10;
 const TAG_BYTES: usize = 24;
 
 /// A command as it stands in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Envelope {
-    /// The clock of the leader that proposed it.
-    pub(crate) time: Timestamp,
+    /// The stamp of the leader that proposed it.
+    pub(crate) time: ClusterTime,
     /// Makes it exactly-once.
     pub(crate) session: Option<SessionTag>,
     /// What the state machine gets.
@@ -33,24 +38,35 @@ pub(crate) struct Envelope {
 }
 
 /// Puts a command into the envelope in which it is replicated. `time` is the proposing leader's
-/// clock; with a session tag the command is executed at most once.
+/// stamp; with a session tag the command is executed at most once.
 ///
 /// # Errors
 /// [`ProposeError::TooLarge`] when it is larger than an entry of the log may be.
 pub fn seal(
-    time: Timestamp,
+    time: impl Into<ClusterTime>,
     session: Option<SessionTag>,
     command: &[u8],
 ) -> Result<Bytes, ProposeError> {
-    let bytes = PLAIN_BYTES + session.map_or(0, |_| TAG_BYTES) + command.len();
+    let time = time.into();
+    let has_clocks = time.clocks != time.steady;
+    let head_bytes = PLAIN_BYTES + if has_clocks { CLOCKS_BYTES } else { 0 };
+    let bytes = head_bytes + session.map_or(0, |_| TAG_BYTES) + command.len();
     if bytes > COMMAND_BYTES_MAX {
-        let bytes_max = COMMAND_BYTES_MAX - PLAIN_BYTES - TAG_BYTES;
+        let bytes_max = COMMAND_BYTES_MAX - head_bytes - TAG_BYTES;
         return Err(ProposeError::TooLarge { bytes: command.len(), bytes_max });
     }
     let mut sealed = BytesMut::with_capacity(bytes);
     sealed.put_u8(FORMAT);
-    sealed.put_u8(if session.is_some() { WITH_SESSION } else { 0 });
-    sealed.put_u64_le(time.get());
+    let flag = |is_set: bool, bit: u8| if is_set { bit } else { 0 };
+    sealed.put_u8(
+        flag(session.is_some(), WITH_SESSION)
+            | flag(time.is_reversible, REVERSIBLE)
+            | flag(has_clocks, WITH_CLOCKS),
+    );
+    sealed.put_u64_le(time.steady.get());
+    if has_clocks {
+        sealed.put_u64_le(time.clocks.get());
+    }
     if let Some(tag) = session {
         sealed.put_u64_le(tag.session.get());
         sealed.put_u64_le(tag.sequence);
@@ -62,7 +78,7 @@ pub fn seal(
 
 /// The time that a leader stamped on a command in the log, if its envelope can be read.
 pub fn time_of(sealed: &Bytes) -> Option<Timestamp> {
-    Envelope::open(sealed).ok().map(|envelope| envelope.time)
+    Envelope::open(sealed).ok().map(|envelope| envelope.time.latest())
 }
 
 impl Envelope {
@@ -77,26 +93,25 @@ impl Envelope {
         if *format != FORMAT {
             return Err(wrong_format(*format, FORMAT));
         }
-        if *flags & !WITH_SESSION != 0 {
-            return Err(format!("its flags are {flags:#04x}, of which this program knows bit 0"));
+        if *flags & !(WITH_SESSION | REVERSIBLE | WITH_CLOCKS) != 0 {
+            return Err(format!(
+                "its flags are {flags:#04x}, of which this program knows bits 0 to 2"
+            ));
         }
-        let time = Timestamp(u64::from_le_bytes(*time));
-        if flags & WITH_SESSION == 0 {
-            return Ok(Self { time, session: None, command: sealed.slice(PLAIN_BYTES..) });
+        let mut rest = sealed.slice(PLAIN_BYTES..);
+        let mut number = || rest.try_get_u64_le().map_err(|_| "it ends within its envelope");
+        let steady = Timestamp(u64::from_le_bytes(*time));
+        let clocks = if flags & WITH_CLOCKS == 0 { steady } else { Timestamp(number()?) };
+        let time = ClusterTime { steady, clocks, is_reversible: flags & REVERSIBLE != 0 };
+        let mut session = None;
+        if flags & WITH_SESSION != 0 {
+            session = Some(SessionTag {
+                session: SessionId(number()?),
+                sequence: number()?,
+                acknowledged_below: number()?,
+            });
         }
-        let number = |at: usize| {
-            let bytes = sealed.get(at..)?.first_chunk::<8>()?;
-            Some(u64::from_le_bytes(*bytes))
-        };
-        let tag = || {
-            Some(SessionTag {
-                session: SessionId(number(PLAIN_BYTES)?),
-                sequence: number(PLAIN_BYTES + 8)?,
-                acknowledged_below: number(PLAIN_BYTES + 16)?,
-            })
-        };
-        let session = Some(tag().ok_or("it ends within its session tag")?);
-        Ok(Self { time, session, command: sealed.slice(PLAIN_BYTES + TAG_BYTES..) })
+        Ok(Self { time, session, command: rest })
     }
 }
 
@@ -109,11 +124,15 @@ mod tests {
 
     #[test]
     fn an_envelope_gives_back_what_was_put_in() {
-        for session in [None, Some(TAG)] {
-            let sealed = seal(Timestamp(9), session, b"add").expect("a small command");
-            let opened = Envelope::open(&sealed).expect("it was just sealed");
-            let command = Bytes::from_static(b"add");
-            assert_eq!(opened, Envelope { time: Timestamp(9), session, command });
+        let reversible = ClusterTime { is_reversible: true, ..Timestamp(9).into() };
+        let doubted = ClusterTime { clocks: Timestamp(4), ..reversible };
+        for (time, flags) in [(Timestamp(9).into(), 0), (reversible, 2), (doubted, 6)] {
+            for session in [None, Some(TAG)] {
+                let sealed = seal(time, session, b"add").expect("a small command");
+                assert_eq!(sealed[1], flags + u8::from(session.is_some()));
+                let opened = Envelope::open(&sealed).expect("it was just sealed");
+                assert_eq!(opened, Envelope { time, session, command: Bytes::from_static(b"add") });
+            }
         }
     }
 

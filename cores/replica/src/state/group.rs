@@ -8,16 +8,19 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use onefold_raft::{Entry, HardState, Payload, Restored, SnapshotMark};
-use onefold_table_core::{Batch, Overlay, Space, SpaceView};
-use onefold_types::{GroupId, LogIndex, Timestamp};
+use onefold_table_core::{Batch, Overlay, Space, SpaceView, View};
+use onefold_types::{ClusterTime, GroupId, LogIndex, Term, Timestamp};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::command::Envelope;
 use super::hash::{Kind, Step};
 use super::records::read_state;
-use super::records::{Generation, HOST, MACHINE, STATE, State, encode, generation_space};
+use super::records::{
+    Generation, HOST, MACHINE, REVERSIBLE, STATE, State, encode, generation_space,
+};
 use super::sessions::{Admission, SessionBounds, Sessions};
 use super::{Checkpoint, Generations, Staged, StateHash};
+use crate::replicated_time::steady_after;
 use crate::{Apply, ProposeError, ReplicaError, SessionTag, StateMachine};
 
 /// One group's state machine, its sessions, and how far they are.
@@ -25,6 +28,7 @@ pub struct GroupState {
     generations: Arc<Generations>,
     machine: Box<dyn StateMachine>,
     state: State,
+    is_time_reversible: bool,
     sessions: Sessions,
     generation: Space,
     host: Space,
@@ -83,6 +87,7 @@ impl GroupState {
         let mut opened = Self {
             sessions: Sessions::new(generations.group(), bounds, 0),
             state: State::default(),
+            is_time_reversible: false,
             host: generation.inner(HOST),
             machine_space: generation.inner(MACHINE),
             generation,
@@ -107,6 +112,7 @@ impl GroupState {
             state.membership = self.generations.formed();
         }
         self.host = generation.inner(HOST);
+        self.is_time_reversible = self.host.get(REVERSIBLE)?.is_some();
         self.machine_space = generation.inner(MACHINE);
         self.generation = generation;
         self.sessions = Sessions::new(group, self.sessions.bounds(), state.sessions);
@@ -139,9 +145,19 @@ impl GroupState {
         self.state.applied
     }
 
-    /// Replicated time: that of the last command.
+    /// The term of that entry.
+    pub fn applied_term(&self) -> Term {
+        self.state.term
+    }
+
+    /// Replicated time: the steady time of the last command.
     pub fn time(&self) -> Timestamp {
         self.state.time
+    }
+
+    /// Whether a command has shown that all replicas understand a time that goes back.
+    pub fn is_time_reversible(&self) -> bool {
+        self.is_time_reversible
     }
 
     /// The hash of everything that the entries did.
@@ -291,11 +307,7 @@ impl GroupState {
             what: "a command in the log",
             reason: format!("entry {index}: {reason}"),
         })?;
-        // Clocks of leaders differ; replicated time never goes back.
-        let before = self.state.time;
-        let time = before.max(envelope.time);
-        self.state.time = time;
-        self.state.session_time = self.sessions.time_after(self.state.session_time, before, time);
+        let time = self.advance_time(envelope.time, round);
         let outcome = match envelope.session {
             None => Ok(self.execute(index, time, &envelope.command, round)?),
             Some(tag) => self.apply_once(index, time, &tag, &envelope.command, round)?,
@@ -304,11 +316,25 @@ impl GroupState {
         Ok(outcome)
     }
 
+    /// Takes in the stamp of a command, and gives the time at which that is executed.
+    fn advance_time(&mut self, stamped: ClusterTime, round: &mut Round<'_>) -> ClusterTime {
+        if stamped.is_reversible && !self.is_time_reversible {
+            self.is_time_reversible = true;
+            round.host.put(REVERSIBLE, Bytes::new());
+        }
+        let before = self.state.time;
+        let steady = steady_after(before, stamped);
+        self.state.time = steady;
+        self.state.session_time = self.sessions.time_after(self.state.session_time, before, steady);
+        let clocks = if stamped.clocks == stamped.steady { steady } else { stamped.clocks };
+        ClusterTime { steady, clocks, ..stamped }
+    }
+
     /// Executes a command unless its session knows that it was executed.
     fn apply_once(
         &mut self,
         index: LogIndex,
-        time: Timestamp,
+        time: ClusterTime,
         tag: &SessionTag,
         command: &Bytes,
         round: &mut Round<'_>,
@@ -336,7 +362,7 @@ impl GroupState {
     fn execute(
         &mut self,
         index: LogIndex,
-        time: Timestamp,
+        time: ClusterTime,
         command: &Bytes,
         round: &mut Round<'_>,
     ) -> Result<Bytes, ReplicaError> {
@@ -398,8 +424,8 @@ struct Round<'a> {
 #[cfg(test)]
 mod tests {
     use onefold_raft::Membership;
-    use onefold_table_core::{KeyRange, MemoryTable, Order, TableError, View};
-    use onefold_types::{NodeId, SessionId, Term};
+    use onefold_table_core::{KeyRange, MemoryTable, Order, TableError};
+    use onefold_types::{NodeId, SessionId};
 
     use super::*;
     use crate::state::seal_command;
@@ -413,8 +439,9 @@ mod tests {
     impl StateMachine for Clock {
         fn apply(&mut self, context: &mut Apply<'_, '_>, _: &Bytes) -> Result<Bytes, TableError> {
             self.count += 1;
-            context.table.put("time", context.time.to_string());
-            Ok(format!("{} {} {}", context.time, context.index, self.count).into())
+            let time = context.time.latest();
+            context.table.put("time", time.to_string());
+            Ok(format!("{time} {} {}", context.index, self.count).into())
         }
 
         fn restored(&mut self, _: &SpaceView) -> Result<(), TableError> {
@@ -465,6 +492,22 @@ mod tests {
     fn time_stands_still_while_a_leaders_clock_is_behind() {
         let entries = vec![entry(1, 50, None), entry(2, 20, None), entry(3, 60, None)];
         assert_eq!(answers(&mut state(), entries, 1 << 20), ["50 1 1", "50 2 2", "60 3 3"]);
+    }
+
+    #[test]
+    fn a_reversible_stamp_turns_time_back_and_is_remembered() {
+        let reversible = |index: u64, steady: u64| {
+            let time = ClusterTime { is_reversible: true, ..Timestamp(steady).into() };
+            let command = seal_command(time, None, b"now").expect("a small command");
+            Entry { term: Term(1), index: LogIndex(index), payload: Payload::Command(command) }
+        };
+        let mut state = state();
+        answers(&mut state, vec![entry(1, 900_000, None)], 1 << 20);
+        assert!(!state.is_time_reversible());
+        let entries = vec![reversible(2, 899_000), reversible(3, 5000)];
+        assert_eq!(answers(&mut state, entries, 1 << 20), ["900000 2 2", "5000 3 3"]);
+        let reopened = GroupState::open(state.generations().clone(), Box::new(Clock::default()));
+        assert!(reopened.expect("memory does not fail").is_time_reversible());
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! ```text
 //! group 8 │ 00                              root: which generation is the state
 //!         │ 01 generation 4 │ 'h' 's'       applied index, time, membership, hash
+//!         │                 │ 'h' 'r'       the group's time can go back
 //!         │                 │ 'h' …         sessions, see `sessions`
 //!         │                 │ 'm' …         the state machine's own keys
 //!         │ 02 generation 4                 how far a snapshot is staged, see `staging`
@@ -48,6 +49,9 @@ pub(crate) const HOST: &[u8] = b"h";
 pub(crate) const MACHINE: &[u8] = b"m";
 /// The key of the state record in the host's part.
 pub(crate) const STATE: &[u8] = b"s";
+/// The key in the host's part that says that the group has applied a stamp of level 4. A node that starts with a
+/// wrong clock needs to know that before it has learnt the cluster's level.
+pub(crate) const REVERSIBLE: &[u8] = b"r";
 
 /// Names one whole state of a group within its space.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -11,10 +11,11 @@ use std::process::ExitCode;
 use clap::{Args, ValueEnum};
 use onefold_admin::doctor::{
     Check, Facts, Finding, Severity, judge, judge_disks, judge_mounts, judge_redundancy,
-    judge_workers,
+    judge_time, judge_workers,
 };
 use onefold_admin::{ServiceOwner, StatusDetails};
 use onefold_files::mount::Mounts;
+use onefold_types::ClusterTime;
 use serde::Serialize;
 
 use crate::Global;
@@ -82,6 +83,7 @@ impl Report {
         owners: &[ServiceOwner],
         details: Option<&StatusDetails>,
         mounts: Option<&Mounts>,
+        time: Option<ClusterTime>,
     ) -> Self {
         let status = &facts.status;
         let answering = status.nodes.iter().filter(|node| node.status.is_some()).count();
@@ -99,6 +101,7 @@ impl Report {
         findings.extend(details.into_iter().flat_map(judge_workers));
         findings.extend(details.into_iter().flat_map(judge_disks));
         findings.extend(details.into_iter().flat_map(judge_redundancy));
+        findings.extend(time.and_then(|time| judge_time(facts, time)));
         findings.extend(mounts.into_iter().flat_map(judge_mounts));
         findings.sort_by_key(|finding| (Reverse(finding.severity), finding.check));
         let mut report = Self::new(subject, findings, checks);
@@ -163,9 +166,10 @@ pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitC
                 let details =
                     crate::status::details(&client, client.status_details().await, &facts.status)
                         .await;
+                let time = client.cluster_time().await.ok().flatten();
                 let mounts = crate::fs::mount::for_status(&client).await;
                 (
-                    Report::of_cluster(&facts, &owners, details.as_ref(), mounts.as_ref()),
+                    Report::of_cluster(&facts, &owners, details.as_ref(), mounts.as_ref(), time),
                     Some((client, facts)),
                 )
             }

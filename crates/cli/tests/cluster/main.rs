@@ -58,3 +58,4 @@ mod surface;
 mod survival;
 mod tables;
 mod torture;
+mod wrong_clocks;

@@ -10,6 +10,7 @@ use onefold_files::lock::{
     UNTIL_HEADER,
 };
 use onefold_files::{Attributes, FilesError, HeaderChanges, Setting, Versioning};
+use onefold_types::{ClusterTime, Timestamp as Time};
 use s3s::dto::*;
 use s3s::{S3Error, S3Request, S3Response, S3Result, s3_error};
 
@@ -103,6 +104,11 @@ impl RequestedLock {
 }
 
 impl Gateway {
+    /// The cluster's time: this node's clock alone must neither shorten nor end a lock.
+    async fn time(&self) -> S3Result<ClusterTime> {
+        self.files.time().await.map_err(|error| from_files(&error))
+    }
+
     /// The headers that lock a new version: what was asked for, else what the bucket says.
     pub(super) async fn lock_headers(
         &self,
@@ -126,7 +132,9 @@ impl Gateway {
                     .insert(MODE_HEADER.to_owned(), known_mode(mode.as_str()).map_err(in_header)?);
                 headers.insert(UNTIL_HEADER.to_owned(), future_seconds(&until)?.to_string());
             }
-            (None, None, Some(default)) => headers.extend(default.headers(now())),
+            (None, None, Some(default)) => {
+                headers.extend(default.headers(self.time().await?.latest()));
+            }
             (None, None, None) => {}
             _ => {
                 return Err(s3_error!(
@@ -312,8 +320,9 @@ pub(super) async fn put_object_retention(
         (None, None) => None,
         _ => return Err(s3_error!(MalformedXML, "a retention has a Mode and a RetainUntilDate")),
     };
+    let now = gateway.time().await?.earliest();
     let decide = |attributes: &Attributes| {
-        if overrides(attributes, wanted.as_ref(), bypass) {
+        if overrides(attributes, wanted.as_ref(), bypass, now) {
             return Err(s3_error!(AccessDenied, "the object is protected by its retention"));
         }
         let (mode, until) =
@@ -328,8 +337,13 @@ pub(super) async fn put_object_retention(
 /// Whether a new retention would do more than prolong the one that is there. Nobody may do that in
 /// compliance mode, and in governance mode who asks to bypass it: a change to compliance mode, too,
 /// since it cannot be taken back.
-fn overrides(attributes: &Attributes, wanted: Option<&(String, u64)>, bypass: bool) -> bool {
-    let Some((mode, until_s)) = lock::retention(attributes, now()) else { return false };
+fn overrides(
+    attributes: &Attributes,
+    wanted: Option<&(String, u64)>,
+    bypass: bool,
+    now: Time,
+) -> bool {
+    let Some((mode, until_s)) = lock::retention(attributes, now) else { return false };
     if mode == GOVERNANCE && bypass {
         return false;
     }

@@ -1,8 +1,9 @@
 //! Walking the buckets that have rules, and removing what has expired.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
+use bytes::Bytes;
 use onefold_files::limits::PAGE_ENTRIES_MAX;
 use onefold_files::{
     FilesError, RemoveCondition, RemoveTarget, Setting, VersionEntry, VersionedFiles,
@@ -40,12 +41,11 @@ pub async fn expire(
             continue;
         }
         let _busy = worker.busy();
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-        let Some(swept) = shutdown.run_until_cancelled(sweep(&*files, now_ms, PAGE_PAUSE)).await
-        else {
-            return;
+        let sweeping = async {
+            let now = files.time().await?.earliest();
+            sweep(&*files, now.get(), PAGE_PAUSE).await
         };
+        let Some(swept) = shutdown.run_until_cancelled(sweeping).await else { return };
         worker.record(&swept);
         match swept {
             Ok(0) => {}
@@ -75,7 +75,8 @@ pub async fn sweep(
         let Some(bytes) = kept else { continue };
         match serde_json::from_slice::<Rules>(&bytes) {
             Ok(rules) => {
-                let bucket = Bucket { files, name: &bucket.name, rules, now_ms, pause };
+                let bucket =
+                    Bucket { files, name: &bucket.name, stored: bytes, rules, now_ms, pause };
                 removed += bucket.sweep_versions().await? + bucket.sweep_uploads().await?;
             }
             Err(error) => {
@@ -89,6 +90,8 @@ pub async fn sweep(
 struct Bucket<'a> {
     files: &'a dyn VersionedFiles,
     name: &'a str,
+    /// The rules as they were read.
+    stored: Bytes,
     rules: Rules,
     now_ms: u64,
     pause: Duration,
@@ -105,6 +108,12 @@ struct Seen {
 }
 
 impl Bucket<'_> {
+    /// A sweep of a large bucket takes hours, and who withdraws a mistaken rule must be able to stop it.
+    async fn has_same_rules(&self) -> Result<bool, FilesError> {
+        let stored = self.files.setting(self.name, Setting::Lifecycle).await?;
+        Ok(stored.as_ref() == Some(&self.stored))
+    }
+
     async fn sweep_versions(&self) -> Result<u64, FilesError> {
         let mut removed = 0;
         let mut after = None;
@@ -125,6 +134,9 @@ impl Bucket<'_> {
                     targets.extend(self.judge(before, before.key == entry.key, &mut seen));
                 }
                 waiting = Some(entry);
+            }
+            if !self.has_same_rules().await? {
+                return Ok(removed);
             }
             removed += self.remove(targets).await?;
             let Some(next) = page.next else {
@@ -197,6 +209,9 @@ impl Bucket<'_> {
         loop {
             let page =
                 self.files.list_uploads(self.name, "", after.take(), PAGE_ENTRIES_MAX).await?;
+            if !self.has_same_rules().await? {
+                return Ok(aborted);
+            }
             for upload in page.uploads {
                 if !self.rules.has_ended(&upload.key, upload.created.0, self.now_ms) {
                     continue;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use crate::methods::{Condition, Holder, Take, Taken};
 use crate::{BucketImage, DEFAULT_KEYSPACE, FORMAT, KeyspaceImage, Manifest};
@@ -158,7 +158,8 @@ async fn attempt(server: &ImageServer, id: u64, nodes: &[NodeId]) -> Result<Take
     let named =
         catalog.all.values().filter(|it| it.state == KeyspaceState::Active).map(|it| it.group);
     let groups = named.chain([GroupId::SYSTEM, GroupId::KV, GroupId::NAMESPACE]).collect();
-    let taken = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let time = server.member.routes.system.time().await;
+    let taken = time.ok_or_else(|| unavailable("the cluster's time is not known"))?.latest();
     let leaders = pause(server, id, nodes, groups).await?;
     let pinning = nodes.iter().filter_map(|&holder| {
         let led: Vec<_> =
@@ -168,7 +169,6 @@ async fn attempt(server: &ImageServer, id: u64, nodes: &[NodeId]) -> Result<Take
         })
     });
     let heads = try_join_all(pinning.collect::<Vec<_>>()).await.map_err(from_call)?;
-    let taken = Timestamp(taken.as_millis() as u64);
     let mut heads: BTreeMap<_, _> = heads.into_iter().flatten().collect();
     let peers = &server.member.peers;
     for (group, ids) in unfinished(&take_transfers(&mut heads)) {

@@ -1,9 +1,10 @@
 //! Versions of files and the settings of buckets: what only the S3 gateway asks for.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use onefold_types::{ClusterTime, Timestamp};
 
 use super::{
     BucketInfo, CopyOptions, CreateOptions, FileInfo, FilePath, FileReader, FileSystem, FileWriter,
@@ -14,6 +15,15 @@ use super::{
 /// A file system with versions.
 #[async_trait]
 pub trait VersionedFiles: FileSystem {
+    /// The time by which locks end and files expire. Without a cluster, that of this machine.
+    ///
+    /// # Errors
+    /// `Unavailable` while nobody knows the clocks of a majority.
+    async fn time(&self) -> Result<ClusterTime, FilesError> {
+        let since = UNIX_EPOCH.elapsed().unwrap_or_default();
+        Ok(Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX)).into())
+    }
+
     /// Whether the bucket has versions.
     ///
     /// # Errors

@@ -27,7 +27,7 @@ use futures::future::BoxFuture;
 use onefold_files_core::router::{Groups, Router, Survey};
 use onefold_replica::{Consistency, Group, Route, RoutedGroup};
 use onefold_transport::{Peers, Sessions};
-use onefold_types::{Feature, GroupId, NodeId, SessionTag, Timestamp};
+use onefold_types::{ClusterTime, Feature, GroupId, NodeId, SessionTag, Timestamp};
 use parking_lot::RwLock;
 use quick_cache::sync::Cache;
 use tokio::sync::watch;
@@ -37,7 +37,6 @@ use self::group::{answer_size, not_here};
 use self::holders::{LookUp, LookUpMany, Propose};
 pub(crate) use self::load::Load;
 use crate::api::FilesError;
-use crate::chunk::wall_time;
 use crate::commands::{DEADLINE, FormatLevel};
 use crate::namespace::{
     Command, Declined, Found, Located, Lookup, ROOT, Reply, decode_answer, not_yet,
@@ -322,7 +321,12 @@ impl Groups for NamespaceGroups {
     }
 
     fn wall_time(&self) -> Timestamp {
-        wall_time()
+        self.routed.recent_time().latest()
+    }
+
+    fn cluster_time(&self, group: GroupId) -> ClusterTime {
+        let access = self.access(group);
+        access.replica.get().unwrap_or(self.routed.replica()).time_or_own_clock()
     }
 
     fn sleep(&self, time: Duration) -> BoxFuture<'_, ()> {

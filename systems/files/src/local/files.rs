@@ -11,7 +11,7 @@ use onefold_files_core::host::Host;
 use onefold_files_core::router::Groups;
 use onefold_replica::Consistency;
 use onefold_transport::Peers;
-use onefold_types::{NodeId, Timestamp};
+use onefold_types::{ClusterTime, NodeId, Timestamp};
 
 use crate::api::limits::PIECE_BYTES_MAX;
 use crate::api::{
@@ -293,6 +293,12 @@ impl FileSystem for LocalFiles {
 }
 
 impl Hosted for LocalFiles {
+    async fn cluster_time(&self) -> Result<ClusterTime, FilesError> {
+        self.commands.root().time().await.ok_or_else(|| FilesError::Unavailable {
+            reason: "the time is not known: a majority of the nodes does not answer".to_owned(),
+        })
+    }
+
     async fn unchecked_writer(
         &self,
         target: WriteTarget,

@@ -93,7 +93,7 @@ impl Rounds for Driver {
         let (due, next) = ticks_due(*next_tick, now, tick);
         *next_tick = next;
         if due > 0 {
-            consensus.pass_ticks(out, due, clock::wall_micros())?;
+            consensus.pass_ticks(out, due, shared.watch_own_clock())?;
         }
         let has_commits = consensus.end_round(out)?;
         if shared.has_follower_asked.swap(false, Ordering::Relaxed) {

@@ -4,21 +4,23 @@
 //! from the group's own members and from no record, so this also finds the group that holds the records.
 
 mod search;
+mod time;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use onefold_transport::{RemoteCode, RemoteError, Router, methods};
-use onefold_types::{GroupId, Leadership, LogIndex, NodeId, SessionTag};
+use onefold_types::{ClusterTime, GroupId, Leadership, LogIndex, NodeId, SessionTag};
 use onefold_worker::boxed;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use self::search::{Answer, Location, Search};
+use self::time::TellTime;
 use crate::command::{AnswerSize, Command};
 use crate::{Group, GroupStatus, ProposeError, propose};
 
@@ -67,6 +69,8 @@ struct State {
     route: watch::Sender<Route>,
     /// Whether the replica has not applied what another member knew to be committed a poll ago.
     is_lagging: AtomicBool,
+    /// Without a replica: the time that a holder told last, and when by the monotonic clock.
+    told_time: Mutex<Option<(ClusterTime, u64)>>,
 }
 
 impl RoutedGroup {
@@ -78,12 +82,13 @@ impl RoutedGroup {
             is_wanted: watch::Sender::new(true),
             route: watch::Sender::new(Route::Local),
             is_lagging: false.into(),
+            told_time: Mutex::default(),
             replica,
         });
         state.update();
         let (mut task, own) = (JoinSet::new(), state.clone());
         task.spawn(boxed(async move {
-            tokio::join!(own.locate(), own.follow());
+            tokio::join!(own.locate(), own.follow(), own.follow_time());
         }));
         Self { state, _task: Arc::new(task) }
     }
@@ -95,6 +100,9 @@ impl RoutedGroup {
         router.answer_node(Locate, &groups, async |groups, _, (group, known)| {
             let unknown = || RemoteError::new(RemoteCode::NotFound, "this group is not routed");
             groups.get(&group).ok_or_else(unknown)?.state.answer(known).await
+        });
+        router.answer_node(TellTime, &groups, async |groups, _, group| {
+            Ok(groups.get(&group).and_then(|group| group.replica().time()))
         });
     }
 

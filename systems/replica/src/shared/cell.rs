@@ -8,7 +8,7 @@ use bytes::Bytes;
 use onefold_raft::{Membership, RoleChange};
 use onefold_replica_core::Published;
 use onefold_table::SpaceView;
-use onefold_types::{GroupId, LogIndex, NodeId, Timestamp};
+use onefold_types::{Timestamp, ClusterTime, GroupId, LogIndex, NodeId};
 use tokio::sync::watch;
 
 use super::forwarding::{Commands, Reads};
@@ -16,7 +16,7 @@ use super::pauses::Pauses;
 use super::queue::Queue;
 use super::work::Work;
 use super::{Shared, lock};
-use crate::replicated_time::ReplicatedTime;
+use crate::replicated_time::{Reading, ReplicatedTime};
 use crate::state::{Generations, GroupState, seal_command};
 use crate::{
     GroupMetrics, GroupStatus, Leadership, MemberProgress, ProposeError, Role, SessionTag, clock,
@@ -49,6 +49,9 @@ pub(crate) struct GroupCell {
     time: Mutex<ReplicatedTime>,
     /// The time of the last command that was applied, in milliseconds.
     last_command_ms: AtomicU64,
+    applied_term: AtomicU64,
+    /// Set once this process has applied an entry of the current term, and so all that its log had at the start.
+    is_replayed: AtomicBool,
     pub(crate) pauses: Pauses,
     pub(crate) forwarding_reads: Mutex<Reads>,
     pub(crate) forwarding_proposals: Mutex<Commands>,
@@ -66,7 +69,7 @@ struct Members {
 
 impl GroupCell {
     pub(crate) fn new(node: NodeId, state: &GroupState) -> Self {
-        Self {
+        let cell = Self {
             id: state.id(),
             node,
             generations: state.generations().clone(),
@@ -87,10 +90,14 @@ impl GroupCell {
             confirmed: Mutex::new(None),
             time: Mutex::new(ReplicatedTime::new(state.time(), clock::monotonic_micros())),
             last_command_ms: state.time().get().into(),
+            applied_term: AtomicU64::default(),
+            is_replayed: AtomicBool::default(),
             pauses: Pauses::default(),
             forwarding_reads: Mutex::default(),
             forwarding_proposals: Mutex::default(),
-        }
+        };
+        cell.applied_time(state);
+        cell
     }
 
     /// A thread applies its entries from now on.
@@ -139,20 +146,25 @@ impl GroupCell {
         self.generations.view()
     }
 
-    /// Commands up to this time were applied.
-    pub(crate) fn applied_time(&self, time: Timestamp) {
-        lock(&self.time).applied(time, clock::monotonic_micros());
-        self.last_command_ms.store(time.get(), Ordering::Relaxed);
-    }
-
     pub(crate) fn last_command_time(&self) -> Timestamp {
         Timestamp(self.last_command_ms.load(Ordering::Relaxed))
+    }
+
+    /// Follows the time of a state that has applied entries.
+    pub(crate) fn applied_time(&self, state: &GroupState) {
+        let mut time = lock(&self.time);
+        time.applied(state.time(), clock::monotonic_micros());
+        if state.is_time_reversible() {
+            time.allow_reversal();
+        }
+        self.last_command_ms.store(state.time().get(), Ordering::Relaxed);
+        self.applied_term.store(state.applied_term().get(), Ordering::Release);
     }
 
     /// Puts a command into its envelope, with the time that it gets if this node leads.
     ///
     /// # Errors
-    /// When it is too large; [`ProposeError::NotLeader`] when a new group has no time yet, which is over
+    /// When it is too large; [`ProposeError::NotLeader`] when the time is not known, which is over
     /// as soon as a majority of the voters was heard of.
     pub(crate) fn seal(
         &self,
@@ -167,13 +179,54 @@ impl GroupCell {
             .inspect_err(|_| self.published.counters.proposals_too_large_total.increment())
     }
 
-    fn stamp(&self, shared: &Shared) -> Option<Timestamp> {
-        let (wall, now) = (clock::wall_micros(), clock::monotonic_micros());
-        let reading = {
-            let members = lock(&self.members);
-            lock(&shared.clocks).reading(self.node, &members.now.voters, wall, now)
-        };
-        lock(&self.time).stamp(reading, now)
+    fn stamp(&self, shared: &Shared) -> Option<ClusterTime> {
+        // The last trusted time may still be in the log. Without it, wrong clocks would be believed.
+        if !self.is_replayed.load(Ordering::Acquire) {
+            if self.applied_term.load(Ordering::Acquire) < self.leadership.borrow().term.get() {
+                return None;
+            }
+            self.is_replayed.store(true, Ordering::Release);
+        }
+        if self.has_no_time() {
+            self.inherit_time(shared);
+        }
+        self.with_clocks(shared, ReplicatedTime::stamp)
+    }
+
+    /// The group's time now, if this node knows it.
+    pub(crate) fn time(&self, shared: &Shared) -> Option<ClusterTime> {
+        self.with_clocks(shared, |time, reading, now| time.peek(reading, now))
+    }
+
+    fn has_no_time(&self) -> bool {
+        lock(&self.time).is_new()
+    }
+
+    /// A group that is formed while all clocks are wrong must not trust them more than the others do.
+    fn inherit_time(&self, shared: &Shared) {
+        let mut older = shared.groups.unretired().filter(|cell| !cell.has_no_time());
+        if let Some(time) = older.find_map(|cell| cell.time(shared)) {
+            lock(&self.time).begin(time, clock::monotonic_micros());
+        }
+    }
+
+    fn with_clocks(
+        &self,
+        shared: &Shared,
+        tell: impl FnOnce(&mut ReplicatedTime, &Reading, u64) -> Option<ClusterTime>,
+    ) -> Option<ClusterTime> {
+        let members = lock(&self.members);
+        // Read under the lock: clocks that were read before a long wait for it would seem to have jumped.
+        let mut clocks = lock(&shared.clocks);
+        let now = clock::monotonic_micros();
+        let reading = clocks.reading(self.node, &members.now.voters, clock::wall_micros(), now);
+        drop(clocks);
+        drop(members);
+        let mut time = lock(&self.time);
+        if shared.is_time_reversible.load(Ordering::Relaxed) {
+            time.allow_reversal();
+        }
+        tell(&mut time, &reading, now)
     }
 
     /// Replaces what handles see of the members.

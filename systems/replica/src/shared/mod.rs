@@ -29,6 +29,7 @@ use self::inbox::Inbox;
 use self::maintenance::Maintenance;
 use self::rounds::Rounds;
 use self::transfers::Transfers;
+use crate::clock;
 use crate::liveness::LivenessMap;
 use crate::replicated_time::Clocks;
 use crate::{HostConfig, HostError};
@@ -56,8 +57,10 @@ pub(crate) struct Shared {
     pub(crate) awaited: Counter,
     /// Reads that wait until this node is confirmed as the leader.
     pub(crate) confirming: Counter,
-    /// What other nodes' clocks show.
+    /// What the nodes' clocks show.
     pub(crate) clocks: Mutex<Clocks>,
+    /// Whether all nodes understand a time that goes back.
+    pub(crate) is_time_reversible: AtomicBool,
 }
 
 /// Why a request to the host's threads has no answer.
@@ -67,6 +70,14 @@ pub(crate) enum Unanswered {
 }
 
 impl Shared {
+    /// Notes what this node's clock shows, so that its jumps are seen like those of the others, and gives that.
+    pub(crate) fn watch_own_clock(&self) -> u64 {
+        let mut clocks = lock(&self.clocks);
+        let wall_micros = clock::wall_micros();
+        clocks.heard(self.config.node, wall_micros, clock::monotonic_micros());
+        wall_micros
+    }
+
     /// The group, if this node hosts it.
     pub(crate) fn group(&self, id: GroupId) -> Option<Arc<GroupCell>> {
         self.groups.get(id)

@@ -14,7 +14,7 @@ use onefold_pair::{Cause, Environment, Finding, ModuleId, Question};
 use onefold_types::Timestamp;
 use parking_lot::Mutex;
 
-use crate::context::{Context, wall_ms};
+use crate::context::Context;
 use crate::owner;
 use crate::store::Deployment;
 
@@ -43,7 +43,8 @@ impl Lines {
 
     pub(super) fn add(&self, text: &str) {
         let end = text.floor_char_boundary(LINE_BYTES_MAX);
-        let line = ServiceLine { time: Timestamp(wall_ms()), text: text[..end].to_owned() };
+        let line =
+            ServiceLine { time: Timestamp(self.context.wall_ms()), text: text[..end].to_owned() };
         let mut lines = self.lines.lock();
         if lines.len() >= LINES_MAX {
             lines.pop_front();

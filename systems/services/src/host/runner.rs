@@ -16,7 +16,6 @@ use super::environment::Cluster;
 use super::member::{Member, MemberEnd, Role, SupervisorRequest};
 use super::output_buffer::Refusal;
 use super::queue::{ClientMessage, Next, Task};
-use crate::context::wall_ms;
 use crate::modules::ModuleLoader;
 use crate::upstream::UpstreamError;
 
@@ -101,7 +100,7 @@ impl Runner {
         if !self.runs() {
             return None;
         }
-        let (due_in_ms, _) = self.service.next_timer(wall_ms())?;
+        let (due_in_ms, _) = self.service.next_timer(self.member.context.wall_ms())?;
         Some(Duration::from_millis(due_in_ms.max(1)))
     }
 
@@ -109,7 +108,7 @@ impl Runner {
     fn fire_timers(&mut self) -> Result<(), DivergenceError> {
         let faults = self.faults();
         for _ in 0..TIMERS_MAX {
-            match self.service.next_timer(wall_ms()) {
+            match self.service.next_timer(self.member.context.wall_ms()) {
                 // Undoing a fault takes long, so clients get their turn after each.
                 Some((0, timer)) if self.accepts() && self.faults() == faults => {
                     self.append_entry(Cause::Timer { timer })?;
@@ -374,7 +373,8 @@ impl Runner {
             Role::Primary(primary) => primary.log().behind(position).cloned().collect(),
             _ => Vec::new(),
         };
-        let step = self.service.run(cause, wall_ms(), &mut self.environment, since)?;
+        let step =
+            self.service.run(cause, self.member.context.wall_ms(), &mut self.environment, since)?;
         member.provenance.lock().note(self.service.module(), self.service.orders());
         if let Some(fault) = &step.fault {
             member.counts.faults.fetch_add(1, Ordering::Relaxed);

@@ -11,7 +11,7 @@ use onefold_types::NodeId;
 
 use super::Supervisor;
 use crate::catalog::Known;
-use crate::context::{Context, wall_ms};
+use crate::context::Context;
 use crate::host::{Start, StartRole};
 use crate::methods::{Holds, NOTHING};
 use crate::modules::ModuleLoader;
@@ -159,11 +159,12 @@ async fn initial_service(
     let loader = context.modules.loader(deployment);
     let (cluster, module) =
         (crate::host::cluster(Arc::clone(context), deployment), deployment.module);
+    let now_ms = context.wall_ms();
     let beginning = tokio::task::spawn_blocking(move || {
         let mut cluster = cluster;
         let mut service = Service::new(loader, module, rand::random())?;
         for cause in [Cause::Start, Cause::Checkpoint] {
-            let step = service.run(cause, wall_ms(), &mut cluster, |_| Vec::new());
+            let step = service.run(cause, now_ms, &mut cluster, |_| Vec::new());
             if let Some(fault) = step.map_err(Fault::new)?.fault {
                 return Err(Fault(fault));
             }

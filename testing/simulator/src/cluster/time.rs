@@ -1,7 +1,7 @@
 //! What the groups take for the time, and a world that is switched off for hours.
 
 use onefold_replica_core::{replicated_time::ReplicatedTime, state::SessionBounds};
-use onefold_types::{NodeId, Timestamp};
+use onefold_types::{ClusterTime, NodeId, Timestamp};
 
 use super::{
     clock::{Micros, SECOND},
@@ -20,8 +20,8 @@ const START_MAX: Micros = 2 * SECOND;
 const HOUR_MS: u64 = 3_600_000;
 
 impl World {
-    /// The time that a node stamps on a command of a group; `None` while a new group has none.
-    pub(super) fn stamp(&mut self, id: NodeId, group: usize) -> Option<Timestamp> {
+    /// The time that a node stamps on a command of a group; `None` while it does not know it.
+    pub(super) fn stamp(&mut self, id: NodeId, group: usize) -> Option<ClusterTime> {
         let now = self.now;
         let node = self.node_mut(id);
         let (wall, monotonic) = (node.clock.wall(now), node.clock.monotonic(now));
@@ -29,7 +29,7 @@ impl World {
         let hosted = &mut process.groups[group];
         let voters = &process.consensus.as_ref()?.raft(group_id(group))?.membership().voters;
         let reading = process.clocks.reading(id, voters, wall, monotonic);
-        let stamped = hosted.time.stamp(reading, monotonic);
+        let stamped = hosted.time.stamp(&reading, monotonic);
         if stamped.is_none() {
             self.coverage.hit(Branch::TimeUnknown);
         }
@@ -48,7 +48,12 @@ impl World {
         // As a bug on purpose: a new group has a time, and it is 1970.
         let begins_anywhere = self.sabotage == Some(Sabotage::JumpsEndSessions);
         let time = if begins_anywhere { time.max(Timestamp(1)) } else { time };
-        ReplicatedTime::new(time, self.node(id).clock.monotonic(self.now))
+        let mut time = ReplicatedTime::new(time, self.node(id).clock.monotonic(self.now));
+        // A run is shorter than any probation, so only the time of level 3 jumps in it.
+        if !begins_anywhere {
+            time.allow_reversal();
+        }
+        time
     }
 
     pub(super) fn session_bounds(&self) -> SessionBounds {

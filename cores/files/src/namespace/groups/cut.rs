@@ -37,7 +37,7 @@ pub fn finished(
     let mut overlay = Overlay::owning(Arc::new(view));
     for &id in ids {
         let finish = Command::from(GroupCommand::Finish { id, is_committed: true });
-        apply_in(group, (Term::ZERO, time), &mut overlay, &finish.encode())??;
+        apply_in(group, (Term::ZERO, time.into()), &mut overlay, &finish.encode())??;
     }
     Ok(SpaceView::whole(Arc::new(overlay)))
 }

@@ -41,8 +41,12 @@ fn every_command_keeps_its_bytes() {
 fn a_bare_store_answers_commands_and_reads() {
     let table = MemoryTable::new();
     let mut table = Overlay::new(&table);
-    let mut context =
-        Apply { index: LogIndex(1), term: Term(1), time: Timestamp::ZERO, table: &mut table };
+    let mut context = Apply {
+        index: LogIndex(1),
+        term: Term(1),
+        time: Timestamp::ZERO.into(),
+        table: &mut table,
+    };
     let answer = KvStore::new(()).apply(&mut context, &PutRequest::new("key", "value").encode());
     assert!(matches!(Answer::decode(&answer.unwrap()), Ok(Answer::Put(_))));
     assert_eq!(RangeRequest::key("key").ask(&table).unwrap().kvs[0].value, "value");

@@ -68,8 +68,8 @@ impl Gate {
 impl StateMachine for Counter {
     fn apply(&mut self, context: &mut Apply<'_, '_>, command: &Bytes) -> Result<Bytes, TableError> {
         self.gate.pass();
-        assert!(context.time >= self.time, "time never goes back");
-        self.time = context.time;
+        assert!(context.time.latest() >= self.time, "time never goes back");
+        self.time = context.time.latest();
         assert_eq!(count(context.table)?, self.count, "the cache was rebuilt");
         let text = String::from_utf8_lossy(command).into_owned();
         let mut words = text.split(' ');
@@ -88,7 +88,7 @@ impl StateMachine for Counter {
                 context.table.put(format!("key/{to}"), value.unwrap_or_default());
                 context.index.to_string().into()
             }
-            (Some("time"), None, None) => context.time.to_string().into(),
+            (Some("time"), None, None) => self.time.to_string().into(),
             _ => Bytes::from_static(b"unknown command"),
         })
     }
