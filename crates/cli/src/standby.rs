@@ -33,7 +33,7 @@ pub enum StandbyCommand {
         /// Have the primary refuse writes while the standby is further behind, so that no more can be lost.
         #[arg(long, value_name = "TIME", value_parser = time)]
         lag_max: Option<Duration>,
-        /// Replace the data that this cluster has.
+        /// Replace the data that this cluster has, also what its primary has lost.
         #[arg(long)]
         overwrite: bool,
     },

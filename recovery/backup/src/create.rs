@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::BoxFuture;
 use onefold_image::{Cluster, Image, ImageError, Manifest, Source};
-use onefold_types::ClusterId;
+use onefold_types::{ClusterId, Timestamp};
 
 use crate::batch::Packers;
 use crate::index::Index;
@@ -26,6 +26,8 @@ pub struct CreateOptions {
     pub is_full: bool,
     /// Go on although the newest backup is of another cluster.
     pub takes_over: bool,
+    /// The time to name it after, in place of this machine's clock.
+    pub time: Option<Timestamp>,
 }
 
 impl Repository {
@@ -116,7 +118,7 @@ impl Repository {
             let created = async {
                 lock.wait_for_sweeps().await?;
                 let mut checkpoints = self.names(UNFINISHED).await?;
-                let name = BackupName::after(self.names(BACKUPS).await?.pop());
+                let name = BackupName::after(self.names(BACKUPS).await?.pop(), options.time);
                 let known = match options.is_full {
                     true => Index::default(),
                     false => self.known(source, &checkpoints).await?,

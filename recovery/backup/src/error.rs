@@ -67,6 +67,9 @@ pub enum Error {
         "nothing is pruned while backup {0} cannot be read ({1}); remove it with `onefold backup prune --remove {0}`"
     )]
     Unprunable(BackupName, Box<Error>),
+    /// What the backups need cannot be learnt from a listing that lacks some.
+    #[error("no data is pruned: the target has backup {0}, and does not list it; check the target")]
+    Unlisted(BackupName),
     /// The cluster failed or refused.
     #[error(transparent)]
     Image(#[from] ImageError),

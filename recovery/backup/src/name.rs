@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use jiff::civil::DateTime;
+use onefold_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// The name of a backup: when it was begun, in UTC, like `20261225T182602.123Z`. Later ones sort later.
@@ -13,9 +14,11 @@ pub struct BackupName(jiff::Timestamp);
 
 impl BackupName {
     /// For one that begins now, whatever the clock was when the newest began.
-    pub(crate) fn after(newest: Option<Self>) -> Self {
+    pub(crate) fn after(newest: Option<Self>, now: Option<Timestamp>) -> Self {
         let least = newest.map_or(0, |newest| newest.0.as_millisecond() + 1);
-        let now = jiff::Timestamp::now();
+        let now =
+            now.and_then(|now| jiff::Timestamp::from_millisecond(now.get().cast_signed()).ok());
+        let now = now.unwrap_or_else(jiff::Timestamp::now);
         Self(jiff::Timestamp::from_millisecond(now.as_millisecond().max(least)).unwrap_or(now))
     }
 }

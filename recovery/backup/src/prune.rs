@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use onefold_admin::Retention;
+use onefold_image::Manifest;
 use serde::Serialize;
 
 use crate::index::read_entries;
@@ -28,6 +29,17 @@ fn readable(Found { name, backup }: Found) -> Result<Backup, Error> {
     backup.map_err(|error| Error::Unprunable(name, error.into()))
 }
 
+/// The backups that a retention keeps, and the others.
+fn split(retention: Retention, backups: Vec<Backup>) -> (Vec<Backup>, Vec<Backup>) {
+    let moments: Vec<_> = backups.iter().map(|backup| backup.image.taken).collect();
+    let mut fates = retention::kept(retention, &moments).into_iter();
+    backups.into_iter().partition(|_| fates.next() == Some(true))
+}
+
+fn images(backups: &[Backup]) -> Vec<&Manifest> {
+    backups.iter().map(|backup| &backup.image).collect()
+}
+
 impl Repository {
     /// The backups that are `named`, and those of the others that a retention does not keep.
     ///
@@ -46,9 +58,8 @@ impl Repository {
         }
         if let Some(retention) = retention {
             let others = others.into_iter().map(readable).collect::<Result<Vec<_>, _>>()?;
-            let moments: Vec<_> = others.iter().map(|backup| backup.image.taken).collect();
-            let fates = others.iter().zip(retention::kept(retention, &moments));
-            expired.extend(fates.filter(|(_, is_kept)| !is_kept).map(|(backup, _)| backup.name));
+            let (_, not_kept) = split(retention, others);
+            expired.extend(not_kept.iter().map(|backup| backup.name));
         }
         expired.sort_unstable();
         Ok(expired)
@@ -60,20 +71,45 @@ impl Repository {
     /// # Errors
     /// When the target fails, or a backup that stays cannot be read.
     pub async fn prune(&self, removed: Vec<BackupName>) -> Result<Pruned, Error> {
+        self.prune_beside(removed, None).await
+    }
+
+    /// Prunes by a retention while nobody watches, after the backup `made`. Answers the expired backups that stay
+    /// because they have more than twice the files or keys of any that the retention keeps.
+    pub(crate) async fn prune_unattended(
+        &self,
+        retention: Retention,
+        made: BackupName,
+    ) -> Result<Vec<BackupName>, Error> {
+        let backups = self.backups().await?.into_iter().map(readable);
+        let (kept, mut expired) = split(retention, backups.collect::<Result<_, _>>()?);
+        let held = retention::last_before_loss(&images(&expired), &images(&kept));
+        let held = held.into_iter().rev().map(|at| expired.remove(at).name).collect();
+        let removed = expired.iter().map(|backup| backup.name).collect();
+        self.prune_beside(removed, Some(made)).await?;
+        Ok(held)
+    }
+
+    /// As [`prune`](Self::prune). The backup `known` shows whether the target's listing can be believed.
+    pub(crate) async fn prune_beside(
+        &self,
+        removed: Vec<BackupName>,
+        known: Option<BackupName>,
+    ) -> Result<Pruned, Error> {
         for name in &removed {
             self.delete(&format!("{BACKUPS}/{name}")).await?;
         }
         let lock = Lock::write(self, Purpose::Sweep).await?;
-        let freed_bytes = self.sweep(&lock).await;
+        let freed_bytes = self.sweep(&lock, known).await;
         lock.release().await;
         Ok(Pruned { removed, freed_bytes: freed_bytes? })
     }
 
-    async fn sweep(&self, lock: &Lock) -> Result<Option<u64>, Error> {
+    async fn sweep(&self, lock: &Lock, known: Option<BackupName>) -> Result<Option<u64>, Error> {
         if !lock.others().await?.is_empty() {
             return Ok(None);
         }
-        let (needed, mut freed_bytes) = (self.needed_packs().await?, 0);
+        let (needed, mut freed_bytes) = (self.needed_packs(known).await?, 0);
         for folder in [UNFINISHED, BACKUPS, PACKS, DAMAGED] {
             // What others put here stays.
             let is_garbage = |name: &str| match folder {
@@ -98,9 +134,18 @@ impl Repository {
         Ok(Some(freed_bytes))
     }
 
-    async fn needed_packs(&self) -> Result<BTreeSet<PackId>, Error> {
+    async fn needed_packs(&self, known: Option<BackupName>) -> Result<BTreeSet<PackId>, Error> {
         let (mut needed, mut seen) = (BTreeSet::new(), BTreeSet::new());
-        for found in self.backups().await? {
+        let listed = self.backups().await?;
+        if let Some(name) = known.filter(|name| listed.iter().all(|found| found.name != *name)) {
+            match self.head(BACKUPS, name).await {
+                // Somebody has pruned it.
+                Err(Error::NoBackup(_)) => {}
+                Ok(_) => return Err(Error::Unlisted(name)),
+                Err(error) => return Err(error),
+            }
+        }
+        for found in listed {
             let mut backup = readable(found)?;
             // Backups share most pieces of their indexes, too.
             backup.index.retain(|piece| seen.insert(*piece));

@@ -1,17 +1,26 @@
 //! Which backups a retention keeps.
 
+use std::collections::BTreeSet;
+
 use onefold_admin::Retention;
+use onefold_image::Manifest;
 use onefold_types::Timestamp;
 
 const DAY_MS: u64 = 86_400_000;
+
+/// The loss of fewer files or keys than this is no surprise.
+const SURPRISE_ITEMS_MIN: u64 = 10;
 
 /// For the moments of backups, oldest first, whether each stays.
 pub(crate) fn kept(retention: Retention, moments: &[Timestamp]) -> Vec<bool> {
     let mut kept = vec![false; moments.len()];
     let mut keep_newest_of = |count: u32, period: &dyn Fn(usize) -> u64| {
-        let mut newest: Vec<usize> = (0..moments.len()).rev().collect();
-        newest.dedup_by_key(|at| period(*at));
-        newest.into_iter().take(count as usize).for_each(|at| kept[at] = true);
+        // A period counts once, also if a wrong clock has put another one in between.
+        let mut periods = BTreeSet::new();
+        let newest = (0..moments.len()).rev().filter(|at| periods.insert(period(*at)));
+        for at in newest.take(count as usize) {
+            kept[at] = true;
+        }
     };
     let day = |at: usize| moments[at].get() / DAY_MS;
     keep_newest_of(retention.last.max(1), &|at| at as u64);
@@ -20,6 +29,21 @@ pub(crate) fn kept(retention: Retention, moments: &[Timestamp]) -> Vec<bool> {
     keep_newest_of(retention.weekly, &|at| (day(at) + 3) / 7);
     keep_newest_of(retention.monthly, &|at| first_of_month(day(at)));
     kept
+}
+
+/// Of the images that a retention does not keep, those that are the last trace of a cluster that has since lost more
+/// than half of its files or of its keys: at most one for each, by its place in `expired`.
+pub(crate) fn last_before_loss(expired: &[&Manifest], kept: &[&Manifest]) -> BTreeSet<usize> {
+    let files = |image: &Manifest| image.buckets.iter().map(|bucket| bucket.files).sum::<u64>();
+    let keys =
+        |image: &Manifest| image.keyspaces.iter().map(|keyspace| keyspace.head.keys).sum::<u64>();
+    let last_with_most = |count: &dyn Fn(&Manifest) -> u64| {
+        let most_kept = kept.iter().map(|image| count(image)).max().unwrap_or_default();
+        let counts = expired.iter().map(|image| count(image)).enumerate();
+        let (at, most) = counts.max_by_key(|(_, count)| *count)?;
+        (most > 2 * most_kept && most - most_kept >= SURPRISE_ITEMS_MIN).then_some(at)
+    };
+    last_with_most(&files).into_iter().chain(last_with_most(&keys)).collect()
 }
 
 fn first_of_month(day: u64) -> u64 {
@@ -54,5 +78,12 @@ mod tests {
         assert_eq!(stay(0, 0, 3, 0), ".xx..x");
         assert_eq!(stay(0, 0, 0, 9), "x..x.x");
         assert_eq!(stay(2, 0, 2, 0), "..x.xx");
+    }
+
+    #[test]
+    fn a_clock_that_flaps_does_not_use_up_the_days() {
+        let moments = [10, 11, 12, 400, 12, 400, 12].map(|day| Timestamp(day * DAY_MS));
+        let kept = kept(Retention { last: 0, daily: 4, weekly: 0, monthly: 0 }, &moments);
+        assert_eq!(kept, [true, true, false, false, false, true, true]);
     }
 }

@@ -98,6 +98,13 @@ impl Image {
         self
     }
 
+    /// Has a plan with this image as its target copy these keyspaces whole, whatever their revisions are.
+    pub fn forget_histories(&mut self, names: &BTreeSet<String>) {
+        for keyspace in &mut self.taken.manifest.keyspaces {
+            keyspace.head.is_filling |= names.contains(&keyspace.name);
+        }
+    }
+
     /// How the cluster was.
     pub fn condition(&self) -> Condition {
         self.taken.condition

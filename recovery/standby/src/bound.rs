@@ -1,29 +1,37 @@
 //! The primary's part: it takes no writes while a standby is further behind than was chosen.
 
 use onefold_image::{Cluster, ImageError, Loader};
-use onefold_types::Revision;
+use onefold_membership::Membership;
+use onefold_types::{Revision, Timestamp};
 
-use crate::site::{HALTED, Site, change, delete, now, put};
+use crate::site::{HALTED, Site, change, delete, put};
 
 const REASON: &str =
     "a standby is further behind than its --lag-max; wait for it, or `onefold standby forget` it";
 
 /// What is to be done: to close, to open, or nothing.
-fn due(site: &Site) -> Option<bool> {
-    let lag_ms = |holds: onefold_types::Timestamp| now().get().saturating_sub(holds.get());
+fn due(member: &Membership, site: &Site) -> Option<bool> {
+    let now = member.time().latest();
+    let lag_ms = |holds: Timestamp| now.get().saturating_sub(holds.get());
     let is_late =
         site.standbys.iter().any(|it| it.lag_max_ms.is_some_and(|most| lag_ms(it.holds) > most));
     (site.order.is_none() && (is_late || site.is_halted)).then_some(is_late)
 }
 
 /// Closes or opens the cluster if that is due, and returns when something else is.
-pub(crate) async fn keep(cluster: &Cluster, site: &Site) -> Result<(), ImageError> {
-    if due(site).is_none() {
+pub(crate) async fn keep(
+    member: &Membership,
+    cluster: &Cluster,
+    site: &Site,
+) -> Result<(), ImageError> {
+    if due(member, site).is_none() {
         return Ok(());
     }
     let loader = Loader::claim(cluster).await?;
     // Whoever acts on a later order has a later epoch.
-    let Some(mut is_late) = due(&Site::read(cluster.system()).await?) else { return Ok(()) };
+    let Some(mut is_late) = due(member, &Site::read(cluster.system()).await?) else {
+        return Ok(());
+    };
     change(cluster.system(), Revision::ZERO, vec![put(HALTED, &true)]).await?;
     loader.close_data(REASON).await?;
     if is_late {
@@ -31,7 +39,7 @@ pub(crate) async fn keep(cluster: &Cluster, site: &Site) -> Result<(), ImageErro
     }
     while is_late {
         tokio::time::sleep(crate::POLL_INTERVAL).await;
-        let Some(still) = due(&Site::read(cluster.system()).await?) else { return Ok(()) };
+        let Some(still) = due(member, &Site::read(cluster.system()).await?) else { return Ok(()) };
         is_late = still;
     }
     loader.open().await?;

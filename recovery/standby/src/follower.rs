@@ -7,11 +7,12 @@ use onefold_image::admins::kept_records;
 use onefold_image::methods::{Condition, Stamps};
 use onefold_image::records::{ORDER, Unfinished};
 use onefold_image::{Alike, Cluster, Copier, Image, ImageError, Loader, Plan, Sink, Source, Step};
-use onefold_kv::{DeleteRangeRequest, Operation};
+use onefold_kv::{DeleteRangeRequest, Operation, RangeRequest};
 use onefold_types::Revision;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::api::{Following, GetStandby, GiveWay, Link, Promotion, Report, Standby};
+use crate::loss::Loss;
 use crate::orders::{check_whole, withdrawn};
 use crate::site::{
     HALTED, Moment, Order, STANDBYS, STATE, Site, State, Wish, change, delete, now, put,
@@ -179,7 +180,7 @@ impl Follower {
 
     /// The last round is that from a primary which has given way.
     async fn round(&mut self, is_last: bool) -> Outcome<Standby> {
-        let own = self.settled().await?;
+        let mut own = self.settled().await?;
         let here = now();
         let source = Image::look(&self.primary).await?.without_hidden();
         let (condition, moment) =
@@ -192,11 +193,20 @@ impl Follower {
                 "waiting for the other site to be the primary".to_owned(),
             ));
         }
+        let revision = self.primary.system().range(RangeRequest::key(ORDER)).await?.header.revision;
+        if let Some(loss) = self.accepted_loss(revision, &source, &own).await? {
+            own.forget_histories(&loss.keyspaces);
+        }
         if self.before.is_none_or(|before| before.records != condition.records) {
             self.choose_own_records(&source, &own).await?;
         }
         let (alike, stamps) = self.alike(&source).await;
-        let done = State { holds: Some(moment), problem: None, ..self.state.clone() };
+        let mut done =
+            State { holds: Some(moment), problem: None, loss: None, ..self.state.clone() };
+        done.seen.revision = revision;
+        if let Some(stamps) = &stamps {
+            done.seen.groups = stamps.values().map(|(group, _)| *group).collect();
+        }
         let is_whole = own.condition().unfinished.is_none()
             && (self.state.holds.is_some() || own.data().is_some());
         if is_whole {
@@ -225,6 +235,30 @@ impl Follower {
         }
         let (cluster, lag_max_ms) = (own.manifest().cluster, self.order.following.lag_max_ms);
         Ok(Standby { cluster, holds: moment.there, lag_max_ms })
+    }
+
+    /// Fails while the primary has lost data that the standby has, until an operator gives that up.
+    async fn accepted_loss(
+        &mut self,
+        revision: Revision,
+        source: &Image,
+        own: &Image,
+    ) -> Outcome<Option<Loss>> {
+        // What the cluster had before its first round is not the primary's.
+        let Some(holds) = self.state.holds else { return Ok(None) };
+        if self.state.loss.is_none() {
+            let seen = &self.state.seen;
+            let loss = Loss::find(&self.primary, revision, source.manifest(), own.manifest(), seen)
+                .await?;
+            // It is stored, since the primary's next writes may hide it.
+            if loss.is_some() {
+                self.save(State { loss, ..self.state.clone() }, Vec::new()).await?;
+            }
+        }
+        match &self.state.loss {
+            Some(loss) if self.order.gives_up != Some(holds.there) => Err(loss.refusal()),
+            loss => Ok(loss.clone()),
+        }
     }
 
     /// Decides which administrators stay as they are here. The first round chooses them; later ones only give up

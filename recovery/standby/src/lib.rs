@@ -18,6 +18,7 @@
 pub mod api;
 mod bound;
 mod follower;
+mod loss;
 pub mod missing;
 pub mod orders;
 mod server;

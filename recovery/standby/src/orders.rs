@@ -73,7 +73,9 @@ pub async fn follow(cluster: &Cluster, following: Following) -> Outcome {
         ));
     }
     let (since, gives_way) = same.map_or((now(), false), |order| (order.since, order.gives_way));
-    let order = Order { since, following, gives_way, wish: Wish::Follow };
+    let accepts_loss = following.overwrites && site.state.loss.is_some();
+    let gives_up = site.state.holds.filter(|_| accepts_loss).map(|moment| moment.there);
+    let order = Order { since, following, gives_way, wish: Wish::Follow, gives_up };
     change(cluster.system(), site.ordered, vec![put(ORDER, &order)]).await
 }
 
@@ -92,7 +94,13 @@ pub async fn give_way(cluster: &Cluster, following: Following) -> Outcome {
         Some(_) => refused("the primary has become a standby meanwhile"),
         None => {
             ask(&following.primary).await?;
-            let order = Order { since: now(), following, gives_way: true, wish: Wish::Follow };
+            let order = Order {
+                since: now(),
+                following,
+                gives_way: true,
+                wish: Wish::Follow,
+                gives_up: None,
+            };
             change(cluster.system(), site.ordered, vec![put(ORDER, &order)]).await
         }
     }

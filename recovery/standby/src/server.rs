@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use onefold_image::server::{own_cluster, require_level};
 use onefold_image::{Cluster, ImageError};
-use onefold_kv::Kv;
 use onefold_membership::Membership;
 use onefold_transport::{RemoteCode, RemoteError, Router};
 use onefold_types::GroupId;
@@ -89,16 +88,21 @@ impl StandbyServer {
             (own_cluster(member), member.group(GroupId::SYSTEM).leadership());
         while leadership.wait_for(|now| now.is_self).await.is_ok() {
             tokio::select! {
-                () = Box::pin(replicate(&cluster, &member.system, services, worker)) => {}
+                () = Box::pin(replicate(&cluster, member, services, worker)) => {}
                 _ = leadership.wait_for(|now| !now.is_self) => worker.recover(),
             }
         }
     }
 }
 
-async fn replicate(cluster: &Cluster, system: &dyn Kv, services: &dyn Services, worker: &Worker) {
+async fn replicate(
+    cluster: &Cluster,
+    member: &Membership,
+    services: &dyn Services,
+    worker: &Worker,
+) {
     loop {
-        let outcome = carry_out_order(cluster, system, services, worker).await;
+        let outcome = carry_out_order(cluster, member, services, worker).await;
         worker.record(&outcome);
         let pause = match outcome {
             Ok(()) => POLL_INTERVAL,
@@ -114,13 +118,14 @@ async fn replicate(cluster: &Cluster, system: &dyn Kv, services: &dyn Services, 
 /// Carries out the operator's order until it is replaced. Without one, enforces the bounds on standbys' lag.
 async fn carry_out_order(
     cluster: &Cluster,
-    system: &dyn Kv,
+    member: &Membership,
     services: &dyn Services,
     worker: &Worker,
 ) -> Result<(), ImageError> {
+    let system = &member.system;
     let site = Site::read_here(system).await?;
     if site.order.is_none() {
-        return bound::keep(cluster, &site).await;
+        return bound::keep(member, cluster, &site).await;
     }
     // A round that fails is retried by the follower itself, and shows in the standby's status.
     let _busy = worker.busy();

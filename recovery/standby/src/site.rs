@@ -22,6 +22,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{Following, Link, Phase, Progress, Promotion, Standby, Status};
+use crate::loss::{Loss, Seen};
 
 const PREFIX: &str = "standby/";
 pub(crate) const STATE: &str = "standby/state";
@@ -36,6 +37,9 @@ pub(crate) struct Order {
     /// Whether it was the primary until it was asked to give way.
     pub(crate) gives_way: bool,
     pub(crate) wish: Wish,
+    /// The moment of the primary whose data may go, although the primary has [lost](State::loss) it.
+    #[serde(default)]
+    pub(crate) gives_up: Option<Timestamp>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -61,6 +65,12 @@ pub(crate) struct State {
     pub(crate) holds: Option<Moment>,
     pub(crate) promotion: Option<Promotion>,
     pub(crate) problem: Option<String>,
+    /// Of the primary in the last round.
+    #[serde(default)]
+    pub(crate) seen: Seen,
+    /// While there is one, no round is made unless the order [gives up](Order::gives_up) what the standby holds.
+    #[serde(default)]
+    pub(crate) loss: Option<Loss>,
 }
 
 /// When an image of the primary was taken, by either clock.

@@ -91,7 +91,7 @@ pub async fn run(command: BackupCommand, global: &Global) -> anyhow::Result<()> 
     let format = global.format();
     match command {
         BackupCommand::Create { target, rate, full, take_over, stopped } => {
-            let options = CreateOptions { is_full: full, takes_over: take_over };
+            let options = CreateOptions { is_full: full, takes_over: take_over, time: None };
             let (place, meter) = (target.place()?, Meter::new(rate.bytes_per_second));
             let origin = match stopped.image().await? {
                 Some(image) => Origin::Folders(image),

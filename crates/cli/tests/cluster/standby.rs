@@ -151,6 +151,43 @@ async fn a_standby_is_switched_to_and_back_and_promoted() {
 }
 
 #[test]
+fn a_standby_keeps_what_its_primary_has_lost_until_it_is_told() {
+    let mut site = Site::new();
+    let start = |site: &mut Site, node: u16| {
+        site.start(node, "");
+        site.until(&format!("grep 'is ready' n{node}.log"));
+    };
+    start(&mut site, 1);
+    start(&mut site, 2);
+    let follow = "onefold --endpoint $PEER2 standby follow --from $PEER1 --interval 200ms";
+    site.must("export ONEFOLD_ENDPOINT=$PEER1; onefold fs mkdir /data; onefold kv put a 1");
+    site.kill(1);
+    site.must("cp -a n1 old");
+    start(&mut site, 1);
+    site.must(follow);
+    for round in 0..5 {
+        site.must(&format!(
+            "export ONEFOLD_ENDPOINT=$PEER1; onefold kv put b 2; echo x | onefold fs put - /data/{round}"
+        ));
+        site.until(&format!("onefold --endpoint $PEER2 fs cat /data/{round}"));
+    }
+
+    // The primary's machine is reset to a snapshot of its disk.
+    site.kill(1);
+    site.must("rm -r n1; mv old n1");
+    start(&mut site, 1);
+    site.until("onefold --endpoint $PEER2 standby status | grep 'primary has lost data'");
+    site.must("for n in $(seq 6); do onefold --endpoint $PEER1 kv put c 3; done");
+    site.must("export ONEFOLD_ENDPOINT=$PEER2; onefold fs cat /data/4; onefold kv get b | grep 2");
+
+    site.must(&format!("{follow} --overwrite"));
+    site.until(
+        "export ONEFOLD_ENDPOINT=$PEER2; onefold kv get c | grep 3; ! onefold fs cat /data/4",
+    );
+    site.must("! onefold --endpoint $PEER2 kv get b | grep 2");
+}
+
+#[test]
 fn encrypted_sites_keep_their_own_administrators_and_share_the_other_users() {
     let (mut first, mut second) = (Site::new(), Site::new());
     for site in [&mut first, &mut second] {

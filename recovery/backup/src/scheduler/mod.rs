@@ -5,7 +5,7 @@ mod packers;
 mod run;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use crate::{Repository, next_run};
 use futures::future::join_all;
@@ -20,7 +20,7 @@ use onefold_kv::{
 };
 use onefold_membership::Membership;
 use onefold_transport::{CallError, RemoteCode, RemoteError, Router, methods};
-use onefold_types::{Feature, NodeId, Revision, Timestamp};
+use onefold_types::{ClusterTime, Feature, NodeId, Revision, Timestamp};
 use onefold_worker::Worker;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -102,7 +102,7 @@ impl Scheduler {
     pub fn register(&self, router: &mut Router) {
         let member = &self.member;
         router.answer(GetBackupSchedule, member, async |member, ()| {
-            Ok(read(&member, false).await?.map(|found| found.schedule()))
+            Ok(read(&member, false).await?.map(|found| found.schedule(now(&member))))
         });
         router
             .answer(SetBackupSchedule, member, async |member, plan| set(&member, plan, None).await);
@@ -116,7 +116,7 @@ impl Scheduler {
 
     /// The schedule as this node saw it last.
     pub fn schedule(&self) -> Option<BackupSchedule> {
-        self.latest.lock().as_ref().map(Found::schedule)
+        self.latest.lock().as_ref().map(|found| found.schedule(now(&self.member)))
     }
 
     /// Whether a cluster with logins has a schedule that runs without any user's rights being checked.
@@ -162,10 +162,13 @@ impl Record {
 }
 
 impl Found {
-    fn schedule(&self) -> BackupSchedule {
+    fn schedule(&self, now: Timestamp) -> BackupSchedule {
         let Record { plan, since, last_success, last_failure, .. } = self.record.clone();
-        let succeeded = last_success.as_ref().map(|success| success.began);
-        let failed = last_failure.as_ref().map(|failure| failure.at);
+        // What wrong clocks have dated in the future must not put off the next backup until then.
+        let is_past = |time: &Timestamp| time.get() <= now.get() + ClusterTime::TOLERANCE_MS;
+        let succeeded = last_success.as_ref().map(|success| success.began).filter(is_past);
+        let failed = last_failure.as_ref().map(|failure| failure.at).filter(is_past);
+        let first = plan.first.or(Some(since).filter(is_past)).unwrap_or_default();
         BackupSchedule {
             target: plan.target.to_string(),
             encrypted: plan.key.is_some(),
@@ -173,7 +176,7 @@ impl Found {
             retention: plan.retention,
             bytes_per_second: plan.bytes_per_second,
             since,
-            next: next_run(plan.first.unwrap_or(since), plan.interval, succeeded, failed),
+            next: next_run(first, plan.interval, succeeded, failed),
             running_on: self.running_on,
             last_success,
             last_failure,
@@ -185,8 +188,8 @@ fn key(plan: &BackupPlan) -> Result<Option<Key>, &'static str> {
     plan.key.as_ref().map(|key| Key::parse(key.0.as_bytes()).ok_or("its key is none")).transpose()
 }
 
-fn now() -> Timestamp {
-    Timestamp(SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64))
+fn now(member: &Membership) -> Timestamp {
+    member.time().latest()
 }
 
 fn unavailable(error: KvError) -> RemoteError {
@@ -243,7 +246,7 @@ pub async fn set(
     let before = read(member, false).await.ok().flatten().map(|found| found.record);
     let last_success =
         before.filter(|it| it.repository == repository).and_then(|it| it.last_success);
-    let record = Record { plan, repository, since: now(), last_success, last_failure: None };
+    let record = Record { plan, repository, since: now(member), last_success, last_failure: None };
 
     let others = member.others();
     let tries = others.iter().map(|id| member.peers.ask::<TryTarget>(*id, &record, TRY_TIMEOUT));

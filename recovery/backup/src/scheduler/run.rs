@@ -13,7 +13,7 @@ use onefold_kv::{
 };
 use onefold_membership::Membership;
 use onefold_transport::RemoteError;
-use onefold_types::{GroupId, Revision, Timestamp};
+use onefold_types::{GroupId, Revision};
 use onefold_worker::Worker;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -23,8 +23,8 @@ use super::{Found, POLL_INTERVAL, RUNNING, Record, SCHEDULE, Scheduler, now, rea
 const LEASE: Duration = Duration::from_secs(10);
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 
-fn is_due(schedule: &BackupSchedule) -> bool {
-    schedule.running_on.is_none() && schedule.next <= now()
+fn is_due(member: &Membership, schedule: &BackupSchedule) -> bool {
+    schedule.running_on.is_none() && schedule.next <= now(member)
 }
 
 /// Starts each backup that is due while this node leads. Never ends. A run goes on when the leadership moves.
@@ -37,7 +37,7 @@ pub(super) async fn when_due(scheduler: &Scheduler, worker: &Worker) {
             worker.recover();
             continue;
         };
-        if is_due(&schedule)
+        if is_due(member, &schedule)
             && let Err(error) = claim_and_run(scheduler, worker).await
         {
             worker.fail(&error);
@@ -49,7 +49,8 @@ pub(super) async fn when_due(scheduler: &Scheduler, worker: &Worker) {
 
 async fn claim_and_run(scheduler: &Scheduler, worker: &Worker) -> Result<(), RemoteError> {
     let (member, _busy) = (&*scheduler.member, worker.busy());
-    let found = read(member, false).await?.filter(|found| is_due(&found.schedule()));
+    let found =
+        read(member, false).await?.filter(|found| is_due(member, &found.schedule(now(member))));
     let Some(Found { mut record, revision, owner, .. }) = found else { return Ok(()) };
     let granted = Instant::now();
     let request = LeaseGrantRequest { id: LeaseId::NONE, ttl_seconds: LEASE.as_secs() as i64 };
@@ -111,12 +112,12 @@ async fn run(
     let member = &*scheduler.member;
     let outcome = match owner {
         Some(owner) => back_up_as(scheduler, record, owner).await,
-        None => back_up_and_prune(member, record, now()).await,
+        None => back_up_and_prune(member, record).await,
     };
     worker.record(&outcome);
     if let Err(reason) = outcome {
         tracing::error!("the scheduled backup to {} failed: {reason}", record.plan.target);
-        record.last_failure = Some(BackupFailure { at: now(), node: member.id, reason });
+        record.last_failure = Some(BackupFailure { at: now(member), node: member.id, reason });
     }
 }
 
@@ -128,7 +129,7 @@ async fn back_up_as(
 ) -> Result<(), String> {
     let member = &*scheduler.member;
     let Some(authorizer) = &scheduler.authorizer else {
-        return back_up_and_prune(member, record, now()).await;
+        return back_up_and_prune(member, record).await;
     };
     let request = Request {
         principal: owner,
@@ -150,25 +151,24 @@ async fn back_up_as(
         }
     };
     let outcome = tokio::select! {
-        outcome = back_up_and_prune(member, record, now()) => outcome,
+        outcome = back_up_and_prune(member, record) => outcome,
         reason = denied => Err(reason),
     };
     (scheduler.audit)(request, outcome.as_ref().err().map(String::as_str));
     outcome
 }
 
-async fn back_up_and_prune(
-    member: &Membership,
-    record: &mut Record,
-    began: Timestamp,
-) -> Result<(), String> {
+async fn back_up_and_prune(member: &Membership, record: &mut Record) -> Result<(), String> {
+    let began = now(member);
     let (repository, plan) = (record.open().await?, &record.plan);
     let (cluster, meter) = (own_cluster(member), Meter::new(plan.bytes_per_second));
-    let (options, packers) = (CreateOptions::default(), Members::new(member, record.clone()));
+    let options = CreateOptions { time: Some(began), ..CreateOptions::default() };
+    let packers = Members::new(member, record.clone());
     let made = Box::pin(repository.back_up_with(&cluster, options, &meter, Some(&packers))).await;
+    let last = record.last_success.as_ref().and_then(|success| success.backup.parse().ok());
     // Else what the attempt left would fill the target for good.
     if matches!(made, Err(Error::Full(_)))
-        && let Err(error) = repository.prune(Vec::new()).await
+        && let Err(error) = repository.prune_beside(Vec::new(), last).await
     {
         tracing::warn!("what the backup left in the full target stays: {error}");
     }
@@ -180,12 +180,18 @@ async fn back_up_and_prune(
         duration_ms: backup.duration_ms,
         stored_bytes: backup.stored_bytes,
     });
-    if plan.retention.is_none() {
+    let Some(retention) = plan.retention else { return Ok(()) };
+    // A backup under a wrong date would count as a day, week and month of its own, and push out a right one.
+    let time = member.time();
+    if time.steady != time.clocks {
+        tracing::info!("no backups are pruned while the nodes' clocks are in doubt");
         return Ok(());
     }
-    let pruned = async { repository.prune(repository.expired(plan.retention, &[]).await?).await };
-    pruned
-        .await
-        .map(drop)
-        .map_err(|error| format!("the backup is whole, but pruning failed: {error}"))
+    let held = repository.prune_unattended(retention, backup.name).await;
+    let held = held.map_err(|error| format!("the backup is whole, but pruning failed: {error}"))?;
+    let Some(name) = held.first() else { return Ok(()) };
+    Err(format!(
+        "the backup is whole, but the cluster has lost more than half of its files or keys since backup {name}, \
+         which therefore stays; if that is intended, run `onefold backup prune --remove {name}`"
+    ))
 }

@@ -29,6 +29,8 @@ pub(super) struct Objects {
     pub(super) changes_left: Option<usize>,
     pub(super) room_bytes: Option<usize>,
     pub(super) reads: usize,
+    /// A folder whose listing is empty.
+    pub(super) unlisted: Option<&'static str>,
 }
 
 impl Objects {
@@ -101,6 +103,9 @@ impl Store for Memory {
 
     async fn list(&self, folder: &str) -> io::Result<Vec<Listed>> {
         let objects = self.objects();
+        if objects.unlisted == Some(folder) {
+            return Ok(Vec::new());
+        }
         let listed = objects.all.iter().filter_map(|(name, (content, written_ms))| {
             let name = name.strip_prefix(folder)?.strip_prefix('/')?.to_owned();
             Some(Listed {

@@ -150,6 +150,36 @@ async fn damage_anywhere_is_found_and_the_next_backup_does_without_it() {
     }
 }
 
+const KEEP_TWO: onefold_admin::Retention =
+    onefold_admin::Retention { last: 2, daily: 0, weekly: 0, monthly: 0 };
+
+#[tokio::test]
+async fn a_schedule_keeps_the_last_backup_before_the_cluster_lost_most_files() {
+    let (_, repository) = repository().await;
+    let mut names = Vec::new();
+    let mut held = Vec::new();
+    for count in [100, 100, 0, 0, 0, 60] {
+        let mut files = Files::new(0..count, 9);
+        files.manifest.buckets[0].files = count;
+        let made = create(&repository, &files).await.expect("a backup").name;
+        names.push(made);
+        held.push(repository.prune_unattended(KEEP_TWO, made).await.expect("it is pruned"));
+        assert_eq!(whole(&repository).await.len(), names.len().min(2) + held[held.len() - 1].len());
+    }
+    assert_eq!(held, [vec![], vec![], vec![], vec![names[1]], vec![names[1]], vec![]]);
+}
+
+#[tokio::test]
+async fn a_listing_that_lacks_the_backups_costs_no_data() {
+    let (memory, repository) = repository().await;
+    let made = create(&repository, &Files::new(0..10, 9)).await.expect("a backup").name;
+    memory.objects().unlisted = Some("backups");
+    let pruned = repository.prune_unattended(KEEP_TWO, made).await;
+    assert!(matches!(pruned, Err(Error::Unlisted(_))), "{pruned:?}");
+    memory.objects().unlisted = None;
+    assert_eq!(whole(&repository).await, [true]);
+}
+
 #[tokio::test]
 async fn nothing_is_pruned_beside_a_backup_that_cannot_be_read() {
     let (memory, repository) = repository().await;

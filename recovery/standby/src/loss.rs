@@ -1,0 +1,129 @@
+//! Telling a primary that has lost data from one whose users have deleted it. The standby may have the last copy of
+//! what was lost, so it mirrors that only when a person says so.
+
+use std::collections::BTreeSet;
+
+use onefold_files::image::HIDDEN;
+use onefold_files::methods::ListGroups;
+use onefold_image::{Cluster, ImageError, KeyspaceImage, Manifest};
+use onefold_kv::StoreHead;
+use onefold_types::{GroupId, Revision};
+use serde::{Deserialize, Serialize};
+
+/// How the primary was in a round: what the next one is compared with.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Seen {
+    /// Of its system keyspace, which every round writes to.
+    pub(crate) revision: Revision,
+    /// The groups of its namespace that had buckets.
+    pub(crate) groups: BTreeSet<GroupId>,
+}
+
+/// What the standby has and its primary has lost.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Loss {
+    /// One example, in words.
+    what: String,
+    /// The keyspaces whose history went back. Their revisions are used again, so they have to be copied whole.
+    pub(crate) keyspaces: BTreeSet<String>,
+}
+
+impl Loss {
+    /// Compares the `primary`'s image and the `revision` of its system keyspace with the standby's `own` image, and
+    /// with what it has `seen` in the round before.
+    pub(crate) async fn find(
+        primary: &Cluster,
+        revision: Revision,
+        source: &Manifest,
+        own: &Manifest,
+        seen: &Seen,
+    ) -> Result<Option<Self>, ImageError> {
+        if revision < seen.revision {
+            let what =
+                "it is in an earlier state than before, as after a start from old disks".to_owned();
+            let keyspaces = own.keyspaces.iter().map(|keyspace| keyspace.name.clone()).collect();
+            return Ok(Some(Self { what, keyspaces }));
+        }
+        let mut what = None;
+        let mut keyspaces = BTreeSet::new();
+        for here in &own.keyspaces {
+            let there = source.keyspace(&here.name);
+            if let Some(shared) = there.and_then(|there| went_back_to(&here.head, &there.head)) {
+                let KeyspaceImage { name, head: StoreHead { revision, .. }, .. } = here;
+                what = Some(format!(
+                    "its keyspace {name:?} went back from revision {revision} to {shared}"
+                ));
+                keyspaces.insert(name.clone());
+            }
+        }
+        let mut filled = own
+            .buckets
+            .iter()
+            .filter(|bucket| bucket.files > 0 && !bucket.name.starts_with(HIDDEN));
+        if let Some(bucket) = filled.find(|bucket| source.bucket(&bucket.name).is_none())
+            && let Some(group) = lost_group(primary, &seen.groups).await?
+        {
+            what =
+                Some(format!("its group {group} is gone, and so is the bucket {:?}", bucket.name));
+        }
+        Ok(what.map(|what| Self { what, keyspaces }))
+    }
+
+    /// Why the standby does not follow.
+    pub(crate) fn refusal(&self) -> ImageError {
+        ImageError::Refused(format!(
+            "the primary has lost data that this standby has: {}; copy it from here, or promote the standby; \
+             `onefold standby follow --overwrite` gives it up",
+            self.what
+        ))
+    }
+}
+
+/// The revision up to which the primary's history is the standby's, if the standby has later ones.
+fn went_back_to(here: &StoreHead, there: &StoreHead) -> Option<Revision> {
+    let shared = match there.parent {
+        _ if there.line == here.line => there.revision,
+        Some((line, until)) if Some(line) == here.line => until,
+        // Another keyspace of the same name.
+        _ => return None,
+    };
+    (shared < here.revision).then_some(shared)
+}
+
+async fn lost_group(
+    primary: &Cluster,
+    groups: &BTreeSet<GroupId>,
+) -> Result<Option<GroupId>, ImageError> {
+    if groups.is_empty() {
+        return Ok(None);
+    }
+    let listed = primary.ask::<ListGroups>(&()).await?;
+    let listed = listed.map_err(|error| ImageError::Cluster(error.to_string()))?;
+    let answers =
+        |group: &GroupId| listed.iter().any(|info| info.group == *group && info.problem.is_none());
+    Ok(groups.iter().copied().find(|group| !answers(group)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn head(line: u64, revision: u64, parent: Option<(u64, u64)>) -> StoreHead {
+        let parent = parent.map(|(line, until)| (line, Revision(until)));
+        StoreHead { line: Some(line), revision: Revision(revision), parent, ..StoreHead::default() }
+    }
+
+    #[test]
+    fn a_history_went_back_only_if_it_lacks_revisions_of_its_own_line() {
+        let judged = |there| went_back_to(&head(1, 50, None), &there).map(Revision::get);
+        assert_eq!(judged(head(1, 50, None)), None);
+        assert_eq!(judged(head(1, 49, None)), Some(49));
+        assert_eq!(judged(head(2, 90, Some((1, 50)))), None, "it was promoted");
+        assert_eq!(
+            judged(head(2, 90, Some((1, 20)))),
+            Some(20),
+            "it was restored, and written since"
+        );
+        assert_eq!(judged(head(3, 1, None)), None, "it was deleted and created again");
+    }
+}
