@@ -28,6 +28,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crc_fast::crc32_iscsi as crc32c;
 use onefold_cipher::Vault;
+use onefold_disk::Reserve;
 use onefold_node_core::registry::Formed;
 use onefold_types::{Feature, NodeId};
 use rustix::fs::{FlockOperation, flock};
@@ -58,6 +59,10 @@ const FORMAT_WITH_CHECKSUM: u32 = 3;
 
 /// How long to wait for another process that is just stopping to let go of the directory.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What a start, or a change of the identity, may write in small files.
+const SMALL_FILES_BYTES: u64 = 1 << 20;
+const SMALL_FILES: u64 = 8;
 
 const IDENTITY_FILE: &str = "onefold.json";
 const IDENTITY_COPY: &str = "onefold.copy.json";
@@ -140,6 +145,7 @@ impl DataDir {
             return Err(DataDirError::Foreign(path.to_owned()));
         }
         let lock = take_lock(path)?;
+        use_reserve(path);
         // The last process may have died between a rename and its sync.
         onefold_disk::sync_folder(path).map_err(io_error(path))?;
         let identity = recover_identity(path)?;
@@ -289,6 +295,7 @@ impl DataDir {
     fn change(&mut self, change: impl FnOnce(&mut IdentityFile)) -> Result<(), DataDirError> {
         let mut identity = self.identity.clone();
         change(&mut identity);
+        use_reserve(&self.path);
         write_identity(&self.path, &identity)?;
         self.identity = identity;
         Ok(())
@@ -324,6 +331,11 @@ impl DataDir {
     pub fn part(&self, name: &str) -> PathBuf {
         self.path.join(name)
     }
+}
+
+/// Makes room for small files on a full disk. If the reserve is spent, their write says so.
+fn use_reserve(data_dir: &Path) {
+    Reserve::of(data_dir).make_room(data_dir, SMALL_FILES_BYTES, SMALL_FILES);
 }
 
 /// Whose the directory's log is, if there is one that says so.
@@ -381,6 +393,7 @@ fn holds_files(path: &Path) -> Result<bool, DataDirError> {
         let name = entry.map_err(io_error(path))?.file_name();
         let left_behind = name == LOCK_FILE
             || name == blank::LOST_AND_FOUND
+            || name == Reserve::FOLDER
             || PRIVATE_PARTS.iter().any(|part| name == *part && blank::is_blank(&path.join(part)))
             || [IDENTITY_FILE, IDENTITY_COPY].iter().any(|file| name == *format!("{file}.new"));
         if !left_behind {

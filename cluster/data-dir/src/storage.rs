@@ -15,8 +15,9 @@ impl DataDir {
     /// When it is damaged, or gone although the directory once had one.
     pub async fn open_log(&self) -> Result<(Log, Recovered), LogError> {
         let (path, owner) = (self.part("log"), self.incarnation());
+        let must_exist = self.is_log_begun();
         let options =
-            LogOptions { owner, must_exist: self.is_log_begun(), ..LogOptions::default() };
+            LogOptions { owner, must_exist, waits_for_room: true, ..LogOptions::default() };
         let vault = self.vault().clone();
         blocking(move || Log::open_in(vault, &path, options)).await
     }

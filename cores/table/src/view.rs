@@ -62,6 +62,11 @@ pub trait Table: View {
     /// Bytes that the table occupies, on disk where it has one.
     fn size_bytes(&self) -> u64;
 
+    /// Free bytes that its disk must have for it to go on: for what is not flushed yet, and for the largest merge.
+    fn working_bytes(&self) -> u64 {
+        0
+    }
+
     /// How long each write took; nothing where there is no disk.
     fn write_durations(&self) -> DurationCounts {
         DurationCounts::default()

@@ -11,6 +11,7 @@
 //! | bypass the page cache | [`reopen_direct`] and a [`DirectBuffer`], then [`sync_data`] |
 //! | create, move and remove names | [`create_folders`], [`rename`], [`remove_file`] |
 //! | rely on what an earlier process left | [`sync_folder`] first: it may have died before its own |
+//! | write although the disk is full | [`Reserve::make_room`] first |
 //!
 //! A sync that failed is never retried: the kernel may have dropped what it could not write.
 //!
@@ -22,6 +23,8 @@ mod direct;
 mod folder;
 mod huge_page;
 mod observer;
+mod reserve;
+mod room;
 mod staged;
 
 use std::fs::File;
@@ -36,6 +39,8 @@ pub use folder::{
 };
 pub use huge_page::HUGE_PAGE_BYTES;
 pub use observer::{Observation, Observer, observe};
+pub use reserve::Reserve;
+pub use room::Room;
 pub use staged::{Staged, replace};
 
 /// Makes the bytes and the length of the file at `path` durable (`fdatasync`), but not its name.

@@ -45,8 +45,8 @@ impl Writer {
         let live_bytes: u64 = live.values().sum();
         let file_bytes: u64 = self.segment_bytes.values().sum();
         let is_free = !self.index.has_entries_in(oldest);
-        let is_wasteful = file_bytes > self.options.retained_bytes
-            && file_bytes > GARBAGE_FACTOR * live_bytes + self.options.segment_bytes;
+        let is_wasteful = file_bytes > self.retained_bytes()
+            && file_bytes > GARBAGE_FACTOR * live_bytes + self.next_segment_bytes();
         if !is_free && !is_wasteful {
             self.has_garbage = false;
             return;
@@ -158,6 +158,7 @@ impl Writer {
             return Err(LogError::corrupt(&path, 0, "entries that were in it are gone"));
         }
         let manifest = Manifest { oldest: segment + 1, ..self.manifest };
+        self.use_reserve(0);
         self.manifest = manifest.write(&self.folder)?;
         onefold_disk::remove_file(&path).map_err(LogError::io(&path))?;
         self.segment_bytes.remove(&segment);

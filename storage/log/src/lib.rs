@@ -29,6 +29,7 @@ mod log;
 mod manifest;
 mod queue;
 mod recovery;
+mod room;
 mod segment;
 mod status;
 #[cfg(test)]

@@ -46,6 +46,9 @@ pub struct LogOptions {
     /// Whether there must be a log already. One that is gone took promises along, and is not begun
     /// anew.
     pub must_exist: bool,
+    /// Whether it outlasts a full disk: it makes small segments while room is short, uses the
+    /// [reserve](onefold_disk::Reserve) beside its folder, and after that lets appends wait. Else they fail.
+    pub waits_for_room: bool,
 }
 
 impl Default for LogOptions {
@@ -56,6 +59,7 @@ impl Default for LogOptions {
             queue_bytes: 32 << 20,
             owner: 0,
             must_exist: false,
+            waits_for_room: false,
         }
     }
 }

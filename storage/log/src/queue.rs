@@ -138,6 +138,10 @@ impl Queue {
         self.lock().waiting.is_empty()
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        self.lock().is_closed
+    }
+
     pub(crate) fn bytes(&self) -> u64 {
         self.lock().bytes
     }

@@ -61,7 +61,9 @@ pub(crate) struct Writer {
     pub(crate) cleaning: Option<Cleaning>,
     /// Something became garbage since the segments were last looked at.
     pub(crate) has_garbage: bool,
-    queue: Arc<Queue>,
+    /// The disk had little room when the last segment was made.
+    pub(crate) is_room_short: bool,
+    pub(crate) queue: Arc<Queue>,
     active: Option<Active>,
     buffer: BatchWriter,
     /// Those whose batches are in the buffer.
@@ -105,6 +107,7 @@ impl Writer {
             counters,
             cleaning: None,
             has_garbage: true,
+            is_room_short: false,
             queue,
             active,
             buffer: BatchWriter::default(),
@@ -177,7 +180,7 @@ impl Writer {
             return Ok(());
         }
         if !writes.is_empty() {
-            match self.make_room(bytes) {
+            match self.await_room(bytes) {
                 Ok(()) => {}
                 Err(error @ LogError::DiskFull { .. }) => {
                     tracing::error!(%error, "an append failed");
@@ -213,7 +216,9 @@ impl Writer {
         self.sync_confirmation()?;
         let number = self.manifest.newest + 1;
         let needed_bytes = SEGMENT_HEADER_BYTES as u64 + batch_bytes + CONFIRMATION_BYTES;
-        let file_bytes = self.options.segment_bytes.max(needed_bytes);
+        self.look_at_room();
+        let file_bytes = self.next_segment_bytes().max(needed_bytes);
+        self.use_reserve(file_bytes);
         let first_batch = self.last_batch + 1;
         let owner = self.manifest.owner;
         let header = SegmentHeader { owner, segment: number, first_batch, file_bytes };

@@ -29,6 +29,7 @@ const OPTIONS: LogOptions = LogOptions {
     queue_bytes: 1 << 20,
     owner: 7,
     must_exist: false,
+    waits_for_room: false,
 };
 
 type Outcomes = Arc<Mutex<Vec<Result<(), LogError>>>>;

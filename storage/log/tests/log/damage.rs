@@ -19,6 +19,7 @@ const SMALL: LogOptions = LogOptions {
     queue_bytes: 1 << 20,
     owner: 7,
     must_exist: false,
+    waits_for_room: false,
 };
 const GROUP: GroupId = GroupId(1);
 

@@ -15,6 +15,7 @@ const SMALL: LogOptions = LogOptions {
     queue_bytes: 64 << 10,
     owner: 7,
     must_exist: false,
+    waits_for_room: false,
 };
 
 fn entry(group: u64, index: u64) -> Write {

@@ -45,6 +45,11 @@ impl Layers {
         }
     }
 
+    /// What is not flushed yet.
+    pub(super) fn buffered_bytes(&self) -> u64 {
+        self.frozen.iter().chain([&self.active]).map(|buffer| buffer.bytes() as u64).sum()
+    }
+
     /// All that the frozen buffers change, in the order of the keys.
     pub(super) fn frozen_changes(&self) -> impl Iterator<Item = Result<Change, TableError>> {
         self.frozen.iter().for_each(|buffer| buffer.sort_all());
@@ -76,8 +81,13 @@ impl Snapshot {
         let stored = files.scan(range.clone(), order);
         let stored = stored.map(|pair| pair.map(|(key, value)| (key, Some(value))));
         let changes = layered(Box::new(stored), buffers, &range, order);
-        Box::new(changes.filter_map(|change| {
+        let mut pairs = changes.filter_map(|change| {
             change.map(|(key, value)| value.map(|value| (key, value))).transpose()
+        });
+        let mut unstarted = Some(files.clone());
+        Box::new(iter::from_fn(move || match unstarted.take() {
+            Some(files) => files.slow_seeks().time(|| pairs.next()),
+            None => pairs.next(),
         }))
     }
 }

@@ -21,6 +21,8 @@ mod pieces;
 mod power_loss;
 mod pressure;
 mod reclaim;
+mod room;
+mod seeks;
 mod store;
 mod synced;
 mod tree;
@@ -118,6 +120,7 @@ impl FjallTable {
 
 impl Drop for FjallTable {
     fn drop(&mut self) {
+        self.store.stop_waiting_for_room();
         // Without its threads nothing would make room for a flush. What is not flushed is in the log.
         if self.threads.len() == THREADS.len()
             && let Err(error) = self.store.sync()
@@ -168,9 +171,11 @@ impl Table for FjallTable {
     }
 
     fn size_bytes(&self) -> u64 {
-        let layers = self.store.layers();
-        let buffers = layers.frozen.iter().chain([&layers.active]);
-        self.store.tree.lsm.disk_space() + buffers.map(|it| it.bytes() as u64).sum::<u64>()
+        self.store.tree.lsm.disk_space() + self.store.layers().buffered_bytes()
+    }
+
+    fn working_bytes(&self) -> u64 {
+        self.store.tree.sizes().worst_step_bytes() + self.store.layers().buffered_bytes()
     }
 
     fn write_durations(&self) -> DurationCounts {

@@ -1,6 +1,8 @@
 //! The write path: into the active buffer, which is frozen when it is full, flushed to files, and merged.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use lsm_tree::AbstractTree;
@@ -8,7 +10,7 @@ use parking_lot::{Condvar, Mutex, RwLock};
 
 use super::buffer::Buffer;
 use super::layers::Layers;
-use super::tree::Tree;
+use super::tree::{FLUSHES_MERGED, Tree};
 use super::values::Values;
 use super::{TableOptions, pressure};
 use crate::{Batch, TableError};
@@ -22,6 +24,9 @@ const FROZEN_MAX: usize = 2;
 /// Time between two looks whether merging has made room for a flush.
 const ROOM_LOOK: Duration = Duration::from_millis(10);
 
+/// Time between two looks whether a full disk has room again.
+const DISK_LOOK: Duration = Duration::from_millis(200);
+
 /// What the table and its threads share.
 pub(super) struct Store {
     layers: RwLock<Arc<Layers>>,
@@ -29,6 +34,7 @@ pub(super) struct Store {
     writing: Mutex<()>,
     flushing: Mutex<()>,
     buffer_bytes_max: usize,
+    waits_for_room: AtomicBool,
     pub(super) signal: Signal,
     pub(super) tree: Arc<Tree>,
 }
@@ -47,6 +53,7 @@ impl Store {
             writing: Mutex::default(),
             flushing: Mutex::default(),
             buffer_bytes_max: usize::try_from(options.memtable_bytes).unwrap_or(usize::MAX),
+            waits_for_room: true.into(),
             signal: Signal::default(),
             tree,
         }
@@ -107,6 +114,8 @@ impl Store {
         let _alone = self.flushing.lock();
         self.tree.guard.check()?;
         while self.tree.lsm.l0_run_count() >= pressure::RUNS_MAX {
+            self.await_room(self.tree.sizes().step_bytes())?;
+            self.signal.notify();
             std::thread::sleep(ROOM_LOOK);
             self.tree.guard.check()?;
         }
@@ -114,6 +123,7 @@ impl Store {
         if before.frozen.is_empty() {
             return Ok(());
         }
+        self.await_room(before.frozen.iter().map(|buffer| buffer.bytes() as u64).sum())?;
         let remember = before.values.flush();
         self.tree.add(before.frozen_changes().inspect(|change| {
             change.iter().for_each(|(key, value)| remember(key, value.as_deref()));
@@ -127,9 +137,40 @@ impl Store {
         Ok(())
     }
 
-    /// Merges for as long as that is due.
+    /// Waits until the disk takes so many bytes. Writers wait behind it once the buffers are full.
+    fn await_room(&self, bytes: u64) -> Result<(), TableError> {
+        let path = self.tree.folder.path();
+        if self.tree.make_room(bytes) {
+            return Ok(());
+        }
+        tracing::error!(bytes, "the table {} waits for room: its disk is full", path.display());
+        while self.waits_for_room.load(Ordering::Relaxed) {
+            std::thread::sleep(DISK_LOOK);
+            if self.tree.make_room(bytes) {
+                return Ok(());
+            }
+        }
+        Err(TableError::Io { path: path.to_owned(), source: ErrorKind::StorageFull.into() })
+    }
+
+    /// From now on a flush fails if there is no room for it.
+    pub(super) fn stop_waiting_for_room(&self) {
+        self.waits_for_room.store(false, Ordering::Relaxed);
+    }
+
+    /// The reserve is spent only on the merge of flushes, which writers would wait for in the end.
+    fn has_room_to_merge(&self) -> bool {
+        let bytes = self.tree.sizes().step_bytes();
+        if self.tree.lsm.l0_run_count() >= usize::from(FLUSHES_MERGED) {
+            self.tree.make_room(bytes)
+        } else {
+            self.tree.has_room(bytes)
+        }
+    }
+
+    /// Merges for as long as that is due, and there is room.
     pub(super) fn merge(&self) -> Result<(), TableError> {
-        while !self.signal.is_closed() {
+        while !self.signal.is_closed() && self.has_room_to_merge() {
             // Whoever lets go of files last removes them, which must not be under the tree's lock.
             let _merged = self.tree.lsm.current_version();
             if !self.tree.merge()? {

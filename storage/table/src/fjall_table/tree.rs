@@ -19,6 +19,7 @@ use super::blobs::BlobFolder;
 use super::buffer::Change;
 use super::folder::{Folder, io_error};
 use super::guard::Guard;
+use super::seeks::SlowSeeks;
 use super::synced::SyncedFile;
 use super::{TableOptions, journal, pieces, verify};
 use crate::{KeyRange, Order, Scan, TableError, joined};
@@ -33,7 +34,7 @@ pub(super) const DATA_PREFIX: &[u8] = b"\x01";
 /// Bytes of the files that merging makes. Nobody reads while the last one of a merge is synced.
 pub(super) const FILE_BYTES: u64 = 32 << 20;
 /// Flushes that are merged together: each merge writes the level below them anew.
-const FLUSHES_MERGED: u8 = 8;
+pub(super) const FLUSHES_MERGED: u8 = 8;
 
 /// The tree. The folder stays locked for as long as anybody reads from it.
 pub(super) struct Tree {
@@ -47,6 +48,7 @@ pub(super) struct Tree {
     /// Has the number of the newest flush.
     synced: Mutex<SyncedFile>,
     blobs: BlobFolder,
+    pub(super) slow_seeks: SlowSeeks,
     pub(super) guard: Guard,
     pub(super) folder: Folder,
 }
@@ -93,7 +95,18 @@ impl Tree {
             journal::empty(&store)?;
         }
         let (readers, synced) = (Mutex::default(), Mutex::new(synced));
-        let tree = Arc::new(Self { lsm, next, visible, readers, synced, blobs, guard, folder });
+        let slow_seeks = SlowSeeks::default();
+        let tree = Arc::new(Self {
+            lsm,
+            next,
+            visible,
+            readers,
+            synced,
+            blobs,
+            slow_seeks,
+            guard,
+            folder,
+        });
         pieces::finish(&tree)?;
         Ok(tree)
     }
@@ -210,6 +223,10 @@ impl Files {
     /// How many flushes wait to be merged.
     pub(super) fn uppermost_runs(&self) -> usize {
         self.uppermost_runs
+    }
+
+    pub(super) fn slow_seeks(&self) -> &SlowSeeks {
+        &self.tree.slow_seeks
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError> {

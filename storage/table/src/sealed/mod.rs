@@ -142,6 +142,10 @@ impl Table for SealedTable {
         self.below.size_bytes()
     }
 
+    fn working_bytes(&self) -> u64 {
+        self.below.working_bytes()
+    }
+
     fn write_durations(&self) -> DurationCounts {
         self.below.write_durations()
     }
