@@ -85,11 +85,11 @@ groups:
           summary: The disk of node {{ $labels.node }} is nearly full, or will be within 12 hours.
           description: Make room there, or add nodes.
       - alert: OnefoldDiskFull
-        expr: onefold_node_disk_free_bytes < 512 * 1024 * 1024
+        expr: onefold_node_disk_free_bytes < 512 * 1024 * 1024 or onefold_node_disk_full == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Node {{ $labels.node }} takes no new chunks, and stops when its log finds no room.
+          summary: The disk of node {{ $labels.node }} is too full for new data.
           description: Make room there, or add nodes.
       - alert: OnefoldChunkDiskOutOfService
         expr: onefold_disk_out_of_service == 1

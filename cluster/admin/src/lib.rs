@@ -19,6 +19,7 @@ mod logins;
 mod owners;
 mod placement;
 mod services;
+mod space;
 mod status;
 mod upgrade;
 pub mod words;
@@ -40,7 +41,7 @@ pub use cluster::{
 };
 pub use console::{ConsoleLink, OpenConsole};
 pub use details::{ForcedCluster, GetStatusDetails, GetWorkers, Ownerless, StatusDetails};
-pub use disks::{AddDisk, DiskName, DrainDisk, GetDisks, RemoveDisk};
+pub use disks::{AddDisk, DiskName, DrainDisk, GetDisks, RemoveDisk, TakeOverDisk};
 pub use keys::{
     CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewAccountKey, NewS3Key,
     RemoveS3Key, S3Account, S3Key, S3KeyName, SetObjectOwnership,
@@ -61,5 +62,6 @@ pub use services::{
     NewService, Protocol, RemoveService, ServiceEndpoint, ServiceInfo, ServiceLine, ServiceReport,
     ServiceState, UpgradeService,
 };
+pub use space::{FullNodes, GetFullNodes, Shortage};
 pub use status::{ClusterStatus, GetBriefStatus, GetScopedStatus, NodeReport, StatusScope};
 pub use upgrade::{FinishUpgrade, GetLevel, GetUpgrade, LEVEL, LEVEL_2, Upgrade};

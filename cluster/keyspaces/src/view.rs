@@ -232,7 +232,7 @@ fn traffic(view: &KeyspaceView) -> Vec<PeerView> {
 /// The alarms of this node's replica of a keyspace.
 fn alarms(own: &Membership, group: &Group, kv: &LocalKv) -> Vec<Alarm> {
     let is_wrong = group.status().is_state_lost;
-    let is_full = kv.status_here().is_ok_and(|store| store.is_full);
+    let is_full = kv.are_disks_full() || kv.status_here().is_ok_and(|store| store.is_full);
     let kinds = [(is_full, AlarmKind::NoSpace), (is_wrong, AlarmKind::Corrupt)];
     let raised = kinds.into_iter().filter(|(is_raised, _)| *is_raised);
     raised.map(|(_, kind)| Alarm { member: own.id.get(), kind }).collect()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use onefold_admin::{AddDisk, DrainDisk, GetDisks, RemoveDisk};
+use onefold_admin::{AddDisk, DrainDisk, GetDisks, RemoveDisk, TakeOverDisk};
 use onefold_files::{DiskInfo, StoreError};
 use onefold_membership::STATUS_TIMEOUT;
 use onefold_membership::fan_out::ask_each;
@@ -29,6 +29,19 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
             return Err(RemoteError::new(RemoteCode::Conflict, reason));
         }
         local.disks.add(disk.path.into()).await.map_err(refused)
+    });
+    router.answer(TakeOverDisk, local, async |local, disk| {
+        if disk.node != local.member.id {
+            return pass_on::<TakeOverDisk>(&local, disk.node, &disk, CHANGE_TIMEOUT).await;
+        }
+        local.member.level.require(Feature::DiskTakeOver, "taking over a disk").await?;
+        let in_service = gather(&local)
+            .await
+            .into_values()
+            .flatten()
+            .filter(|disk| !disk.state.is_out_of_service());
+        let in_service = in_service.filter_map(|disk| u64::from_str_radix(&disk.id?, 16).ok());
+        local.disks.take_over(disk.path.into(), in_service.collect()).await.map_err(refused)
     });
     router.answer(DrainDisk, local, async |local, (disk, undo)| {
         if disk.node != local.member.id {

@@ -9,6 +9,7 @@
 //! doctor, machine   the facts that `onefold doctor` judges
 //! details           background workers, a forced cluster, work without an owner
 //! disks             passes the calls of `onefold disk` to the files of the node that they name
+//! space             whether data directories are full; fills the reserve of this one
 //! status            `onefold status`, and what placement learns of this node
 //! ```
 //!
@@ -29,4 +30,5 @@ pub mod metrics;
 pub mod not_ready;
 pub mod overview;
 mod recent;
+pub mod space;
 pub mod status;

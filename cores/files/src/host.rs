@@ -14,7 +14,7 @@ use lock_api::{Mutex, RawMutex};
 use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, ClusterTime, Locations, NodeId, Timestamp};
 
-use crate::api::FilesError;
+use crate::api::{FilesError, Totals};
 use crate::chunk::{Answer, ChunkError, ReadRequest, Request};
 use crate::namespace::{Command, Layout, Query, Reply};
 
@@ -116,6 +116,11 @@ pub trait Host: Clone + Send + Sync + 'static {
     /// Sends a command to each of those groups, whatever becomes of it.
     fn run_in_other_groups(&self, _command: &Command) -> impl Future<Output = ()> + Send {
         async {}
+    }
+
+    /// What was removed and can be brought back, in all groups that answer.
+    fn removed(&self) -> impl Future<Output = Result<Totals, FilesError>> + Send {
+        async { Ok(Query(&self.view()).counters()?.removed) }
     }
 
     /// A name for the next command.

@@ -40,6 +40,10 @@ pub enum Feature {
     UploadIdPrefix,
     /// Backups reach their bucket by a role or a virtual host.
     BackupRoles,
+    /// A group answers a refusal under the name of the command that it stands for.
+    LoggedRefusals,
+    /// A node takes over the disk of another. An older master would remove its unsealed replicas.
+    DiskTakeOver,
     /// Groups have as many replicas as their data needs, or as an operator has chosen.
     ReplicaCounts,
     /// A group that has lost its majority is revived in place.
@@ -58,13 +62,14 @@ impl Feature {
             | Self::BatchedPuts
             | Self::ServiceLogShards
             | Self::Disks
+            | Self::LoggedRefusals
             | Self::ErasureCoding
             | Self::Mounts
             | Self::Imports
             | Self::PolicyConditions
             | Self::UploadIdPrefix
             | Self::BackupRoles => 3,
-            Self::ReplicaCounts | Self::Revival | Self::ReversibleTime => 4,
+            Self::ReplicaCounts | Self::Revival | Self::ReversibleTime | Self::DiskTakeOver => 4,
         }
     }
 

@@ -36,7 +36,13 @@ pub enum DiskCommand {
         node: Option<u64>,
     },
     /// Give a running node another disk: an empty folder, or a disk that it had before. Mount it first.
-    Add(DiskArgs),
+    Add {
+        #[command(flatten)]
+        disk: DiskArgs,
+        /// Accept the disk of another node, such as a dead one, and use its replicas.
+        #[arg(long)]
+        take_over: bool,
+    },
     /// Move all replicas off a disk, to the node's other disks or else to other nodes.
     Drain {
         #[command(flatten)]
@@ -96,8 +102,12 @@ impl DiskArgs {
 pub async fn run(command: DiskCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     match command {
         DiskCommand::List { node } => list(client, node.map(NodeId), format).await,
-        DiskCommand::Add(disk) => {
-            client.add_disk(disk.name()).await?;
+        DiskCommand::Add { disk, take_over } => {
+            if take_over {
+                client.take_over_disk(disk.name()).await?;
+            } else {
+                client.add_disk(disk.name()).await?;
+            }
             let added = disk.find(client.disks(NodeId(disk.node)).await?)?;
             let hint = match added.shares_with {
                 Some(other) => format!("it is on the same file system as {other}"),

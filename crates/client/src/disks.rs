@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_admin::{AddDisk, DiskName, DrainDisk, GetDisks, RemoveDisk};
+use onefold_admin::{AddDisk, DiskName, DrainDisk, GetDisks, RemoveDisk, TakeOverDisk};
 use onefold_files::DiskInfo;
 use onefold_types::NodeId;
 
@@ -27,6 +27,14 @@ impl Client {
     /// When the node does not answer, or the folder is not its to use.
     pub async fn add_disk(&self, disk: DiskName) -> Result<(), ClientError> {
         self.ask_with::<AddDisk>(&disk, Bytes::new(), CHANGE_TIMEOUT).await
+    }
+
+    /// As [`add_disk`](Self::add_disk), for a disk that another node of the cluster had. Its replicas count again.
+    ///
+    /// # Errors
+    /// As for that; and when the other node still serves it, or its replicas are encrypted.
+    pub async fn take_over_disk(&self, disk: DiskName) -> Result<(), ClientError> {
+        self.ask_with::<TakeOverDisk>(&disk, Bytes::new(), CHANGE_TIMEOUT).await
     }
 
     /// Begins to move all replicas off a disk; with `undo`, has it take new ones again.

@@ -3,7 +3,9 @@
 use onefold_admin::doctor::{
     Facts, GetBriefFacts, GetClusterTime, GetFacts, GetSupportBundle, SupportBundle,
 };
-use onefold_admin::{ClusterStatus, GetBriefStatus, GetStatusDetails, StatusDetails};
+use onefold_admin::{
+    ClusterStatus, FullNodes, GetBriefStatus, GetFullNodes, GetStatusDetails, StatusDetails,
+};
 use onefold_types::{ClusterTime, NodeId};
 
 use crate::{Client, ClientError, RemoteCode};
@@ -79,5 +81,13 @@ impl Client {
     /// When no node answers, or that node runs 0.2.0 or earlier.
     pub async fn status_details(&self) -> Result<StatusDetails, ClientError> {
         self.ask::<GetStatusDetails>(&()).await
+    }
+
+    /// The nodes whose data directories are full.
+    ///
+    /// # Errors
+    /// When no node answers, or that node runs 0.3.0 or earlier.
+    pub async fn full_nodes(&self) -> Result<FullNodes, ClientError> {
+        self.ask::<GetFullNodes>(&()).await
     }
 }

@@ -16,6 +16,7 @@ use onefold_monitoring::doctor::Doctor;
 use onefold_monitoring::history::{self, Sampler};
 use onefold_monitoring::machine::CertificateExpiry;
 use onefold_monitoring::metrics::Metrics;
+use onefold_monitoring::space::Space;
 use onefold_monitoring::status::{self, ListenAddresses, LocalStatus};
 use onefold_security::{AccessControl, Security};
 use onefold_standby::StandbyServer;
@@ -51,6 +52,7 @@ pub(crate) struct MonitoringParts {
     pub(crate) local: Arc<LocalStatus>,
     pub(crate) details: Arc<Details>,
     pub(crate) doctor: Arc<Doctor>,
+    pub(crate) space: Arc<Space>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) sampler: Arc<Sampler>,
 }
@@ -150,6 +152,7 @@ impl Parts {
         onefold_monitoring::disks::register(&monitoring.local, &mut router);
         monitoring.details.register(&mut router);
         monitoring.doctor.register(&mut router);
+        monitoring.space.register(&mut router);
         onefold_monitoring::overview::register(
             &monitoring.doctor,
             &monitoring.details,
@@ -217,8 +220,10 @@ fn monitoring(
         inbound: inbound.clone(),
         history: Default::default(),
     });
+    let space = Arc::new(Space::new(local.clone()));
     let metrics = Arc::new(Metrics {
         local: local.clone(),
+        space: space.clone(),
         details: details.clone(),
         placement: placement.clone(),
         backups: backups.clone(),
@@ -227,7 +232,7 @@ fn monitoring(
         s3: sampler.s3.clone(),
         inbound,
     });
-    MonitoringParts { local, details, doctor, metrics, sampler }
+    MonitoringParts { local, details, doctor, space, metrics, sampler }
 }
 
 fn etcd_frontend(

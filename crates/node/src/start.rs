@@ -105,6 +105,8 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     tasks.worker("owner-check", &monitoring.details, async |details, worker| {
         details.watch_owners(&worker).await
     });
+    tasks
+        .worker("space-watch", &monitoring.space, async |space, worker| space.watch(&worker).await);
     tasks.worker("disk-sampler", &monitoring.doctor, async |doctor, _| doctor.sample_disk().await);
     tasks.worker("chart-sampler", &monitoring.sampler, |sampler, _| history::sample(sampler));
 }

@@ -88,10 +88,20 @@ impl Calls {
             "health" => {
                 let mounts = tokio::time::timeout(MOUNTS_TIMEOUT, files.mounts());
                 let time = self.ask::<doctor::GetClusterTime>(&());
-                let (overview, mounts, time) =
-                    tokio::join!(self.ask::<GetOverview>(&()), mounts, time);
+                let (overview, full, mounts, time) = tokio::join!(
+                    self.ask::<GetOverview>(&()),
+                    self.ask::<GetFullNodes>(&()),
+                    mounts,
+                    time
+                );
                 let mounts = mounts.ok().and_then(Result::ok).unwrap_or_default();
-                json(&health(overview?, &mounts, time.ok().flatten(), parse(body)?))
+                json(&health(
+                    overview?,
+                    &full.unwrap_or_default(),
+                    &mounts,
+                    time.ok().flatten(),
+                    parse(body)?,
+                ))
             }
             GetStandby::NAME => json(&with_ids_as_text(&self.ask::<GetStandby>(&()).await?)),
             "files.buckets" => json(&files.list_buckets().await.map_err(Refusal::unavailable)?),
@@ -119,6 +129,7 @@ fn with_ids_as_text(sites: &Sites) -> serde_json::Value {
 /// The findings and the nodes. Only the node that is `shown` keeps its list of groups; the others' are counted.
 fn health(
     (facts, details): (doctor::Facts, StatusDetails),
+    full: &FullNodes,
     mounts: &Mounts,
     time: Option<ClusterTime>,
     shown: Option<NodeId>,
@@ -126,6 +137,7 @@ fn health(
     let mut findings = doctor::judge(&facts);
     findings.extend(doctor::judge_workers(&details));
     findings.extend(doctor::judge_disks(&details));
+    findings.extend(doctor::judge_full_nodes(full));
     findings.extend(doctor::judge_redundancy(&details));
     findings.extend(time.and_then(|time| doctor::judge_time(&facts, time)));
     findings.extend(doctor::judge_mounts(mounts));
@@ -146,7 +158,9 @@ fn health(
     let failed_disks: BTreeMap<_, _> = details
         .disks
         .iter()
-        .map(|(node, disks)| (node, disks.iter().filter(|it| it.problem.is_some()).count()))
+        .map(|(node, disks)| {
+            (node, disks.iter().filter(|disk| disk.state.is_out_of_service()).count())
+        })
         .collect();
     json!({
         "findings": findings, "status": status, "members": members, "groups": groups, "disks": disks,

@@ -18,7 +18,7 @@ use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::api::FilesError;
+use crate::api::{FilesError, Totals, Usage};
 use crate::chunk::ChunkServer;
 use crate::commands::Commands;
 use crate::namespace::{Command, Layout, Lookup, Query, Reply};
@@ -149,6 +149,14 @@ impl Host for NodeHost {
         if self.0.commands.groups().has_several() {
             self.0.commands.router().run_in_others(command).await;
         }
+    }
+
+    async fn removed(&self) -> Result<Totals, FilesError> {
+        let removed = Query(&self.view()).counters()?.removed;
+        if !self.0.commands.groups().has_several() {
+            return Ok(removed);
+        }
+        Ok(self.0.commands.router().add_usage(Usage { removed, ..Usage::default() }).await?.removed)
     }
 
     fn turn(&self) -> Turn {

@@ -1,4 +1,4 @@
-//! The master as any node reaches it, and the calls that it answers: numbers 144 to 159. What it does
+//! The master as any node reaches it, and the calls that it answers: numbers 144 to 159, and 612. What it does
 //! is in [`onefold_files_core::master`].
 
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use onefold_files_core::chunk::{HeartbeatRequest, Reporter};
+use onefold_files_core::chunk::{Filling, HeartbeatRequest, Reporter};
 use onefold_files_core::host::Host;
 use onefold_files_core::master::{Grant, Master, Stock, Voters};
 use onefold_files_core::router::Groups;
@@ -57,6 +57,8 @@ methods! {
     156 DescribeStorage "files.describe_storage" Storage => Result<StorageInfo, FilesError>, Peer on Cluster;
     /// Any node to leader: as `GetUsage`, with codes and the chunks that cannot be read.
     157 GetStock "files.stock" () => Result<Stock, FilesError>, Peer on Cluster;
+    /// As `AllocateFor`, for compaction in a cluster that is full.
+    612 AllocateForCompaction "files.allocate_for_compaction" (NodeId, Storage) => Result<Grant, FilesError>, Peer on Cluster;
 }
 
 /// The leader as any node reaches it.
@@ -84,9 +86,14 @@ impl Leader {
         Err(FilesError::Unavailable { reason })
     }
 
-    async fn allocate(&self, writer: NodeId, storage: Storage) -> Result<Grant, FilesError> {
+    async fn allocate(
+        &self,
+        filling: Filling,
+        writer: NodeId,
+        storage: Storage,
+    ) -> Result<Grant, FilesError> {
         let master = self.master.clone();
-        self.detached(async move { master.allocate(writer, storage).await }).await
+        self.detached(async move { master.allocate_for(filling, writer, storage).await }).await
     }
 
     async fn allocate_coded(
@@ -296,10 +303,13 @@ impl Leader {
             async move { leader_only(answer).map(|term| (term, Bytes::new())) }
         });
         self.route::<Allocate, _>(router, async |own, _, writer| {
-            own.allocate(writer, Storage::Copies).await
+            own.allocate(Filling::Data, writer, Storage::Copies).await
         });
         self.route::<AllocateFor, _>(router, async |own, _, (writer, storage)| {
-            own.allocate(writer, storage).await
+            own.allocate(Filling::Data, writer, storage).await
+        });
+        self.route::<AllocateForCompaction, _>(router, async |own, _, (writer, storage)| {
+            own.allocate(Filling::Compaction, writer, storage).await
         });
         self.route::<AllocateCoded, _>(router, async |own, _, (writer, storage)| {
             own.allocate_coded(writer, storage).await
@@ -333,6 +343,7 @@ impl Leader {
 pub(crate) struct ChunkAllocator {
     pub(crate) leader: Leader,
     pub(crate) storage: Storage,
+    pub(crate) filling: Filling,
 }
 
 impl ChunkAllocator {
@@ -368,7 +379,10 @@ impl ChunkAllocator {
     async fn allocate_once(&self) -> Result<Grant, FilesError> {
         let (leader, node) = (&self.leader, self.host().node());
         match (leader.master.term(), self.storage) {
-            (Ok(_), storage) => leader.allocate(node, storage).await,
+            (Ok(_), storage) => leader.allocate(self.filling, node, storage).await,
+            (Err(_), storage) if self.filling == Filling::Compaction => {
+                leader.call::<AllocateForCompaction>(&(node, storage)).await?
+            }
             (Err(_), Storage::Copies) => leader.call::<Allocate>(&node).await?,
             (Err(_), storage) => leader.call::<AllocateFor>(&(node, storage)).await?,
         }

@@ -16,7 +16,7 @@ use crate::command::{AnswerSize, Command, Consistency};
 use crate::host::ShutdownGuard;
 use crate::shared::cell::GroupCell;
 use crate::shared::inbox::Event;
-use crate::shared::{Shared, Unanswered};
+use crate::shared::{Shared, Unanswered, full_nodes};
 use crate::{
     ChangeError, GroupStatus, Pause, ProposeError, ReadError, TransferError, change, clock,
     propose, read,
@@ -77,6 +77,22 @@ impl Group {
     ) -> Result<Bytes, ProposeError> {
         let command = Command { bytes: command, session, answer };
         propose::via_leader(&self.shared, &self.cell, self.leadership(), command, deadline).await
+    }
+
+    /// The voters whose full data directories keep the group from growing; mostly none. Whoever proposes has to
+    /// ask, since only the state machine's driver knows which commands take room.
+    pub fn blocked_by_full(&self) -> Vec<NodeId> {
+        self.blocked_by_full_among(|| self.status().voters.into_iter().collect())
+    }
+
+    /// As [`blocked_by_full`](Self::blocked_by_full), for any group. `voters` is called only while a node is full.
+    pub fn blocked_by_full_among(&self, voters: impl FnOnce() -> Vec<NodeId>) -> Vec<NodeId> {
+        let full = self.shared.full_nodes.read().clone();
+        if full.is_empty() {
+            return Vec::new();
+        }
+        let is_down = |node| self.shared.lives.borrow().get(&node).is_some_and(|life| life.is_down);
+        full_nodes::blocking(&voters(), &full, is_down)
     }
 
     /// A view of the group's state that is as fresh as `consistency` says. It does not change

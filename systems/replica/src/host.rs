@@ -104,6 +104,11 @@ impl Host {
         Ok(Self { shared, life })
     }
 
+    /// Tells which nodes of the cluster have a full data directory; see [`Group::blocked_by_full`].
+    pub fn set_full_nodes(&self, nodes: BTreeSet<NodeId>) {
+        *self.shared.full_nodes.write() = nodes;
+    }
+
     /// Enters the host's methods and messages into the node's router.
     pub fn register(&self, router: &mut Router) {
         let shared = self.shared.clone();

@@ -86,6 +86,7 @@ pub(crate) fn start(
         awaited: Counter::default(),
         confirming: Counter::default(),
         lives: watch::Sender::default(),
+        full_nodes: Default::default(),
         clocks: Mutex::default(),
         is_time_reversible: false.into(),
         config,

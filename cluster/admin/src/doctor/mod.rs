@@ -15,6 +15,7 @@ mod facts;
 mod machines;
 mod mounts;
 mod redundancy;
+mod space;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -37,6 +38,7 @@ pub use facts::{
 pub use machines::{OPEN_FILES_SCARCE, OPEN_FILES_WANTED, SLOW_SYNC, judge_machine};
 pub use mounts::judge_mounts;
 pub use redundancy::judge_redundancy;
+pub use space::judge_full_nodes;
 pub use status::judge_status;
 pub use time::{GetClusterTime, judge_time};
 pub use workers::judge_workers;

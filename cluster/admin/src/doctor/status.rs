@@ -56,7 +56,7 @@ pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
             ),
             _ => (
                 format!("the disk of node {node} is full, {free} are free"),
-                "make room there, or add nodes",
+                "delete files, make room there, or add disks or nodes",
             ),
         };
         let problem = format!("{problem}: it takes no new chunks");

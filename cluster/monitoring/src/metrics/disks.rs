@@ -19,6 +19,11 @@ pub(super) fn collect(scope: &mut Scope, disks: &[DiskInfo]) {
             ),
             ("free_bytes", "What its file system has free.", disk.free_bytes),
             (
+                "full",
+                "1 while it lacks bytes or inodes for new chunks.",
+                (disk.state == DiskState::Full).into(),
+            ),
+            (
                 "out_of_service",
                 "1 while the disk is missing, hanging or failed.",
                 disk.state.is_out_of_service().into(),

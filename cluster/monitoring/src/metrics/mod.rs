@@ -40,6 +40,7 @@ use onefold_types::{ClusterTime, DurationCounts, GroupId, NodeId};
 
 use crate::details::Details;
 use crate::machine::{CertificateExpiry, clock_ms, disk_of};
+use crate::space::{DataDirSpace, Space};
 use crate::status::LocalStatus;
 
 /// What a node's metrics are read from.
@@ -48,6 +49,8 @@ pub struct Metrics {
     pub local: Arc<LocalStatus>,
     /// Whether the cluster was forced, and what has no owner.
     pub details: Arc<Details>,
+    /// Whether its data directory is full.
+    pub space: Arc<Space>,
     /// What the controller sees.
     pub placement: Arc<Placement>,
     /// The schedule of backups.
@@ -84,6 +87,7 @@ impl Metrics {
                 .filter(|root| root.is_leader())
                 .and_then(|root| root.time()),
             disk: disk_of(storage.data_dir.path()),
+            space: self.space.own(),
             log: storage.log.status(),
             table_bytes: storage.table.size_bytes(),
             host: member.host.metrics(),
@@ -123,6 +127,7 @@ struct Reading {
     /// On the leader of the files.
     cluster_time: Option<ClusterTime>,
     disk: Option<Disk>,
+    space: DataDirSpace,
     log: LogStatus,
     table_bytes: u64,
     host: HostMetrics,
@@ -179,6 +184,7 @@ fn collect(reading: &Reading) -> Scrape {
         node::collect_time(scope, time);
     }
     node::collect_disk(scope, reading.disk, reading.table_bytes);
+    node::collect_space(scope, &reading.space);
     node::collect_cluster(scope, reading.is_forced, &reading.ownerless);
     if let Some(status) = &reading.placement {
         placement::collect(scope, status);

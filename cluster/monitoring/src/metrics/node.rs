@@ -5,6 +5,8 @@ use onefold_admin::{LEVEL, Ownerless};
 use onefold_metrics::Scope;
 use onefold_types::ClusterTime;
 
+use crate::space::DataDirSpace;
+
 pub(super) fn collect(
     scope: &mut Scope,
     uptime_s: u64,
@@ -36,6 +38,26 @@ pub(super) fn collect_disk(scope: &mut Scope, disk: Option<Disk>, table_bytes: u
     scope.prefixed("node_disk").table(&[
         ("size_bytes", "Size of the file system that holds the data directory.", size_bytes),
         ("free_bytes", "Free space of the file system that holds the data directory.", free_bytes),
+    ]);
+}
+
+pub(super) fn collect_space(scope: &mut Scope, space: &DataDirSpace) {
+    scope.prefixed("node_disk").table(&[
+        (
+            "full",
+            "1 while the data directory lacks bytes or inodes for new data.",
+            space.shortage.is_some().into(),
+        ),
+        (
+            "needed_bytes",
+            "With less than this free, the data directory is full.",
+            space.needed_bytes,
+        ),
+        (
+            "reserve_bytes",
+            "Bytes that the data directory holds for use on a full disk.",
+            space.reserve_bytes,
+        ),
     ]);
 }
 

@@ -69,6 +69,7 @@ fn reading() -> Reading {
         clock_s: 6,
         cluster_time: Some(onefold_types::Timestamp(6000).into()),
         disk: Some(Disk { size_bytes: 8, free_bytes: 7 }),
+        space: DataDirSpace::default(),
         log: LogStatus { bytes: 4096, is_poisoned: true, ..LogStatus::default() },
         table_bytes: 2,
         redundancy: serde_json::from_value(serde_json::json!({

@@ -41,6 +41,7 @@ pub(super) fn target(control: &AccessControl, call: &PendingCall) -> Option<Valu
         RemoveNode(removal) => removal,
         Revive(lost) => lost,
         AddDisk(disk) => disk,
+        TakeOverDisk(disk) => disk,
         DrainDisk((disk, undo)) => json!({ "node": disk.node, "path": disk.path, "undo": undo }),
         RemoveDisk((disk, force)) => json!({ "node": disk.node, "path": disk.path, "force": force }),
         FinishUpgrade(()) => (),

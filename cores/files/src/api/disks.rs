@@ -63,7 +63,7 @@ pub struct DiskInfo {
     pub is_default: bool,
     /// How it is.
     pub state: DiskState,
-    /// Why it is out of service, and what to do.
+    /// Why it is out of service, or full although it has bytes free; and what to do.
     pub problem: Option<String>,
     /// The data directory or another disk of the node, if that is on the same file system.
     pub shares_with: Option<String>,

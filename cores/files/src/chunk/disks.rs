@@ -12,7 +12,7 @@ use core::cmp::Reverse;
 use onefold_types::ChunkId;
 
 use super::disk::{Disk, DiskId, DiskUsage, reply};
-use super::free_space::FreeSpace;
+use super::free_space::{Filling, FreeSpace};
 use super::{Answer, ChunkError, Operation, Output, ReplicaReport, Replicas, Summary};
 use crate::erasure::FragmentId;
 
@@ -135,9 +135,26 @@ impl<W> Replicas<W> {
     /// Chooses the disk for a new file, and takes room there: the one that writes the fewest chunks, and
     /// of these the one with most room. A damaged file is replaced where it is. No disk gets two fragments of one stripe.
     pub(super) fn place(&mut self, chunk: ChunkId, bytes: u64) -> Result<DiskId, ChunkError> {
+        self.place_for(chunk, bytes, Filling::Data)
+    }
+
+    /// What a chunk that the leader has placed here is for. The order does not say, but a node that has reported
+    /// only full disks gets none but those of compaction. A report is a second old at most, and one chunk that is
+    /// taken for the wrong kind does no harm.
+    pub(super) fn filling_of_new(&self, chunk: ChunkId) -> Filling {
+        let is_full = self.writable_disks() == 0 && FragmentId::of_file(chunk).is_none();
+        if is_full { Filling::Compaction } else { Filling::Data }
+    }
+
+    pub(super) fn place_for(
+        &mut self,
+        chunk: ChunkId,
+        bytes: u64,
+        filling: Filling,
+    ) -> Result<DiskId, ChunkError> {
         let usable = self
             .staying()
-            .filter(|disk| disk.free_space.has(bytes) && !self.has_sibling(disk, chunk));
+            .filter(|disk| disk.free_space.has(bytes, filling) && !self.has_sibling(disk, chunk));
         let best = usable.min_by_key(|disk| {
             let writes = disk.active.len() + self.copies_to(disk.id).count();
             let room = &disk.free_space;
@@ -150,7 +167,7 @@ impl<W> Replicas<W> {
             )
         });
         let id = best.ok_or(ChunkError::NoSpace { chunk, node: self.node })?.id;
-        let has_room = self.disk(id).free_space.take(bytes);
+        let has_room = self.disk(id).free_space.take(bytes, filling);
         assert!(has_room, "it was chosen for its room");
         Ok(id)
     }

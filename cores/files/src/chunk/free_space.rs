@@ -1,5 +1,5 @@
-//! The room that chunks leave on a disk. It belongs to the node's log and table, without which the
-//! node stops: a full disk shall keep new data away, and nothing else.
+//! The room that chunks leave on a disk. It belongs to the node's log and table, and to compaction, which has to
+//! write before it frees anything: a full disk shall keep new data away, and nothing else.
 
 use onefold_types::limits::CHUNK_BYTES_MAX;
 
@@ -9,6 +9,18 @@ const LEFT_BYTES: u64 = 256 << 20;
 
 /// With no more than this free, a disk gets a new chunk only if no other one can.
 const SCARCE_BYTES: u64 = 2 * LEFT_BYTES;
+
+/// Bytes that even compaction leaves free.
+pub const COMPACTION_LEFT_BYTES: u64 = 32 << 20;
+
+/// What a chunk is written for, which decides how far it may fill a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Filling {
+    /// New data, and copies.
+    Data,
+    /// The live bytes of other chunks, in a cluster that is full.
+    Compaction,
+}
 
 /// What chunks may still take, as far as is known: what was free when somebody looked, less what they
 /// took since.
@@ -32,16 +44,20 @@ impl FreeSpace {
 
     /// Takes room for a chunk's bytes; says whether there is as much.
     #[must_use]
-    pub(super) fn take(&mut self, bytes: u64) -> bool {
-        let has_room = self.has(bytes);
+    pub(super) fn take(&mut self, bytes: u64, filling: Filling) -> bool {
+        let has_room = self.has(bytes, filling);
         if has_room {
             self.free_bytes -= bytes;
         }
         has_room
     }
 
-    pub(super) fn has(&self, bytes: u64) -> bool {
-        self.free_bytes.saturating_sub(bytes) >= LEFT_BYTES
+    pub(super) fn has(&self, bytes: u64, filling: Filling) -> bool {
+        let left_bytes = match filling {
+            Filling::Data => LEFT_BYTES,
+            Filling::Compaction => COMPACTION_LEFT_BYTES,
+        };
+        self.free_bytes.saturating_sub(bytes) >= left_bytes
     }
 
     pub(super) fn is_scarce(&self) -> bool {
@@ -69,11 +85,11 @@ mod tests {
     #[test]
     fn chunks_leave_room_for_what_the_node_needs() {
         let mut room = FreeSpace::default();
-        assert!(room.take(1 << 40), "nobody has looked yet");
+        assert!(room.take(1 << 40, Filling::Data), "nobody has looked yet");
         room.seen(LEFT_BYTES + 100);
-        assert!(room.take(60) && room.take(40));
-        assert!(!room.take(1));
+        assert!(room.take(60, Filling::Data) && room.take(40, Filling::Data));
+        assert!(!room.take(1, Filling::Data));
         room.seen(LEFT_BYTES + 1);
-        assert!(room.take(1));
+        assert!(room.take(1, Filling::Data));
     }
 }

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
 use serde::{Deserialize, Serialize};
 
+use super::Filling;
 use super::appends::{Appends, Refusal};
 use super::error::ChunkError;
 
@@ -145,6 +146,8 @@ pub(super) struct Replica<W> {
     appends: Option<Box<Appends<W>>>,
     /// Who else gets each append; `None` if another node is the primary.
     secondaries: Option<Vec<NodeId>>,
+    /// How far its appends may fill the disk.
+    pub(super) filling: Filling,
     orders: VecDeque<(Operation, Option<W>)>,
     running: Option<Running<W>>,
 }
@@ -164,6 +167,7 @@ impl<W> Replica<W> {
             exists: true,
             appends: None,
             secondaries: None,
+            filling: Filling::Data,
             orders: VecDeque::new(),
             running: None,
         }
@@ -180,10 +184,11 @@ impl<W> Replica<W> {
         node: NodeId,
         version: ChunkVersion,
         secondaries: Option<Vec<NodeId>>,
+        filling: Filling,
     ) -> Self {
         let summary = Summary { version, length: 0, sealed: false, damaged: false };
         let appends = Some(Box::new(Appends::new(version)));
-        Self { summary, appends, secondaries, ..Self::awaited(chunk, node) }
+        Self { summary, appends, secondaries, filling, ..Self::awaited(chunk, node) }
     }
 
     pub(super) fn summary(&self) -> Summary {

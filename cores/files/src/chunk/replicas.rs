@@ -219,11 +219,13 @@ impl<W> Replicas<W> {
             Request::Create(CreateRequest { order, at, secondaries }) => {
                 let may_create =
                     self.adopt_term(order.term).and_then(|()| self.check_absent(at.chunk));
-                match may_create.and_then(|()| self.place(at.chunk, 0)) {
+                let filling = self.filling_of_new(at.chunk);
+                match may_create.and_then(|()| self.place_for(at.chunk, 0, filling)) {
                     Ok(disk) => {
                         let is_primary = !secondaries.contains(&self.node);
                         let secondaries = is_primary.then_some(secondaries);
-                        let new = Replica::open(at.chunk, self.node, at.version, secondaries);
+                        let new =
+                            Replica::open(at.chunk, self.node, at.version, secondaries, filling);
                         self.disk(disk).insert(at.chunk, new);
                         let create = Operation::Create { version: at.version };
                         self.disk(disk).ask(at.chunk, create, Some(to), outputs);
@@ -348,7 +350,8 @@ impl<W> Replicas<W> {
 
     pub(super) fn reserve_space(&mut self, chunk: ChunkId, bytes: u64) -> Result<(), ChunkError> {
         let missing = ChunkError::NoSpace { chunk, node: self.node };
-        self.writing_disk(chunk)?.free_space.take(bytes).then_some(()).ok_or(missing)
+        let filling = self.replica(chunk)?.filling;
+        self.writing_disk(chunk)?.free_space.take(bytes, filling).then_some(()).ok_or(missing)
     }
 
     pub(super) fn overtake(&mut self, chunk: ChunkId) {

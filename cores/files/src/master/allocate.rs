@@ -12,10 +12,11 @@ use onefold_types::limits::CHUNK_REPLICAS;
 use serde::{Deserialize, Serialize};
 
 use super::Master;
+use super::room::place_in_reserve;
 use super::servers::NoPlace;
 use crate::api::FilesError;
 use crate::api::storage::{Code, Storage, StorageInfo};
-use crate::chunk::{At, ChunkError, CreateRequest, Request};
+use crate::chunk::{At, ChunkError, CreateRequest, Filling, Request};
 use crate::host::Host;
 use crate::namespace::{Coding, Command, Holders, Layout, Reply, StorageCommand};
 
@@ -61,10 +62,23 @@ impl<H: Host> Master<H> {
     /// # Errors
     /// When this node does not lead, or too few nodes answer and have room.
     pub async fn allocate(&self, writer: NodeId, storage: Storage) -> Result<Grant, FilesError> {
+        self.allocate_for(Filling::Data, writer, storage).await
+    }
+
+    /// As [`allocate`](Self::allocate). A chunk of compaction goes to full nodes too, if there are too few others.
+    ///
+    /// # Errors
+    /// As for that.
+    pub async fn allocate_for(
+        &self,
+        filling: Filling,
+        writer: NodeId,
+        storage: Storage,
+    ) -> Result<Grant, FilesError> {
         let mut problem = None;
         for _ in 0..PLACEMENTS_MAX {
             let term = self.term()?;
-            let reservation = self.place(term, writer).await?;
+            let reservation = self.place(term, writer, filling).await?;
             match self.try_allocate(writer, (storage, None), reservation).await? {
                 Ok(Layout { chunk, record, .. }) => {
                     return Ok(Grant {
@@ -139,7 +153,12 @@ impl<H: Host> Master<H> {
     }
 
     /// Nodes for a new chunk. A new leader first has to hear of them.
-    async fn place(&self, term: u64, writer: NodeId) -> Result<Reservation<'_, H>, FilesError> {
+    async fn place(
+        &self,
+        term: u64,
+        writer: NodeId,
+        filling: Filling,
+    ) -> Result<Reservation<'_, H>, FilesError> {
         let until = self.host.now() + SERVERS_WAIT;
         let hosts = self.host.hosts();
         loop {
@@ -150,7 +169,13 @@ impl<H: Host> Master<H> {
                 let needed = if members <= 1 { 1 } else { 2 };
                 let full = members.min(CHUNK_REPLICAS);
                 let now = self.now();
-                let placed = state.servers.place(now, writer, needed, &leaving, &locations);
+                let mut placed = state.servers.place(now, writer, needed, &leaving, &locations);
+                if filling == Filling::Compaction {
+                    let nodes = place_in_reserve(&state.servers.disks(now, &leaving), &locations);
+                    if nodes.len() > placed.as_ref().map_or(needed - 1, Vec::len) {
+                        placed = Ok(nodes);
+                    }
+                }
                 // Just elected: whoever was not heard yet may be alive all the same.
                 let is_new = self.is_just_elected(state.since_ms);
                 placed.map(|nodes| {

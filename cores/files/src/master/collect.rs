@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use futures_util::future::join_all;
-use onefold_types::{ChunkId, NodeId, Timestamp};
+use onefold_types::{ChunkId, NodeId};
 
 use super::Master;
 use crate::api::FilesError;
@@ -19,34 +19,18 @@ const COLLECT_EVERY: u64 = 5;
 /// How long each kind of work may take in one look.
 const WORK: Duration = Duration::from_secs(2);
 
-/// What is given up early at once when a disk is nearly full, the oldest first.
-const EARLY_STEP: u32 = 100;
-
-/// Ticks between two such steps in the other groups, whose garbage the root sees only when their pins go.
-const EARLY_ELSEWHERE_EVERY: u64 = 15 * COLLECT_EVERY;
-
 impl<H: Host> Master<H> {
     /// Does what is due of all this.
     pub(super) async fn collect(&self, term: u64) -> Result<(), FilesError> {
-        let (tick, is_short) = {
-            let now = self.now();
+        let tick = {
             let mut state = self.state(term);
             state.ticks += 1;
-            (state.ticks, state.servers.are_short_of_space(now))
+            state.ticks
         };
         if !tick.is_multiple_of(COLLECT_EVERY) {
             return Ok(());
         }
-        // What was removed is only kept while there is room for it. What was given up before has to be
-        // off the disks first, or nothing would be kept at all.
-        let is_waiting = Query(&self.host.view()).has_garbage(Timestamp(u64::MAX))?;
-        if is_short && !is_waiting {
-            let purge = Command::Purge { grace_ms: 0, limit: EARLY_STEP };
-            self.host.run(&purge).await?;
-            if tick.is_multiple_of(EARLY_ELSEWHERE_EVERY) {
-                self.host.run_in_other_groups(&purge).await;
-            }
-        }
+        self.purge_early(term).await?;
         for chore in Chore::on_rows(self.config.undelete_grace) {
             if let Some(command) = self.step_of(chore)? {
                 self.repeat(&command).await?;

@@ -16,11 +16,13 @@ pub mod deprecated;
 mod load;
 mod meter;
 mod plan;
+mod purge;
 mod queue;
 mod quorums;
 mod ranking;
 mod repair;
 mod retries;
+mod room;
 mod schedule;
 mod seal;
 mod servers;
@@ -41,6 +43,7 @@ use onefold_types::{ChunkId, NodeId, Term, Timestamp};
 
 pub use self::allocate::Grant;
 pub use self::quorums::Voters;
+pub use self::room::CompactionRoom;
 use self::servers::Servers;
 pub use self::usage::Stock;
 use crate::api::{ErrorKind, FilesError};
@@ -108,6 +111,7 @@ struct State {
     copies: copies::State,
     scheduler: schedule::Scheduler,
     survey: survey::State,
+    purge: purge::State,
     recode: coding::recode::State,
     /// What there was when stock was taken last.
     stock: Option<Stock>,

@@ -25,6 +25,8 @@ pub(super) enum Action {
     Restore,
     /// The replica of a chunk that is still open is damaged: sealing the chunk leaves it out.
     Close,
+    /// It came with the disk of another node, and may be the only one that can tell where its chunk ends.
+    StandIn,
     /// The replica is in the record and does not know yet that the chunk is sealed.
     Seal { length: u64 },
     /// The replica is whole but not in the record, which has too few. It counts once it has confirmed
@@ -108,11 +110,12 @@ pub(super) fn examine(
     let Some(record) = record else { return Action::Delete };
     let is_member = record.replicas.contains(&node);
     if record.state != ChunkState::Sealed {
-        // Members: the seal will find out what they have. Others were never created for it.
+        // Members: the seal will find out what they have. Others have it from a member's disk.
         return match is_member {
             true if report.damaged => Action::Close,
             true => Action::None,
-            false => Action::Delete,
+            false if report.damaged => Action::None,
+            false => Action::StandIn,
         };
     }
     let whole = !report.damaged && report.length >= record.length;

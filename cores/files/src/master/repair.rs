@@ -123,6 +123,7 @@ impl<H: Host> Master<H> {
         match action {
             Action::None => {}
             Action::Close => self.seal_soon(chunk_of(chunk)),
+            Action::StandIn => self.state(term).seals.note_stand_in(chunk, node),
             Action::Restore => {
                 let layout = Query(&self.host.view()).layout(chunk_of(chunk))?;
                 if let Some(need) = layout.and_then(|it| plan::need_of(&it, &self.nodes(term))) {

@@ -46,6 +46,8 @@ pub(super) struct State {
     retries: Retries,
     /// Chunks that could be sealed on what answers, since when that is tried.
     answered: BTreeMap<ChunkId, u64>,
+    /// Nodes that have a replica of an unsealed chunk because they took over the disk of one of its nodes.
+    stand_ins: BTreeMap<ChunkId, NodeId>,
 }
 
 impl State {
@@ -72,6 +74,10 @@ impl State {
         } else {
             self.retries.failed(chunk, now);
         }
+    }
+
+    pub(super) fn note_stand_in(&mut self, chunk: ChunkId, node: NodeId) {
+        self.stand_ins.insert(chunk, node);
     }
 
     /// A node came back: what failed for want of it may be tried at once.
@@ -120,7 +126,14 @@ impl<H: Host> Master<H> {
                     && target != class.1
                     && is_due_for(target, &layout, state.servers.open_and_idle_ms(chunk, now));
                 let is_ill_placed = lost_one || loses_one || may_have_more || needs_recoding;
-                if record.state == ChunkState::Sealing || is_abandoned || is_ill_placed {
+                // Only sealed chunks give the room of deleted files back.
+                let holds_room = state.servers.is_idle(chunk)
+                    && record.replicas.iter().any(|node| state.servers.is_full(*node, now));
+                if record.state == ChunkState::Sealing
+                    || is_abandoned
+                    || is_ill_placed
+                    || holds_room
+                {
                     due.push((state.seals.retries.next_ms(chunk), chunk));
                 }
             }
@@ -134,6 +147,7 @@ impl<H: Host> Master<H> {
         // Forget what is not open any more; what was placed since the view was taken comes again.
         let mut state = self.state(term);
         state.seals.answered.retain(|chunk, _| open.contains(chunk));
+        state.seals.stand_ins.retain(|chunk, _| open.contains(chunk));
         state.seals.retries.retain(|chunk| open.contains(&chunk));
         let gone: Vec<_> =
             state.leases.keys().filter(|chunk| !open.contains(chunk)).copied().collect();
@@ -226,6 +240,16 @@ impl<H: Host> Master<H> {
         silent: &[NodeId],
     ) -> Result<Command, FilesError> {
         let Some((length, survivors)) = plan::seal(record, fenced, silent.len()) else {
+            if let Some(length) = self.length_at_stand_in(term, chunk, record).await {
+                // The record keeps its nodes. The stand-in is adopted afterwards, as any whole replica is.
+                let survivors = record.replicas.clone();
+                return Ok(Command::FinishSeal {
+                    chunk,
+                    version: record.version,
+                    length,
+                    survivors,
+                });
+            }
             let reason = format!("no replica with all committed bytes of chunk {chunk} answers");
             return Err(FilesError::Unavailable { reason });
         };
@@ -244,6 +268,24 @@ impl<H: Host> Master<H> {
             self.state(term).scheduler.left_out.insert(chunk, node);
         }
         Ok(Command::FinishSeal { chunk, version: record.version, length, survivors })
+    }
+
+    /// The length of a replica that came to another node with its disk. It took part in every append that was
+    /// acknowledged, so it tells where the chunk ends as well as it did at its own node.
+    async fn length_at_stand_in(
+        &self,
+        term: u64,
+        chunk: ChunkId,
+        record: &ChunkRecord,
+    ) -> Option<u64> {
+        let node = *self.state(term).seals.stand_ins.get(&chunk)?;
+        let at = At { chunk, version: record.version };
+        let fence = Request::Fence(FenceRequest { order: self.order(term), at });
+        let report = self.host.ask(node, fence).await.ok()?.fenced();
+        let is_whole = !report.damaged
+            && report.length >= record.committed_end
+            && self.is_readable(node, chunk, record, report.length).await;
+        is_whole.then_some(report.length)
     }
 
     /// Whether a copy of the only replica that answers gives a second one sooner than waiting does: the

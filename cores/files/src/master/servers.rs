@@ -16,10 +16,10 @@ use crate::chunk::Served;
 pub(super) const DEAD_AFTER_MS: u64 = 5_000;
 
 /// Space on each disk that new chunks do not use.
-const RESERVED_BYTES: u64 = 512 << 20;
+pub(super) const RESERVED_BYTES: u64 = 512 << 20;
 
 /// Thousandths of a disk up to which nothing is given up early to save space.
-const FULLNESS_EASY: u64 = 900;
+pub(super) const FULLNESS_EASY: u64 = 900;
 
 /// An open chunk is idle when no file has got bytes of it for this long.
 const IDLE_AFTER_MS: u64 = 10_000;
@@ -246,6 +246,11 @@ impl Servers {
     pub(super) fn are_short_of_space(&self, now: u64) -> bool {
         let mut alive = self.nodes.values().filter(|server| server.is_alive(now));
         alive.any(|server| server.fullness() > FULLNESS_EASY || !server.has_space())
+    }
+
+    /// Whether the node answers, and takes no new chunks.
+    pub(super) fn is_full(&self, node: NodeId, now: u64) -> bool {
+        self.nodes.get(&node).is_some_and(|server| server.is_alive(now) && !server.has_space())
     }
 
     /// Counts a chunk against its nodes from the moment they are chosen: writers that begin together

@@ -31,9 +31,11 @@ mod append;
 mod chores;
 mod chunks;
 mod command;
+mod compaction;
 mod files;
 mod former;
 mod groups;
+mod growth;
 mod image;
 mod imported;
 mod invariants;
@@ -66,6 +68,7 @@ mod work;
 
 pub(crate) use chores::Chore;
 pub use command::{COMMAND_CHUNKS_MAX, Command, Reply, decode_answer};
+pub use compaction::Compaction;
 pub use former::not_yet;
 pub use groups::{
     Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,

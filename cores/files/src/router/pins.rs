@@ -117,14 +117,14 @@ impl Router<'_> {
         Ok(found)
     }
 
-    /// Those of the chunks that are mostly empty to all groups together, each with the bytes that none refers to.
+    /// The root's records of the chunks, with the bytes that all groups together refer to.
     ///
     /// # Errors
     /// When a group that has pinned one does not answer.
-    pub async fn sparse_among(
+    pub async fn chunks_of_all(
         self,
         chunks: &[ChunkId],
-    ) -> Result<BTreeMap<ChunkId, u64>, FilesError> {
+    ) -> Result<BTreeMap<ChunkId, ChunkRecord>, FilesError> {
         let mut records = self.chunks(ROOT, chunks).await?;
         let mut pinned = BTreeMap::<GroupId, Vec<ChunkId>>::new();
         for (chunk, (_, groups)) in &records {
@@ -137,8 +137,7 @@ impl Router<'_> {
                     .and_modify(|(all, _)| all.referenced_bytes += theirs.referenced_bytes);
             }
         }
-        let sparse = records.into_iter().filter(|(_, (record, _))| record.is_sparse());
-        Ok(sparse.map(|(chunk, (it, _))| (chunk, it.length - it.referenced_bytes)).collect())
+        Ok(records.into_iter().map(|(chunk, (record, _))| (chunk, record)).collect())
     }
 }
 

@@ -100,13 +100,11 @@ pub enum KvError {
         DELETION_VALUES_BYTES_MAX >> 20
     )]
     DeletionTooLarge,
-    /// The store has reached its quota. Nothing was written; deletions and compaction go on.
-    #[error(
-        "the store has reached its quota of {quota_bytes} bytes; delete keys, compact, or raise \
-         the quota"
-    )]
+    /// The store has reached its quota, or its nodes' disks are full. Nothing was written; deletions and compaction
+    /// go on.
+    #[error(fmt = no_space)]
     NoSpace {
-        /// The quota.
+        /// The quota; 0 if it is the disks that are full.
         quota_bytes: u64,
     },
     /// No answer in time. A write may have happened or happen yet.
@@ -156,6 +154,19 @@ pub enum KvError {
     /// effect.
     #[error(transparent)]
     Auth(#[from] AuthError),
+}
+
+fn no_space(quota_bytes: &u64, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+    if *quota_bytes == 0 {
+        return formatter.write_str(
+            "the data directories of the store's nodes are full; make room on those that `onefold status` \
+             names, or delete keys and compact",
+        );
+    }
+    write!(
+        formatter,
+        "the store has reached its quota of {quota_bytes} bytes; delete keys, compact, or raise the quota"
+    )
 }
 
 fn unavailable(reason: &str, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -13,7 +13,8 @@ use super::command::{Answer, Command};
 use crate::{
     Caller, CompactRequest, CompactResponse, DeleteRangeRequest, DeleteRangeResponse, Header,
     ImportResponse, ImportStep, KvError, LeaseGrantRequest, LeaseGrantResponse, LeaseId,
-    LeaseRevokeResponse, Load, PutRequest, PutResponse, TxnRequest, TxnResponse,
+    LeaseRevokeResponse, Load, LoadStep, Operation, PutRequest, PutResponse, TxnRequest,
+    TxnResponse,
 };
 
 /// A client's request that goes through the log. Only this crate can implement it.
@@ -31,6 +32,11 @@ pub trait Change: Sized {
 
     /// Whether the answer may be more than an acknowledgement.
     fn may_answer_much(&self) -> bool {
+        false
+    }
+
+    /// Whether it may add to the store, so that a full disk refuses it.
+    fn may_grow(&self) -> bool {
         false
     }
 
@@ -65,6 +71,10 @@ impl Change for PutRequest {
         self.prev_kv
     }
 
+    fn may_grow(&self) -> bool {
+        true
+    }
+
     fn command(self) -> Command {
         Command::Put(self)
     }
@@ -89,6 +99,10 @@ impl Change for Puts {
 
     fn may_answer_much(&self) -> bool {
         self.0.len() > Self::FEW
+    }
+
+    fn may_grow(&self) -> bool {
+        true
     }
 
     fn command(self) -> Command {
@@ -135,6 +149,10 @@ impl Change for TxnRequest {
         true
     }
 
+    fn may_grow(&self) -> bool {
+        has_put(self)
+    }
+
     fn command(self) -> Command {
         Command::Txn(self)
     }
@@ -143,6 +161,15 @@ impl Change for TxnRequest {
         let Answer::Txn(response) = answer else { return Err(mismatched_answer(&answer)) };
         Ok(response)
     }
+}
+
+/// Whether either branch puts a key, at any depth.
+fn has_put(request: &TxnRequest) -> bool {
+    request.success.iter().chain(&request.failure).any(|operation| match operation {
+        Operation::Put(_) => true,
+        Operation::Txn(inner) => has_put(inner),
+        Operation::Range(_) | Operation::DeleteRange(_) => false,
+    })
 }
 
 impl Change for CompactRequest {
@@ -160,6 +187,10 @@ impl Change for CompactRequest {
 
 impl Change for LeaseGrantRequest {
     type Response = LeaseGrantResponse;
+
+    fn may_grow(&self) -> bool {
+        true
+    }
 
     fn command(self) -> Command {
         Command::LeaseGrant(self)
@@ -198,6 +229,10 @@ impl Change for ImportStep {
         true
     }
 
+    fn may_grow(&self) -> bool {
+        matches!(self, Self::Leases { .. } | Self::Records { .. })
+    }
+
     fn command(self) -> Command {
         Command::Import(self)
     }
@@ -211,6 +246,10 @@ impl Change for ImportStep {
 impl Change for Load {
     /// Whether the step need not be repeated.
     type Response = bool;
+
+    fn may_grow(&self) -> bool {
+        matches!(self.step, LoadStep::Entries { .. })
+    }
 
     fn command(self) -> Command {
         Command::Load(self)

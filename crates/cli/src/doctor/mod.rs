@@ -10,10 +10,10 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 use onefold_admin::doctor::{
-    Check, Facts, Finding, Severity, judge, judge_disks, judge_mounts, judge_redundancy,
-    judge_time, judge_workers,
+    Check, Facts, Finding, Severity, judge, judge_disks, judge_full_nodes, judge_mounts,
+    judge_redundancy, judge_time, judge_workers,
 };
-use onefold_admin::{ServiceOwner, StatusDetails};
+use onefold_admin::{FullNodes, ServiceOwner, StatusDetails};
 use onefold_files::mount::Mounts;
 use onefold_types::ClusterTime;
 use serde::Serialize;
@@ -84,6 +84,7 @@ impl Report {
         details: Option<&StatusDetails>,
         mounts: Option<&Mounts>,
         time: Option<ClusterTime>,
+        full: &FullNodes,
     ) -> Self {
         let status = &facts.status;
         let answering = status.nodes.iter().filter(|node| node.status.is_some()).count();
@@ -100,6 +101,7 @@ impl Report {
         findings.extend(owners.iter().filter_map(ServiceOwner::finding));
         findings.extend(details.into_iter().flat_map(judge_workers));
         findings.extend(details.into_iter().flat_map(judge_disks));
+        findings.extend(judge_full_nodes(full));
         findings.extend(details.into_iter().flat_map(judge_redundancy));
         findings.extend(time.and_then(|time| judge_time(facts, time)));
         findings.extend(mounts.into_iter().flat_map(judge_mounts));
@@ -168,8 +170,16 @@ pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitC
                         .await;
                 let time = client.cluster_time().await.ok().flatten();
                 let mounts = crate::fs::mount::for_status(&client).await;
+                let full = client.full_nodes().await.unwrap_or_default();
                 (
-                    Report::of_cluster(&facts, &owners, details.as_ref(), mounts.as_ref(), time),
+                    Report::of_cluster(
+                        &facts,
+                        &owners,
+                        details.as_ref(),
+                        mounts.as_ref(),
+                        time,
+                        &full,
+                    ),
                     Some((client, facts)),
                 )
             }

@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use onefold_admin::doctor::{
-    Finding, Severity, judge_disks, judge_status, judge_workers, namespace_tolerance,
+    Finding, Severity, judge_disks, judge_full_nodes, judge_status, judge_workers,
+    namespace_tolerance,
 };
 use onefold_admin::words::duration;
 use onefold_admin::{ClusterStatus, ServiceInfo, ServiceState, StatusDetails, WorkerState};
@@ -112,9 +113,10 @@ pub async fn run(
     format: Format,
 ) -> anyhow::Result<ExitCode> {
     let (deadline, is_text) = (Instant::now() + EXTRAS_TIMEOUT, format == Format::Table);
-    let (status, answer, placement, buckets, events, mounts, extras) = tokio::join!(
+    let (status, answer, full, placement, buckets, events, mounts, extras) = tokio::join!(
         async { if is_text { client.brief_status().await } else { client.status().await } },
         client.status_details(),
+        client.full_nodes(),
         client.placement(),
         async {
             let asking =
@@ -132,6 +134,8 @@ pub async fn run(
     let mut troubles = judge_status(&status);
     troubles
         .extend(details.iter().flat_map(judge_disks).filter(|it| it.severity == Severity::Failure));
+    let full = full.unwrap_or_default();
+    troubles.extend(judge_full_nodes(&full));
     placement.iter().for_each(|it| placement::heed_maintenance(&mut troubles, it));
     let code = if troubles.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     if !is_text {
@@ -139,6 +143,7 @@ pub async fn run(
         // The number does not fit into what many readers of JSON take for numbers.
         value["cluster"] = status.cluster.to_string().into();
         add_details(&mut value, &status, details.as_ref());
+        value["full_nodes"] = json!(full);
         value["placement"] = json!(placement);
         value["mounts"] = mounts.iter().map(mount::as_json).collect();
         if arguments.placement {

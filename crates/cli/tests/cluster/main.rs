@@ -24,6 +24,7 @@ mod file_commands;
 #[path = "../../../client/examples/first_steps.rs"]
 #[allow(dead_code)]
 mod first_steps;
+mod full;
 mod growing_files;
 mod hostile;
 mod images;

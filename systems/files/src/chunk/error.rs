@@ -47,7 +47,8 @@ pub enum StoreError {
     },
     /// The folder belongs to another node of the cluster.
     #[error(
-        "the chunk folder {0} is a disk of node {1}; put it back there, or empty it and add it anew"
+        "the chunk folder {0} is a disk of node {1}; put it back there, take it over with \
+         `onefold disk add --take-over`, or empty it and add it anew"
     )]
     OtherNode(PathBuf, NodeId),
     /// Two paths lead to one disk.

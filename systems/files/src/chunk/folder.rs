@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use onefold_disk::Room;
 use onefold_types::{ChunkId, ClusterId, NodeId};
 
 use super::error::StoreError;
@@ -32,13 +33,6 @@ pub(super) struct Label {
     pub(super) node: NodeId,
     /// Of the node's data directory.
     pub(super) incarnation: u64,
-}
-
-/// The room of a file system.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Room {
-    pub(super) size_bytes: u64,
-    pub(super) free_bytes: u64,
 }
 
 /// A folder whose disk was recognized.
@@ -96,10 +90,7 @@ impl Folder {
 
     pub(super) fn room(&self) -> Result<Room, StoreError> {
         self.check_present()?;
-        let system = rustix::fs::statvfs(&self.path).map_err(io::Error::from);
-        let system = system.map_err(StoreError::io(&self.path))?;
-        let bytes = |blocks: u64| blocks.saturating_mul(system.f_frsize);
-        Ok(Room { size_bytes: bytes(system.f_blocks), free_bytes: bytes(system.f_bavail) })
+        Room::of(&self.path).map_err(StoreError::io(&self.path))
     }
 
     /// The chunks that have a file, in order, by the names alone. Removes what a crash left half made.

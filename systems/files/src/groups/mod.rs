@@ -2,6 +2,7 @@
 //! [`Router`](onefold_files_core::router::Router).
 //!
 //! ```text
+//! full    what a group does when its nodes have no room
 //! group   commands and reads of one group, here or at a holder
 //! holders the calls to those
 //! load    how many requests each bucket gets
@@ -10,6 +11,7 @@
 //! ```
 
 mod census;
+mod full;
 mod group;
 mod holders;
 mod load;
@@ -278,9 +280,10 @@ impl Groups for NamespaceGroups {
             if let Some(why) = self.declined_if_lost(&access, || command.bucket())? {
                 return Ok(Reply::Declined(why));
             }
-            let (bytes, size) =
-                (self.encode(command).await?, answer_size(command.has_small_answer()));
-            decode_answer(&access.propose(bytes, tag, size).await?)
+            let refusal = self.refusal(group, command)?;
+            let encoded = self.encode(refusal.as_ref().unwrap_or(command)).await?;
+            let size = answer_size(command.has_small_answer());
+            decode_answer(&access.propose(encoded, tag, size).await?)
         })
     }
 

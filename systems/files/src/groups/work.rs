@@ -10,7 +10,7 @@ use onefold_types::GroupId;
 use onefold_worker::Worker;
 use tokio::time::sleep;
 
-use super::{NamespaceGroups, census, load};
+use super::{NamespaceGroups, census, full, load};
 use crate::api::FilesError;
 use crate::namespace::{Query, ROOT};
 
@@ -38,6 +38,7 @@ pub(crate) async fn run(groups: Arc<NamespaceGroups>, graces: Graces, workers: W
         audit(&groups, &workers.audit),
         census::run(&groups, &workers.census),
         load::report(&groups),
+        full::purge_records(&groups),
     );
 }
 

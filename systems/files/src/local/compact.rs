@@ -3,12 +3,17 @@
 //! When enough is to be gained, each group's leader looks through its files once, writes the bytes that
 //! lie in mostly empty chunks into others, and has the files refer to them there. The empty chunks are
 //! then collected like any others. Readers notice nothing: they keep the chunks that they opened.
+//!
+//! A full cluster is less patient: it takes chunks with little waste too, and writes into the room that new data
+//! leaves on each disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::StreamExt;
+use onefold_files_core::chunk::Filling;
+use onefold_files_core::master::CompactionRoom;
 use onefold_files_core::router::Groups;
 use onefold_replica::Group;
 use onefold_types::{ChunkId, GroupId};
@@ -19,16 +24,22 @@ use tokio_util::sync::CancellationToken;
 use super::LocalFiles;
 use crate::api::FilesError;
 use crate::groups::GroupAccess;
-use crate::namespace::{Command, Extent, Query};
+use crate::namespace::{ChunkRecord, Command, Compaction, Extent, Query};
 use crate::write::{PieceWriter, copy_extents};
 
 /// Pause between two looks for empty chunks.
 const EVERY: Duration = Duration::from_secs(30);
 
-/// Most chunks that are emptied in one pass over all files.
-const CHUNKS_MAX: usize = 4096;
+/// The same while this node's disks are full.
+const EVERY_WHEN_FULL: Duration = Duration::from_secs(3);
 
-/// Files that are looked at before others get their turn.
+/// With more than this free, a node is not full however many chunks are open there.
+const AMPLE_BYTES: u64 = 2 << 30;
+
+/// After a look that found nothing to do, the pause is at least so many times as long as the look.
+const PAUSE_FACTOR: u32 = 10;
+
+/// Files or chunks that are looked at before others get their turn.
 const PAGE: usize = 1000;
 
 /// Files whose bytes are moved at once.
@@ -37,20 +48,22 @@ const FILES_AT_ONCE: usize = 8;
 /// Most bytes that are moved in a second.
 const BYTES_PER_SECOND_MAX: u64 = 64 << 20;
 
-/// It is worth a pass when one byte is dead for so many that are alive.
-const LIVE_FOR_ONE_DEAD: u64 = 8;
-
 /// Extents of a file that are moved by one command.
 const MOVES_MAX: usize = 1000;
 
 /// Most moved extents that are remembered, for other files that refer to the same bytes.
 const MOVED_MAX: usize = 100_000;
 
-/// Pause after a pass that won nothing, for instance because parts of uploads hold the chunks.
+/// How long chunks are left alone after a pass won nothing from them, for instance because parts of uploads hold
+/// them; and how many of them are remembered.
 const PAUSE_IN_VAIN: Duration = Duration::from_secs(3600);
+const IN_VAIN_MAX: usize = 100_000;
 
 /// Where moved extents are now.
 type Moved = Mutex<BTreeMap<Extent, Vec<Extent>>>;
+
+/// Such chunks of each group, and when that pass was.
+type InVain = BTreeMap<(GroupId, ChunkId), Instant>;
 
 impl LocalFiles {
     /// Empties chunks whenever this node leads and it is worth it, until shutdown.
@@ -61,81 +74,102 @@ impl LocalFiles {
         shutdown: CancellationToken,
     ) {
         let every = EVERY.min(Duration::from_secs(1 + dead_bytes_min));
-        while shutdown.run_until_cancelled(tokio::time::sleep(every)).await.is_some() {
+        let mut in_vain = InVain::new();
+        let mut pause_min = Duration::ZERO;
+        while shutdown.run_until_cancelled(self.pause(every, pause_min)).await.is_some() {
+            pause_min = Duration::ZERO;
             if self.groups().led().is_empty() {
                 worker.recover();
                 continue;
             }
+            in_vain.retain(|_, since| since.elapsed() < PAUSE_IN_VAIN);
+            let began = Instant::now();
             let busy = worker.busy();
-            let Some(done) = shutdown.run_until_cancelled(self.compact(dead_bytes_min)).await
-            else {
-                return;
-            };
+            let pass = self.compact(dead_bytes_min, &mut in_vain);
+            let Some(done) = shutdown.run_until_cancelled(pass).await else { return };
             drop(busy);
             worker.record(&done);
-            let is_vain = match done {
-                Ok(None) => false,
-                Ok(Some(bytes)) => {
-                    tracing::info!(bytes, "moved files out of mostly empty chunks");
-                    bytes == 0
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "mostly empty chunks stay for now");
-                    false
-                }
-            };
-            if is_vain {
-                shutdown.run_until_cancelled(tokio::time::sleep(PAUSE_IN_VAIN)).await;
+            match done {
+                Ok(None) => pause_min = (began.elapsed() * PAUSE_FACTOR).min(PAUSE_IN_VAIN),
+                Ok(Some(bytes)) => tracing::info!(bytes, "moved files out of mostly empty chunks"),
+                Err(error) => tracing::warn!(%error, "mostly empty chunks stay for now"),
+            }
+        }
+    }
+
+    /// Waits for `every`; for less if this node's disks are full, but then for `at_least`.
+    async fn pause(&self, every: Duration, at_least: Duration) {
+        let began = Instant::now();
+        loop {
+            tokio::time::sleep(every.min(EVERY_WHEN_FULL)).await;
+            let is_full = self.leader.host.0.chunks.store().replicas().writable_disks() == 0;
+            if began.elapsed() >= at_least && (is_full || began.elapsed() >= every) {
+                return;
             }
         }
     }
 
     /// One pass over each group that this node leads, where it is worth it; says how many bytes they moved.
-    async fn compact(&self, dead_bytes_min: u64) -> Result<Option<u64>, FilesError> {
+    async fn compact(
+        &self,
+        dead_bytes_min: u64,
+        in_vain: &mut InVain,
+    ) -> Result<Option<u64>, FilesError> {
         let mut moved = None;
         for (group, replica) in self.groups().led() {
-            let worth = dead_bytes_min
-                .max(Query(&replica.view()).counters()?.live_bytes / LIVE_FOR_ONE_DEAD);
-            let sparse = self.sparse_chunks(&replica, worth).await?;
-            if !sparse.is_empty() {
-                *moved.get_or_insert(0) += self.empty(&group, &sparse).await?;
+            let Some(room) = self.room_to_compact(&replica).await? else { continue };
+            let mut compaction = Compaction::new(room);
+            let mut after = None;
+            loop {
+                let page = candidates(&replica, room, after)?;
+                let Some(last) = page.last() else { break };
+                after = Some(*last);
+                for (chunk, record) in self.records_of_all(&replica, &page).await? {
+                    if !in_vain.contains_key(&(group.id(), chunk)) {
+                        compaction.consider(chunk, &record);
+                    }
+                }
+                tokio::task::yield_now().await;
             }
+            let live_bytes = Query(&replica.view()).counters()?.live_bytes;
+            let chunks = compaction.choose(live_bytes, dead_bytes_min);
+            if chunks.is_empty() {
+                continue;
+            }
+            let filling = if room.is_full { Filling::Compaction } else { Filling::Data };
+            let bytes = self.empty(&group, &chunks, filling).await?;
+            if bytes == 0 && in_vain.len() < IN_VAIN_MAX {
+                in_vain.extend(chunks.iter().map(|chunk| ((group.id(), *chunk), Instant::now())));
+            }
+            *moved.get_or_insert(0) += bytes;
         }
         Ok(moved)
     }
 
-    /// Chunks that a group refers to and that are mostly empty, if they have so many dead bytes together. Those
-    /// whose other bytes belong to another group are not.
-    async fn sparse_chunks(
-        &self,
-        replica: &Group,
-        worth: u64,
-    ) -> Result<BTreeSet<ChunkId>, FilesError> {
-        let (mut sparse, mut after) = (BTreeMap::new(), None);
-        while sparse.len() < CHUNKS_MAX {
-            let page = Query(&replica.view()).sparse(after, CHUNKS_MAX - sparse.len())?;
-            let Some(last) = page.last() else { break };
-            after = Some(*last);
-            sparse.append(&mut self.dead_bytes(replica, &page).await?);
+    /// The cluster's room; nothing if this node sees no reason to ask for it, so that an idle cluster stays silent.
+    async fn room_to_compact(&self, replica: &Group) -> Result<Option<CompactionRoom>, FilesError> {
+        let has_room = self.leader.host.0.chunks.store().replicas().free_bytes() > AMPLE_BYTES;
+        if has_room && Query(&replica.view()).sparse(None, 1)?.is_empty() {
+            return Ok(None);
         }
-        let is_worth = sparse.values().sum::<u64>() >= worth;
-        Ok(sparse.into_keys().filter(|_| is_worth).collect())
+        Ok(Some(CompactionRoom::of(&self.leader.usage().await?.servers)))
     }
 
-    async fn dead_bytes(
+    /// The records of chunks. Bytes that belong to another group are alive too.
+    async fn records_of_all(
         &self,
         replica: &Group,
         chunks: &[ChunkId],
-    ) -> Result<BTreeMap<ChunkId, u64>, FilesError> {
+    ) -> Result<BTreeMap<ChunkId, ChunkRecord>, FilesError> {
         if self.groups().has_several() {
-            return self.commands.router().sparse_among(chunks).await;
+            return self.commands.router().chunks_of_all(chunks).await;
         }
-        let (view, mut dead) = (replica.view(), BTreeMap::new());
+        let view = replica.view();
+        let mut records = BTreeMap::new();
         for &chunk in chunks {
-            let record = Query(&view).chunk(chunk)?;
-            dead.extend(record.map(|it| (chunk, it.length.saturating_sub(it.referenced_bytes))));
+            records.extend(Query(&view).chunk(chunk)?.map(|record| (chunk, record)));
         }
-        Ok(dead)
+        Ok(records)
     }
 
     /// Moves a group's files out of some chunks; says how many bytes those were.
@@ -143,9 +177,11 @@ impl LocalFiles {
         &self,
         group: &GroupAccess,
         sparse: &BTreeSet<ChunkId>,
+        filling: Filling,
     ) -> Result<u64, FilesError> {
         let (began, moved) = (Instant::now(), Moved::default());
         let (mut after, mut bytes) = (None, 0);
+        let mut failure = None;
         loop {
             let view = group.own_view().await?;
             let users = Query(&view).users_of(sparse, after, PAGE)?;
@@ -154,18 +190,22 @@ impl LocalFiles {
             let moving = users
                 .rows
                 .into_iter()
-                .map(|(row, extents)| self.relocate(group.id(), row, extents, &moved));
+                .map(|(row, extents)| self.relocate(group.id(), filling, row, extents, &moved));
             let mut done = futures::stream::iter(moving).buffer_unordered(FILES_AT_ONCE);
             while let Some(of_file) = done.next().await {
                 match of_file {
                     Ok(of_file) => bytes += of_file,
-                    Err(error) => tracing::warn!(%error, "a file stays in a mostly empty chunk"),
+                    Err(error @ FilesError::NoSpace { .. }) => return Err(error),
+                    Err(error) => {
+                        tracing::warn!(%error, "a file stays in a mostly empty chunk");
+                        failure = Some(error);
+                    }
                 }
             }
             let due = began + Duration::from_secs(bytes / BYTES_PER_SECOND_MAX);
             tokio::time::sleep(due.saturating_duration_since(Instant::now())).await;
             if after.is_none() || group.led().is_none() {
-                return Ok(bytes);
+                return failure.filter(|_| bytes == 0).map_or(Ok(bytes), Err);
             }
         }
     }
@@ -173,6 +213,7 @@ impl LocalFiles {
     async fn relocate(
         &self,
         group: GroupId,
+        filling: Filling,
         row: Bytes,
         extents: Vec<Extent>,
         moved: &Moved,
@@ -182,7 +223,8 @@ impl LocalFiles {
             let layout = self.commands.chunk(extents[0].chunk, false).await?;
             let storage = layout.and_then(|it| it.wanted.settings().next()).unwrap_or_default();
             // Holds the new chunks until the file refers to them.
-            let mut writer = PieceWriter::new(self.pools.of_group(group, storage), &self.held);
+            let mut writer =
+                PieceWriter::new(self.pools.filling(filling, group, storage), &self.held);
             let (mut moves, mut unmoved) = (Vec::with_capacity(extents.len()), Vec::new());
             for extent in extents {
                 match moved.lock().get(extent) {
@@ -207,4 +249,14 @@ impl LocalFiles {
         }
         Ok(bytes)
     }
+}
+
+/// A page of the chunks that may be worth emptying. Only the mostly empty ones have an index.
+fn candidates(
+    replica: &Group,
+    room: CompactionRoom,
+    after: Option<ChunkId>,
+) -> Result<Vec<ChunkId>, FilesError> {
+    let view = replica.view();
+    if room.is_full { Query(&view).chunks(after, PAGE) } else { Query(&view).sparse(after, PAGE) }
 }

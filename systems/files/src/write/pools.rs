@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use onefold_files_core::chunk::Filling;
 use onefold_files_core::router::Groups;
 use onefold_files_core::write::StripeWriters;
 use onefold_replica::Consistency;
@@ -24,7 +25,7 @@ const SETTINGS_CACHED_MAX: usize = 4096;
 const SETTING_CACHE_TIME: Duration = Duration::from_secs(2);
 
 /// Each with whether it was used since the last look.
-type ByKind = BTreeMap<(GroupId, Storage), (ChunkPool, bool)>;
+type ByKind = BTreeMap<(GroupId, Storage, Filling), (ChunkPool, bool)>;
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -51,11 +52,16 @@ impl Pools {
     }
 
     pub(crate) fn of_group(&self, group: GroupId, storage: Storage) -> ChunkPool {
+        self.filling(Filling::Data, group, storage)
+    }
+
+    pub(crate) fn filling(&self, filling: Filling, group: GroupId, storage: Storage) -> ChunkPool {
         let storage = self.usable(storage);
-        let new =
-            || (ChunkPool::new(ChunkAllocator { leader: self.leader.clone(), storage }), true);
+        let new = || {
+            (ChunkPool::new(ChunkAllocator { leader: self.leader.clone(), storage, filling }), true)
+        };
         let mut pools = self.pools.lock();
-        let (pool, is_used) = pools.entry((group, storage)).or_insert_with(new);
+        let (pool, is_used) = pools.entry((group, storage, filling)).or_insert_with(new);
         *is_used = true;
         let pool = pool.clone();
         pool.share_node_with(pools.len() - 1);
@@ -102,8 +108,8 @@ impl Pools {
         // The master seals idle chunks that are to be coded only if the root's own files lie in them.
         let has_one_group = !self.commands().groups().has_several();
         self.pools.lock().retain(|kind, (pool, is_used)| {
-            let is_usual =
-                *kind == (ROOT, Storage::Copies) || *kind == (ROOT, Storage::Auto) && has_one_group;
+            let is_usual = *kind == (ROOT, Storage::Copies, Filling::Data)
+                || *kind == (ROOT, Storage::Auto, Filling::Data) && has_one_group;
             std::mem::take(is_used) || !pool.is_unused() || is_usual
         });
     }

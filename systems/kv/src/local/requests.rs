@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use onefold_kv_core::leader::LeaderCommand;
 use onefold_kv_core::store::{Answer, Asker, Change, Question};
 use onefold_replica::{AnswerSize, Consistency};
 use onefold_table::SpaceView;
-use onefold_types::Term;
+use onefold_types::{GroupId, Term};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -19,22 +20,39 @@ use crate::{AuthQuery, KvError};
 /// it the node is cut off, and what it has is better than nothing.
 pub(super) const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
+const DISKS_FULL: KvError = KvError::NoSpace { quota_bytes: 0 };
+
 impl LocalKv {
     /// Has the group make a change, once if the request has a session.
     pub(crate) async fn write<C: Change>(&self, change: C) -> Result<C::Response, KvError> {
         change.check()?;
         let size = if change.may_answer_much() { AnswerSize::Any } else { AnswerSize::Small };
-        let command = change.encode_for(&self.caller);
+        let is_refused = change.may_grow() && self.are_disks_full();
+        let command = match (is_refused, self.session) {
+            (false, _) => change.encode_for(&self.caller),
+            (true, None) => return Err(DISKS_FULL),
+            // An earlier attempt may have been carried out. A harmless command of the same name gets that one's
+            // answer, or sees to it that none ever is.
+            (true, Some(_)) => LeaderCommand::sweep(1).encode(),
+        };
         if command.len() > REQUEST_BYTES_LIMIT {
             return Err(KvError::RequestTooLarge { bytes: command.len() });
         }
         let answer = self.inner.group.propose_sized(command, self.session, size, REQUEST_TIMEOUT);
         let mut answer = Answer::decode(&answer.await.map_err(from_propose)?)?;
+        if matches!(answer, Answer::Sweep { .. }) {
+            return Err(DISKS_FULL);
+        }
         if let Some(header) = answer.header_mut() {
             header.raft_term = self.term();
             self.inner.shared.note_seen(header.revision);
         }
         C::response(answer)
+    }
+
+    /// Whether full data directories keep the store from growing. Nothing refuses the cluster's own records.
+    pub fn are_disks_full(&self) -> bool {
+        self.group() != GroupId::SYSTEM && !self.inner.group.blocked_by_full().is_empty()
     }
 
     /// Answers a question: here when it is small, else where it stops nobody, and not too many at once.

@@ -6,7 +6,7 @@ mod error;
 mod files;
 mod log;
 mod part;
-mod space;
+pub(crate) mod space;
 mod spool;
 mod stop;
 #[cfg(test)]
@@ -192,11 +192,11 @@ impl Running {
     /// Stops the attempt when it has shown no sign of life for too long, or fills the disk.
     pub(crate) fn watch(&mut self) {
         if self.measuring.as_ref().is_none_or(JoinHandle::is_finished)
-            && let Some(free_bytes) = space::scarce(&self.attempt.scratch)
+            && let Some(room) = space::scarce(&self.attempt.scratch)
         {
             let attempt = self.attempt.clone();
             let measure = move || {
-                if space::is_to_blame(&attempt.scratch, free_bytes) {
+                if space::is_to_blame(&attempt.scratch, room) {
                     attempt.stop.out_of_space();
                 }
             };

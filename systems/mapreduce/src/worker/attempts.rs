@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::fetch::{Fetch, blocking};
 use super::folder::{Folder, remove_tree};
+use crate::attempt::space::check_room;
 use crate::attempt::{Attempt, ClusterFiles, Rights, TaskError};
 use crate::coordinator::{OutputFolder, WorkOrderInput};
 use crate::job::{AttemptName, MapSource, Report, WorkerId};
@@ -61,6 +62,8 @@ impl Executor {
             std::fs::create_dir_all(folder)
                 .map_err(|source| TaskError::disk("create", folder, source))?;
         }
+        check_room(&attempt.scratch)
+            .map_err(|source| TaskError::disk("work in", &attempt.scratch, source))?;
         let output = OutputFolder::new(self.files.clone(), &attempt.spec.output, attempt.job)
             .map_err(|error| TaskError::user(error.to_string()))?;
         let rights = self.authorizer.clone().map(|authorizer| Rights {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use onefold_raft::{Membership, RoleChange};
 use onefold_replica_core::Published;
 use onefold_table::SpaceView;
-use onefold_types::{Timestamp, ClusterTime, GroupId, LogIndex, NodeId};
+use onefold_types::{ClusterTime, GroupId, LogIndex, NodeId, Timestamp};
 use tokio::sync::watch;
 
 use super::forwarding::{Commands, Reads};

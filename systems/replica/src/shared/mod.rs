@@ -2,6 +2,7 @@
 
 pub(crate) mod cell;
 pub(crate) mod forwarding;
+pub(crate) mod full_nodes;
 pub(crate) mod groups;
 pub(crate) mod inbox;
 pub(crate) mod maintenance;
@@ -12,6 +13,7 @@ pub(crate) mod transfers;
 pub(crate) mod work;
 
 use std::any::Any;
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,7 +21,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use onefold_replica_core::metrics::{Counter, NodeCounters};
 use onefold_table::Table;
 use onefold_transport::Peers;
-use onefold_types::GroupId;
+use onefold_types::{GroupId, NodeId};
+use parking_lot::RwLock;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -52,6 +55,8 @@ pub(crate) struct Shared {
     pub(crate) runtime: tokio::runtime::Handle,
     pub(crate) failure: watch::Sender<Option<HostError>>,
     pub(crate) lives: watch::Sender<LivenessMap>,
+    /// The nodes whose data directories are full, this one included.
+    pub(crate) full_nodes: RwLock<BTreeSet<NodeId>>,
     pub(crate) counters: Arc<NodeCounters>,
     /// Commands that this node proposed, or was sent, and whose outcome somebody waits for.
     pub(crate) awaited: Counter,

@@ -80,10 +80,21 @@ pub(crate) fn register(shared: &Arc<Shared>, router: &mut Router) {
     router.node_call::<SnapshotPiece, _, _>(move |_, request, body| {
         let shared = host.clone();
         async move {
+            check_room(&shared)?;
             on_blocking_thread(move || piece(&shared, request, body).map(|()| ((), Bytes::new())))
                 .await
         }
     });
+}
+
+/// A snapshot lies beside the state that it replaces, and would take the room that the node's other groups need.
+fn check_room(shared: &Shared) -> Result<(), RemoteError> {
+    let node = shared.config.node;
+    if shared.full_nodes.read().contains(&node) {
+        let message = format!("the data directory of node {node} is full");
+        return Err(RemoteError::new(RemoteCode::Exhausted, message));
+    }
+    Ok(())
 }
 
 async fn on_blocking_thread<T: Send + 'static>(
@@ -95,6 +106,7 @@ async fn on_blocking_thread<T: Send + 'static>(
 
 fn begin(shared: &Shared, request: SnapshotBeginRequest) -> Result<SnapshotBegun, RemoteError> {
     let SnapshotBeginRequest { group, mark, transfer } = request;
+    check_room(shared)?;
     let cell = hosted(shared, group)?;
     if mark.index <= *cell.applied.borrow() {
         let message = format!("group {group} is at {} already", *cell.applied.borrow());

@@ -152,8 +152,22 @@ fn full_disks_do_not_add_up_to_room() {
     let mut node = Node::with_disks(12);
     (0..12).for_each(|disk| node.event(disk, DiskEvent::Free(GIB / 5)));
     assert_eq!((node.replicas.free_bytes(), node.replicas.writable_disks()), (GIB / 5, 0));
+    (0..12).for_each(|disk| node.event(disk, DiskEvent::Free(GIB / 50)));
     node.create(1);
     assert!(node.had_no_space());
+}
+
+#[test]
+fn only_a_chunk_that_was_placed_on_a_full_node_grows_into_the_reserve() {
+    let mut node = Node::with_disks(1);
+    node.create(1);
+    node.event(0, DiskEvent::Free(GIB / 5));
+    node.create(2);
+    node.work();
+    let mut has_room = |chunk, bytes| node.replicas.reserve_space(ChunkId(chunk), bytes).is_ok();
+    assert!(!has_room(1, 1));
+    assert!(has_room(2, GIB / 16));
+    assert!(!has_room(2, GIB / 8));
 }
 
 #[test]

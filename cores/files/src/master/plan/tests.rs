@@ -113,7 +113,7 @@ fn open_chunks_are_left_to_the_seal() {
     let short = report(1, false, false);
     let alive = live(&[1, 2, 3]);
     assert_eq!(examine(NodeId(1), &short, Some(&record), &alive), Action::None);
-    assert_eq!(examine(NodeId(3), &short, Some(&record), &alive), Action::Delete);
+    assert_eq!(examine(NodeId(3), &short, Some(&record), &alive), Action::StandIn);
     let damaged = report(1, false, true);
     assert_eq!(examine(NodeId(1), &damaged, Some(&record), &alive), Action::Close);
 }

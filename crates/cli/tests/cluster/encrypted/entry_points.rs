@@ -54,6 +54,7 @@ const TABLE: &[(&str, &str)] = &[
     ("peer fs scrub", "AO-------"),
     ("peer disk list 1", "AOR------"),
     ("peer disk add 1 $PWD/disk-$who", "A--------"),
+    ("peer disk add 1 $PWD/taken-$who --take-over", "A--------"),
     ("peer disk drain 1 $PWD/disk-admin --undo", "A--------"),
     ("(who=admin; peer disk add 1 $PWD/spare); peer disk remove 1 $PWD/spare --force", "A--------"),
     ("peer fs groups", "A--------"),

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use onefold_disk::Room;
 use onefold_files_core::chunk::{ChunkError, Identity};
 use onefold_types::ChunkId;
 
@@ -10,7 +11,7 @@ use super::{Disks, DisksConfig, SlotId, State, overlap};
 use crate::chunk::StoreError;
 use crate::chunk::file::ChunkFile;
 use crate::chunk::files::Files;
-use crate::chunk::folder::{self, Folder, Label, Room};
+use crate::chunk::folder::{self, Folder, Label};
 use crate::chunk::queue::Progress;
 
 /// Headers that are read to tell whose a folder without a marker is.
@@ -30,7 +31,7 @@ impl Disks {
         if is_new {
             onefold_disk::create_folders(path).map_err(io)?;
         }
-        let found = self.identify(path, is_new, progress)?;
+        let found = self.identify(id, path, is_new, progress)?;
         let label =
             Label { disk: found.map_or_else(rand::random, |it| it.disk), node, incarnation };
         let real_path = path.canonicalize().map_err(io)?;
@@ -64,6 +65,7 @@ impl Disks {
     /// The label of a disk of this node; none for a folder that can become one.
     fn identify(
         &self,
+        id: SlotId,
         path: &Path,
         is_new: bool,
         progress: Progress<'_>,
@@ -75,6 +77,9 @@ impl Disks {
             }
             // It is the node's by where it lies.
             Ok(Some(_)) if is_new && is_default => Ok(None),
+            Ok(Some(label)) if is_new => {
+                self.check_take_over(id, path, label, progress).map(|()| None)
+            }
             Ok(Some(label)) => Err(StoreError::OtherNode(path.to_owned(), label.node)),
             Ok(None) | Err(StoreError::Foreign { .. }) if !is_new => {
                 Err(StoreError::Missing(path.to_owned()))
@@ -98,6 +103,35 @@ impl Disks {
             }
             other => other,
         }
+    }
+
+    /// Checks that the disk of another node may become this node's.
+    fn check_take_over(
+        &self,
+        id: SlotId,
+        path: &Path,
+        label: Label,
+        progress: Progress<'_>,
+    ) -> Result<(), StoreError> {
+        let in_service =
+            self.state.lock().slots.get(&id).and_then(|slot| slot.takes_over_except.clone());
+        let in_service =
+            in_service.ok_or_else(|| StoreError::OtherNode(path.to_owned(), label.node))?;
+        let refused = |reason| Err(StoreError::Refused(path.to_owned(), reason));
+        if in_service.contains(&label.disk) {
+            return refused("is in service at another node; run `onefold disk remove` there first");
+        }
+        // Files under another key look damaged, and would be replaced or removed.
+        let is_readable =
+            self.sample(path, progress).is_some_and(|(whole, damaged)| whole >= damaged);
+        if !is_readable {
+            return refused(
+                "has files that this node cannot read, as when they are encrypted with the other node's key; \
+                 bring that node back, or empty the disk and add it anew",
+            );
+        }
+        tracing::warn!("the disk {} of node {} becomes this node's", path.display(), label.node);
+        Ok(())
     }
 
     /// How many of the first files are whole replicas of this cluster, and how many are damaged; nothing

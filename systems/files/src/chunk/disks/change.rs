@@ -1,6 +1,7 @@
 //! Adding, draining and removing disks. Each change is durable when it returns, and goes on if its caller
 //! goes away.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,9 +22,36 @@ impl Disks {
     /// # Errors
     /// When it is another's, is a disk of the node already, or cannot be used.
     pub async fn add(self: &Arc<Self>, path: PathBuf) -> Result<(), StoreError> {
+        self.bring_in(path, None).await
+    }
+
+    /// As [`add`](Self::add), and the disk of another node of the cluster becomes this node's, with its replicas.
+    /// `in_service` has the identities of the disks that other nodes serve.
+    ///
+    /// # Errors
+    /// As for that; and when it is one of those, or this node cannot read its replicas.
+    pub async fn take_over(
+        self: &Arc<Self>,
+        path: PathBuf,
+        in_service: BTreeSet<u64>,
+    ) -> Result<(), StoreError> {
+        self.bring_in(path, Some(in_service)).await
+    }
+
+    async fn bring_in(
+        self: &Arc<Self>,
+        path: PathBuf,
+        takes_over_except: Option<BTreeSet<u64>>,
+    ) -> Result<(), StoreError> {
         let disks = self.clone();
         self.change(async move {
             let (id, was_listed) = disks.enter(path.components().collect())?;
+            disks
+                .state
+                .lock()
+                .slots
+                .entry(id)
+                .and_modify(|slot| slot.takes_over_except = takes_over_except);
             disks.watch(id).cancelled().await;
             let mut state = disks.state.lock();
             let Some(problem) = state.slots.get_mut(&id).and_then(|slot| slot.problem.take())

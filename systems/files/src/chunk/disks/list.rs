@@ -6,11 +6,15 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use onefold_disk::Reserve;
 use serde::{Deserialize, Serialize};
 
 use crate::chunk::StoreError;
 
 const FILE: &str = "disks.json";
+
+/// More than the list of the most disks with the longest paths takes.
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// Paths within the data directory are relative to it, so that it can be moved.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,7 +55,12 @@ impl DiskList {
     pub(super) fn write(self, default: &Path) -> Result<(), StoreError> {
         let list = self.map_paths(|it| it.strip_prefix(data_dir(default)).unwrap_or(it).to_owned());
         let path = default.with_file_name(FILE);
-        let write = || onefold_disk::replace(&path, &serde_json::to_vec_pretty(&list)?);
+        let write = || {
+            let text = serde_json::to_vec_pretty(&list)?;
+            // A full node must be able to take a new disk.
+            Reserve::beside(&path).make_room(data_dir(default), FILE_BYTES_MAX, 1);
+            onefold_disk::replace(&path, &text)
+        };
         write().map_err(|error| StoreError::List(path.clone(), error))
     }
 

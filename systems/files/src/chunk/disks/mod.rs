@@ -23,7 +23,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use onefold_cipher::Vault;
+use onefold_disk::Room;
 use onefold_files_core::chunk::DiskUsage;
+use onefold_types::limits::CHUNK_BYTES_MAX;
 use onefold_types::{ClusterId, NodeId};
 use onefold_worker::Worker;
 use parking_lot::Mutex;
@@ -33,7 +35,6 @@ use tokio_util::task::TaskTracker;
 pub(super) use self::list::DiskList;
 use self::list::{Entry, data_dir};
 use super::disk::Disk;
-use super::folder::Room;
 use super::queue::Queue;
 use super::{ChunkStore, StoreError};
 use crate::api::{DiskInfo, DiskState};
@@ -41,8 +42,12 @@ use crate::api::{DiskInfo, DiskState};
 /// Most disks of a node.
 const DISKS_MAX: usize = 128;
 
+/// Inodes that chunks leave on a disk: more than a data directory there needs to take writes.
+const INODES_LEFT: u64 = 256;
+
 /// What else a node keeps in its data directory, and may empty or move.
-const OTHER_PARTS: [&str; 6] = ["log", "table", "mapreduce", "services", "set-aside", "tls"];
+const OTHER_PARTS: [&str; 7] =
+    ["log", "table", "reserve", "mapreduce", "services", "set-aside", "tls"];
 
 /// Whose disks they are, and what runs their watches.
 pub(crate) struct DisksConfig {
@@ -61,8 +66,6 @@ pub(crate) struct DisksConfig {
 pub struct Disks {
     config: DisksConfig,
     store: ChunkStore,
-    /// That of the data directory.
-    device: Option<u64>,
     state: Mutex<State>,
     /// What the list's file has; held while that is written.
     saved: Mutex<Option<DiskList>>,
@@ -72,6 +75,10 @@ pub struct Disks {
 
 #[derive(Default)]
 struct State {
+    /// That of the data directory.
+    device: Option<u64>,
+    /// What chunks leave to the table there, beyond what they leave on any disk.
+    table_bytes: u64,
     slots: BTreeMap<SlotId, Slot>,
     /// Slots that there ever were.
     created: u64,
@@ -96,6 +103,8 @@ struct Slot {
     stop: CancellationToken,
     /// The real path and the identity of the disk, from when it is recognized until nothing runs on it.
     claim: Option<(PathBuf, u64)>,
+    /// Set if it may be taken from another node: the disks that other nodes have in service, which may not.
+    takes_over_except: Option<BTreeSet<u64>>,
     /// While it is in service.
     disk: Option<Arc<Disk>>,
     /// Why it is not.
@@ -124,6 +133,11 @@ impl Disks {
         state.real_paths.iter().chain(unseen).cloned().collect()
     }
 
+    /// Has chunks leave so much more room on the file system of the data directory.
+    pub fn leave_to_table(&self, bytes: u64) {
+        self.state.lock().table_bytes = bytes;
+    }
+
     fn usage(&self, slot: &Slot) -> Option<DiskUsage> {
         slot.disk.as_ref().map(|disk| self.store.replicas().disk_usage(disk.id))
     }
@@ -147,10 +161,17 @@ impl Disks {
         info.queued = slot.queue.pending();
         info.errors_total = slot.queue.errors.load(Ordering::Relaxed);
         let Some((disk, usage)) = slot.disk.as_ref().zip(usage) else { return info };
-        let data_dir = (slot.device == self.device).then(|| data_dir(&self.config.default));
+        let data_dir = (slot.device == state.device).then(|| data_dir(&self.config.default));
         let shared = data_dir.or_else(|| Some(&state.sharing(slot).next()?.entry.path));
         info.shares_with = shared.map(|path| path.display().to_string());
         (info.size_bytes, info.free_bytes) = (slot.room.size_bytes, slot.room.free_bytes);
+        if info.state == DiskState::Full && lacks_inodes(slot.room) {
+            info.problem = Some(format!(
+                "the disk of the chunk folder {} is out of inodes, and takes no new chunks; remove other \
+                 files from its file system, or add a disk",
+                info.path
+            ));
+        }
         (info.replicas, info.replica_bytes) = (usage.replicas, usage.bytes);
         (info.replicas_unread, info.replicas_damaged) = (usage.unread, usage.damaged);
         info.scrub = disk.round.lock().progress;
@@ -178,10 +199,13 @@ impl State {
 
     fn insert(&mut self, entry: Entry, shutdown: &CancellationToken) -> SlotId {
         let (queue, stop) = (Queue::new(), shutdown.child_token());
-        let (claim, disk, problem, device, room) = Default::default();
+        let (claim, takes_over_except, disk, problem, device, room) = Default::default();
         self.created += 1;
         let id = SlotId(self.created);
-        self.slots.insert(id, Slot { entry, queue, stop, claim, disk, problem, device, room });
+        self.slots.insert(
+            id,
+            Slot { entry, queue, stop, claim, takes_over_except, disk, problem, device, room },
+        );
         id
     }
 
@@ -196,11 +220,24 @@ impl State {
         self.others(slot).filter(|other| other.device == slot.device)
     }
 
-    /// A disk's part of what its file system has free.
+    /// A disk's part of what chunks can take of its file system.
     fn free_bytes(&self, id: SlotId) -> u64 {
         let slot = &self.slots[&id];
-        slot.room.free_bytes / (1 + self.sharing(slot).count() as u64)
+        let table_bytes = if slot.device == self.device { self.table_bytes } else { 0 };
+        let free_bytes = slot.room.free_bytes.saturating_sub(table_bytes);
+        free_bytes.min(bytes_by_inodes(slot.room)) / (1 + self.sharing(slot).count() as u64)
     }
+}
+
+/// The most that new chunks can hold, with an inode for each.
+fn bytes_by_inodes(room: Room) -> u64 {
+    room.free_inodes
+        .map_or(u64::MAX, |free| free.saturating_sub(INODES_LEFT).saturating_mul(CHUNK_BYTES_MAX))
+}
+
+/// Whether inodes run out before bytes.
+fn lacks_inodes(room: Room) -> bool {
+    bytes_by_inodes(room) < room.free_bytes
 }
 
 fn overlap(one: &Path, other: &Path) -> bool {

@@ -68,13 +68,13 @@ impl Disks {
         }
         list.incarnations.insert(config.incarnation);
         let DiskList { incarnations, disks, removed } = list;
-        let mut state = State { is_listed, incarnations, removed, ..State::default() };
+        let device = folder::place_of(data_dir(&config.default)).ok().map(|(device, _)| device);
+        let mut state = State { device, is_listed, incarnations, removed, ..State::default() };
         for entry in disks {
             state.insert(entry, &config.shutdown);
         }
         Ok(Self {
             store: ChunkStore::new(config.node),
-            device: folder::place_of(data_dir(&config.default)).ok().map(|(device, _)| device),
             config,
             state: Mutex::new(state),
             saved: Mutex::new(saved),

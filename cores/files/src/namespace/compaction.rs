@@ -1,0 +1,122 @@
+//! Which chunks one pass of compaction empties.
+//!
+//! A pass goes through the files and not through the chunks, so one that ran out of room would have moved a part
+//! of every chunk, and freed none. It therefore takes only as many as fit, the emptiest first.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use onefold_types::ChunkId;
+
+use super::{ChunkRecord, ChunkState};
+use crate::master::CompactionRoom;
+
+/// Most chunks that are emptied in one pass over all files.
+const CHUNKS_MAX: usize = 4096;
+
+/// It is worth a pass when one byte is dead for so many that are alive. A full cluster asks that of a chunk only.
+const LIVE_FOR_ONE_DEAD: u64 = 8;
+
+/// What a pass has to win in a full cluster.
+const FULL_DEAD_BYTES_MIN: u64 = 1 << 20;
+
+/// The part of the room that one pass takes, as a divisor: other groups compact too.
+const ROOM_DIVISOR: u64 = 2;
+
+#[derive(Clone, Copy, Debug)]
+struct Candidate {
+    chunk: ChunkId,
+    live_bytes: u64,
+    dead_bytes: u64,
+}
+
+/// Collects the chunks of a group that are worth emptying, in bounded memory.
+#[derive(Debug)]
+pub struct Compaction {
+    room: CompactionRoom,
+    candidates: Vec<Candidate>,
+}
+
+impl Compaction {
+    /// Without any chunks yet.
+    pub fn new(room: CompactionRoom) -> Self {
+        Self { room, candidates: Vec::new() }
+    }
+
+    /// Takes up a chunk, whose record counts the bytes of all groups.
+    pub fn consider(&mut self, chunk: ChunkId, record: &ChunkRecord) {
+        let live_bytes = record.referenced_bytes;
+        let dead_bytes = record.length.saturating_sub(live_bytes);
+        let is_used = record.state == ChunkState::Sealed && live_bytes > 0;
+        let has_waste = is_used && dead_bytes > live_bytes / LIVE_FOR_ONE_DEAD;
+        if record.is_sparse() || self.room.is_full && has_waste {
+            self.candidates.push(Candidate { chunk, live_bytes, dead_bytes });
+        }
+        if self.candidates.len() >= 2 * CHUNKS_MAX {
+            self.keep_emptiest();
+        }
+    }
+
+    fn keep_emptiest(&mut self) {
+        self.candidates.sort_by_key(|candidate| candidate.live_bytes * 1000 / candidate.dead_bytes);
+        self.candidates.truncate(CHUNKS_MAX);
+    }
+
+    /// The chunks to empty now, in a group whose chunks have `live_bytes`. While there is room, none unless that
+    /// wins `dead_bytes_min`.
+    pub fn choose(mut self, live_bytes: u64, dead_bytes_min: u64) -> BTreeSet<ChunkId> {
+        self.keep_emptiest();
+        let worth_bytes = if self.room.is_full {
+            dead_bytes_min.min(FULL_DEAD_BYTES_MIN)
+        } else {
+            dead_bytes_min.max(live_bytes / LIVE_FOR_ONE_DEAD)
+        };
+        let mut chosen = BTreeSet::new();
+        if self.candidates.iter().map(|candidate| candidate.dead_bytes).sum::<u64>() < worth_bytes {
+            return chosen;
+        }
+        let mut moved_bytes = 0;
+        for candidate in self.candidates {
+            // One chunk may take all the room, or nothing would ever be freed.
+            let divisor = if chosen.is_empty() { 1 } else { ROOM_DIVISOR };
+            if moved_bytes + candidate.live_bytes <= self.room.bytes / divisor {
+                moved_bytes += candidate.live_bytes;
+                chosen.insert(candidate.chunk);
+            }
+        }
+        chosen
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::master::tests::sealed;
+
+    const MIB: u64 = 1 << 20;
+
+    /// Of whole chunks from 1 on, with so many live mebibytes.
+    fn chosen(is_full: bool, room_mib: u64, live_mib: &[u64]) -> Vec<u64> {
+        let mut compaction = Compaction::new(CompactionRoom { is_full, bytes: room_mib * MIB });
+        for (number, live) in (1..).zip(live_mib) {
+            let record = ChunkRecord { referenced_bytes: live * MIB, ..sealed(&[]) };
+            compaction.consider(ChunkId(number), &record);
+        }
+        let chosen = compaction.choose(live_mib.len() as u64 * 64 * MIB, 100 * MIB);
+        chosen.into_iter().map(|chunk| chunk.0).collect()
+    }
+
+    #[test]
+    fn with_room_only_much_waste_in_mostly_empty_chunks_counts() {
+        assert!(chosen(false, 10_000, &[10, 40, 40]).is_empty());
+        assert_eq!(chosen(false, 10_000, &[10, 40, 10, 0]), [1, 3]);
+    }
+
+    #[test]
+    fn a_full_cluster_takes_the_emptiest_chunks_that_fit() {
+        assert_eq!(chosen(true, 400, &[48, 32, 63, 200]), [1, 2]);
+        assert_eq!(chosen(true, 60, &[48, 20, 32, 5]), [2, 4]);
+        assert_eq!(chosen(true, 40, &[48, 32]), [2]);
+        assert!(chosen(true, 10, &[48, 32]).is_empty());
+    }
+}
