@@ -15,7 +15,7 @@ use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, ClusterTime, Locations, NodeId, Timestamp};
 
 use crate::api::{FilesError, Totals};
-use crate::chunk::{Answer, ChunkError, ReadRequest, Request};
+use crate::chunk::{Answer, ChunkError, FragmentChecksum, ReadRequest, Request};
 use crate::namespace::{Command, Layout, Query, Reply};
 
 /// What the tasks of a host share.
@@ -160,4 +160,14 @@ pub trait Host: Clone + Send + Sync + 'static {
         node: NodeId,
         request: ReadRequest,
     ) -> impl Future<Output = Result<Bytes, ChunkError>> + Send;
+
+    /// The same of a fragment, which its holder first compares with the record.
+    fn read_fragment(
+        &self,
+        node: NodeId,
+        request: ReadRequest,
+        _recorded: Option<FragmentChecksum>,
+    ) -> impl Future<Output = Result<Bytes, ChunkError>> + Send {
+        self.read(node, request)
+    }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use onefold_files_core::chunk::{Answer, ChunkError, ReadRequest, Request};
+use onefold_files_core::chunk::{Answer, ChunkError, FragmentChecksum, ReadRequest, Request};
 use onefold_files_core::host::Host;
 use onefold_files_core::router::Groups;
 use onefold_replica::Consistency;
@@ -176,6 +176,15 @@ impl Host for NodeHost {
     }
 
     async fn read(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {
-        self.0.chunks.read_from(node, request).await
+        self.0.chunks.read_from(node, request, None).await
+    }
+
+    async fn read_fragment(
+        &self,
+        node: NodeId,
+        request: ReadRequest,
+        recorded: Option<FragmentChecksum>,
+    ) -> Result<Bytes, ChunkError> {
+        self.0.chunks.read_from(node, request, recorded).await
     }
 }

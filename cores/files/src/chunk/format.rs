@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!     0  identity   magic, format, chunk, cluster, checksum; written once
-//!   512  slot A     sequence, version, length, checksum of the last block, flags, checksum
+//!   512  slot A     sequence, version, length, checksum of the last block, flags, checksum; binding, checksum
 //!  1024  slot B     the same; the two are written in turn
 //!  4096  table      CRC32C of each full 64 KiB block
 //!  8192  data
@@ -98,6 +98,19 @@ pub(super) fn check_identity(
     Ok(())
 }
 
+/// The chunk that a header names.
+pub(super) fn chunk_in(header: &[u8]) -> Option<ChunkId> {
+    header.get(..IDENTITY_BYTES).map(|identity| ChunkId(number64(identity, 16)))
+}
+
+/// Ties the checksums of all blocks to their order and to a chunk. Each by itself would also match in another
+/// place or another file.
+pub(super) fn binding(chunk: ChunkId, table: &[u32], tail_crc: u32, crc32c: Crc32c) -> u32 {
+    let mut bytes = chunk.0.to_le_bytes().to_vec();
+    bytes.extend(table.iter().chain([&tail_crc]).flat_map(|crc| crc.to_le_bytes()));
+    crc32c(0, &bytes)
+}
+
 /// The state of a replica as one write recorded it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Slot {
@@ -111,31 +124,43 @@ pub(super) struct Slot {
     pub(super) sealed: bool,
     /// A checksum did not match once: the replica is to be replaced.
     pub(super) damaged: bool,
+    /// The [`binding`] of its blocks. Releases up to 0.3.0 neither write nor read it.
+    pub(super) binding: Option<u32>,
 }
 
 const SLOT_BYTES: usize = 36;
+const BINDING_BYTES: usize = 8;
 const SEALED: u32 = 1;
 const DAMAGED: u32 = 2;
 
 impl Slot {
     pub(super) fn encode(&self, crc32c: Crc32c) -> Vec<u8> {
         let flags = if self.sealed { SEALED } else { 0 } | if self.damaged { DAMAGED } else { 0 };
-        let mut bytes = Vec::with_capacity(SLOT_BYTES);
+        let mut bytes = Vec::with_capacity(SLOT_BYTES + BINDING_BYTES);
         bytes.extend_from_slice(&self.sequence.to_le_bytes());
         bytes.extend_from_slice(&self.version.0.to_le_bytes());
         bytes.extend_from_slice(&self.length.to_le_bytes());
         bytes.extend_from_slice(&self.tail_crc.to_le_bytes());
         bytes.extend_from_slice(&flags.to_le_bytes());
-        bytes.extend_from_slice(&crc32c(0, &bytes).to_le_bytes());
+        let checksum = crc32c(0, &bytes);
+        bytes.extend_from_slice(&checksum.to_le_bytes());
+        if let Some(binding) = self.binding.map(u32::to_le_bytes) {
+            bytes.extend_from_slice(&binding);
+            bytes.extend_from_slice(&crc32c(checksum, &binding).to_le_bytes());
+        }
         bytes
     }
 
     /// The slot, if its checksum matches and its numbers make sense.
     fn decode(bytes: &[u8], crc32c: Crc32c) -> Option<Self> {
-        let bytes = bytes.get(..SLOT_BYTES)?;
-        if number32(bytes, 32) != crc32c(0, &bytes[..32]) {
+        let (bytes, rest) = bytes.split_at_checked(SLOT_BYTES)?;
+        let checksum = crc32c(0, &bytes[..32]);
+        if number32(bytes, 32) != checksum {
             return None;
         }
+        // An older release leaves the binding of an earlier slot behind its own.
+        let is_current = |binding: &&[u8]| number32(binding, 4) == crc32c(checksum, &binding[..4]);
+        let binding = rest.get(..BINDING_BYTES).filter(is_current);
         let flags = number32(bytes, 28);
         let slot = Self {
             sequence: number64(bytes, 0),
@@ -144,6 +169,7 @@ impl Slot {
             tail_crc: number32(bytes, 24),
             sealed: flags & SEALED != 0,
             damaged: flags & DAMAGED != 0,
+            binding: binding.map(|binding| number32(binding, 0)),
         };
         (slot.sequence > 0 && slot.length <= CHUNK_BYTES_MAX).then_some(slot)
     }

@@ -25,6 +25,8 @@ pub struct Image {
     slot: Slot,
     /// Checksums of the full blocks.
     table: Vec<u32>,
+    /// The chunk to which its slots bind those checksums.
+    chunk: Option<ChunkId>,
     crc32c: Crc32c,
     /// The sequence of the last slot that was written or begun: beyond the durable one's after a
     /// write has failed.
@@ -40,11 +42,17 @@ pub struct Change {
 }
 
 impl Image {
-    /// An empty replica.
+    /// An empty replica, as releases up to 0.3.0 write it unless it is [bound](Self::bound_to).
     pub fn new(version: ChunkVersion, crc32c: Crc32c) -> Self {
         let (length, tail_crc, sealed, damaged) = (0, 0, false, false);
-        let slot = Slot { sequence: 1, version, length, tail_crc, sealed, damaged };
-        Self { slot, table: Vec::new(), crc32c, begun: slot.sequence }
+        let slot = Slot { sequence: 1, version, length, tail_crc, sealed, damaged, binding: None };
+        Self { slot, table: Vec::new(), chunk: None, crc32c, begun: slot.sequence }
+    }
+
+    /// The same, with changes that are refused in the file of any other chunk.
+    #[must_use]
+    pub fn bound_to(self, chunk: ChunkId) -> Self {
+        Self { chunk: Some(chunk), ..self }
     }
 
     /// The first bytes of the file of an empty replica, up to where its data starts.
@@ -78,17 +86,40 @@ impl Image {
         for (place, &slot) in slots.iter().enumerate() {
             let older = slots.get(place + 1).map_or(slot.length, |older| older.length);
             let (table, begun) = (format::table(header, slot.length), slots[0].sequence);
-            let image = Self { slot, table, crc32c: M::CRC32C, begun };
+            let chunk = format::chunk_in(header);
+            let image = Self { slot, table, chunk, crc32c: M::CRC32C, begun };
             // A sealed replica's bytes were durable before they were sealed.
             let verified = if slot.sealed { Ok(()) } else { image.verify_from(file, older) };
             match verified {
-                Ok(()) => return Ok(image),
+                Ok(()) => return image.check_binding(file).map(|()| image),
                 Err(error @ ChunkError::Corrupt { .. }) => problem = Some(error),
                 Err(failed) => return Err(failed),
             }
         }
         Err(problem
             .unwrap_or_else(|| file.corrupt("neither of its two slots matches its checksum")))
+    }
+
+    fn binding(&self, table: &[u32]) -> Option<u32> {
+        self.chunk.map(|chunk| format::binding(chunk, table, self.slot.tail_crc, self.crc32c))
+    }
+
+    /// Refuses blocks that match their checksums, but were written for another chunk or another offset.
+    fn check_binding(&self, file: &impl Medium) -> Result<(), ChunkError> {
+        if self.slot.binding.is_none() || self.slot.binding == self.binding(&self.table) {
+            return Ok(());
+        }
+        // If only the table is damaged, that costs the blocks of its wrong entries and not the whole replica.
+        let block_crc = |block| {
+            let data = file.read(DATA_AT + block * CHUNK_BLOCK_BYTES, BLOCK)?;
+            Ok((self.crc32c)(0, &data))
+        };
+        let found: Result<Vec<u32>, ChunkError> =
+            (0..self.table.len() as u64).map(block_crc).collect();
+        if self.slot.binding == self.binding(&found?) {
+            return Ok(());
+        }
+        Err(file.corrupt("its blocks were written for another chunk, or in another order"))
     }
 
     /// Verifies the blocks from the one that holds `from` to the end.
@@ -186,7 +217,8 @@ impl Image {
         Some(next.written(Vec::new()))
     }
 
-    fn written(self, mut writes: Vec<(u64, Bytes)>) -> Change {
+    fn written(mut self, mut writes: Vec<(u64, Bytes)>) -> Change {
+        self.slot.binding = self.binding(&self.table);
         writes.push((self.slot.at(), self.slot.encode(self.crc32c).into()));
         Change { writes, next: self }
     }
@@ -250,9 +282,18 @@ impl Image {
     /// # Errors
     /// When they are not all there, or a last block that is not full cannot be read.
     pub fn checksum(&self, file: &impl Medium, length: u64) -> Result<u32, ChunkError> {
-        let tail = (self.crc32c)(0, &self.tail(file, length)?);
-        let blocks = self.table[..(length / CHUNK_BLOCK_BYTES) as usize].iter().chain([&tail]);
-        Ok((self.crc32c)(0, &Vec::from_iter(blocks.flat_map(|crc| crc.to_le_bytes()))))
+        let tail_crc = (self.crc32c)(0, &self.tail(file, length)?);
+        Ok(self.checksum_with(length, tail_crc))
+    }
+
+    /// The same without a read, if the replica ends there.
+    pub fn known_checksum(&self, length: u64) -> Option<u32> {
+        (length == self.slot.length).then(|| self.checksum_with(length, self.slot.tail_crc))
+    }
+
+    fn checksum_with(&self, length: u64, tail_crc: u32) -> u32 {
+        let blocks = self.table[..(length / CHUNK_BLOCK_BYTES) as usize].iter().chain([&tail_crc]);
+        (self.crc32c)(0, &Vec::from_iter(blocks.flat_map(|crc| crc.to_le_bytes())))
     }
 
     /// Takes bytes into length and checksums.

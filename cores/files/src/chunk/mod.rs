@@ -47,8 +47,8 @@ pub use primary::LEASE_MS;
 pub use replica::{Answer, Operation, ReplicaReport, Summary};
 pub use replicas::{Input, Output, Replicas};
 pub use request::{
-    At, CopyRequest, CreateRequest, DeleteRequest, FenceRequest, Order, ReadRequest, Request,
-    SealRequest, WriteRequest,
+    At, CopyRequest, CreateRequest, DeleteRequest, FenceRequest, FragmentChecksum, Order,
+    ReadRequest, Request, SealRequest, WriteRequest,
 };
 pub use throttle::Throttle;
 pub use watchdog::Watchdog;

@@ -117,6 +117,15 @@ impl ReadRequest {
     pub const TIMEOUT: Duration = Duration::from_secs(5);
 }
 
+/// What the namespace has on record of a sealed fragment. A holder whose file differs serves none of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FragmentChecksum {
+    /// Bytes of the fragment.
+    pub length: u64,
+    /// Their [checksum](super::Image::checksum).
+    pub checksum: u32,
+}
+
 /// The leader wants older versions refused.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FenceRequest {

@@ -47,8 +47,8 @@ impl<H: Host> ChunkReader<H> {
             });
             let read = |node, request: ReadRequest| match shares && data.contains(&request.at.chunk)
             {
-                true => self.read_shared(node, request).boxed(),
-                false => self.read_holder(node, request).boxed(),
+                true => self.read_shared(coded, node, request).boxed(),
+                false => self.read_holder(coded, node, request).boxed(),
             };
             let fragments = &Fragments { coded, order, read: &read };
             let fetch = |index, part| async move {
@@ -76,23 +76,34 @@ impl<H: Host> ChunkReader<H> {
         until.is_some_and(|until| self.host.now() < until)
     }
 
-    async fn read_shared(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {
+    async fn read_shared(
+        &self,
+        coded: Coded<'_>,
+        node: NodeId,
+        request: ReadRequest,
+    ) -> Result<Bytes, ChunkError> {
         let turn = self.state.lock().cells.turn(request);
         match turn {
             Turn::First(second) => {
-                let read = self.read_holder(node, request).await;
+                let read = self.read_holder(coded, node, request).await;
                 read.inspect(|bytes| drop(second.send(bytes.clone())))
             }
             // The first one may belong to a client that has stopped reading.
             Turn::Second(first) => match select(first, pin!(self.host.sleep(SHARE_WAIT))).await {
                 Either::Left((Ok(bytes), _)) => Ok(bytes),
-                _ => self.read_holder(node, request).await,
+                _ => self.read_holder(coded, node, request).await,
             },
         }
     }
 
-    async fn read_holder(&self, node: NodeId, request: ReadRequest) -> Result<Bytes, ChunkError> {
-        let read = self.host.read(node, request).await;
+    async fn read_holder(
+        &self,
+        coded: Coded<'_>,
+        node: NodeId,
+        request: ReadRequest,
+    ) -> Result<Bytes, ChunkError> {
+        let recorded = coded.checksum_of(request.at.chunk, node);
+        let read = self.host.read_fragment(node, request, recorded).await;
         let until = self.host.now() + SILENT_FOR;
         match read {
             Err(ChunkError::Unreachable { .. }) => self.state.lock().silent.insert(node, until),

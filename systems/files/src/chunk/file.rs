@@ -72,7 +72,7 @@ impl ChunkFile {
     ) -> Result<Self, ChunkError> {
         let failed = |error: io::Error| io_error(identity.chunk, identity.node, path, &error);
         let file = vault.create_file(path).map_err(failed)?;
-        let image = Image::new(version, crc32c);
+        let image = Image::new(version, crc32c).bound_to(identity.chunk);
         let header = image.header(identity.chunk, identity.cluster);
         file.write_all_at(&header, 0).map_err(failed)?;
         onefold_disk::sync_all(file.raw(), path).map_err(failed)?;

@@ -172,6 +172,18 @@ impl Files {
         self.file(chunk)?.checksum(length)
     }
 
+    /// The same, without reading a last block that may be damaged while the others are of use.
+    pub(super) fn stored_checksum(&self, chunk: ChunkId, length: u64) -> Result<u32, ChunkError> {
+        let file = self.file(chunk)?;
+        file.image().known_checksum(length).map_or_else(|| file.checksum(length), Ok)
+    }
+
+    /// The same, if it is known without the disk. Does not block.
+    pub(super) fn known_checksum(&self, chunk: ChunkId, length: u64) -> Option<u32> {
+        let file = self.open.try_lock()?.find(chunk)?;
+        file.image().known_checksum(length)
+    }
+
     /// Reads verified bytes from a replica that is not behind `version`.
     pub(super) fn read(
         &self,

@@ -15,7 +15,7 @@ methods! {
     129 pub(crate) Append "chunk.append" At => u64, Peer on Cluster;
     /// Primary to secondary: write the body at an offset.
     130 pub(crate) Write "chunk.write" WriteRequest => (), Peer on Cluster;
-    /// Anyone to replica: verified bytes.
+    /// Anyone to replica: verified bytes. The body may be a `FragmentChecksum`, which 0.3.0 ignores.
     131 pub(crate) Read "chunk.read" ReadRequest => (), Peer on Cluster;
     /// Leader to replica: refuse older versions from now on; answers what is durable.
     132 pub(crate) Fence "chunk.fence" FenceRequest => ReplicaReport, Peer on Cluster;

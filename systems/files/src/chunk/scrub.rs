@@ -218,6 +218,11 @@ async fn verify(
     replica: &ReplicaReport,
     began: Timestamp,
 ) -> bool {
+    if let Some(recorded) = store.recorded_checksum(replica.chunk).await
+        && let Err(ChunkError::Corrupt { .. }) = store.check_fragment(replica.chunk, recorded).await
+    {
+        return false;
+    }
     let mut at = 0;
     while at < replica.length {
         let round = *disk.round.lock();

@@ -9,8 +9,8 @@ use futures::future::{BoxFuture, ready, try_join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use onefold_files_core::chunk::{
-    Answer, At, ChunkError, CopyRequest, Demand, Input, Operation, Output, ReadRequest, Request,
-    Served, Throttle, WriteRequest, fetch,
+    Answer, At, ChunkError, CopyRequest, Demand, FragmentChecksum, Input, Operation, Output,
+    ReadRequest, Request, Served, Throttle, WriteRequest, fetch,
 };
 use onefold_files_core::erasure::BuildRequest;
 use onefold_transport::{CallError, Method, Peers, RemoteCode, RemoteError, Router};
@@ -87,9 +87,9 @@ impl ChunkServer {
     }
 
     /// Reads for another node.
-    async fn serve(&self, request: ReadRequest) -> Result<Bytes, ChunkError> {
+    async fn serve(&self, request: ReadRequest, body: Bytes) -> Result<Bytes, ChunkError> {
         let chunk = request.at.chunk;
-        let bytes = self.read(request).await?;
+        let bytes = self.read(request, postcard::from_bytes(&body).ok()).await?;
         self.0.demand.lock().add(chunk, bytes.len() as u64);
         Ok(bytes)
     }
@@ -205,13 +205,15 @@ impl ChunkServer {
         &self,
         node: NodeId,
         request: ReadRequest,
+        recorded: Option<FragmentChecksum>,
     ) -> Result<Bytes, ChunkError> {
         if node == self.0.store.node() {
-            return self.read(request).await;
+            return self.read(request, recorded).await;
         }
+        let encode = |recorded| postcard::to_stdvec(&recorded).expect("numbers can be encoded");
+        let body = recorded.map(encode).unwrap_or_default().into();
         let (peers, chunk, asked) = (&self.0.peers, request.at.chunk, request.length as usize);
-        let call =
-            peers.call::<Read>(node, class(asked), &request, Bytes::new(), ReadRequest::TIMEOUT);
+        let call = peers.call::<Read>(node, class(asked), &request, body, ReadRequest::TIMEOUT);
         let ((), body) = call.await.map_err(|error| chunk_error(chunk, node, &error))?;
         if body.len() != asked {
             let reason = format!("{} bytes came instead of {asked}", body.len());
@@ -220,7 +222,11 @@ impl ChunkServer {
         Ok(body)
     }
 
-    async fn read(&self, request: ReadRequest) -> Result<Bytes, ChunkError> {
+    async fn read(
+        &self,
+        request: ReadRequest,
+        recorded: Option<FragmentChecksum>,
+    ) -> Result<Bytes, ChunkError> {
         let ReadRequest { at: At { chunk, version }, offset, length } = request;
         let (end, node) = (offset.saturating_add(length.into()), self.0.store.node());
         if length as usize > 2 * PIECE_BYTES_MAX || end > CHUNK_BYTES_MAX {
@@ -230,6 +236,9 @@ impl ChunkServer {
                 length: CHUNK_BYTES_MAX,
                 asked: end,
             });
+        }
+        if let Some(recorded) = recorded {
+            self.0.store.check_fragment(chunk, recorded).await?;
         }
         self.0.store.read(chunk, version, offset, length as usize).await
     }
@@ -252,7 +261,7 @@ impl ChunkServer {
 
     /// Fetches the pieces of a chunk from the sources, every block of it verified where it is read.
     async fn make_copy(&self, request: &CopyRequest) -> Result<(), ChunkError> {
-        let read = |source, piece| self.read_paced(request, source, piece);
+        let read = |source, piece| self.read_paced(request, source, piece, None);
         let piece = |piece| fetch(self.0.store.node(), &request.sources, piece, read).boxed();
         self.write_copy(request, PIECE_BYTES_MAX, &piece).await.map(drop)
     }
@@ -260,7 +269,11 @@ impl ChunkServer {
     /// Computes a fragment, or a replica from fragments.
     async fn build(&self, request: &BuildRequest) -> Result<(), ChunkError> {
         let node = self.0.store.node();
-        let read = |source, piece| self.read_paced(&request.copy, source, piece).boxed();
+        let read = |source, piece: ReadRequest| {
+            let coded = request.source.coded();
+            let recorded = coded.and_then(|coded| coded.checksum_of(piece.at.chunk, source));
+            self.read_paced(&request.copy, source, piece, recorded).boxed()
+        };
         let piece = |piece| request.piece(node, piece, &read).boxed();
         let copy = self.write_copy(&request.copy, request.cell_bytes as usize, &piece).await?;
         request.verify(node, copy.checksum().await?)
@@ -295,12 +308,13 @@ impl ChunkServer {
         copy: &CopyRequest,
         source: NodeId,
         piece: ReadRequest,
+        recorded: Option<FragmentChecksum>,
     ) -> Result<Bytes, ChunkError> {
         if !copy.is_urgent {
             let wait = self.0.pace.lock().take(self.0.began.elapsed(), piece.length.into());
             tokio::time::sleep(wait).await;
         }
-        let bytes = self.read_from(source, piece).await?;
+        let bytes = self.read_from(source, piece, recorded).await?;
         self.0.copied_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         Ok(bytes)
     }
@@ -325,9 +339,9 @@ impl ChunkServer {
             server.0.store.checksum(file, length).await.map_err(remote)
         });
         let server = self.clone();
-        router.node_call::<Read, _, _>(move |_, request, _| {
+        router.node_call::<Read, _, _>(move |_, request, body| {
             let server = server.clone();
-            async move { Ok(((), server.serve(request).await.map_err(remote)?)) }
+            async move { Ok(((), server.serve(request, body).await.map_err(remote)?)) }
         });
     }
 

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use onefold_files_core::chunk::{
-    Answer, ChunkError, DiskEvent, DiskId, Input, Operation, Output, ReplicaReport, Replicas,
-    Request, Summary,
+    Answer, ChunkError, DiskEvent, DiskId, FragmentChecksum, Input, Operation, Output,
+    ReplicaReport, Replicas, Request, Summary,
 };
+use onefold_files_core::erasure::FragmentId;
 use onefold_types::{ChunkId, ChunkVersion, NodeId};
 use onefold_worker::spawn;
 use parking_lot::{Mutex, MutexGuard, RwLock};
@@ -19,6 +20,7 @@ use tokio::sync::oneshot;
 use super::disk::Disk;
 use super::file::ChunkFile;
 use super::queue::Progress;
+use crate::commands::Commands;
 use crate::durations::DiskHistograms;
 
 /// Up to this size, a read from the page cache costs less than handing it to another thread and back.
@@ -29,6 +31,9 @@ const MOVE_STEP_BYTES: usize = 4 << 20;
 
 /// How long a replica that is being removed may still be known without its file.
 const REMOVAL_TIME: Duration = Duration::from_secs(1);
+
+/// How long the scrub waits for the record of a chunk. It goes on without a majority, too.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Who waits for an answer of the replicas.
 pub(super) type Waiter = oneshot::Sender<Result<Answer, ChunkError>>;
@@ -45,6 +50,7 @@ struct Inner {
     disks: RwLock<BTreeMap<DiskId, Arc<Disk>>>,
     next_disk: AtomicU64,
     histograms: Arc<DiskHistograms>,
+    records: OnceLock<Commands>,
     /// What the clock of the replicas counts from.
     began: Instant,
 }
@@ -68,8 +74,8 @@ impl ChunkStore {
     /// A store without disks.
     pub(super) fn new(node: NodeId) -> Self {
         let (replicas, began) = (Mutex::new(Replicas::without_disks(node)), Instant::now());
-        let (disks, next_disk, histograms) = Default::default();
-        Self(Arc::new(Inner { node, replicas, disks, next_disk, histograms, began }))
+        let (disks, next_disk, histograms, records) = Default::default();
+        Self(Arc::new(Inner { node, replicas, disks, next_disk, histograms, records, began }))
     }
 
     /// The node whose replicas these are.
@@ -278,6 +284,41 @@ impl ChunkStore {
         let disk = self.disk_of(chunk)?;
         let checksum = disk.run(chunk, move |files| files.checksum(chunk, length)).await;
         self.watch_damage(&disk, chunk, checksum)
+    }
+
+    /// Compares a fragment with the checksum on record, and has it replaced if it is another one.
+    pub(super) async fn check_fragment(
+        &self,
+        chunk: ChunkId,
+        FragmentChecksum { length, checksum }: FragmentChecksum,
+    ) -> Result<(), ChunkError> {
+        self.until_read(chunk).await;
+        let disk = self.disk_of(chunk)?;
+        let found = match disk.files.known_checksum(chunk, length) {
+            Some(found) => Ok(found),
+            None => disk.run(chunk, move |files| files.stored_checksum(chunk, length)).await,
+        };
+        let compared = found.and_then(|found| {
+            if found == checksum {
+                return Ok(());
+            }
+            let reason = format!("its checksum is {found:08x}, and {checksum:08x} is on record");
+            Err(ChunkError::Corrupt { chunk, node: self.node(), reason })
+        });
+        self.watch_damage(&disk, chunk, compared)
+    }
+
+    /// Tells where the records of chunks are found.
+    pub(crate) fn set_records(&self, records: Commands) {
+        self.0.records.get_or_init(|| records);
+    }
+
+    /// What the namespace has on record of a fragment here, if it says so soon.
+    pub(super) async fn recorded_checksum(&self, file: ChunkId) -> Option<FragmentChecksum> {
+        let fragment = FragmentId::of_file(file)?;
+        let lookup = self.0.records.get()?.chunk(fragment.chunk, false);
+        let layout = tokio::time::timeout(RECORD_TIMEOUT, lookup).await.ok()?.ok()??;
+        layout.coded()?.checksum_of(file, self.node())
     }
 
     /// Verifies a part of a replica as the disk has it, not as the system remembers it.

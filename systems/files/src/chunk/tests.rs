@@ -133,7 +133,7 @@ proptest! {
         kept in any::<(u64, u64)>(),
         is_fenced in any::<bool>(),
     ) {
-        let mut image = Image::new(V1, crc32c);
+        let mut image = Image::new(V1, crc32c).bound_to(CHUNK);
         let mut disk = image.header(CHUNK, IDENTITY.cluster);
         let mut content = Vec::new();
         for (place, length) in lengths.iter().enumerate() {
@@ -194,6 +194,53 @@ proptest! {
 fn the_checksum_is_crc32c_wherever_it_is_continued() {
     for (first, rest) in (0..=9).map(|at| b"123456789".split_at(at)) {
         assert_eq!(crc32c(crc32c(0, first), rest), 0xe306_9283);
+    }
+}
+
+/// The file of a sealed replica of two blocks.
+fn sealed_file(image: Image, chunk: ChunkId) -> Vec<u8> {
+    let mut file = image.header(chunk, IDENTITY.cluster);
+    let appended = image.append(&[bytes(128 << 10, chunk.0 as u8)]).unwrap();
+    write_some(&mut file, &appended, u64::MAX);
+    write_some(&mut file, &appended.next.seal(V1, 128 << 10, &[]), u64::MAX);
+    file
+}
+
+fn open_bytes(bytes: &[u8]) -> Result<ChunkFile, ChunkError> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, bytes).unwrap();
+    ChunkFile::open(&Vault::default(), IDENTITY, file.path())
+}
+
+#[test]
+fn blocks_that_match_their_checksums_are_refused_in_another_file_or_order() {
+    const TABLE_AT: usize = 4096;
+    let bound = |chunk| sealed_file(Image::new(V1, crc32c).bound_to(chunk), chunk);
+    let (own, other) = (bound(CHUNK), bound(ChunkId(8)));
+    let mut reordered = own.clone();
+    reordered[TABLE_AT..TABLE_AT + 8].rotate_left(4);
+    reordered[DATA_AT as usize..].rotate_left(64 << 10);
+    let foreign_from = |at: usize| [&own[..at], &other[at..]].concat();
+    for wrong in [foreign_from(SLOT_AT[0] as usize), foreign_from(TABLE_AT), reordered] {
+        assert!(matches!(open_bytes(&wrong), Err(ChunkError::Corrupt { .. })));
+    }
+    let mut flipped = own;
+    flipped[TABLE_AT] ^= 1;
+    let file = open_bytes(&flipped).expect("only the first block is lost");
+    assert!(file.read(0, 1).is_err() && file.read(64 << 10, 1).is_ok());
+}
+
+#[test]
+fn slots_of_an_older_release_count_with_or_without_a_binding_left_behind_them() {
+    let older = sealed_file(Image::new(V1, crc32c), CHUNK);
+    let mut rolled_back = older.clone();
+    let earlier = Image::new(V1, crc32c).bound_to(CHUNK).append(&[bytes(9, 0)]).unwrap();
+    let (_, slot) = earlier.writes.last().unwrap();
+    for at in SLOT_AT {
+        rolled_back[at as usize..][36..slot.len()].copy_from_slice(&slot[36..]);
+    }
+    for file in [older, rolled_back] {
+        assert!(read_all(&open_bytes(&file).unwrap()).unwrap() == bytes(128 << 10, 7));
     }
 }
 

@@ -156,6 +156,7 @@ impl FilesNode {
         let (store, scrubber) = (disks.store().clone(), Scrubber::new(disks.store().clone()));
         let chunks = ChunkServer::new(store, peers.clone(), copy_bytes_per_second);
         let commands = Commands::new(NamespaceGroups::new(node, group, peers.clone(), level));
+        chunks.store().set_records(commands.clone());
         let host = NodeHost::new(commands.clone(), chunks, tasks.clone(), shutdown.clone());
         let master = Master::new(
             host.clone(),

@@ -4,6 +4,7 @@ use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 use onefold_files::{FileSystem, FilesError};
+use onefold_files_core::chunk::SLOT_AT;
 use onefold_files_core::erasure::FragmentId;
 use onefold_types::ChunkId;
 
@@ -74,6 +75,50 @@ async fn a_flipped_bit_and_a_swapped_fragment_give_no_wrong_byte_and_are_rebuilt
         ([&flipped, &swapped].map(body) == good).then_some(())
     })
     .await;
+}
+
+/// Without bindings, as 0.3.0 wrote them, only the record tells two fragments apart.
+#[tokio::test(flavor = "multi_thread")]
+async fn exchanged_bodies_of_fragments_give_no_wrong_byte_and_are_rebuilt() {
+    let (mut cluster, data) = (start(4, "2+2").await, content(2 << 20, 4));
+    let all = [1, 2, 3, 4];
+    put(&cluster.files(1), "x", &data).await.unwrap();
+    let mut paths = Vec::from_iter(stored(&cluster, &all).into_iter().map(|(_, path)| path));
+    paths.sort_by_key(|path| path.file_name().map(ToOwned::to_owned));
+    let read = |index: usize| std::fs::read(&paths[index]).unwrap_or_default();
+    let is_sealed = |index| SLOT_AT.iter().any(|at| read(index)[*at as usize + 28] & 1 == 1);
+    for node in all {
+        cluster.stop(node).await;
+        cluster.restart(node).await;
+    }
+    eventually("the chunk is sealed", || async { (0..4).all(is_sealed).then_some(()) }).await;
+    let good = [0, 1, 2, 3].map(read);
+    let is_good = |index: usize| read(index).get(4096..) == Some(&good[index][4096..]);
+    // A reader meets the data fragments, and only the scrub the parity.
+    for (one, other) in [(0, 1), (2, 3)] {
+        for node in all {
+            cluster.stop(node).await;
+        }
+        for (to, from) in [(one, other), (other, one)] {
+            let mut wrong = [&good[to][..4096], &good[from][4096..]].concat();
+            for at in SLOT_AT {
+                wrong[at as usize..][36..44].fill(0);
+            }
+            std::fs::write(&paths[to], wrong).unwrap();
+        }
+        for node in all {
+            cluster.restart(node).await;
+        }
+        let files = cluster.files(1);
+        assert!(eventually("it is read", || async { get(&files, "x").await.ok() }).await == data);
+        eventually("both are rebuilt", || async {
+            if one == 2 {
+                files.scrub().await.ok()?;
+            }
+            (is_good(one) && is_good(other)).then_some(())
+        })
+        .await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -381,7 +381,7 @@ impl Process {
         build: Option<&BuildRequest>,
     ) -> Result<(), ChunkError> {
         let (At { chunk, version }, id) = (request.at, self.id);
-        let mut image = Image::new(version, Opened::CRC32C);
+        let mut image = Image::new(version, Opened::CRC32C).bound_to(chunk);
         let mut file = File::new(image.header(chunk, CLUSTER));
         let sabotage = self.world().sabotage.filter(|_| build.is_some());
         let mut change = |operation| {

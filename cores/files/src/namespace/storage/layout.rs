@@ -7,6 +7,7 @@ use onefold_types::{ChunkId, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::api::storage::{Code, Storage};
+use crate::chunk::FragmentChecksum;
 use crate::erasure::{FragmentId, Geometry};
 use crate::namespace::{ChunkRecord, ChunkState};
 
@@ -181,6 +182,14 @@ impl Coded<'_> {
     /// The file of a fragment.
     pub fn file(self, index: usize) -> ChunkId {
         self.id(index).file()
+    }
+
+    /// What this node's file has to match, if it holds one of the fragments and a checksum is on record.
+    pub fn checksum_of(self, file: ChunkId, node: NodeId) -> Option<FragmentChecksum> {
+        let id = FragmentId::of_file(file).filter(|id| self.id(id.index) == *id)?;
+        let checksum = self.coding.fragments[id.index].checksum?;
+        let length = self.geometry().fragment_bytes();
+        (self.holder(id.index) == node).then_some(FragmentChecksum { length, checksum })
     }
 
     /// The node of a fragment.
