@@ -77,6 +77,11 @@ pub trait Host: Clone + Send + Sync + 'static {
     /// Where the nodes stand.
     fn locations(&self) -> Arc<Locations>;
 
+    /// Whether a node is known to serve chunks much more slowly than the others.
+    fn reads_slowly(&self, _node: NodeId) -> bool {
+        false
+    }
+
     /// The term in which this node leads the namespace, as far as it knows.
     fn term(&self) -> Option<u64>;
 

@@ -11,6 +11,7 @@ pub mod limits;
 pub mod lock;
 mod metrics;
 mod path;
+pub mod repairs;
 pub mod storage;
 mod versions;
 

@@ -78,6 +78,8 @@ pub(super) struct Disk<W> {
     known_bytes: u64,
     pub(super) free_space: FreeSpace,
     pub(super) drain: Option<Drain>,
+    /// It gets only the files that no other disk of the node can take.
+    pub(super) is_slow: bool,
 }
 
 impl<W> Disk<W> {
@@ -95,6 +97,7 @@ impl<W> Disk<W> {
             known_bytes: 0,
             free_space: FreeSpace::default(),
             drain: None,
+            is_slow: false,
         }
     }
 

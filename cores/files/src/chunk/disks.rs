@@ -36,6 +36,8 @@ pub enum DiskEvent {
     Free(u64),
     /// Whether it is to be emptied.
     Draining(bool),
+    /// Whether it is much slower than other disks.
+    Slow(bool),
     /// It has failed, hangs, or was taken away. It may be listed again once nothing runs on it any more.
     Lost,
 }
@@ -73,6 +75,15 @@ impl<W> Replicas<W> {
             (DiskEvent::Free(bytes), Some(disk)) => {
                 disk.free_space.seen(bytes);
                 self.drain(id, outputs);
+            }
+            (DiskEvent::Slow(is_slow), Some(disk)) => {
+                let was_slow = core::mem::replace(&mut disk.is_slow, is_slow);
+                if is_slow && !was_slow && !self.writes_slowly() {
+                    // Their writers go on in new chunks, which get the other disks.
+                    for replica in self.disk(id).active.values_mut() {
+                        reply(replica.close("its disk is slow"), outputs);
+                    }
+                }
             }
             (DiskEvent::Draining(is_draining), Some(disk)) => {
                 disk.drain = is_draining.then(|| disk.drain.take().unwrap_or_default());
@@ -133,7 +144,8 @@ impl<W> Replicas<W> {
     }
 
     /// Chooses the disk for a new file, and takes room there: the one that writes the fewest chunks, and
-    /// of these the one with most room. A damaged file is replaced where it is. No disk gets two fragments of one stripe.
+    /// of these the one with most room, but a slow one last. A damaged file is replaced where it is. No disk
+    /// gets two fragments of one stripe.
     pub(super) fn place(&mut self, chunk: ChunkId, bytes: u64) -> Result<DiskId, ChunkError> {
         self.place_for(chunk, bytes, Filling::Data)
     }
@@ -161,6 +173,7 @@ impl<W> Replicas<W> {
             (
                 !disk.has(chunk),
                 room.is_scarce(),
+                disk.is_slow,
                 writes,
                 Reverse(room.chunks()),
                 disk.usage().replicas,
@@ -243,6 +256,17 @@ impl<W> Replicas<W> {
     /// How many disks take new chunks.
     pub fn writable_disks(&self) -> u32 {
         self.staying().filter(|disk| !disk.free_space.is_scarce()).count() as u32
+    }
+
+    /// Whether there are disks that take new chunks, and all of them are slow.
+    pub fn writes_slowly(&self) -> bool {
+        let mut writable = self.staying().filter(|disk| !disk.free_space.is_scarce()).peekable();
+        writable.peek().is_some() && writable.all(|disk| disk.is_slow)
+    }
+
+    /// Whether any disk is slow.
+    pub fn reads_slowly(&self) -> bool {
+        self.disks.values().any(|disk| disk.is_slow)
     }
 
     /// What the node has free, as if it were one disk.

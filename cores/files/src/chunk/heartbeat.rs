@@ -54,6 +54,17 @@ pub struct HeartbeatRequest {
     pub page: Option<ReportPage>,
 }
 
+/// What a node is much slower at than the others, as it tells the leader, and the leader all nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Slowness {
+    /// Storing chunks, on whichever of its disks.
+    pub writes: bool,
+    /// Serving some of its chunks.
+    pub reads: bool,
+    /// Its part in Raft groups.
+    pub consensus: bool,
+}
+
 /// All replicas of a node in a range of chunks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportPage {

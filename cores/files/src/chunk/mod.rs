@@ -40,7 +40,7 @@ pub(crate) use fetch::around_damage;
 pub use fetch::fetch;
 pub use format::{CHUNK_FORMAT, Crc32c, DATA_AT, SLOT_AT};
 pub use free_space::{COMPACTION_LEFT_BYTES, Filling};
-pub use heartbeat::{HeartbeatRequest, ReportPage, Reporter};
+pub use heartbeat::{HeartbeatRequest, ReportPage, Reporter, Slowness};
 pub use image::{Change, Image};
 pub use medium::{Identity, Medium};
 pub use primary::LEASE_MS;

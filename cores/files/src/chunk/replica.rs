@@ -303,8 +303,8 @@ impl<W> Replica<W> {
         in_vain.into_iter().map(|to| (to, Err(error.clone()))).collect()
     }
 
-    /// Takes no more appends, because of an order.
-    fn close(&mut self, reason: &str) -> Answers<W> {
+    /// Takes no more appends, because of an order or of its disk.
+    pub(super) fn close(&mut self, reason: &str) -> Answers<W> {
         let error = self.not_writable(reason);
         let Some(appends) = self.appends.as_deref_mut() else { return Vec::new() };
         appends.close(reason).into_iter().map(|to| (to, Err(error.clone()))).collect()

@@ -112,7 +112,8 @@ impl<H: Host> Master<H> {
             let reservation = {
                 let mut state = self.state(term);
                 let candidates = state.servers.candidates_for(now, writer, &nodes.leaving);
-                let Some(nodes) = nodes.place(Some(code), &candidates) else { break };
+                let is_slow = |node| state.servers.is_slow(node);
+                let Some(nodes) = nodes.place_stripes(code, &candidates, is_slow) else { break };
                 state.servers.reserve(&nodes);
                 Reservation { master: self, term: state.term, nodes }
             };

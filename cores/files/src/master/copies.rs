@@ -147,7 +147,7 @@ impl<H: Host> Master<H> {
             // What a copy reads passes for load until then.
             state.copies.relief_ms = now + load::WINDOW_MS;
         }
-        if is_due {
+        if is_due && !self.is_rebalancing_paused() {
             for chunk in load::hot_chunks(&state.servers.loads(now, &nodes.leaving)) {
                 state.scheduler.need(now, chunk, Need::Relief);
             }
@@ -163,7 +163,7 @@ impl<H: Host> Master<H> {
             // Only with most nodes in sight is it known what would be even.
             let is_new = now.saturating_sub(state.since_ms) < DEAD_AFTER_MS;
             let is_outage = state.outages.nodes().next().is_some();
-            state.scheduler.balance.tick(!is_new && !is_outage);
+            state.scheduler.balance.tick(!is_new && !is_outage && !self.is_rebalancing_paused());
         }
         self.start_copies(term)
     }

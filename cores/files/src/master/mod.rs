@@ -30,11 +30,13 @@ mod survey;
 #[cfg(test)]
 pub(crate) mod tests;
 mod usage;
+mod waiting;
 
 use alloc::borrow::ToOwned;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
+use core::sync::atomic::{AtomicBool, Ordering};
 use core::time::Duration;
 
 use lock_api::MutexGuard;
@@ -47,7 +49,7 @@ pub use self::room::CompactionRoom;
 use self::servers::Servers;
 pub use self::usage::Stock;
 use crate::api::{ErrorKind, FilesError};
-use crate::chunk::{HeartbeatRequest, Order};
+use crate::chunk::{HeartbeatRequest, Order, Slowness};
 use crate::host::{Host, Shared};
 use crate::namespace::{Command, Reply};
 
@@ -84,6 +86,8 @@ pub struct Master<H: Host> {
     state: Shared<H, State>,
     /// When the maintenance of nodes ends.
     maintenance: Shared<H, BTreeMap<NodeId, Timestamp>>,
+    /// Whether an operator has paused rebalancing.
+    is_paused: Arc<AtomicBool>,
 }
 
 /// Soft state; forgotten when another term begins.
@@ -157,7 +161,13 @@ impl State {
 impl<H: Host> Master<H> {
     /// A master that does nothing by itself before it is [`run`](Self::run).
     pub fn new(host: H, config: MasterConfig) -> Self {
-        Self { host, config, state: Arc::default(), maintenance: Arc::default() }
+        Self {
+            host,
+            config,
+            state: Arc::default(),
+            maintenance: Arc::default(),
+            is_paused: Arc::default(),
+        }
     }
 
     fn now(&self) -> u64 {
@@ -183,15 +193,15 @@ impl<H: Host> Master<H> {
         let mut state = self.state(term);
         awaited.extend(state.outages.nodes());
         let (alive, damaged) = (state.servers.alive(now), state.damaged.clone());
-        let is_recent = |node: &&NodeId| {
-            let since = state.servers.heard_ms(**node).max(state.since_ms);
-            Duration::from_millis(now.saturating_sub(since)) < self.config.fragment_grace
-        };
-        let recent = members.difference(&alive).filter(is_recent).copied().collect();
+        let diskless = state.servers.diskless(now);
+        let is_recent = |node: &&NodeId| !self.grace_left(&state, **node, now).is_zero();
+        let absent = members.difference(&alive).chain(&diskless);
+        let recent = absent.filter(is_recent).copied().collect();
         let disks = state.servers.disk_counts();
         let nodes = Arc::new(plan::Nodes {
             alive,
             recent,
+            diskless,
             disks,
             members,
             leaving,
@@ -201,6 +211,22 @@ impl<H: Host> Master<H> {
         });
         state.nodes = Some((now, nodes.clone()));
         nodes
+    }
+
+    /// For how long a node that is silent or has no disk is still waited for.
+    fn grace_left(&self, state: &State, node: NodeId, now: u64) -> Duration {
+        let since = state.servers.had_disk_ms(node).max(state.since_ms);
+        self.config.fragment_grace.saturating_sub(Duration::from_millis(now.saturating_sub(since)))
+    }
+
+    /// Stops or resumes the moves and the recoding that make no chunk safer.
+    pub fn set_rebalancing_paused(&self, is_paused: bool) {
+        self.is_paused.store(is_paused, Ordering::Relaxed);
+    }
+
+    /// What [`set_rebalancing_paused`](Self::set_rebalancing_paused) was told last.
+    pub fn is_rebalancing_paused(&self) -> bool {
+        self.is_paused.load(Ordering::Relaxed)
     }
 
     /// The soft state of the present leadership.
@@ -305,6 +331,18 @@ impl<H: Host> Master<H> {
         if let Some(term) = self.host.term() {
             self.state(term).servers.set_disks(node, count);
         }
+    }
+
+    /// Takes up what a node is slow at. Comes before each of its heartbeats.
+    pub fn set_slowness(&self, node: NodeId, slowness: Slowness) {
+        if let Some(term) = self.host.term() {
+            self.state(term).servers.set_slowness(node, self.now(), slowness);
+        }
+    }
+
+    /// The nodes that answer, and are slow at something.
+    pub fn slow_nodes(&self, term: u64) -> BTreeMap<NodeId, Slowness> {
+        self.state(term).servers.slow(self.now())
     }
 
     /// Takes up a chunkserver's heartbeat; answers the term.

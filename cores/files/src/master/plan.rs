@@ -48,8 +48,11 @@ pub(super) struct Nodes {
     pub(super) leaving: BTreeSet<NodeId>,
     /// Those that are expected back if they are silent: see [`absence`](super::absence).
     pub(super) awaited: BTreeSet<NodeId>,
-    /// Silent ones that may only be rebooting. Their fragments wait, since rebuilding one takes K reads.
+    /// Silent or diskless ones within their grace period. The fragments of a silent one wait, since rebuilding one
+    /// takes K reads, and no code changes for either.
     pub(super) recent: BTreeSet<NodeId>,
+    /// Those that answer, and have no disk in service.
+    pub(super) diskless: BTreeSet<NodeId>,
     /// How many disks each has; one if it is not known.
     pub(super) disks: BTreeMap<NodeId, u32>,
     /// Where they stand.
@@ -77,7 +80,13 @@ impl Nodes {
 
     /// Whether the node is silent, and its fragments wait for it.
     pub(super) fn may_return(&self, node: NodeId) -> bool {
-        self.is_awaited(node) || self.recent.contains(&node) && !self.leaving.contains(&node)
+        let is_silent = !self.alive.contains(&node) && !self.leaving.contains(&node);
+        is_silent && self.is_excused(node)
+    }
+
+    /// Whether the node is in its grace period, under maintenance or part of an outage.
+    pub(super) fn is_excused(&self, node: NodeId) -> bool {
+        self.awaited.contains(&node) || self.recent.contains(&node)
     }
 
     /// Whether all of a replica or fragment can be read there, as far as is known.

@@ -277,7 +277,8 @@ impl Scheduler {
                 (Need::Relief, None) => {
                     let loads = round.servers.loads(round.now, &nodes.leaving);
                     let disks = self.disks(round.now, round.servers, nodes);
-                    load::offload(chunk, record, nodes, (&loads, &disks), &candidates)
+                    let fast = round.servers.fast_candidates(round.now, &nodes.leaving);
+                    load::offload(chunk, record, nodes, (&loads, &disks), &fast)
                 }
                 (Need::Balance, _) => unreachable!("moves for balance do not wait in the queue"),
             };
@@ -328,7 +329,7 @@ impl Scheduler {
         let nodes = round.nodes;
         let mut disks = self.disks(round.now, round.servers, nodes);
         let Some(search) = self.balance.search(round.now, &disks) else { return Ok(()) };
-        let candidates = round.servers.candidates(round.now, &nodes.leaving);
+        let candidates = round.servers.fast_candidates(round.now, &nodes.leaving);
         let fullness = |node| disks[&node].fullness();
         let mut targets = self.domains.rank(&nodes.locations, &candidates, fullness);
         let mut sources: BTreeSet<_> = disks.keys().map(|node| (fullness(*node), *node)).collect();

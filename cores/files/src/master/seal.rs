@@ -125,7 +125,14 @@ impl<H: Host> Master<H> {
                 let needs_recoding = may_be_dead
                     && target != class.1
                     && is_due_for(target, &layout, state.servers.open_and_idle_ms(chunk, now));
-                let is_ill_placed = lost_one || loses_one || may_have_more || needs_recoding;
+                let is_fast_and_free = |node: &NodeId| {
+                    !record.replicas.contains(node) && !state.servers.is_slow(*node)
+                };
+                // Its writer goes on in a chunk on other nodes, with copies if the code needs them all.
+                let can_be_faster = state.servers.has_slowed_down(chunk)
+                    && (layout.coding.is_some() || candidates.iter().any(is_fast_and_free));
+                let is_ill_placed =
+                    lost_one || loses_one || may_have_more || needs_recoding || can_be_faster;
                 // Only sealed chunks give the room of deleted files back.
                 let holds_room = state.servers.is_idle(chunk)
                     && record.replicas.iter().any(|node| state.servers.is_full(*node, now));

@@ -10,7 +10,7 @@ use onefold_types::{ChunkId, Locations, NodeId};
 use super::balance::{Disk, Disks};
 use super::load::{Load, Loads};
 use crate::api::{Scrub, ServerUsage};
-use crate::chunk::Served;
+use crate::chunk::{Served, Slowness};
 
 /// Silence after which a chunkserver is taken for dead.
 pub(super) const DEAD_AFTER_MS: u64 = 5_000;
@@ -35,6 +35,11 @@ pub(super) struct Server {
     chunks: u64,
     /// Its disks that take new chunks.
     disks: u32,
+    /// Its last heartbeat with a disk in service.
+    had_disk_ms: u64,
+    slowness: Slowness,
+    /// Since when it is slow at writes.
+    slow_since_ms: Option<u64>,
     scrub: Scrub,
     load: Load,
     /// Chunks there that are open or being allocated.
@@ -79,6 +84,50 @@ impl Servers {
         server.heard_ms = now;
         server.suspect = false;
         (server.free_bytes, server.used_bytes, server.chunks) = (free, used, chunks);
+        // A full disk takes no chunks either, but still has its own.
+        if server.disks > 0 || free > 0 || chunks > 0 {
+            server.had_disk_ms = now;
+        }
+    }
+
+    /// Takes up what the node is slow at.
+    pub(super) fn set_slowness(&mut self, node: NodeId, now: u64, slowness: Slowness) {
+        let server = self.nodes.entry(node).or_default();
+        server.slowness = slowness;
+        server.slow_since_ms = slowness.writes.then(|| server.slow_since_ms.unwrap_or(now));
+    }
+
+    /// The nodes that answer, and are slow at something.
+    pub(super) fn slow(&self, now: u64) -> BTreeMap<NodeId, Slowness> {
+        let alive = self.nodes.iter().filter(|(_, server)| server.is_alive(now));
+        let all = alive.map(|(node, server)| (*node, server.slowness));
+        all.filter(|(_, slowness)| *slowness != Slowness::default()).collect()
+    }
+
+    /// Whether the node is slow at writes.
+    pub(super) fn is_slow(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|server| server.slowness.writes)
+    }
+
+    /// Whether a node of an open chunk has become slow since the chunk was placed. A chunk that was placed there
+    /// knowingly had no other place.
+    pub(super) fn has_slowed_down(&self, chunk: ChunkId) -> bool {
+        let Some(open) = self.open.get(&chunk) else { return false };
+        let mut onsets = open.nodes.iter().filter_map(|node| self.nodes.get(node)?.slow_since_ms);
+        // A new leader may hear of the node before it first sees the chunk.
+        onsets.any(|since_ms| open.opened_ms < since_ms + DEAD_AFTER_MS)
+    }
+
+    /// The nodes that answer, and have no disk in service.
+    pub(super) fn diskless(&self, now: u64) -> BTreeSet<NodeId> {
+        let alive = self.nodes.iter().filter(|(_, server)| server.is_alive(now));
+        let diskless = alive.filter(|(_, server)| server.had_disk_ms < server.heard_ms);
+        diskless.map(|(node, _)| *node).collect()
+    }
+
+    /// When the node last told of a disk in service; zero if never.
+    pub(super) fn had_disk_ms(&self, node: NodeId) -> u64 {
+        self.nodes.get(&node).map_or(0, |server| server.had_disk_ms)
     }
 
     /// Takes up what the node served to others since it was heard last. Comes before
@@ -161,8 +210,8 @@ impl Servers {
         self.nodes.iter().map(|(node, server)| (*node, server.disks.max(1))).collect()
     }
 
-    /// The [`candidates`](Self::candidates), and first the writer's own node unless it is overfull: what stays there
-    /// need not travel.
+    /// The [`candidates`](Self::candidates), and first the writer's own node unless it is overfull or slow: what
+    /// stays there need not travel.
     pub(super) fn candidates_for(
         &self,
         now: u64,
@@ -171,7 +220,16 @@ impl Servers {
     ) -> Vec<NodeId> {
         let mut candidates = self.candidates(now, without);
         let all = Disk::sum(self.usable(now, without).map(|(_, server)| server.disk()));
-        candidates.sort_by_key(|node| *node != writer || self.nodes[node].disk().is_overfull(all));
+        candidates.sort_by_key(|node| {
+            *node != writer || self.is_slow(*node) || self.nodes[node].disk().is_overfull(all)
+        });
+        candidates
+    }
+
+    /// The [`candidates`](Self::candidates) for a move that can do without slow nodes.
+    pub(super) fn fast_candidates(&self, now: u64, without: &BTreeSet<NodeId>) -> Vec<NodeId> {
+        let mut candidates = self.candidates(now, without);
+        candidates.retain(|node| !self.is_slow(*node));
         candidates
     }
 
@@ -226,6 +284,7 @@ impl Servers {
     /// Nodes where a chunk could go, best first: those with the fewest chunks being written, and of these
     /// the emptiest. Nodes within a chunk of each other come in another order each time, so that no nodes
     /// keep getting chunks together: then those of a dead one are repaired from all over the cluster.
+    /// Slow nodes come last.
     pub(super) fn candidates(&self, now: u64, without: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let usable = |node: &NodeId, server: &Server| {
             server.is_usable(now) && server.has_space() && !without.contains(node)
@@ -237,7 +296,7 @@ impl Servers {
         let seed = scramble(self.placed);
         usable.sort_by_cached_key(|(node, server)| {
             let chunks = server.disk().chunks_if_as_large_as(largest);
-            (server.open - server.idle, chunks, scramble(seed ^ node.0))
+            (server.slowness.writes, server.open - server.idle, chunks, scramble(seed ^ node.0))
         });
         usable.into_iter().map(|(node, _)| *node).collect()
     }
@@ -433,6 +492,30 @@ mod tests {
         servers.heard(NodeId(2), 1, (0, 0, 0));
         let full = NoPlace::NoSpace { full: nodes(&[2, 3]) };
         assert_eq!(place(&servers, 2, 3, &[]), Err(full));
+    }
+
+    #[test]
+    fn a_slow_server_gets_a_chunk_only_if_that_would_survive_less_without_it() {
+        let mut servers = servers(&[GIB; 4]);
+        servers.opened(1, ChunkId(1), &nodes(&[1, 2, 3]), 0);
+        servers.set_slowness(NodeId(1), 2, Slowness { writes: true, ..Slowness::default() });
+        assert!(servers.has_slowed_down(ChunkId(1)));
+        assert_eq!(place(&servers, 2, 1, &[]).map(sorted), Ok(nodes(&[2, 3, 4])));
+        assert_eq!(place(&servers, 2, 1, &[4]).map(sorted), Ok(nodes(&[1, 2, 3])));
+        let zones = Locations::of(&["a", "b", "c", "c"]);
+        let apart = servers.place(2, NodeId(4), 2, &BTreeSet::new(), &zones);
+        assert_eq!(apart.map(sorted), Ok(nodes(&[1, 2, 4])));
+        servers.opened(2 + DEAD_AFTER_MS, ChunkId(2), &nodes(&[1, 2, 4]), 0);
+        assert!(!servers.has_slowed_down(ChunkId(2)));
+    }
+
+    #[test]
+    fn a_server_without_disks_is_told_from_a_full_one() {
+        let mut servers = servers(&[GIB, GIB]);
+        servers.heard(NodeId(1), 9, (0, 0, 0));
+        servers.heard(NodeId(2), 9, (0, GIB, 16));
+        assert_eq!(servers.diskless(9), [NodeId(1)].into());
+        assert_eq!(servers.had_disk_ms(NodeId(1)), 1);
     }
 
     #[test]

@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::balance::bytes_to_move;
 use super::coding::recode::is_evacuating;
 use super::plan::Nodes;
+use super::waiting::{Cause, Causes};
 use super::{Master, State, coding, plan};
+use crate::api::repairs::WaitingChunks;
 use crate::api::storage::{ClassUsage, Redundancy, Storage, Tolerance};
 use crate::api::{FilesError, Usage};
 use crate::erasure::chunk_of;
@@ -36,6 +38,9 @@ pub struct Stock {
     pub redundancy: Redundancy,
     /// The chunks that cannot be read.
     pub unavailable: BTreeSet<ChunkId>,
+    /// What the other under-replicated chunks wait for. Nodes of 0.3.0 read this type, so it has a call of its own.
+    #[serde(skip)]
+    pub waiting: Vec<WaitingChunks>,
 }
 
 /// The node of each of a chunk's files that can be read.
@@ -131,6 +136,18 @@ impl<H: Host> Master<H> {
             weak.extend(chunks);
         }
         let nodes = Nodes { alive: &nodes.alive - &dead, ..Nodes::clone(&nodes) };
+        let candidates = self.state(term).servers.candidates(now, &nodes.leaving);
+        let is_evacuating = is_evacuating(&query, &nodes)?;
+        let classes = query.classes()?.into_iter();
+        let causes = Causes {
+            nodes: &nodes,
+            candidates: &candidates,
+            targets: classes
+                .map(|(class, _)| (class, nodes.target(class, is_evacuating)))
+                .collect(),
+            is_short_of_space: !is_evacuating && self.state(term).servers.are_short_of_space(now),
+        };
+        let mut waiting = BTreeMap::<Cause, u64>::new();
         let (mut under, mut missing_bytes) = (0, 0);
         let (mut unavailable, mut weakest) = (BTreeSet::new(), BTreeMap::new());
         for chunk in BTreeSet::from_iter(weak.into_iter().map(chunk_of)) {
@@ -138,13 +155,20 @@ impl<H: Host> Master<H> {
             let Some(layout) = layout else { continue };
             let (good, width) =
                 (readable(&layout, &nodes).len(), layout.coding.as_ref().map(|it| it.code.width()));
-            under += u64::from(good < width.unwrap_or(wanted));
+            let is_under_replicated = good < width.unwrap_or(wanted);
+            under += u64::from(is_under_replicated);
             let is_empty = layout.record.state == ChunkState::Sealed && layout.record.length == 0;
             unavailable.extend((good < layout.files_needed() && !is_empty).then_some(chunk));
             weakest.extend(tolerance(&layout, &nodes).map(|it| (it, chunk)));
             // Only what there is a node for can be copied, and what waits for its node is not.
             let need = plan::need_of(&layout, &nodes);
-            if need.is_some_and(|need| !self.state(term).scheduler.may_wait(chunk, need)) {
+            let is_awaited =
+                need.is_some_and(|need| self.state(term).scheduler.may_wait(chunk, need));
+            if is_under_replicated && good >= layout.files_needed() {
+                let cause = if is_awaited { Cause::Awaited } else { causes.of(&layout) };
+                *waiting.entry(cause).or_default() += 1;
+            }
+            if need.is_some() && !is_awaited {
                 let possible =
                     layout.coding.as_ref().map_or(nodes.wanted(), |it| nodes.places(it.code));
                 missing_bytes += possible.saturating_sub(good) as u64 * layout.file_bytes();
@@ -174,7 +198,10 @@ impl<H: Host> Master<H> {
             unavailable_chunks: usage.chunks_unavailable,
             ..redundancy(&query, &nodes, examples)?
         };
-        Ok(Stock { usage, redundancy, unavailable })
+        let grace_s = |node| self.grace_left(&self.state(term), node, now).as_secs() + 1;
+        let describe = |(cause, chunks)| causes.describe(cause, chunks, grace_s);
+        let waiting = waiting.into_iter().map(describe).collect();
+        Ok(Stock { usage, redundancy, unavailable, waiting })
     }
 
     /// Takes stock for the metrics page.

@@ -35,12 +35,12 @@ impl<H: Host> ChunkReader<H> {
             let (own, locations) = (self.host.node(), self.host.locations());
             let data = coded.file(0)..coded.file(coded.coding.code.data());
             let shares = piece.length >= H::CELL_BYTES
-                && (0..coded.coding.code.data()).any(|index| self.is_silent(coded.holder(index)));
+                && (0..coded.coding.code.data()).any(|index| self.is_avoided(coded.holder(index)));
             let mut order = Vec::from_iter(coded.indexes());
             order.sort_by_cached_key(|index| {
                 let node = coded.holder(*index);
                 (
-                    self.is_silent(node),
+                    self.is_avoided(node),
                     shares && !data.contains(&coded.file(*index)),
                     locations.distance(own, node),
                 )
@@ -71,9 +71,10 @@ impl<H: Host> ChunkReader<H> {
         })
     }
 
-    fn is_silent(&self, node: NodeId) -> bool {
+    /// Whether the fragments of a node are rather decoded from others: it did not answer, or is known to be slow.
+    fn is_avoided(&self, node: NodeId) -> bool {
         let until = self.state.lock().silent.get(&node).copied();
-        until.is_some_and(|until| self.host.now() < until)
+        until.is_some_and(|until| self.host.now() < until) || self.host.reads_slowly(node)
     }
 
     async fn read_shared(
@@ -112,7 +113,7 @@ impl<H: Host> ChunkReader<H> {
         read
     }
 
-    /// Decodes beside a holder that is merely slow only within the budget for hedging, since that takes K reads.
+    /// Decodes beside a holder that is late only within the budget for hedging, since that takes K reads.
     async fn read_part(
         &self,
         fragments: &Fragments<'_>,
@@ -129,7 +130,7 @@ impl<H: Host> ChunkReader<H> {
             self.state.lock().counts.degraded += 1;
             Some(interpolate(&known, index))
         });
-        if self.is_silent(fragments.coded.holder(index)) {
+        if self.is_avoided(fragments.coded.holder(index)) {
             return decoded.await;
         }
         let mut direct = pin!(async {

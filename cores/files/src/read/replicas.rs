@@ -125,8 +125,10 @@ impl<H: Host> ChunkReader<H> {
         let replicas = nodes.len().max(1) as u64;
         nodes.rotate_left((turn % replicas) as usize);
         let locations = self.host.locations();
-        nodes
-            .sort_by_key(|node| (state.avoided.contains_key(node), locations.distance(own, *node)));
+        nodes.sort_by_key(|node| {
+            let is_avoided = state.avoided.contains_key(node) || self.host.reads_slowly(*node);
+            (is_avoided, locations.distance(own, *node))
+        });
         nodes
     }
 }

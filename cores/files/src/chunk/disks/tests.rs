@@ -6,6 +6,7 @@ use super::*;
 use crate::chunk::drain::EVICTED_MAX;
 use crate::chunk::{
     At, CopyRequest, CreateRequest, DeleteRequest, Input, Order, Reporter, Request, SealRequest,
+    WriteRequest,
 };
 
 const GIB: u64 = 1 << 30;
@@ -335,4 +336,22 @@ fn few_replicas_are_evicted_at_once_and_none_after_the_drain_is_taken_back() {
     assert_eq!(node.damaged().len(), EVICTED_MAX);
     node.event(1, DiskEvent::Draining(false));
     assert!(node.damaged().is_empty() && node.work.is_empty());
+}
+
+#[test]
+fn a_slow_disk_ends_its_open_replicas_and_gets_only_what_no_other_can_take() {
+    let mut node = Node::with_disks(2);
+    node.create(1);
+    let slow = node.replicas.disk_of(ChunkId(1)).unwrap();
+    node.event(slow.0, DiskEvent::Slow(true));
+    node.ask(Request::Write(WriteRequest { at: at(1), offset: 0 }, "x".into()));
+    assert!(matches!(node.answers.pop(), Some(Err(ChunkError::NotWritable { .. }))));
+    let is_on_slow = [2, 3, STRIPE, STRIPE + 1].map(|chunk| {
+        node.create(chunk);
+        node.replicas.disk_of(ChunkId(chunk)) == Some(slow)
+    });
+    assert_eq!(is_on_slow, [false, false, false, true]);
+    assert!(node.replicas.reads_slowly() && !node.replicas.writes_slowly());
+    node.event(1 - slow.0, DiskEvent::Lost);
+    assert!(node.replicas.writes_slowly());
 }

@@ -54,10 +54,12 @@ impl Nodes {
         distances.fold(Crowding::default(), Crowding::with)
     }
 
-    /// The members that do not leave, and answer or are expected back.
+    /// The members that do not leave, and answer and have a disk, or are expected to again.
     fn expected(&self) -> Vec<NodeId> {
         let all = self.members.union(&self.alive).copied();
-        all.filter(|node| self.stays(*node) || self.may_return(*node)).collect()
+        let serves = |node: &NodeId| self.alive.contains(node) && !self.diskless.contains(node);
+        let staying = all.filter(|node| !self.leaving.contains(node));
+        staying.filter(|node| serves(node) || self.is_excused(*node)).collect()
     }
 
     fn is_single(&self) -> bool {
@@ -65,14 +67,15 @@ impl Nodes {
     }
 
     /// A node has a disk for each of its fragments, and no more of them than may be lost, unless it is the only one.
-    fn fragments_max(&self, node: NodeId, code: Code) -> u32 {
+    pub(in crate::master) fn fragments_max(&self, node: NodeId, code: Code) -> u32 {
         let disks = self.disks.get(&node).copied().unwrap_or(1);
         if disks == 1 || self.is_single() { disks } else { disks.min(code.parity() as u32) }
     }
 
     /// How many fragments of a chunk the nodes that answer can hold.
     pub(in crate::master) fn places(&self, code: Code) -> usize {
-        let places = self.staying().take(code.width()).map(|it| self.fragments_max(it, code));
+        let with_disks = self.staying().filter(|node| !self.diskless.contains(node));
+        let places = with_disks.take(code.width()).map(|it| self.fragments_max(it, code));
         code.width().min(places.sum::<u32>() as usize)
     }
 
@@ -80,20 +83,25 @@ impl Nodes {
     pub(super) fn complete(
         &self,
         code: Code,
-        mut holders: Vec<NodeId>,
+        holders: Vec<NodeId>,
         candidates: &[NodeId],
     ) -> Option<Vec<NodeId>> {
+        Some(self.fill(code, holders, candidates)).filter(|holders| holders.len() == code.width())
+    }
+
+    /// The same for as many fragments as the candidates can take.
+    fn fill(&self, code: Code, mut holders: Vec<NodeId>, candidates: &[NodeId]) -> Vec<NodeId> {
         let rate = |&node| (self.crowding(node, &holders), self.fragments_max(node, code), node);
         let mut rated = Vec::from_iter(candidates.iter().map(rate));
         while holders.len() < code.width() {
             let with_room = rated.iter().filter(|(crowding, most, _)| crowding.node < *most);
-            let &(.., next) = with_room.min_by_key(|(crowding, ..)| *crowding)?;
+            let Some(&(.., next)) = with_room.min_by_key(|(crowding, ..)| *crowding) else { break };
             for (crowding, _, node) in &mut rated {
                 *crowding = crowding.with(self.locations.distance(*node, next));
             }
             holders.push(next);
         }
-        Some(holders)
+        holders
     }
 
     /// The best nodes among the candidates for fragments or else for copies, and what those survive.
@@ -115,6 +123,17 @@ impl Nodes {
         self.choose(code, &self.expected()).map(|(_, tolerance)| tolerance)
     }
 
+    /// What a chunk survives that keeps its code, and lacks the fragments for which there is no place.
+    fn remaining(&self, code: Option<Code>) -> Tolerance {
+        let Some(code) = code else { return self.promise(None).unwrap_or_default() };
+        tolerance(&self.fill(code, Vec::new(), &self.expected()), code.data(), &self.locations)
+    }
+
+    /// Whether a chunk would survive a loss with another code that it does not with its present one.
+    pub(in crate::master) fn is_safer(&self, other: Option<Code>, present: Option<Code>) -> bool {
+        !self.remaining(present).covers(self.promise(other).unwrap_or_default())
+    }
+
     /// The nodes for all files of a chunk, unless the candidates cannot keep the code's promise now.
     pub(in crate::master) fn place(
         &self,
@@ -125,10 +144,44 @@ impl Nodes {
         tolerance.covers(self.promise(code)?).then_some(holders)
     }
 
-    /// The widest code with a node for each fragment that survives a rack and a zone where copies do. A chunk keeps
-    /// a wider one that still fits, or one lost node of twelve would have everything recoded.
-    fn auto(&self, current: Option<Code>) -> Option<Code> {
-        let (nodes, copies) = (self.expected().len(), self.promise(None)?);
+    /// The holders of a chunk whose writer waits for each of them. Rather than a slow one, there are none if copies
+    /// survive as much until the chunk is coded.
+    pub(in crate::master) fn place_stripes(
+        &self,
+        code: Code,
+        candidates: &[NodeId],
+        is_slow: impl Fn(NodeId) -> bool,
+    ) -> Option<Vec<NodeId>> {
+        let fast = Vec::from_iter(candidates.iter().copied().filter(|node| !is_slow(*node)));
+        let placed = self.place(Some(code), &fast);
+        if placed.is_some() || !self.is_safer(Some(code), None) {
+            return placed;
+        }
+        self.place(Some(code), candidates)
+    }
+
+    /// The code that `auto` means for a chunk. Recoding rewrites all of it, so it keeps a code that survives as much
+    /// as the best one, if the two differ only by a node that came or by members that are away.
+    fn auto(&self, current: Option<Code>, is_evacuating: bool) -> Option<Code> {
+        let nodes = self.expected().len();
+        let best = self.widest(nodes, current);
+        if current.is_none() || current == best || self.is_safer(best, current) {
+            return best;
+        }
+        let members = self.members.difference(&self.leaving).count();
+        let is_outgrown = current == self.widest(nodes.saturating_sub(1), None);
+        let fits_members = |&(_, data, parity): &(usize, u8, u8)| {
+            current == Code::new(data, parity)
+                && (nodes + 1..=members).contains(&usize::from(data + parity))
+        };
+        let lacks_members = !is_evacuating && AUTO.iter().any(fits_members);
+        if is_outgrown || lacks_members { current } else { best }
+    }
+
+    /// The widest code for so many nodes that survives a rack and a zone where copies do. A chunk keeps a wider one
+    /// that still fits, or one lost node of twelve would have everything recoded.
+    fn widest(&self, nodes: usize, current: Option<Code>) -> Option<Code> {
+        let copies = self.promise(None)?;
         let least = Tolerance { racks: copies.racks.min(1), zones: copies.zones.min(1), ..copies };
         AUTO.into_iter().find_map(|(from, data, parity)| {
             let code = Code::new(data, parity)?;
@@ -157,12 +210,15 @@ impl Nodes {
             Storage::Copies => None,
             // On a single node it would leave one copy of what survives disks now.
             Storage::Auto if self.is_single() && !is_evacuating => current,
-            Storage::Auto => self.auto(current),
+            Storage::Auto => self.auto(current, is_evacuating),
             Storage::Code(code) if self.promise(Some(code)).is_some() => Some(code),
-            Storage::Code(_) if is_evacuating && self.promise(current).is_none() => self.auto(None),
+            Storage::Code(_) if is_evacuating && self.promise(current).is_none() => {
+                self.auto(None, is_evacuating)
+            }
             Storage::Code(code) if current == Some(code) => current,
             Storage::Code(_) => current.filter(|_| {
-                self.safety(current) >= self.safety(None) || current == self.auto(current)
+                self.safety(current) >= self.safety(None)
+                    || current == self.auto(current, is_evacuating)
             }),
         }
     }

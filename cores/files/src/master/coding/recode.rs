@@ -40,6 +40,10 @@ fn space(code: Option<Code>) -> usize {
     code.map_or(1000 * CHUNK_REPLICAS, |code| 1000 * code.width() / code.data())
 }
 
+pub(in crate::master) fn takes_more_space(code: Option<Code>, than: Option<Code>) -> bool {
+    space(code) > space(than)
+}
+
 /// Whether a node that leaves still holds fragments.
 pub(in crate::master) fn is_evacuating(
     query: &Query<'_>,
@@ -72,9 +76,13 @@ impl<H: Host> Master<H> {
         for turn in 0..classes.len() {
             let (class, _) = classes[(round + turn) % classes.len()];
             let target = nodes.target(class, is_evacuating);
+            if target == class.1 {
+                continue;
+            }
             // What room is left is for repairs and new data.
-            let must_wait = is_short && !is_evacuating && space(target) > space(class.1);
-            if target == class.1 || must_wait {
+            let lacks_room = is_short && takes_more_space(target, class.1);
+            let is_paused = self.is_rebalancing_paused() && !nodes.is_safer(target, class.1);
+            if !is_evacuating && (lacks_room || is_paused) {
                 continue;
             }
             let after = self.state(term).recode.cursors.get(&class).copied();

@@ -115,3 +115,42 @@ fn shared_chunks_get_what_survives_most_in_this_cluster() {
     assert_eq!(target(cluster(4, 1), "2+1 4+3", weak), None);
     assert_eq!(target(cluster(7, 1), "2+1 4+3 copies", weak), Code::new(4, 3));
 }
+
+/// The code that `auto` gives chunks of this one.
+fn follows(nodes: &Nodes, code: &str) -> String {
+    let current = Code::try_from(code.parse::<Storage>().unwrap()).ok();
+    Storage::from(nodes.target((wanted("auto"), current), false)).to_string()
+}
+
+fn with_dead(size: u64, dead: u64) -> Nodes {
+    Nodes { alive: ids(size - dead).into_iter().collect(), ..cluster(size, 1) }
+}
+
+#[test]
+fn a_lost_disk_narrows_the_code_as_a_lost_node_does_and_after_the_same_grace() {
+    let diskless = Nodes { diskless: [NodeId(6)].into(), ..cluster(6, 1) };
+    for mut nodes in [with_dead(6, 1), diskless] {
+        assert_eq!(follows(&nodes, "4+2"), "3+2");
+        nodes.recent.insert(NodeId(6));
+        assert_eq!(follows(&nodes, "4+2"), "4+2");
+    }
+}
+
+#[test]
+fn a_node_that_goes_or_returns_has_nothing_recoded_that_would_survive_no_more() {
+    assert_eq!([6, 7].map(|size| follows(&cluster(size, 1), "3+2")), ["3+2", "4+2"]);
+    assert_eq!([1, 2].map(|dead| follows(&with_dead(9, dead), "6+3")), ["6+3", "4+2"]);
+    assert_eq!(follows(&cluster(9, 1), "4+2"), "6+3", "it survives a third node");
+    assert_eq!(follows(&cluster(8, 1), "6+3"), "4+2", "the ninth has left for good");
+    assert_eq!(follows(&with_dead(7, 1), "4+2"), "4+2");
+}
+
+#[test]
+fn stripes_go_to_a_slow_node_only_if_copies_would_survive_less() {
+    let place = |size, data, parity| {
+        let code = Code::new(data, parity).unwrap();
+        let holders = cluster(size, 1).place_stripes(code, &ids(size), |node| node == NodeId(1));
+        holders.map(|holders| holders.contains(&NodeId(1)))
+    };
+    assert_eq!([place(7, 4, 2), place(6, 4, 2), place(9, 6, 3)], [Some(false), None, Some(true)]);
+}
