@@ -119,6 +119,8 @@ tests:
   - name: disks for chunks
     interval: 1m
     input_series:
+      - { series: 'onefold_node_slow{job="onefold",node="1",cause="chunk_disk"}', values: 1x70 }
+      - { series: 'onefold_node_slow{job="onefold",node="1",cause="network"}', values: 0x70 }
       - { series: 'onefold_disk_out_of_service{job="onefold",node="1",disk="/a"}', values: 0x70 }
       - { series: 'onefold_disk_size_bytes{job="onefold",node="1",disk="/a"}', values: 100x70 }
       - { series: 'onefold_disk_free_bytes{job="onefold",node="1",disk="/a"}', values: 50x70 }
@@ -134,6 +136,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="OnefoldChunkDiskOutOfService"}', value: 1 }
           - { labels: '{alertname="OnefoldChunkDiskFillsUp"}', value: 1 }
+          - { labels: '{alertname="OnefoldSlow"}', value: 1 }
   - name: groups
     interval: 1m
     input_series:

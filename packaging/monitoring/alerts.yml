@@ -98,6 +98,13 @@ groups:
         annotations:
           summary: The disk {{ $labels.disk }} of node {{ $labels.node }} is missing, hangs or has failed.
           description: Its replicas are made anew. Run `onefold disk list` for the cause; mount or replace it.
+      - alert: OnefoldSlow
+        expr: onefold_node_slow == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Node {{ $labels.node }} is much slower than the others ({{ $labels.cause }}).
+          description: Requests avoid it where they can. Run `onefold doctor` for the disk or the cause; mend or drain it.
       - alert: OnefoldChunkDiskFillsUp
         expr: onefold_disk_free_bytes / onefold_disk_size_bytes < 0.1
         for: 1h

@@ -11,6 +11,7 @@ mod backups;
 mod buckets;
 mod cluster;
 mod console;
+mod delays;
 mod details;
 mod disks;
 pub mod doctor;
@@ -40,6 +41,7 @@ pub use cluster::{
     SetKeyspace,
 };
 pub use console::{ConsoleLink, OpenConsole};
+pub use delays::{Delays, GetDelays, PauseRebalancing, SlowCause, SlowPart};
 pub use details::{ForcedCluster, GetStatusDetails, GetWorkers, Ownerless, StatusDetails};
 pub use disks::{AddDisk, DiskName, DrainDisk, GetDisks, RemoveDisk, TakeOverDisk};
 pub use keys::{

@@ -8,6 +8,7 @@
 //! overview, buckets the console's health, and the busiest buckets; `recent` shares such answers among callers
 //! doctor, machine   the facts that `onefold doctor` judges
 //! details           background workers, a forced cluster, work without an owner
+//! slow, delays      whether this node or one of its disks is slow; what holds the cluster up
 //! disks             passes the calls of `onefold disk` to the files of the node that they name
 //! space             whether data directories are full; fills the reserve of this one
 //! status            `onefold status`, and what placement learns of this node
@@ -19,6 +20,7 @@
 
 pub mod buckets;
 pub mod bundle;
+pub mod delays;
 pub mod details;
 pub mod disks;
 pub mod doctor;
@@ -30,5 +32,6 @@ pub mod metrics;
 pub mod not_ready;
 pub mod overview;
 mod recent;
+pub mod slow;
 pub mod space;
 pub mod status;

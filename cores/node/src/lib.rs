@@ -28,6 +28,7 @@ pub mod recovery;
 pub mod registry;
 #[cfg(feature = "node")]
 pub mod revival;
+pub mod slow;
 pub mod words;
 
 pub use onefold_authz::grants;

@@ -50,6 +50,8 @@ pub enum Feature {
     Revival,
     /// A command carries two times while the clocks are in doubt, and a group's time can go back.
     ReversibleTime,
+    /// An operator can pause rebalancing.
+    RebalancingPause,
 }
 
 impl Feature {
@@ -69,7 +71,11 @@ impl Feature {
             | Self::PolicyConditions
             | Self::UploadIdPrefix
             | Self::BackupRoles => 3,
-            Self::ReplicaCounts | Self::Revival | Self::ReversibleTime | Self::DiskTakeOver => 4,
+            Self::ReplicaCounts
+            | Self::Revival
+            | Self::ReversibleTime
+            | Self::DiskTakeOver
+            | Self::RebalancingPause => 4,
         }
     }
 

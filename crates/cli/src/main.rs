@@ -26,6 +26,7 @@ mod node;
 mod output;
 mod placement;
 mod reach;
+mod rebalance;
 mod recovery;
 #[cfg(test)]
 mod reference;
@@ -180,6 +181,9 @@ enum Command {
     /// List, add, drain and remove the disks on which nodes keep files' data.
     #[command(subcommand)]
     Disk(disk::DiskCommand),
+    /// Pause and resume the moves of data that even out the nodes.
+    #[command(subcommand)]
+    Rebalance(rebalance::RebalanceCommand),
     /// Turn a token into a login for an encrypted cluster.
     Login(security::login::LoginArgs),
     /// Add and remove users, and say what they may do.
@@ -326,6 +330,9 @@ async fn run_verb(command: Command, global: &Global) -> anyhow::Result<ExitCode>
         Command::Node(command) => node::run(command, global).await?,
         Command::Disk(command) => {
             disk::run(command, &global.client().await?, global.format()).await?
+        }
+        Command::Rebalance(command) => {
+            rebalance::run(command, &global.client().await?, global.format()).await?
         }
         Command::Login(arguments) => {
             security::login::run(arguments, global.login.as_deref(), global.format()).await?

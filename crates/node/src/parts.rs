@@ -16,6 +16,7 @@ use onefold_monitoring::doctor::Doctor;
 use onefold_monitoring::history::{self, Sampler};
 use onefold_monitoring::machine::CertificateExpiry;
 use onefold_monitoring::metrics::Metrics;
+use onefold_monitoring::slow::SlowWatch;
 use onefold_monitoring::space::Space;
 use onefold_monitoring::status::{self, ListenAddresses, LocalStatus};
 use onefold_security::{AccessControl, Security};
@@ -53,6 +54,7 @@ pub(crate) struct MonitoringParts {
     pub(crate) details: Arc<Details>,
     pub(crate) doctor: Arc<Doctor>,
     pub(crate) space: Arc<Space>,
+    pub(crate) slow: Arc<SlowWatch>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) sampler: Arc<Sampler>,
 }
@@ -153,6 +155,8 @@ impl Parts {
         monitoring.details.register(&mut router);
         monitoring.doctor.register(&mut router);
         monitoring.space.register(&mut router);
+        monitoring.slow.register(&mut router);
+        onefold_monitoring::delays::register(&monitoring.local, &monitoring.slow, &mut router);
         onefold_monitoring::overview::register(
             &monitoring.doctor,
             &monitoring.details,
@@ -221,9 +225,11 @@ fn monitoring(
         history: Default::default(),
     });
     let space = Arc::new(Space::new(local.clone()));
+    let slow = Arc::new(SlowWatch::new(local.clone()));
     let metrics = Arc::new(Metrics {
         local: local.clone(),
         space: space.clone(),
+        slow: slow.clone(),
         details: details.clone(),
         placement: placement.clone(),
         backups: backups.clone(),
@@ -232,7 +238,7 @@ fn monitoring(
         s3: sampler.s3.clone(),
         inbound,
     });
-    MonitoringParts { local, details, doctor, space, metrics, sampler }
+    MonitoringParts { local, details, doctor, space, slow, metrics, sampler }
 }
 
 fn etcd_frontend(

@@ -10,6 +10,7 @@ use onefold_keyspaces::{ReconcileConfig, follow_namespace_groups, reconcile};
 use onefold_membership::addresses::client_address;
 use onefold_membership::joining::announce::announce;
 use onefold_membership::placement::controller::{self, ControllerConfig};
+use onefold_membership::placement::rebalancing;
 use onefold_membership::sync::{publish_location, watch_registry};
 use onefold_monitoring::history;
 use onefold_s3::Embedded;
@@ -87,6 +88,10 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     tasks.worker("namespace-reconciler", &state, async move |(member, groups), worker| {
         follow_namespace_groups(&member, &groups, namespace_groups, &worker).await
     });
+    let state = (member.clone(), systems.files.files());
+    tasks.worker("rebalancing-watch", &state, async |(member, files), _| {
+        rebalancing::watch(&member, &|is_paused| files.set_rebalancing_paused(is_paused)).await
+    });
 
     tasks.worker("backup-schedule", &recovery.backups, async |backups, worker| {
         backups.run(&worker).await
@@ -108,6 +113,7 @@ pub(crate) fn workers(config: &NodeConfig, parts: &Parts, tasks: &mut Tasks) {
     tasks
         .worker("space-watch", &monitoring.space, async |space, worker| space.watch(&worker).await);
     tasks.worker("disk-sampler", &monitoring.doctor, async |doctor, _| doctor.sample_disk().await);
+    tasks.worker("slow-watch", &monitoring.slow, async |slow, _| slow.run().await);
     tasks.worker("chart-sampler", &monitoring.sampler, |sampler, _| history::sample(sampler));
 }
 

@@ -88,9 +88,10 @@ impl Calls {
             "health" => {
                 let mounts = tokio::time::timeout(MOUNTS_TIMEOUT, files.mounts());
                 let time = self.ask::<doctor::GetClusterTime>(&());
-                let (overview, full, mounts, time) = tokio::join!(
+                let (overview, full, delays, mounts, time) = tokio::join!(
                     self.ask::<GetOverview>(&()),
                     self.ask::<GetFullNodes>(&()),
+                    self.ask::<GetDelays>(&()),
                     mounts,
                     time
                 );
@@ -100,6 +101,7 @@ impl Calls {
                     &full.unwrap_or_default(),
                     &mounts,
                     time.ok().flatten(),
+                    &delays.unwrap_or_default(),
                     parse(body)?,
                 ))
             }
@@ -132,9 +134,12 @@ fn health(
     full: &FullNodes,
     mounts: &Mounts,
     time: Option<ClusterTime>,
+    delays: &Delays,
     shown: Option<NodeId>,
 ) -> serde_json::Value {
     let mut findings = doctor::judge(&facts);
+    doctor::explain_repairs(&mut findings, delays);
+    findings.extend(doctor::judge_delays(delays));
     findings.extend(doctor::judge_workers(&details));
     findings.extend(doctor::judge_disks(&details));
     findings.extend(doctor::judge_full_nodes(full));

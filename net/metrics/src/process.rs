@@ -1,7 +1,7 @@
 //! What the system reports on this process, under the names that Prometheus' own clients use.
 
 use std::fs;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use crate::Scope;
 
@@ -30,6 +30,11 @@ pub fn collect(scope: &mut Scope) {
     if let Some(limit) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
         scope.gauge("max_fds", "The limit on open file descriptors.", limit);
     }
+}
+
+/// User and system CPU time of this process, where the system tells.
+pub fn processor_time() -> Option<Duration> {
+    Some(Duration::from_secs_f64(stat()?.cpu_ticks as f64 / TICKS_PER_SECOND))
 }
 
 /// The numbers of `/proc/self/stat`, as in proc(5).

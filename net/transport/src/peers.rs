@@ -1,6 +1,6 @@
 //! The outbound side: an address book, and connections made when they are needed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -35,6 +35,7 @@ struct Book {
     addresses: BTreeMap<NodeId, String>,
     nodes: BTreeMap<(NodeId, Class), Arc<Link>>,
     others: BTreeMap<(String, Class), Other>,
+    slow: BTreeSet<NodeId>,
     /// Raised by each look-up among `others`.
     uses: u64,
 }
@@ -111,6 +112,16 @@ impl Peers {
     /// The whole address book.
     pub fn addresses(&self) -> BTreeMap<NodeId, String> {
         lock(&self.book).addresses.clone()
+    }
+
+    /// Tells which nodes are much slower than the others, this one included.
+    pub fn set_slow(&self, nodes: BTreeSet<NodeId>) {
+        lock(&self.book).slow = nodes;
+    }
+
+    /// Whether a node is among them. Callers that have a choice ask it last.
+    pub fn is_slow(&self, node: NodeId) -> bool {
+        lock(&self.book).slow.contains(&node)
     }
 
     /// Whether a connection of the class to the node is open now.

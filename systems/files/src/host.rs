@@ -22,6 +22,7 @@ use crate::api::{FilesError, Totals, Usage};
 use crate::chunk::ChunkServer;
 use crate::commands::Commands;
 use crate::namespace::{Command, Layout, Lookup, Query, Reply};
+use crate::slow::SlowNodes;
 
 /// This node, to the core. Cheap to clone.
 #[derive(Clone)]
@@ -34,6 +35,7 @@ pub(crate) struct Parts {
     pub(crate) members: RwLock<BTreeSet<NodeId>>,
     pub(crate) leaving: RwLock<BTreeSet<NodeId>>,
     pub(crate) locations: RwLock<Arc<Locations>>,
+    pub(crate) slow: SlowNodes,
     began: Instant,
     tasks: TaskTracker,
     shutdown: CancellationToken,
@@ -53,6 +55,7 @@ impl NodeHost {
             members: RwLock::default(),
             leaving,
             locations,
+            slow: SlowNodes::default(),
             began,
             tasks,
             shutdown,
@@ -117,6 +120,10 @@ impl Host for NodeHost {
 
     fn locations(&self) -> Arc<Locations> {
         self.0.locations.read().clone()
+    }
+
+    fn reads_slowly(&self, node: NodeId) -> bool {
+        self.0.slow.reads_slowly(node)
     }
 
     fn term(&self) -> Option<u64> {

@@ -56,6 +56,8 @@ mod master;
 mod read;
 mod remote;
 mod sessions;
+#[cfg(feature = "node")]
+mod slow;
 mod streams;
 #[cfg(feature = "node")]
 pub mod testing;
@@ -64,7 +66,7 @@ mod versioned;
 #[cfg(feature = "node")]
 mod write;
 
-pub use onefold_files_core::api::storage;
+pub use onefold_files_core::api::{repairs, storage};
 pub use onefold_files_core::etag;
 #[cfg(feature = "node")]
 use onefold_files_core::namespace;
@@ -81,7 +83,7 @@ pub use api::{
     validate_key,
 };
 #[cfg(feature = "node")]
-pub use chunk::{ChunkError, Disks, StoreError, StoredChunks};
+pub use chunk::{ChunkError, DiskLatency, Disks, StoreError, StoredChunks};
 #[cfg(feature = "node")]
 pub use commands::FormatLevel;
 pub use content::{Content, Extent};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use onefold_files_core::chunk::{Filling, HeartbeatRequest, Reporter};
+use onefold_files_core::chunk::{Filling, HeartbeatRequest, Reporter, Slowness};
 use onefold_files_core::host::Host;
 use onefold_files_core::master::{Grant, Master, Stock, Voters};
 use onefold_files_core::router::Groups;
@@ -22,6 +22,7 @@ use crate::chunk::Scrubber;
 use crate::chunk::methods::ScrubNow;
 use crate::host::NodeHost;
 use crate::namespace::Layout;
+use crate::repairs::WaitingChunks;
 use crate::storage::{Redundancy, Storage, StorageInfo};
 
 /// How long the leader is looked for.
@@ -37,7 +38,7 @@ const SCRUB_TIMEOUT: Duration = Duration::from_secs(3);
 methods! {
     /// Chunkserver to leader, about every second. The answer is the leader's term.
     /// The body is the number of its disks that take new chunks, 32 bits little-endian; 0.2.0 sends none, and
-    /// ignores it.
+    /// ignores it. From 0.4.0 on the node's `Slowness` follows, and the answer's body has that of all slow nodes.
     144 pub(crate) Heartbeat "files.heartbeat" HeartbeatRequest => u64, Peer on Cluster;
     /// Writer's node to leader: a new chunk, please.
     145 pub(crate) Allocate "files.allocate" NodeId => Result<Grant, FilesError>, Peer on Cluster;
@@ -59,7 +60,12 @@ methods! {
     157 GetStock "files.stock" () => Result<Stock, FilesError>, Peer on Cluster;
     /// As `AllocateFor`, for compaction in a cluster that is full.
     612 AllocateForCompaction "files.allocate_for_compaction" (NodeId, Storage) => Result<Grant, FilesError>, Peer on Cluster;
+    /// Any node to leader: what the under-replicated chunks wait for.
+    620 GetWaiting "files.waiting" () => Result<Vec<WaitingChunks>, FilesError>, Peer on Cluster;
 }
+
+/// The nodes that are slow, and at what.
+type Slow = BTreeMap<NodeId, Slowness>;
 
 /// The leader as any node reaches it.
 #[derive(Clone)]
@@ -177,6 +183,21 @@ impl Leader {
         Ok(info)
     }
 
+    /// What the under-replicated chunks wait for. A leader of 0.3.0 does not know the call, so it is made once.
+    pub(crate) async fn waiting(&self) -> Result<Vec<WaitingChunks>, FilesError> {
+        if self.master.term().is_ok() {
+            return Ok(self.master.stock().await?.waiting);
+        }
+        let answer = self.peers.ask::<GetWaiting>(self.known_leader()?, &(), LEADER_TIMEOUT).await;
+        answer.map_err(|error| FilesError::Unavailable { reason: error.to_string() })?
+    }
+
+    fn known_leader(&self) -> Result<NodeId, FilesError> {
+        let leader = self.host.0.commands.root().leadership().borrow().leader;
+        leader
+            .ok_or_else(|| FilesError::Unavailable { reason: "the namespace has no leader".into() })
+    }
+
     /// What a setting means in the cluster as it is now.
     pub(crate) async fn describe(&self, storage: Storage) -> Result<StorageInfo, FilesError> {
         match self.master.term() {
@@ -255,8 +276,11 @@ impl Leader {
                 Ok(()) = leadership.changed() => reporter = Reporter::default(),
             }
             let (nodes, writing) = (self.host.hosts().len(), writing());
+            let mut slowness = *self.host.0.slow.own.read();
             let (mut request, disks) = {
                 let replicas = chunks.store().replicas();
+                slowness.writes |= replicas.writes_slowly();
+                slowness.reads |= replicas.reads_slowly();
                 (
                     reporter.report(&replicas, nodes, replicas.free_bytes(), writing),
                     replicas.writable_disks(),
@@ -264,8 +288,9 @@ impl Leader {
             };
             (request.served, request.scrub) = (chunks.served(), self.scrubber.progress());
             let sent = Instant::now();
-            match self.heartbeat(request, disks).await {
-                Ok(term) => {
+            match self.heartbeat(request, disks, slowness).await {
+                Ok((term, slow)) => {
+                    self.host.0.slow.hear(slow, &self.peers);
                     chunks.renew_lease(sent, term);
                     if reporter.heard(term) {
                         ticks.reset_immediately();
@@ -276,31 +301,35 @@ impl Leader {
         }
     }
 
-    /// Sends a heartbeat once, and gives the leader's term; the next one comes soon.
-    async fn heartbeat(&self, request: HeartbeatRequest, disks: u32) -> Result<u64, FilesError> {
+    /// Sends a heartbeat once, and gives the leader's term and the slow nodes; the next one comes soon.
+    async fn heartbeat(
+        &self,
+        request: HeartbeatRequest,
+        disks: u32,
+        slowness: Slowness,
+    ) -> Result<(u64, Slow), FilesError> {
         if self.master.term().is_ok() {
-            self.master.set_disks(request.node, disks);
-            return self.master.heartbeat(request);
+            return take_heartbeat(&self.master, request, disks, slowness);
         }
-        let unavailable = |reason: String| FilesError::Unavailable { reason };
-        let leader = self.host.0.commands.root().leadership().borrow().leader;
-        let leader = leader.ok_or_else(|| unavailable("the namespace has no leader".to_owned()))?;
-        let body = Bytes::copy_from_slice(&disks.to_le_bytes());
+        let leader = self.known_leader()?;
+        let body = encode(&(disks.to_le_bytes(), slowness));
         let heard = self
             .peers
             .call::<Heartbeat>(leader, Class::Call, &request, body, Reporter::TIMEOUT)
             .await;
-        heard.map(|(term, _)| term).map_err(|error| unavailable(error.to_string()))
+        let (term, body) =
+            heard.map_err(|error| FilesError::Unavailable { reason: error.to_string() })?;
+        Ok((term, postcard::from_bytes(&body).unwrap_or_default()))
     }
 
     /// Enters the leader's methods into the node's router.
     pub(crate) fn register(&self, router: &mut Router) {
         let master = self.master.clone();
         router.node_call::<Heartbeat, _, _>(move |_, request, body| {
-            master
-                .set_disks(request.node, body.first_chunk().copied().map_or(1, u32::from_le_bytes));
-            let answer = master.heartbeat(request);
-            async move { leader_only(answer).map(|term| (term, Bytes::new())) }
+            let disks = body.first_chunk().copied().map_or(1, u32::from_le_bytes);
+            let slowness = body.get(4..).and_then(|rest| postcard::from_bytes(rest).ok());
+            let answer = take_heartbeat(&master, request, disks, slowness.unwrap_or_default());
+            async move { leader_only(answer).map(|(term, slow)| (term, encode(&slow))) }
         });
         self.route::<Allocate, _>(router, async |own, _, writer| {
             own.allocate(Filling::Data, writer, Storage::Copies).await
@@ -316,6 +345,9 @@ impl Leader {
         });
         self.route::<DescribeStorage, _>(router, async |own, _, it| own.describe_here(it).await);
         self.route::<GetStock, _>(router, async |own, _, ()| own.stock_here().await);
+        self.route::<GetWaiting, _>(router, async |own, _, ()| {
+            Ok(own.master.stock().await?.waiting)
+        });
         self.route::<SealChunks, _>(router, async |own, _, chunks| {
             chunks.into_iter().for_each(|chunk| own.master.seal_soon(chunk));
         });
@@ -411,6 +443,22 @@ impl Allocator for ChunkAllocator {
         }
         self.leader.call::<SealChunks>(&vec![chunk]).await
     }
+}
+
+fn take_heartbeat(
+    master: &Master<NodeHost>,
+    request: HeartbeatRequest,
+    disks: u32,
+    slowness: Slowness,
+) -> Result<(u64, Slow), FilesError> {
+    master.set_disks(request.node, disks);
+    master.set_slowness(request.node, slowness);
+    let term = master.heartbeat(request)?;
+    Ok((term, master.slow_nodes(term)))
+}
+
+fn encode(value: &impl serde::Serialize) -> Bytes {
+    postcard::to_stdvec(value).expect("numbers can be encoded").into()
 }
 
 fn leader_only<T>(result: Result<T, FilesError>) -> Result<T, RemoteError> {

@@ -10,6 +10,7 @@
 
 mod backups;
 mod cluster;
+mod delays;
 mod disks;
 mod facts;
 mod machines;
@@ -30,6 +31,7 @@ use onefold_types::NodeId;
 use serde::Serialize;
 
 pub use cluster::namespace_tolerance;
+pub use delays::{explain_repairs, judge_delays};
 pub use disks::judge_disks;
 pub use facts::{
     Certificate, ClosedPort, Disk, Examined, Facts, GetBriefFacts, GetFacts, GetHealth,

@@ -13,6 +13,9 @@ use crate::words::bytes;
 /// Seconds that a disk may take for one write before somebody should look at it.
 const WRITING_S_MAX: u64 = 3;
 
+/// What is said of under-replicated chunks where the leader of the files does not tell what they wait for.
+pub(super) const UNDER_REPLICATED_REMEDY: &str = "they are repaired as soon as their nodes are no longer waited for, if other nodes or disks have room";
+
 /// What `onefold status` names. Its exit code is 1 for each, so scripts rely on what is not here.
 pub fn judge_status(status: &ClusterStatus) -> Vec<Finding> {
     let (mut found, leaders) = (Vec::new(), status.leaders());
@@ -83,7 +86,7 @@ fn chunks(files: Option<&Usage>) -> Option<Finding> {
         Some(files) if files.chunks_under_replicated > 0 => (
             Warning,
             format!("{} chunks are short of replicas", files.chunks_under_replicated),
-            "they are copied while there are nodes to copy to; a fragment needs a disk that has no other of its chunk",
+            UNDER_REPLICATED_REMEDY,
         ),
         Some(_) => return None,
     };

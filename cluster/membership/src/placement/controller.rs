@@ -19,7 +19,7 @@ use onefold_worker::Worker;
 use super::events::{self, EventLog};
 use super::steps::{self, Outcome};
 pub use super::steps::{DrainClients, TRANSFER_TIMEOUT};
-use super::{Placement, counts, maintenance, namespace, wall_time};
+use super::{Placement, counts, maintenance, namespace, rebalancing, wall_time};
 use crate::level::STATUS_TIMEOUT;
 
 /// Pause between two rounds.
@@ -99,6 +99,10 @@ async fn round(
     };
     let replicas = match counts::read(member, config.namespace_replicas).await {
         Ok(replicas) => replicas,
+        Err(error) => return vec![Err(error.into())],
+    };
+    world.is_rebalancing_paused = match rebalancing::is_paused(member).await {
+        Ok(is_paused) => is_paused,
         Err(error) => return vec![Err(error.into())],
     };
     let is_sizing = term.rounds.is_multiple_of(SIZE_ROUNDS);

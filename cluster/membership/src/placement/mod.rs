@@ -12,6 +12,7 @@ pub mod maintenance;
 mod namespace;
 pub mod nodes;
 pub mod pinned;
+pub mod rebalancing;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,6 +86,7 @@ impl Placement {
         steps::register(self, router);
         events::register(&self.member, router);
         maintenance::register(&self.member, router);
+        rebalancing::register(&self.member, router);
     }
 
     /// The status of one node. A node of 0.2.0 gives all of it, whatever the scope.
@@ -142,6 +144,7 @@ impl Placement {
         let mut world = World::new(registry, &catalog, &assignments, &statuses, chunks_left);
         world.may_move =
             self.member.level.has(Feature::ReplicaMoves) && self.member.assignments.is_read();
+        world.slow = world.up.iter().copied().filter(|id| self.member.peers.is_slow(*id)).collect();
         (world, statuses)
     }
 

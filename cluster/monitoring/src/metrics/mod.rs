@@ -4,6 +4,7 @@
 //! change. `docs/metrics.md` lists them all, and a test keeps that list true.
 
 mod backup;
+mod delays;
 mod disks;
 mod files;
 mod kv;
@@ -22,9 +23,12 @@ mod transport;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use onefold_admin::doctor::Disk;
-use onefold_admin::{BackupSchedule, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport};
+use onefold_admin::{
+    BackupSchedule, KeyspaceUsage, Ownerless, PlacementStatus, ServiceReport, SlowPart,
+};
 use onefold_backup::scheduler::Scheduler;
 use onefold_files::storage::Redundancy;
 use onefold_files::{DiskInfo, FilesDurations, FilesMetrics, MountMetrics};
@@ -40,6 +44,7 @@ use onefold_types::{ClusterTime, DurationCounts, GroupId, NodeId};
 
 use crate::details::Details;
 use crate::machine::{CertificateExpiry, clock_ms, disk_of};
+use crate::slow::SlowWatch;
 use crate::space::{DataDirSpace, Space};
 use crate::status::LocalStatus;
 
@@ -51,6 +56,8 @@ pub struct Metrics {
     pub details: Arc<Details>,
     /// Whether its data directory is full.
     pub space: Arc<Space>,
+    /// What is slow on it.
+    pub slow: Arc<SlowWatch>,
     /// What the controller sees.
     pub placement: Arc<Placement>,
     /// The schedule of backups.
@@ -96,6 +103,9 @@ impl Metrics {
             keyspaces: self.local.keyspace_usage(),
             files: files.metrics(),
             chunk_disks: self.local.disks.list(),
+            slow: self.slow.slow_parts(),
+            probes: self.slow.probe_latencies(),
+            is_rebalancing_paused: files.is_rebalancing_paused(),
             redundancy: files.cached_redundancy(),
             degraded_reads: files.degraded_reads(),
             mounts: files.mount_metrics(),
@@ -138,6 +148,10 @@ struct Reading {
     keyspaces: Vec<KeyspaceUsage>,
     files: FilesMetrics,
     chunk_disks: Vec<DiskInfo>,
+    slow: Vec<SlowPart>,
+    /// The latency of each disk, by its path.
+    probes: Vec<(String, Duration)>,
+    is_rebalancing_paused: bool,
     /// On the leader of the files.
     redundancy: Option<Redundancy>,
     degraded_reads: u64,
@@ -200,6 +214,7 @@ fn collect(reading: &Reading) -> Scrape {
     redundancy::collect(scope, reading.redundancy.as_ref(), reading.degraded_reads);
     mounts::collect(scope, &reading.mounts);
     disks::collect(scope, &reading.chunk_disks);
+    delays::collect(scope, &reading.slow, &reading.probes, reading.is_rebalancing_paused);
     s3::collect(scope, &reading.s3);
     services::collect(scope, &reading.services, reading.compilations);
     services::collect_requests(scope, &reading.service_durations);

@@ -38,6 +38,7 @@ pub(super) fn target(control: &AccessControl, call: &PendingCall) -> Option<Valu
         GetSupportBundle(node) => node,
         DrainNode(drain) => drain,
         SetMaintenance(maintenance) => maintenance,
+        PauseRebalancing(is_paused) => is_paused,
         RemoveNode(removal) => removal,
         Revive(lost) => lost,
         AddDisk(disk) => disk,

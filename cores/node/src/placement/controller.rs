@@ -105,8 +105,8 @@ impl Controller {
             absent.iter().filter(|it| it.replaced_in_s == Some(0)).map(|it| it.node).collect();
         self.loads.observe(world, now, &observed.contents.bytes);
 
-        let steady =
-            self.health.steady(now).filter(|node| !maintenance.contains_key(node)).collect();
+        let is_well = |node: &NodeId| !maintenance.contains_key(node) && !world.slow.contains(node);
+        let steady = self.health.steady(now).filter(is_well).collect();
         let forming = catalog.all.values().filter(|it| it.state == KeyspaceState::Creating);
         let forming: BTreeSet<GroupId> = forming.map(|it| it.group).collect();
         let conditions = Conditions { now, loads: &self.loads, steady: &steady, forming: &forming };

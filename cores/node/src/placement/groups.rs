@@ -216,7 +216,7 @@ fn loads(world: &World) -> BTreeMap<NodeId, usize> {
     loads
 }
 
-/// Voters that may lead a group: active, answering, with a disk that works, caught up.
+/// Voters that may lead a group: active, answering, with a disk that works, not slow, caught up.
 fn leaders_possible<'a>(
     world: &'a World,
     view: &'a GroupView,
@@ -226,6 +226,7 @@ fn leaders_possible<'a>(
             && world.is_ready(view, *node)
             && world.is_wanted(view.group, *node)
             && !world.stalled.contains_key(node)
+            && !world.slow.contains(node)
     })
 }
 
@@ -246,15 +247,16 @@ pub fn election_rank(group: GroupId, voters: &BTreeSet<NodeId>, node: NodeId) ->
     u32::from(preference(group, voters, node) >= 2)
 }
 
-/// Takes a group from a leader that is drained or removed, whose replica moves away, or whose disk stands
-/// still. A group that waits for that disk finds out by itself; the others would with their next write.
+/// Takes a group from a leader that is drained or removed, whose replica moves away, that is slow, or whose disk
+/// stands still. A group that waits for that disk finds out by itself; the others would with their next write.
 fn hand_over(world: &World, view: &GroupView, loads: &mut BTreeMap<NodeId, usize>) -> Option<Step> {
     let goes = matches!(
         world.registry.state(view.leader),
         Some(NodeState::Draining | NodeState::Removing | NodeState::Removed)
     );
     let is_stuck = world.stalled.get(&view.leader).is_some_and(|seconds| *seconds >= STUCK_S);
-    if !goes && !is_stuck && world.is_wanted(view.group, view.leader) {
+    let is_slow = world.slow.contains(&view.leader);
+    if !goes && !is_stuck && !is_slow && world.is_wanted(view.group, view.leader) {
         return None;
     }
     let to =

@@ -357,7 +357,8 @@ impl<'a> Round<'a> {
         candidates.retain(|node| self.conditions.steady.contains(node));
         let apart =
             self.has_places.then(|| self.locations.farthest(&counted, &candidates)).flatten();
-        candidates.truncate(if group == OWN_GROUPS { 0 } else { TARGETS_TRIED_MAX });
+        let is_only_for_spread = group == OWN_GROUPS || self.world.is_rebalancing_paused;
+        candidates.truncate(if is_only_for_spread { 0 } else { TARGETS_TRIED_MAX });
         candidates.retain(|node| self.load(measure, *node) + gain_min <= heaviest);
 
         let spread = self.locations.spread(counted.iter().copied());
@@ -369,7 +370,7 @@ impl<'a> Round<'a> {
             self.remove_load(group, node);
             let reason = match measure {
                 _ if self.spread_without(&with, worst) > spread => Reason::Spread,
-                _ if group == OWN_GROUPS => continue,
+                _ if is_only_for_spread => continue,
                 _ if worst == node || before + gain_min > self.load(measure, worst) => continue,
                 Measure::Space => Reason::Space,
                 Measure::Writes => Reason::Writes,

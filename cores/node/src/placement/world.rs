@@ -34,6 +34,10 @@ pub struct World {
     /// Those of them whose disks have not finished a write for so many seconds: none of them is to
     /// become a leader, and who leads hands over when it lasts.
     pub stalled: BTreeMap<NodeId, u64>,
+    /// Nodes that are much slower than the others: they lead no group that another node can lead.
+    pub slow: BTreeSet<NodeId>,
+    /// Whether an operator has stopped the moves that only even out space and writes.
+    pub is_rebalancing_paused: bool,
     /// Groups whose leader a person chose lately.
     pub held: BTreeSet<GroupId>,
     /// Chunks of nodes that go of which not enough replicas are elsewhere yet. A node that is
@@ -94,6 +98,8 @@ impl World {
             held: statuses.values().flat_map(|status| status.held.iter().copied()).collect(),
             chunks_left,
             registry,
+            slow: BTreeSet::new(),
+            is_rebalancing_paused: false,
             may_move: false,
             dead: BTreeSet::new(),
         };

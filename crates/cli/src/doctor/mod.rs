@@ -10,10 +10,10 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
 use onefold_admin::doctor::{
-    Check, Facts, Finding, Severity, judge, judge_disks, judge_full_nodes, judge_mounts,
-    judge_redundancy, judge_time, judge_workers,
+    Check, Facts, Finding, Severity, explain_repairs, judge, judge_delays, judge_disks,
+    judge_full_nodes, judge_mounts, judge_redundancy, judge_time, judge_workers,
 };
-use onefold_admin::{FullNodes, ServiceOwner, StatusDetails};
+use onefold_admin::{Delays, FullNodes, ServiceOwner, StatusDetails};
 use onefold_files::mount::Mounts;
 use onefold_types::ClusterTime;
 use serde::Serialize;
@@ -85,6 +85,7 @@ impl Report {
         mounts: Option<&Mounts>,
         time: Option<ClusterTime>,
         full: &FullNodes,
+        delays: &Delays,
     ) -> Self {
         let status = &facts.status;
         let answering = status.nodes.iter().filter(|node| node.status.is_some()).count();
@@ -98,6 +99,8 @@ impl Report {
             false => Check::ALL,
         };
         let mut findings = judge(facts);
+        explain_repairs(&mut findings, delays);
+        findings.extend(judge_delays(delays));
         findings.extend(owners.iter().filter_map(ServiceOwner::finding));
         findings.extend(details.into_iter().flat_map(judge_workers));
         findings.extend(details.into_iter().flat_map(judge_disks));
@@ -168,17 +171,21 @@ pub async fn run(arguments: DoctorArgs, global: &Global) -> anyhow::Result<ExitC
                 let details =
                     crate::status::details(&client, client.status_details().await, &facts.status)
                         .await;
-                let time = client.cluster_time().await.ok().flatten();
-                let mounts = crate::fs::mount::for_status(&client).await;
-                let full = client.full_nodes().await.unwrap_or_default();
+                let (mounts, time, full, delays) = tokio::join!(
+                    crate::fs::mount::for_status(&client),
+                    client.cluster_time(),
+                    client.full_nodes(),
+                    client.delays()
+                );
                 (
                     Report::of_cluster(
                         &facts,
                         &owners,
                         details.as_ref(),
                         mounts.as_ref(),
-                        time,
-                        &full,
+                        time.ok().flatten(),
+                        &full.unwrap_or_default(),
+                        &delays.unwrap_or_default(),
                     ),
                     Some((client, facts)),
                 )

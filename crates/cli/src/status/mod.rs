@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use onefold_admin::doctor::{
-    Finding, Severity, judge_disks, judge_full_nodes, judge_status, judge_workers,
-    namespace_tolerance,
+    Finding, Severity, explain_repairs, judge_delays, judge_disks, judge_full_nodes, judge_status,
+    judge_workers, namespace_tolerance,
 };
 use onefold_admin::words::duration;
 use onefold_admin::{ClusterStatus, ServiceInfo, ServiceState, StatusDetails, WorkerState};
@@ -113,7 +113,7 @@ pub async fn run(
     format: Format,
 ) -> anyhow::Result<ExitCode> {
     let (deadline, is_text) = (Instant::now() + EXTRAS_TIMEOUT, format == Format::Table);
-    let (status, answer, full, placement, buckets, events, mounts, extras) = tokio::join!(
+    let (status, answer, full, placement, buckets, events, mounts, delays, extras) = tokio::join!(
         async { if is_text { client.brief_status().await } else { client.status().await } },
         client.status_details(),
         client.full_nodes(),
@@ -125,6 +125,7 @@ pub async fn run(
         },
         async { if arguments.events { client.events().await.map(Some) } else { Ok(None) } },
         mount::for_status(client),
+        client.delays(),
         async { if is_text { Extras::gather(client, deadline).await } else { Extras::default() } },
     );
     let (status, events, mounts) = (status?, events?, mounts.unwrap_or_default().live);
@@ -137,6 +138,10 @@ pub async fn run(
     let full = full.unwrap_or_default();
     troubles.extend(judge_full_nodes(&full));
     placement.iter().for_each(|it| placement::heed_maintenance(&mut troubles, it));
+    let delays = delays.ok();
+    if let Some(delays) = &delays {
+        explain_repairs(&mut troubles, delays);
+    }
     let code = if troubles.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     if !is_text {
         let mut value = serde_json::to_value(&status)?;
@@ -145,6 +150,7 @@ pub async fn run(
         add_details(&mut value, &status, details.as_ref());
         value["full_nodes"] = json!(full);
         value["placement"] = json!(placement);
+        value["delays"] = json!(delays);
         value["mounts"] = mounts.iter().map(mount::as_json).collect();
         if arguments.placement {
             value["busiest_buckets"] = json!(buckets);
@@ -177,6 +183,9 @@ pub async fn run(
     print_services(&extras.services);
     extras.sites.iter().for_each(|sites| println!("{sites}"));
     details.iter().flat_map(notices).for_each(|line| println!("{line}"));
+    for finding in delays.iter().flat_map(judge_delays) {
+        println!("{}", plain(finding.to_string()));
+    }
     if let Some(placement) = &placement {
         let notices = placement::notices(placement, arguments.placement || arguments.all);
         notices.iter().for_each(|line| println!("{line}"));

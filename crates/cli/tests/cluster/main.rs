@@ -54,6 +54,7 @@ mod services;
 mod services_compiling;
 mod services_liveness;
 mod services_page;
+mod slow;
 mod standby;
 mod surface;
 mod survival;

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 use super::file::{ChunkFile, io_error};
 use super::folder::{Folder, path_of};
+use super::probe::Probe;
 use crate::durations::DiskHistograms;
 
 /// Most files that are kept open, on all disks together.
@@ -29,6 +30,7 @@ pub(super) struct Files {
     open: Mutex<OpenFiles>,
     open_max: AtomicUsize,
     pub(super) histograms: Arc<DiskHistograms>,
+    pub(super) probe: Arc<Probe>,
 }
 
 /// Files that are open, with the turn of their last use.
@@ -47,7 +49,7 @@ impl Files {
         histograms: Arc<DiskHistograms>,
     ) -> Self {
         let (open, open_max) = (Mutex::default(), FILES_OPEN_MAX.into());
-        Self { vault, folder, cluster, node, open, open_max, histograms }
+        Self { vault, folder, cluster, node, open, open_max, histograms, probe: Arc::default() }
     }
 
     /// Reads the header of a file that was listed.
@@ -88,6 +90,7 @@ impl Files {
     /// Lets go of the disk, so that it can be unmounted.
     pub(super) fn close_all(&self) {
         self.open.lock().files.clear();
+        self.probe.close();
     }
 
     /// The node whose replicas these are.
@@ -132,8 +135,20 @@ impl Files {
             }
             Operation::Install => self.install(chunk),
             Operation::Delete => self.delete(chunk),
-            within => self.file(chunk)?.change(&within, &self.histograms.fsyncs),
+            within => self.change(&*self.file(chunk)?, &within),
         }
+    }
+
+    /// Makes an operation within a replica or a copy durable.
+    pub(super) fn change(
+        &self,
+        file: &ChunkFile,
+        operation: &Operation,
+    ) -> Result<Summary, ChunkError> {
+        if let Operation::Append { pieces } = operation {
+            self.probe.count(pieces.iter().map(Bytes::len).sum());
+        }
+        file.change(operation, &self.histograms.fsyncs)
     }
 
     fn install(&self, chunk: ChunkId) -> Result<Summary, ChunkError> {
@@ -194,6 +209,7 @@ impl Files {
     ) -> Result<Bytes, ChunkError> {
         let file = self.file(chunk)?;
         file.image().check_version(self.identity(chunk), version)?;
+        self.probe.count(length);
         file.read(offset, length)
     }
 

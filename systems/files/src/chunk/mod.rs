@@ -10,6 +10,7 @@ mod folder;
 pub(crate) mod methods;
 #[cfg(test)]
 mod power_loss;
+mod probe;
 mod queue;
 mod scrub;
 mod server;
@@ -18,8 +19,8 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
-pub use disks::Disks;
 pub(crate) use disks::DisksConfig;
+pub use disks::{DiskLatency, Disks};
 pub use error::StoreError;
 pub use onefold_files_core::chunk::ChunkError;
 pub(crate) use scrub::{Scrubber, wall_time};

@@ -389,10 +389,7 @@ impl ChunkStore {
         operation: Operation,
     ) -> Result<(), ChunkError> {
         let (disk, chunk) = (copy.disk.clone(), copy.chunk);
-        disk.run(chunk, move |files| {
-            copy.file.change(&operation, &files.histograms.fsyncs).map(drop)
-        })
-        .await
+        disk.run(chunk, move |files| files.change(&copy.file, &operation).map(drop)).await
     }
 
     /// Has a copy installed, or gives back the room of one that failed.

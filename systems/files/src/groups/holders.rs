@@ -188,8 +188,11 @@ impl Holders {
             // The root's route already begins with a holder that answers.
             let first_node = first.load(Ordering::Relaxed);
             let start = holders.iter().position(|it| self.id != ROOT && it.get() == first_node);
+            let mut holders = holders.to_vec();
+            holders.rotate_left(start.unwrap_or(0));
+            holders.sort_by_cached_key(|holder| self.peers.is_slow(*holder));
             while Instant::now() < until {
-                for &holder in holders.iter().cycle().skip(start.unwrap_or(0)).take(holders.len()) {
+                for &holder in &holders {
                     let left = until.saturating_duration_since(Instant::now());
                     let timeout =
                         if self.id == ROOT { left } else { left.min(wait + HOLDER_TIMEOUT) };

@@ -76,6 +76,8 @@ pub struct NamespaceGroups {
     /// The groups that exist, and the number that the catalog gives next.
     places: RwLock<(Vec<GroupPlace>, u64)>,
     has_several: AtomicBool,
+    /// Whether an operator has stopped the moves of buckets for balance.
+    pub(crate) is_balancing_paused: AtomicBool,
     routes: Cache<String, (Located, Duration)>,
     pub(crate) sessions: Sessions,
     level: FormatLevel,
@@ -94,6 +96,7 @@ impl NamespaceGroups {
             others: RwLock::default(),
             places: RwLock::default(),
             has_several: false.into(),
+            is_balancing_paused: false.into(),
             routes: Cache::new(ROUTES_CACHED_MAX),
             sessions: sessions(),
             level,

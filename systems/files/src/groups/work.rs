@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -77,7 +78,8 @@ async fn balance(groups: &NamespaceGroups, worker: &Worker) {
     let (mut balancer, mut pause) = (Balancer::default(), Balancer::INTERVAL);
     loop {
         sleep(std::mem::replace(&mut pause, Balancer::INTERVAL)).await;
-        let Some(root) = groups.root.led().filter(|_| groups.has_several()) else {
+        let is_due = groups.has_several() && !groups.is_balancing_paused.load(Ordering::Relaxed);
+        let Some(root) = groups.root.led().filter(|_| is_due) else {
             worker.recover();
             continue;
         };

@@ -1,6 +1,7 @@
 //! The file system on a node.
 
 mod compact;
+mod delays;
 mod files;
 mod image;
 mod in_place;

@@ -244,7 +244,9 @@ impl State {
 
     fn describe(&self) -> Answer {
         let (status, search) = (self.replica.status(), self.search.borrow());
-        let is_lagging = status.is_state_lost || self.is_lagging.load(Ordering::Relaxed);
+        let is_lagging = status.is_state_lost
+            || self.is_lagging.load(Ordering::Relaxed)
+            || self.replica.shared.peers.is_slow(status.node);
         match self.is_member(&status, &search) {
             true if is_lagging => Answer::Lagging(Location::of(&status), status.commit),
             true => Answer::Member(Location::of(&status), status.commit),

@@ -42,7 +42,7 @@ pub(super) enum Answer {
     Member(Location, LogIndex),
     /// It is none, and asks these nodes itself.
     Ask(Vec<NodeId>),
-    /// As `Member`, but its state is so far behind that it had better not be read.
+    /// As `Member`, but its state is so far behind, or its node so slow, that it had better not be read.
     Lagging(Location, LogIndex),
 }
 

@@ -75,6 +75,18 @@ fn a_node_whose_disk_stands_still_loses_all_its_leaderships() {
 }
 
 #[test]
+fn a_slow_node_leads_nothing_until_it_is_well_again() {
+    let groups = (1..4).map(|group| view(group, 1, voters(&[1, 2, 3]))).collect();
+    let mut world = with_groups(world(&[A, A, A]), groups);
+    world.slow.insert(NodeId(1));
+    settle(&mut world, 60);
+    assert!(!loads(&world).contains_key(&NodeId(1)));
+    world.slow.clear();
+    settle(&mut world, 60);
+    assert_eq!(loads(&world).len(), 3);
+}
+
+#[test]
 fn three_become_five_and_three_again() {
     let groups = (1..=3).map(|group| view(group, 1, voters(&[1, 2, 3]))).collect();
     let mut world = with_groups(world(&[A, A, A, J, J]), groups);

@@ -64,6 +64,7 @@ const TABLE: &[(&str, &str)] = &[
     ("peer status --events", "AOR------"),
     ("peer node maintenance 1 --end", "AO-------"),
     ("peer node revive", "A--------"),
+    ("peer rebalance resume", "AO-------"),
     ("peer node invite", "A--------"),
     ("peer user set-role member member", "A--------"),
     ("peer user can $who discover cluster", "AORCMG---"),

@@ -11,6 +11,7 @@
 
 mod attach;
 mod change;
+mod latency;
 mod list;
 mod start;
 #[cfg(test)]
@@ -32,9 +33,11 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+pub use self::latency::DiskLatency;
 pub(super) use self::list::DiskList;
 use self::list::{Entry, data_dir};
 use super::disk::Disk;
+use super::probe::Probe;
 use super::queue::Queue;
 use super::{ChunkStore, StoreError};
 use crate::api::{DiskInfo, DiskState};
@@ -66,6 +69,11 @@ pub(crate) struct DisksConfig {
 pub struct Disks {
     config: DisksConfig,
     store: ChunkStore,
+    /// That of the data directory.
+    device: Option<u64>,
+    /// Time the data directory, while no disk for chunks shares its file system.
+    log_probe: Arc<Probe>,
+    log_queue: Arc<Queue>,
     state: Mutex<State>,
     /// What the list's file has; held while that is written.
     saved: Mutex<Option<DiskList>>,

@@ -10,6 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::list::{DiskList, Entry, data_dir};
 use super::{Disks, DisksConfig, SlotId, State, blocking, check_path};
+use crate::chunk::queue::Queue;
 use crate::chunk::{ChunkStore, StoreError, folder};
 
 /// How long a start waits for its known disks to be listed, and then for its new ones. Slower ones come
@@ -75,6 +76,9 @@ impl Disks {
         }
         Ok(Self {
             store: ChunkStore::new(config.node),
+            device: folder::place_of(data_dir(&config.default)).ok().map(|(device, _)| device),
+            log_probe: Arc::default(),
+            log_queue: Queue::new(),
             config,
             state: Mutex::new(state),
             saved: Mutex::new(saved),

@@ -1,0 +1,280 @@
+//! Finds out whether this node or one of its disks is slow (`docs/decisions/0066-slow-is-relative.md`).
+//!
+//! ```text
+//! probes of its disks ──────────────┐
+//! the same of the nodes it watches ─┴─▶ slow disks ─┐
+//! what the nodes say that watch it ───▶ slow node ──┴─▶ heartbeat ─▶ leader of the files ─▶ all nodes
+//! ```
+//!
+//! Each node watches the next three by number, so the cost for a node is the same in any cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use onefold_admin::{SlowCause, SlowPart};
+use onefold_files::DiskLatency;
+use onefold_node_core::slow::{Detector, Verdict, Window, median};
+use onefold_transport::{Router, methods};
+use onefold_types::NodeId;
+use parking_lot::Mutex;
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::status::LocalStatus;
+
+/// No multiple of the 100 ms in which CPU limits are renewed, or every probe would meet the same phase of them.
+const INTERVAL: Duration = Duration::from_millis(1037);
+
+const WATCHED: usize = 3;
+
+/// A node that takes longer is silent, and not slow.
+const CALL_TIMEOUT: Duration = Duration::from_millis(2500);
+
+/// Calls in a row that fail before all is forgotten about a node.
+const FAILURES_MAX: u32 = 3;
+
+/// Watchers that have to agree, and for how long what one said counts.
+const WITNESSES_MIN: usize = 2;
+const COMPLAINT_LIFETIME: Duration = Duration::from_secs(8);
+
+/// Timers that are late by a tenth of the round trip put it down to the process, and not to the network.
+const LATENESS_FACTOR: u32 = 10;
+
+/// A process whose timers are late while it runs for this part of the time is busy, and not slow.
+const BUSY_SHARE: f64 = 0.25;
+
+methods! {
+    /// Times a round trip. It carries the caller's and the usual latency if the caller finds the node slow.
+    623 Compare "node.compare" Option<(Duration, Duration)> => DiskLatencies, Peer on Cluster;
+    /// Asks a node what is slow there.
+    624 pub(crate) GetSlowParts "node.slow_parts" () => Vec<SlowPart>, Peer on Cluster;
+}
+
+/// Of a node's disks for chunks, and of the one with its log.
+type DiskLatencies = (Vec<Duration>, Option<Duration>);
+
+/// Watches this node's disks, and some other nodes.
+pub struct SlowWatch {
+    local: Arc<LocalStatus>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// By path.
+    disks: BTreeMap<String, WatchedDisk>,
+    nodes: BTreeMap<NodeId, WatchedNode>,
+    /// The watchers that find this node slow, and when each last said so.
+    complaints: BTreeMap<NodeId, (Verdict, Instant)>,
+    /// By how much this process's timers are late.
+    lateness: Window,
+    /// Its processor time in each interval.
+    processor_time: Window,
+}
+
+struct WatchedDisk {
+    detector: Detector,
+    last: DiskLatency,
+}
+
+struct WatchedNode {
+    detector: Detector,
+    disks: DiskLatencies,
+    failures: u32,
+}
+
+impl SlowWatch {
+    /// One that does nothing before it is [run](Self::run).
+    pub fn new(local: Arc<LocalStatus>) -> Self {
+        Self { local, state: Mutex::default() }
+    }
+
+    /// Enters the methods into the node's router.
+    pub fn register(self: &Arc<Self>, router: &mut Router) {
+        router.answer_node(Compare, self, async |watch, from, complaint| {
+            let mut state = watch.state.lock();
+            state.complaints.remove(&from);
+            if let Some((latency, usual)) = complaint {
+                state.complaints.insert(from, (Verdict { latency, usual }, Instant::now()));
+            }
+            Ok(state.disk_latencies())
+        });
+        router.answer_node(GetSlowParts, self, async |watch, _, ()| Ok(watch.slow_parts()));
+    }
+
+    /// Probes and judges. Never ends.
+    pub async fn run(&self) {
+        tokio::join!(self.watch_own(), self.watch_others());
+    }
+
+    /// What is slow on this node.
+    pub(crate) fn slow_parts(&self) -> Vec<SlowPart> {
+        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+        let part = |cause, path, Verdict { latency, usual }| {
+            SlowPart::new(self.local.member.id, cause, path, micros(latency), micros(usual))
+        };
+        let state = self.state.lock();
+        let disks = state.disks.iter().filter_map(|(path, disk)| {
+            let cause = if disk.last.has_log { SlowCause::LogDisk } else { SlowCause::ChunkDisk };
+            disk.last.latency?;
+            Some(part(cause, Some(path.clone()), disk.detector.verdict()?))
+        });
+        let whole = state.own_verdict().map(|(cause, verdict)| part(cause, None, verdict));
+        whole.into_iter().chain(disks).collect()
+    }
+
+    /// What the probe of each disk has lately taken.
+    pub(crate) fn probe_latencies(&self) -> Vec<(String, Duration)> {
+        let state = self.state.lock();
+        let disks = state.disks.iter();
+        disks.filter_map(|(path, disk)| Some((path.clone(), disk.detector.latency()?))).collect()
+    }
+
+    async fn watch_own(&self) {
+        let mut ticks = interval(INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let mut used = processor_time();
+        let mut known: Vec<SlowPart> = Vec::new();
+        loop {
+            let lateness = ticks.tick().await.elapsed();
+            let used_before = std::mem::replace(&mut used, processor_time());
+            let is_slow = |path: &str| known.iter().any(|part| part.path.as_deref() == Some(path));
+            let samples = self.local.disks.probe(is_slow);
+            {
+                let mut state = self.state.lock();
+                state.lateness.record(lateness);
+                state.processor_time.record(used.saturating_sub(used_before));
+                state.complaints.retain(|_, (_, at)| at.elapsed() < COMPLAINT_LIFETIME);
+                state.judge_disks(samples);
+            }
+            let parts = self.slow_parts();
+            let is_node_slow = parts.iter().any(|part| part.path.is_none());
+            let is_log_slow = parts.iter().any(|part| part.cause == SlowCause::LogDisk);
+            self.local.files.set_slow(is_node_slow, is_log_slow);
+            log_changes(&known, &parts);
+            known = parts;
+        }
+    }
+
+    async fn watch_others(&self) {
+        let member = &self.local.member;
+        let mut ticks = interval(INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        loop {
+            ticks.tick().await;
+            let mut watched = member.others();
+            watched.sort_unstable_by_key(|node| (*node < member.id, *node));
+            watched.truncate(WATCHED);
+            let answers = join_all(watched.iter().map(|node| self.compare(*node))).await;
+            let mut state = self.state.lock();
+            state.nodes.retain(|node, _| watched.contains(node));
+            state.judge_nodes(watched.into_iter().zip(answers));
+        }
+    }
+
+    /// The time of a round trip, and the node's answer. A node of 0.3.0 gives none.
+    async fn compare(&self, node: NodeId) -> Option<(Duration, DiskLatencies)> {
+        let verdict = self.state.lock().nodes.get(&node).and_then(|known| known.detector.verdict());
+        let complaint = verdict.map(|verdict| (verdict.latency, verdict.usual));
+        let began = Instant::now();
+        let disks = self.local.member.peers.ask::<Compare>(node, &complaint, CALL_TIMEOUT).await;
+        Some((began.elapsed(), disks.ok()?))
+    }
+}
+
+impl State {
+    fn disk_latencies(&self) -> DiskLatencies {
+        let with_chunks = self.disks.values().filter(|disk| disk.last.has_chunks);
+        let with_log = self.disks.values().find(|disk| disk.last.has_log);
+        let of_chunks = with_chunks.filter_map(|disk| disk.detector.latency()).collect();
+        (of_chunks, with_log.and_then(|disk| disk.detector.latency()))
+    }
+
+    /// Compares disks for chunks with each other, and so those that have only a log: they are often other hardware.
+    fn judge_disks(&mut self, samples: Vec<DiskLatency>) {
+        let mut before = std::mem::take(&mut self.disks);
+        for last in samples {
+            let known = before.remove(&last.path);
+            let mut detector = known.map_or_else(Detector::of_disk, |disk| disk.detector);
+            if let Some(latency) = last.latency {
+                detector.record(latency);
+            }
+            self.disks.insert(last.path.clone(), WatchedDisk { detector, last });
+        }
+        let (mut of_chunks, _) = self.disk_latencies();
+        of_chunks.extend(self.nodes.values().flat_map(|node| &node.disks.0));
+        let usual_of_logs = median(self.nodes.values().filter_map(|node| node.disks.1));
+        for disk in self.disks.values_mut() {
+            let own = of_chunks.iter().position(|other| Some(*other) == disk.detector.latency());
+            let others = of_chunks.iter().enumerate().filter(|(place, _)| Some(*place) != own);
+            let usual_of_chunks = median(others.map(|(_, latency)| *latency));
+            disk.detector.judge(if disk.last.has_chunks { usual_of_chunks } else { usual_of_logs });
+        }
+    }
+
+    /// Compares each node with the fastest other one. A watcher that is slow itself finds none slower than that.
+    fn judge_nodes(
+        &mut self,
+        answers: impl Iterator<Item = (NodeId, Option<(Duration, DiskLatencies)>)>,
+    ) {
+        for (id, answer) in answers {
+            let node = self.nodes.entry(id).or_insert_with(|| WatchedNode {
+                detector: Detector::of_node(),
+                disks: DiskLatencies::default(),
+                failures: 0,
+            });
+            let Some((round_trip, disks)) = answer else {
+                node.failures += 1;
+                continue;
+            };
+            node.detector.record(round_trip);
+            node.disks = disks;
+            node.failures = 0;
+        }
+        self.nodes.retain(|_, node| node.failures < FAILURES_MAX);
+        let latencies =
+            Vec::from_iter(self.nodes.iter().map(|(id, node)| (*id, node.detector.latency())));
+        for (id, node) in &mut self.nodes {
+            let others = latencies.iter().filter(|(other, _)| other != id);
+            node.detector.judge(others.filter_map(|(_, latency)| *latency).min());
+        }
+    }
+
+    /// Why this node is slow as a whole, if its watchers agree that it is.
+    fn own_verdict(&self) -> Option<(SlowCause, Verdict)> {
+        if self.complaints.len() < WITNESSES_MIN {
+            return None;
+        }
+        let verdicts = self.complaints.values().map(|(verdict, _)| *verdict);
+        let verdict = verdicts.min_by_key(|verdict| verdict.latency)?;
+        if self.lateness.median()?.saturating_mul(LATENESS_FACTOR) < verdict.latency {
+            return Some((SlowCause::Network, verdict));
+        }
+        let is_busy = self.processor_time.median()? >= INTERVAL.mul_f64(BUSY_SHARE);
+        (!is_busy).then_some((SlowCause::Processor, verdict))
+    }
+}
+
+fn log_changes(before: &[SlowPart], now: &[SlowPart]) {
+    let is_among =
+        |all: &[SlowPart], part: &SlowPart| all.iter().any(|other| other.path == part.path);
+    for part in now.iter().filter(|part| !is_among(before, part)) {
+        let SlowPart { path, latency_us, usual_us, .. } = part;
+        let cause = part.cause.name();
+        tracing::warn!(
+            cause,
+            path,
+            latency_us,
+            usual_us,
+            "a part of this node is slow, and is avoided"
+        );
+    }
+    for part in before.iter().filter(|part| !is_among(now, part)) {
+        tracing::info!(cause = part.cause.name(), path = part.path, "it is no longer slow");
+    }
+}
+
+fn processor_time() -> Duration {
+    onefold_metrics::process::processor_time().unwrap_or_default()
+}
