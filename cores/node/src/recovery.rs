@@ -82,7 +82,8 @@ mod tests {
 
     use super::*;
     use crate::api::NewKeyspace;
-    use crate::{catalog, registry};
+    use crate::registry::admission::{self, Arrival};
+    use crate::catalog;
 
     fn nodes<const N: usize>(numbers: [u64; N]) -> BTreeSet<NodeId> {
         numbers.map(NodeId).into()
@@ -113,8 +114,12 @@ mod tests {
         let own = NodeRecord::new(NodeId(2), "moved:1", Some(2), NodeState::Active);
         assert_eq!(registry.all[&NodeId(2)], own);
         assert!(keep_only(&registry, &survivor, &nodes([1, 6])).is_empty());
-        assert!(registry::change::admit(&registry, 1, "h:1").is_err());
-        assert_eq!(registry::change::admit(&registry, 99, "h:1").unwrap().answer, NodeId(7));
+        let admit = |incarnation| {
+            let arrival = Arrival { incarnation, address: "h:1", is_repaired: false };
+            admission::admit(&registry, &arrival, &nodes([2]))
+        };
+        assert!(admit(1).is_err());
+        assert_eq!(admit(99).unwrap().answer, NodeId(7));
     }
 
     #[test]

@@ -82,7 +82,7 @@ pub fn examine(
     nodes: &Nodes,
 ) -> Action {
     match plan::examine(node, report, record, &nodes.0) {
-        plan::Action::None => Action::None,
+        plan::Action::None | plan::Action::StandIn => Action::None,
         plan::Action::Restore => Action::Restore,
         plan::Action::Close => Action::Close,
         plan::Action::Seal { length } => Action::Seal { length },

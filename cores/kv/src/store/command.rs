@@ -167,6 +167,7 @@ impl Answer {
             | Self::SetQuota
             | Self::Retain
             | Self::LeaseGoesOn
+            | Self::Fork
             | Self::Load { .. }
             | Self::LeaseCheckpoint => None,
         }

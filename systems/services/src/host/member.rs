@@ -125,7 +125,7 @@ pub(super) struct Counts {
 /// A replica of a service. Cheap to clone behind its `Arc`.
 pub(crate) struct Member {
     pub(crate) deployment: Deployment,
-    pub(super) context: Arc<Context>,
+    pub(crate) context: Arc<Context>,
     started: Instant,
     pub(super) queue: Queue,
     pub(super) core: Mutex<Core>,

@@ -27,15 +27,17 @@ impl Disks {
     pub fn probe(&self, is_slow: impl Fn(&str) -> bool) -> Vec<DiskLatency> {
         let name = |path: &Path| path.display().to_string();
         let mut samples = Vec::new();
-        for slot in self.state.lock().slots.values() {
+        let state = self.state.lock();
+        for slot in state.slots.values() {
             let path = name(&slot.entry.path);
             let latency = slot.disk.as_ref().and_then(|disk| {
                 self.store.step(Input::Disk(disk.id, DiskEvent::Slow(is_slow(&path))));
                 disk.files.probe.sample(&slot.queue, slot.entry.path.clone(), is_slow(&path))
             });
-            let has_log = slot.disk.is_some() && slot.device == self.device;
+            let has_log = slot.disk.is_some() && slot.device == state.device;
             samples.push(DiskLatency { path, has_chunks: true, has_log, latency });
         }
+        drop(state);
         if !samples.iter().any(|sample| sample.has_log) {
             let folder = data_dir(&self.config.default);
             let path = name(folder);

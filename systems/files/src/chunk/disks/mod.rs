@@ -69,8 +69,6 @@ pub(crate) struct DisksConfig {
 pub struct Disks {
     config: DisksConfig,
     store: ChunkStore,
-    /// That of the data directory.
-    device: Option<u64>,
     /// Time the data directory, while no disk for chunks shares its file system.
     log_probe: Arc<Probe>,
     log_queue: Arc<Queue>,

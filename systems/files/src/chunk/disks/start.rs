@@ -76,7 +76,6 @@ impl Disks {
         }
         Ok(Self {
             store: ChunkStore::new(config.node),
-            device: folder::place_of(data_dir(&config.default)).ok().map(|(device, _)| device),
             log_probe: Arc::default(),
             log_queue: Queue::new(),
             config,
