@@ -52,6 +52,12 @@ pub enum Feature {
     ReversibleTime,
     /// An operator can pause rebalancing.
     RebalancingPause,
+    /// Services' orders on files swap a guard in their bucket, and all guards name their service.
+    GuardedOrders,
+    /// A service that goes on from a state on disk draws a new random seed.
+    Reseed,
+    /// A write separates the hard links that rights keep apart.
+    SeparateNames,
 }
 
 impl Feature {
@@ -71,11 +77,7 @@ impl Feature {
             | Self::PolicyConditions
             | Self::UploadIdPrefix
             | Self::BackupRoles => 3,
-            Self::ReplicaCounts
-            | Self::Revival
-            | Self::ReversibleTime
-            | Self::DiskTakeOver
-            | Self::RebalancingPause => 4,
+Self::ReplicaCounts | Self::Revival | Self::ReversibleTime | Self::DiskTakeOver | Self::RebalancingPause | Self::GuardedOrders | Self::Reseed | Self::SeparateNames => 4,
         }
     }
 

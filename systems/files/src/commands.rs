@@ -18,7 +18,9 @@ use tokio::time::Instant;
 use crate::api::FilesError;
 use crate::durations::{OperationHistograms, Timer};
 use crate::groups::NamespaceGroups;
-use crate::namespace::{Command, Found, Layout, Lookup, Query, ROOT, Reply, StorageCommand};
+use crate::namespace::{
+    Command, Found, GuardSwap, Layout, Lookup, Query, ROOT, Reply, StorageCommand,
+};
 use crate::sessions::Once;
 
 /// How long a command or a read may take, leader elections included.
@@ -38,6 +40,8 @@ pub(crate) struct Commands {
     inner: Arc<Inner>,
     /// The name under which a client has its command carried out.
     once: Option<Once>,
+    /// The guard that its commands change.
+    swap: Option<Arc<GuardSwap>>,
 }
 
 struct Inner {
@@ -59,6 +63,7 @@ impl Commands {
                 has_storage: false.into(),
             }),
             once: None,
+            swap: None,
         }
     }
 
@@ -95,12 +100,23 @@ impl Commands {
         Self { once: None, ..self.clone() }
     }
 
+    /// A handle for one command, which is carried out only together with this swap.
+    pub(crate) fn guarded(&self, swap: GuardSwap) -> Self {
+        Self { swap: Some(Arc::new(swap)), ..self.clone() }
+    }
+
     /// Carries out a command, exactly once.
     pub(crate) fn run<'a>(
         &'a self,
         command: &'a Command,
     ) -> BoxFuture<'a, Result<Reply, FilesError>> {
         Box::pin(async move {
+            if let Some(swap) = &self.swap {
+                let swap = GuardSwap::clone(swap);
+                return self
+                    .run_here(&Command::Guarded { swap, command: command.clone().into() })
+                    .await;
+            }
             let creates_bucket =
                 matches!(command, Command::CreateBucket { .. } | Command::CreateBucketWith { .. });
             if creates_bucket {

@@ -96,8 +96,8 @@ pub use groups::{GroupPlace, NamespaceGroups};
 pub use local::{FilesConfig, FilesNode, LocalFiles, MountMetrics};
 #[cfg(feature = "node")]
 pub use namespace::{
-    ChunkRecord, ChunkState, Command, GroupCommand, GroupState, Layout, Namespace, NamespaceGroup,
-    Query, TransferId, finished, unfinished,
+    ChunkRecord, ChunkState, Command, GroupCommand, GroupState, GuardSwap, Layout, Namespace,
+    NamespaceGroup, Query, TransferId, finished, unfinished,
 };
 pub use onefold_files_core::content::pieces;
 pub use remote::{RemoteFiles, methods, vouchers};

@@ -11,6 +11,7 @@ use onefold_types::{ChunkId, ChunkVersion, NodeId, Term, serialize_after};
 use serde::{Deserialize, Serialize};
 
 use super::groups::{Arrived, Declined, GroupCommand, Pin};
+use super::guards::GuardSwap;
 use super::records::{ChunkRecord, Content, Extent};
 use super::storage::StorageCommand;
 use crate::api::image::Load;
@@ -19,7 +20,7 @@ use crate::api::{
     Appended, Condition, CopyOptions, CreateOptions, FileInfo, FilePath, FilesError, FinishOptions,
     HeaderChanges, Quota, Removal, RemoveTarget, Removed, Setting, Totals, Version, Versioning,
 };
-use crate::mount::{MountCommand, Outcome};
+use crate::mount::{MountCommand, Outcome, Target};
 
 /// The format of commands and answers that this version writes.
 const COMMAND_FORMAT: u8 = 2;
@@ -259,6 +260,17 @@ pub enum Command {
         row: Bytes,
         joined: super::Joined,
     },
+    /// Carries out a command and changes a guard, or does neither. Of format level 4.
+    Guarded {
+        swap: GuardSwap,
+        command: Box<Command>,
+    },
+    /// Makes each other name of a file a file of its own, except those that are `kept`. Of format level 4.
+    SeparateNames {
+        bucket: String,
+        file: Target,
+        kept: Vec<String>,
+    },
 }
 
 /// What a command answers when it was carried out.
@@ -356,7 +368,7 @@ impl Command {
     /// Whether its answer is surely small: such commands share their way to the leader.
     pub fn has_small_answer(&self) -> bool {
         match self {
-            Self::Keeping(command) => command.has_small_answer(),
+            Self::Keeping(command) | Self::Guarded { command, .. } => command.has_small_answer(),
             Self::PutFile { options, .. }
                 if options.attributes.size_bytes() <= SMALL_ATTRIBUTES_BYTES =>
             {

@@ -343,6 +343,11 @@ pub(super) fn root_marker(bucket: BucketId) -> Vec<u8> {
     key(b'S', &[bucket.0], &[129])
 }
 
+/// Another such setting: the bucket's [guards](super::guards).
+pub(super) fn guards(bucket: BucketId) -> Vec<u8> {
+    key(b'S', &[bucket.0], &[130])
+}
+
 /// What the keys of leases start with.
 pub(super) const LEASE_TAG: u8 = b'm';
 

@@ -16,8 +16,8 @@ use super::groups::{Access, pins_of};
 use super::state::Stop;
 use super::{
     BucketSummary, ChunkRecord, Content, Counters, Declined, Enrolled, Export, FileRecord,
-    GroupState, Layout, Located, Page, Pin, Query, Route, Scope, Selection, SplitFiles, TransferId,
-    Wanted, Work,
+    GroupState, Layout, Located, OtherName, Page, Pin, Query, Route, Scope, Selection, SplitFiles,
+    TransferId, Wanted, Work,
 };
 use crate::api::image::BucketPlace;
 use crate::api::storage::{FilesPage, Storage};
@@ -25,7 +25,7 @@ use crate::api::{
     BucketInfo, FilePath, FilesError, Setting, SplitRequest, Version, VersionPage, Versioning,
     VersionsRequest,
 };
-use crate::mount::{MountInfo, Outcome, Question};
+use crate::mount::{MountInfo, Outcome, Question, Target};
 use crate::request::{Request, Response, WriteTarget};
 
 /// A read of one state of the namespace. Nodes send it to each other, so variants are only appended.
@@ -99,6 +99,10 @@ pub enum Lookup {
     Mount(String, Question),
     /// The mounts of one group at this time.
     Mounts(Timestamp),
+    /// A guard, by bucket and owner.
+    Guard(String, u64),
+    /// The other names of a file in this bucket; nothing if the target is stale.
+    OtherNames(String, Target),
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -168,6 +172,8 @@ found! {
     Files(FilesPage),
     Mount(Box<Outcome>),
     Mounts(Vec<MountInfo>),
+    Guard(Option<Bytes>),
+    OtherNames(Option<Vec<OtherName>>),
 }
 
 impl Found {
@@ -198,11 +204,13 @@ impl Lookup {
             | Self::Settings(bucket, _)
             | Self::Encrypts(bucket)
             | Self::WriteSettings(bucket)
+            | Self::Guard(bucket, _)
             | Self::FilesIn(bucket, ..) => Access::settings(bucket),
             Self::Export(Export { bucket, scopes, selection: Selection::Version(_), .. }) => {
                 Access::key(bucket, scopes.first()?.start())
             }
             Self::Mount(bucket, question) => question.access(bucket),
+            Self::OtherNames(bucket, file) => Access::key(bucket, &file.key),
             Self::Buckets(_)
             | Self::Mounts(_)
             | Self::Chunk(_)
@@ -308,6 +316,8 @@ impl Lookup {
                 Found::Mount(query.answer_mount(bucket, question)?.into())
             }
             Self::Mounts(now) => Found::Mounts(query.mounts(*now)?),
+            Self::Guard(bucket, owner) => Found::Guard(query.guard(bucket, *owner)?),
+            Self::OtherNames(bucket, file) => Found::OtherNames(query.other_names(bucket, file)?),
             Self::Frozen(bucket) => Found::Bucket(query.bucket(bucket)?),
         })
     }

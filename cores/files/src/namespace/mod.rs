@@ -36,6 +36,7 @@ mod files;
 mod former;
 mod groups;
 mod growth;
+mod guards;
 mod image;
 mod imported;
 mod invariants;
@@ -75,9 +76,11 @@ pub use groups::{
     GroupState, Intent, IntentKind, Item, Located, Page, Pin, Prepare, ROOT, Route, Scope,
     Selection, TransferId, finished, unfinished,
 };
+pub use guards::GuardSwap;
 pub use invariants::check_invariants;
 pub use join::{Joined, RUN_EXTENTS_MIN, scattered};
 pub use lookup::{Directory, Found, Lookup};
+pub use posix::OtherName;
 pub use query::Query;
 pub use records::{ChunkRecord, ChunkState, Content, Counters, Extent, FileRecord};
 pub use relocate::Users;

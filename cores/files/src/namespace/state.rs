@@ -255,6 +255,10 @@ impl Change<'_> {
             Command::Group(command) => self.dispatch_group(command),
             Command::Storage(command) => self.dispatch_storage(command),
             Command::Mount(command) => self.dispatch_mount(*command),
+            Command::Guarded { swap, command } => self.guarded(swap, *command),
+            Command::SeparateNames { bucket, file, kept } => {
+                self.separate_names(&bucket, &file, &kept)
+            }
             Command::Settle => Ok(Reply::Done),
             Command::Join { row, joined } => self.join(row, &joined),
             Command::Relocate { row, moves } => self.relocate(row, moves),

@@ -249,9 +249,17 @@ impl NamespaceGroups {
         self.level.borrow().is_some_and(|level| feature.is_in(level))
     }
 
+    /// Whether the cluster's level has a feature, as soon as this node has heard of the level.
+    ///
+    /// # Errors
+    /// `Unavailable` when that takes too long.
+    pub async fn confirm(&self, feature: Feature) -> Result<bool, FilesError> {
+        Ok(feature.is_in(self.level().await?))
+    }
+
     /// Checks that the cluster's level has a feature. `what` names it in the refusal.
     pub(crate) async fn require(&self, feature: Feature, what: &str) -> Result<(), FilesError> {
-        if feature.is_in(self.level().await?) { Ok(()) } else { Err(not_yet(what)) }
+        if self.confirm(feature).await? { Ok(()) } else { Err(not_yet(what)) }
     }
 
     /// A command in a form that every node knows.

@@ -3,9 +3,11 @@
 mod compact;
 mod delays;
 mod files;
+mod guards;
 mod image;
 mod in_place;
 mod joins;
+mod links;
 mod mounts;
 mod node;
 mod service;

@@ -179,6 +179,12 @@ impl Command {
         let write = |path| Access::path(path).write();
         match self {
             Self::Keeping(command) => command.accesses(),
+            Self::Guarded { swap, command } => {
+                let mut accesses = command.accesses();
+                accesses.push(Access::settings(&swap.bucket).write());
+                accesses
+            }
+            Self::SeparateNames { bucket, .. } => vec![Access::settings(bucket)],
             Self::PutFile { bucket, key: name, .. }
             | Self::MakeDirectory { bucket, key: name, .. }
             | Self::CreateUpload { bucket, key: name, .. }

@@ -105,7 +105,7 @@ impl Command {
 
     fn visit_extents(&self, visit: &mut dyn FnMut(&[Extent])) {
         match self {
-            Self::Keeping(command) => command.visit_extents(visit),
+            Self::Keeping(command) | Self::Guarded { command, .. } => command.visit_extents(visit),
             Self::PutFile { content, .. } | Self::PutPart { content, .. } => {
                 visit(&content.extents)
             }

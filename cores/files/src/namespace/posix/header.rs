@@ -9,12 +9,14 @@ use bytes::Bytes;
 
 use crate::api::Attributes;
 use crate::etag::hexadecimal;
-use crate::mount::{Nanos, Posix, SECOND};
+use crate::mount::{Ino, Nanos, Posix, SECOND};
 
 /// `SALT MODE UID GID RDEV ATIME MTIME CTIME HISTORY`, and for some directories `PLACE GENERATION`.
 const POSIX_HEADER: &str = "x-onefold-posix";
 /// Followed by the name of an extended attribute. Name and value are in hexadecimal.
 const XATTR_HEADERS: &str = "x-onefold-xattr-";
+/// The inode number that a name had before it was [separated](super::separate), in hexadecimal.
+const FORMER_NUMBER_HEADER: &str = "x-onefold-former-inode";
 /// The metadata in which `onefold fs sync` and rclone keep a file's time.
 const MTIME: &str = "mtime";
 
@@ -87,6 +89,14 @@ pub(super) fn set_metadata_time(attributes: &mut Attributes, time: Nanos) {
     let sign = if time < 0 { "-" } else { "" };
     let text = format!("{sign}{}.{:09}", (time / SECOND).abs(), (time % SECOND).abs());
     attributes.metadata.insert(MTIME.to_owned(), text);
+}
+
+pub(super) fn former_number(attributes: &Attributes) -> Option<Ino> {
+    u64::from_str_radix(attributes.headers.get(FORMER_NUMBER_HEADER)?, 16).ok().map(Ino)
+}
+
+pub(super) fn set_former_number(attributes: &mut Attributes, ino: Ino) {
+    attributes.headers.insert(FORMER_NUMBER_HEADER.to_owned(), format!("{:x}", ino.0));
 }
 
 pub(super) fn xattr_header(name: &[u8]) -> String {

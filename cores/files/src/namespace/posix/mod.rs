@@ -5,6 +5,7 @@
 //! nodes     from a path to an inode number
 //! hints     from an inode number to its paths, for what was renamed or linked
 //! names     create, link, remove, rename
+//! separate  names of one file become files of their own
 //! write     bytes and attributes; `splice` computes the extents
 //! leases    mounts and their locks
 //! reads     the answers to questions
@@ -21,10 +22,13 @@ mod names;
 mod nodes;
 mod others;
 mod reads;
+mod separate;
 mod splice;
 mod write;
 
 use alloc::vec::Vec;
+
+pub use separate::OtherName;
 
 use super::command::{Command, Reply};
 use super::groups::Access;

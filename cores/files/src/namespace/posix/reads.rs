@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use super::header::xattrs;
+use super::header::{former_number, xattrs};
 use super::names::KEY_BYTES_MAX;
 use super::nodes::{Node, Tree};
 use super::require;
@@ -106,8 +106,15 @@ impl Tree<'_> {
             keys.extend(self.hinted(*ino)?.into_iter().map(|it| it.key + &rest));
             rest.insert_str(0, name);
         }
+        keys.push(format!("{folder}{rest}"));
+        // Whoever used the file under a name that was separated must not go on under one with other rights.
+        for key in &keys {
+            let Some(node) = self.at(key)? else { continue };
+            let former = node.info.and_then(|info| former_number(&info.attributes));
+            require(node.ino == wanted || former != Some(wanted), Refusal::Stale)?;
+        }
         let mut refusal = Refusal::NotFound;
-        for key in keys.into_iter().chain([format!("{folder}{rest}")]) {
+        for key in keys {
             let nodes = self.path(&key)?;
             let Some(last) = nodes.last() else { continue };
             if last.ino == wanted && key.starts_with(folder) {

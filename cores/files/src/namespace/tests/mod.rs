@@ -3,6 +3,7 @@
 
 mod doubt;
 mod flat;
+mod guards;
 mod imported;
 mod load;
 mod model;

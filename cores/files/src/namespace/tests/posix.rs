@@ -340,3 +340,45 @@ fn a_marker_keeps_its_bytes_when_its_folder_becomes_a_bucket() {
     store.run(Command::Snapshot { from: path("d/"), to: "/other".parse().unwrap() }).unwrap();
     assert_eq!(store.query().bucket("other").unwrap().used.bytes, 5);
 }
+
+#[test]
+fn a_separated_name_keeps_its_bytes_and_leads_to_no_other() {
+    let mut store = mounted();
+    for name in ["kept", "apart"] {
+        store.operate(Operation::Link { file: store.target("d/f"), to: store.at("", name) });
+    }
+    let file = store.target("d/f");
+    let separate = Command::SeparateNames {
+        bucket: BUCKET.into(),
+        file: file.clone(),
+        kept: vec!["kept".into()],
+    };
+    assert_eq!(store.run(separate), Ok(Reply::Done));
+    store.write("d/f", "new");
+
+    let read = |key| store.query().file(BUCKET, key).unwrap().content.inline;
+    assert_eq!(["d/f", "kept", "apart"].map(read), ["new", "new", "old"]);
+    assert_eq!(["d/f", "kept", "apart"].map(|key| store.stat(key).links), [2, 2, 1]);
+    let path = vec![("apart".into(), file.ino)];
+    let locate = Question::Locate { folder: "".into(), path, salt: 0 };
+    assert_eq!(store.query().answer_mount(BUCKET, &locate), Ok(Outcome::Refused(Refusal::Stale)));
+}
+
+#[test]
+fn a_name_with_an_acl_of_its_own_is_told_apart() {
+    let mut store = mounted();
+    for name in ["plain", "public"] {
+        store.operate(Operation::Link { file: store.target("d/f"), to: store.at("", name) });
+    }
+    let change = Command::ChangeHeaders {
+        bucket: BUCKET.into(),
+        key: "public".into(),
+        version: None,
+        expected: vec![],
+        changes: vec![("x-onefold-acl".into(), Some("everybody".into()))],
+    };
+    store.run(change).unwrap();
+    let names = store.query().other_names(BUCKET, &store.target("d/f")).unwrap().unwrap();
+    let names = Vec::from_iter(names.iter().map(|name| (&name.key[..], name.has_same_access)));
+    assert_eq!(names, [("plain", true), ("public", false)]);
+}
