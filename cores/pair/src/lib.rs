@@ -55,8 +55,10 @@
 //!   history that was lost, or leave a gap before the durable log.
 //! - The durable log refuses writes of older epochs than its fence has, and such a fence too.
 //! - Who begins a service anew changes the view first, then reads the snapshot and the durable log. Without
-//!   the log it calls [`Primary::await_silence`], and [`Cause::Anew`] is the first entry.
-//! - Orders are carried out in their order, with a guard against one that a deposed primary is late with.
+//!   the log it calls [`Primary::await_silence`], and [`Cause::Anew`] is the first entry. With the log or a saved
+//!   state, [`Cause::Reseed`] is.
+//! - Orders are carried out in their order, each by a compare-and-swap of its [`Guard`]. A primary relies on a value
+//!   that it has not written only after it has seen that it is still the primary.
 //!
 //! No clock, disk, network, thread or random source: the compiler sees to it.
 //!
@@ -67,6 +69,7 @@
 extern crate alloc;
 
 mod backup;
+mod guard;
 pub mod limits;
 mod log;
 mod message;
@@ -79,6 +82,7 @@ mod view;
 mod tests;
 
 pub use backup::{Backup, BackupOutput};
+pub use guard::{Guard, Tried};
 pub use log::{Log, Mark, Position};
 pub use message::{Held, Installed, Message, Records, ReplicaId};
 pub use primary::{Primary, PrimaryOutput};

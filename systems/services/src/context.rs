@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use onefold_authz::Authorizer;
-use onefold_files::FileSystem;
+use onefold_files::LocalFiles;
 use onefold_kv::Kv;
 use onefold_transport::Peers;
-use onefold_types::{NodeId, Timestamp};
+use onefold_types::{Feature, NodeId, Timestamp};
 use tokio::runtime::Handle;
 
 use crate::modules::ModuleStore;
@@ -21,7 +21,7 @@ pub(crate) struct Context {
     pub(crate) store: Store,
     /// The users' own keyspace.
     pub(crate) kv: Arc<dyn Kv>,
-    pub(crate) files: Arc<dyn FileSystem>,
+    pub(crate) files: Arc<LocalFiles>,
     /// None on a plain cluster.
     pub(crate) authorizer: Option<Arc<dyn Authorizer>>,
     pub(crate) modules: Arc<ModuleStore>,
@@ -31,6 +31,11 @@ pub(crate) struct Context {
 }
 
 impl Context {
+    /// Whether the cluster has a feature; nothing while this node cannot find that out.
+    pub(crate) async fn has(&self, feature: Feature) -> Option<bool> {
+        self.files.groups().confirm(feature).await.ok()
+    }
+
     /// Milliseconds on a clock that never goes back: what the cores are stepped with.
     pub(crate) fn now(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use onefold_authz::Authorizer;
 use onefold_cipher::Vault;
-use onefold_files::FileSystem;
+use onefold_files::LocalFiles;
 use onefold_kv::{Keyspaces, Kv};
 use onefold_pair::{Inbound, Mode};
 use onefold_replica::LivenessWatch;
@@ -50,7 +50,7 @@ pub struct Parts {
     /// The users' keyspace.
     pub kv: Arc<dyn Kv>,
     /// The cluster's files.
-    pub files: Arc<dyn FileSystem>,
+    pub files: Arc<LocalFiles>,
     /// What decides on the reads and orders of programs; none on a plain cluster.
     pub authorizer: Option<Arc<dyn Authorizer>>,
     /// What runs modules.
@@ -100,7 +100,7 @@ impl ServicesNode {
             vault,
         } = parts;
         let cache = Cache::new(vault.clone(), folder.join("compiled"));
-        let modules = ModuleStore::new(node, peers.clone(), engine, Arc::clone(&files), cache);
+        let modules = ModuleStore::new(node, peers.clone(), engine, files.clone(), cache);
         let store = Store::new(node, peers.clone(), &keyspaces);
         let context = Arc::new(Context {
             node,

@@ -66,6 +66,12 @@ pub enum Cause {
         /// The hash of all of it.
         digest: Digest,
     },
+    /// The service goes on from a state on disk, which may have been copied or set back: another history may begin
+    /// with the same state. Of format level 4.
+    Reseed {
+        /// As in [`Anew`](Self::Anew).
+        seed: [u8; 32],
+    },
 }
 
 /// One step of a service.

@@ -53,6 +53,10 @@ pub(super) fn handle(
             turn.state.restart_after_loss(*seed);
             Ok(())
         }
+        Cause::Reseed { seed } => {
+            turn.state.reseed(*seed);
+            Ok(())
+        }
         Cause::Timer { .. } | Cause::Checkpoint | Cause::Compare { .. } => Ok(()),
     }
 }
@@ -79,6 +83,7 @@ pub(super) fn skip(turn: &mut Turn<'_>, cause: &Cause, reason: String) {
         Cause::Start
         | Cause::Upgrade { .. }
         | Cause::Anew { .. }
+        | Cause::Reseed { .. }
         | Cause::Checkpoint
         | Cause::Compare { .. } => {}
     }

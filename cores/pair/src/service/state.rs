@@ -46,8 +46,7 @@ pub struct ServiceState {
 /// An order that was given, and not reported as done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ordered {
-    /// Its number, which no other order of the service ever has. Whoever carries orders out does nothing
-    /// for one that is not greater than all before: a primary that was deposed may be late with it.
+    /// Its number, which is greater than that of every order before it.
     pub number: u64,
     /// The entry that caused it: it must be safe first.
     pub position: Position,
@@ -168,10 +167,16 @@ impl ServiceState {
         channel <= self.broken_to
     }
 
+    /// Random bytes come from another seed from now on.
+    pub(super) const fn reseed(&mut self, seed: [u8; 32]) {
+        self.seed = seed;
+        self.random_words = 0;
+    }
+
     /// What came after this state was lost. Others may know what is not to be repeated: random bytes,
     /// numbers of orders, how far a channel was.
     pub(super) const fn restart_after_loss(&mut self, seed: [u8; 32]) {
-        (self.seed, self.random_words) = (seed, 0);
+        self.reseed(seed);
         self.orders.next += ORDERS_LOST_MAX;
         self.broken_to = Number(self.numbers);
     }

@@ -328,6 +328,17 @@ fn who_begins_anew_repeats_nothing_that_others_may_have_seen() {
 }
 
 #[test]
+fn two_histories_from_one_state_draw_different_bytes_and_keep_their_channels() {
+    let [first, second] = [4, 5].map(|seed| {
+        let mut running = Running::new();
+        running.ask("draw");
+        running.run(Cause::Reseed { seed: [seed; 32] });
+        running.ask("draw")
+    });
+    assert_ne!(first, second);
+}
+
+#[test]
 fn a_request_without_an_answer_is_told_when_nobody_waits() {
     let mut running = Running::new();
     running.ask("later");

@@ -53,6 +53,7 @@ mod s3_clients;
 mod services;
 mod services_compiling;
 mod services_liveness;
+mod services_orders;
 mod services_page;
 mod slow;
 mod standby;

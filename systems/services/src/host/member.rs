@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use onefold_admin::{ServiceLine, ServiceReport};
 use onefold_pair::{
-    Backup, BackupOutput, Base, ChannelId, Epoch, Inbound, Installed, Log, Mark, Message, ModuleId,
-    Orders, Position, Primary, ReplicaId, Service, View,
+    Backup, BackupOutput, Base, Cause, ChannelId, Epoch, Inbound, Installed, Log, Mark, Message,
+    ModuleId, Orders, Position, Primary, ReplicaId, Service, View,
 };
 use onefold_types::{NodeId, Timestamp};
 use onefold_worker::boxed;
@@ -45,8 +45,8 @@ pub(crate) enum StartRole {
     Primary {
         view: View,
         asked_at: u64,
-        /// Whether the members of the view before may still answer somebody.
-        is_anew: bool,
+        /// Its first entry. After [`Cause::Anew`], the members of the view before may still answer somebody.
+        first_entry: Option<Cause>,
     },
     /// As the backup of this view, or to become it.
     Backup { view: View },
@@ -133,6 +133,10 @@ pub(crate) struct Member {
     pub(super) counts: Counts,
     /// The orders that wait, as of the last event, and up to where they are safe.
     pub(super) orders: watch::Sender<(Orders, Position)>,
+    /// The number of the first order that no other primary can have carried out.
+    pub(super) first_own_order: AtomicU64,
+    /// The position of the last entry of this primary which says that an order was refused.
+    pub(super) last_refusal: AtomicU64,
     pub(super) provenance: Mutex<Provenance>,
     pub(crate) journal: Option<Journal>,
     pub(crate) halted: Halted,
@@ -158,12 +162,15 @@ impl Member {
         let (node, mode) = (context.node, deployment.mode);
         let (StartRole::Primary { view: View { epoch, .. }, .. }
         | StartRole::Backup { view: View { epoch, .. } }) = role;
-        let is_begun_anew = matches!(role, StartRole::Primary { is_anew: true, .. });
+        let first_entry = match &role {
+            StartRole::Primary { first_entry, .. } => first_entry.clone(),
+            StartRole::Backup { .. } => None,
+        };
         let role = match role {
-            StartRole::Primary { view, asked_at, is_anew } => {
+            StartRole::Primary { view, asked_at, .. } => {
                 let durable = log.end();
                 let mut primary = Primary::new(node, mode, view, log, durable, asked_at);
-                if is_anew {
+                if matches!(first_entry, Some(Cause::Anew { .. })) {
                     primary.await_silence(context.now());
                 }
                 Role::Primary(primary)
@@ -174,6 +181,8 @@ impl Member {
             }
         };
         let orders = (service.orders().clone(), Position::ZERO);
+        let is_first_primary = epoch == Epoch(1);
+        let first_own_order = if is_first_primary { 0 } else { service.orders().next };
         let member = Arc::new(Self {
             deployment,
             context,
@@ -187,6 +196,8 @@ impl Member {
             lines: Arc::default(),
             counts: Counts::default(),
             orders: watch::Sender::new(orders),
+            first_own_order: AtomicU64::new(first_own_order),
+            last_refusal: AtomicU64::new(0),
             provenance: Mutex::new(Provenance::new(service.module())),
             journal,
             halted: Halted::default(),
@@ -198,7 +209,7 @@ impl Member {
         });
         let name = format!("service-{}", member.deployment.name);
         let runner = Runner::new(Arc::clone(&member), service);
-        std::thread::Builder::new().name(name).spawn(move || runner.run(is_begun_anew))?;
+        std::thread::Builder::new().name(name).spawn(move || runner.run(first_entry))?;
         member.context.runtime.spawn(boxed(orders::execute(Arc::clone(&member))));
         if let Some(journal) = member.journal.clone() {
             member.context.runtime.spawn(boxed(writer::write(Arc::clone(&member), journal)));

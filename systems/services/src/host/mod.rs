@@ -9,6 +9,7 @@
 //! Messages of the other member step the core at once, on the task that reads them: an acknowledgement
 //! lets replies go while the program is at its next event.
 
+mod effect;
 mod envelope;
 mod environment;
 mod halted;
@@ -21,8 +22,8 @@ mod runner;
 mod step;
 mod writer;
 
+pub(crate) use effect::forget as forget_orders;
 pub(crate) use envelope::{Envelope, MESSAGES};
 pub(crate) use environment::cluster;
 pub(crate) use member::{Member, MemberEnd, Start, StartRole, SupervisorRequest};
-pub(crate) use orders::forget as forget_orders;
 pub(crate) use output_buffer::{Answer, Refusal, Replies};

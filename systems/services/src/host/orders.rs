@@ -1,23 +1,21 @@
 //! Carrying out what a program ordered: each order once, in order, after it is safe, if its owner may.
 //!
-//! A primary may die between an order and the word that it is done. The next one carries it out again,
-//! unless the guard says that it is: a key beside what is written, changed in the same transaction.
+//! Each order swaps a guard beside what it writes (`docs/decisions/0068-orders-behind-guards.md`). The next primary
+//! sees there what was done, and the swap of a primary that was replaced fails.
 
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use onefold_authz::{Action, Denial, Resource};
-use onefold_files::{FilePath, FilesError};
-use onefold_kv::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KvError, Operation, PutRequest,
-    RangeRequest, TxnRequest,
-};
-use onefold_pair::Order as Ordered;
+use onefold_authz::Denial;
+use onefold_pair::{Guard, Ordered, Tried};
+use onefold_types::Feature;
 
+use super::effect::{Effect, Failure, GuardPlace};
 use super::member::Member;
 use super::queue::Task;
-use crate::context::Context;
 use crate::owner;
 
 /// How often orders that wait are looked at when nothing changes.
@@ -26,22 +24,24 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause before an order is tried again that the cluster could not carry out yet.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// What begins the guards' keys in the users' keyspace.
-const GUARDS: &str = "onefold/services/";
+/// Most guards whose values a primary remembers.
+const GUARDS_MAX: usize = 1024;
 
 /// Carries out a service's orders for as long as the replica is here.
 pub(super) async fn execute(member: Arc<Member>) {
     let mut orders = member.orders.subscribe();
+    let mut executor = Executor { member: &member, guards: HashMap::new(), finished: None };
     while member.end().is_none() {
         let next = {
             let known = orders.borrow_and_update();
-            let (waiting, safe) = (&known.0, known.1);
-            let first = waiting.waiting.front().filter(|ordered| ordered.position <= safe);
-            first.map(|ordered| (ordered.number, ordered.order.clone()))
+            let (waiting, safe) = &*known;
+            // A guard says that all orders before it are done, so a refusal must be safe before the next one.
+            let is_refusal_safe = member.last_refusal.load(Ordering::Acquire) <= safe.0;
+            let first = waiting.waiting.front();
+            first.filter(|ordered| ordered.position <= *safe && is_refusal_safe).cloned()
         };
-        if let Some((number, order)) = next.filter(|_| member.leads()) {
-            let problem = once(&member, number, &order).await;
-            member.queue.push_task(Task::Done { number, problem });
+        if let Some(ordered) = next {
+            executor.finish(&ordered).await;
         }
         if orders.borrow().0.waiting.is_empty() {
             let _ = orders.changed().await;
@@ -52,124 +52,106 @@ pub(super) async fn execute(member: Arc<Member>) {
     }
 }
 
-/// Carries out one order, whatever it takes; says why it never will be.
-async fn once(member: &Member, number: u64, order: &Ordered) -> Option<String> {
-    while member.end().is_none() {
-        let (outcome, may_pass) = match authorize(member, number, order).await {
-            Ok(()) => attempt(member, number, order).await,
-            Err(Denial::Unavailable(_)) => (None, true),
+struct Executor<'a> {
+    member: &'a Member,
+    /// The values that guards had at a time when this replica was the primary.
+    guards: HashMap<GuardPlace, Option<Bytes>>,
+    /// The number of the last order that was finished here, and why it was not carried out. The order still waits
+    /// until the program's thread has come to that news.
+    finished: Option<(u64, Option<String>)>,
+}
+
+impl Executor<'_> {
+    /// Carries out an order whatever it takes, and tells the program. Gives up only if this replica does not lead.
+    async fn finish(&mut self, ordered: &Ordered) {
+        let mut is_in_doubt = false;
+        while self.member.leads() {
+            if let Some((number, problem)) = self.finished.clone()
+                && number == ordered.number
+            {
+                self.member.queue.push_task(Task::Done { number, problem });
+                return;
+            }
+            match self.attempt(ordered, is_in_doubt).await {
+                Ok(()) => self.finished = Some((ordered.number, None)),
+                Err(Failure::Final(problem)) => {
+                    self.finished = Some((ordered.number, Some(problem)))
+                }
+                Err(Failure::GuardChanged) => {}
+                Err(Failure::NotYet) => tokio::time::sleep(RETRY_PAUSE).await,
+                Err(Failure::InDoubt) => {
+                    is_in_doubt = true;
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn attempt(&mut self, ordered: &Ordered, is_in_doubt: bool) -> Result<(), Failure> {
+        let Member { context, deployment, .. } = self.member;
+        let (number, token) = (ordered.number, deployment.token);
+        let effect = Effect::of(&ordered.order)?;
+        let has_tokens = context.has(Feature::GuardedOrders).await.ok_or(Failure::NotYet)?;
+        let place = effect.guard_place(has_tokens);
+        // It is remembered again only after a success.
+        let found = match self.guards.remove(&place) {
+            Some(known) => known,
+            None => self.read_guard(&place).await?,
+        };
+        let guard = found.as_deref().and_then(Guard::parse);
+        let tried = self.tried(number, is_in_doubt);
+        if guard.is_some_and(|guard| guard.proves(token, number, tried)) {
+            self.remember(place, found);
+            return Ok(());
+        }
+        self.authorize(number, &effect).await?;
+        let next = Bytes::from(Guard { number, service: has_tokens.then_some(token) }.to_string());
+        effect.carry_out(context, deployment, &place, found, next.clone()).await?;
+        self.remember(place, Some(next));
+        Ok(())
+    }
+
+    fn tried(&self, number: u64, is_in_doubt: bool) -> Tried {
+        if number < self.member.first_own_order.load(Ordering::Acquire) {
+            Tried::ByFormerPrimary
+        } else if is_in_doubt {
+            Tried::ByThisPrimary
+        } else {
+            Tried::Never
+        }
+    }
+
+    /// Reads a guard, and then makes sure that this replica is still the primary: no successor has written that value.
+    async fn read_guard(&self, place: &GuardPlace) -> Result<Option<Bytes>, Failure> {
+        let Member { context, deployment, .. } = self.member;
+        let found = place.read(context, deployment).await?;
+        let view = context.store.view(&deployment.name).await.map_err(|_| Failure::NotYet)?;
+        let is_primary = view.is_some() && view == self.member.view() && self.member.leads();
+        if is_primary { Ok(found) } else { Err(Failure::NotYet) }
+    }
+
+    fn remember(&mut self, place: GuardPlace, value: Option<Bytes>) {
+        if self.guards.len() >= GUARDS_MAX {
+            self.guards.clear();
+        }
+        // Without a guard, only asking for the view each time stops a primary that was replaced.
+        if place != GuardPlace::Nowhere {
+            self.guards.insert(place, value);
+        }
+    }
+
+    async fn authorize(&self, number: u64, effect: &Effect<'_>) -> Result<(), Failure> {
+        let Member { context, deployment, provenance, lines, .. } = self.member;
+        let (action, resource) = effect.needs();
+        let modules = provenance.lock().modules_of(number);
+        match owner::authorize(context, deployment, &modules, action, resource).await {
+            Ok(()) => Ok(()),
+            Err(Denial::Unavailable(_)) => Err(Failure::NotYet),
             Err(denial @ Denial::Denied(_)) => {
                 // A program need not look at the outcome of its orders.
-                member.lines.add(&format!("order {number} was not carried out: {denial}"));
-                (Some(denial.to_string()), false)
+                lines.add(&format!("order {number} was not carried out: {denial}"));
+                Err(Failure::Final(denial.to_string()))
             }
-        };
-        if !may_pass {
-            return outcome;
-        }
-        tokio::time::sleep(RETRY_PAUSE).await;
-    }
-    None
-}
-
-/// What went wrong, and whether that may pass.
-type Outcome = (Option<String>, bool);
-
-async fn authorize(member: &Member, number: u64, order: &Ordered) -> Result<(), Denial> {
-    let action = match order {
-        Ordered::Put { .. } | Ordered::Write { .. } => Action::Write,
-        Ordered::Delete { .. } | Ordered::Remove { .. } => Action::Delete,
-    };
-    let file: FilePath;
-    let resource = match order {
-        Ordered::Put { key, .. } | Ordered::Delete { key } => Resource::Key(key),
-        Ordered::Write { path, .. } | Ordered::Remove { path } => {
-            // What is no path names no file, and the attempt says why.
-            let Ok(parsed) = path.parse() else { return Ok(()) };
-            file = parsed;
-            Resource::File { bucket: file.bucket(), key: file.key() }
-        }
-    };
-    let modules = member.provenance.lock().modules_of(number);
-    owner::authorize(&member.context, &member.deployment, &modules, action, resource).await
-}
-
-async fn attempt(member: &Member, number: u64, order: &Ordered) -> Outcome {
-    let context = &member.context;
-    match order {
-        Ordered::Put { key, value } => {
-            let put = PutRequest::new(key.clone(), value.clone());
-            change(member, number, Operation::Put(put)).await
-        }
-        Ordered::Delete { key } => {
-            let delete = DeleteRangeRequest::key(key.clone());
-            change(member, number, Operation::DeleteRange(delete)).await
-        }
-        Ordered::Write { path, bytes } => file(write(context, path, bytes).await),
-        Ordered::Remove { path } => file(remove(context, path).await),
-    }
-}
-
-async fn change(member: &Member, number: u64, operation: Operation) -> Outcome {
-    match guarded(member, number, operation).await {
-        Ok(is_done) => (None, !is_done),
-        Err(error) => {
-            let may_pass = error.is_worth_another_try() || error.is_closed();
-            (Some(error.to_string()), may_pass)
         }
     }
-}
-
-/// Writes unless the guard says that this was done. False when another look is needed.
-async fn guarded(member: &Member, number: u64, operation: Operation) -> Result<bool, KvError> {
-    let key = guard_key(&member.deployment.name);
-    let kv = &member.context.kv;
-    let found = kv.range(RangeRequest::key(key.clone())).await?;
-    let guard = found.kvs.first();
-    let last = guard.and_then(|guard| std::str::from_utf8(&guard.value).ok()?.parse::<u64>().ok());
-    if last.is_some_and(|last| last >= number) {
-        return Ok(true);
-    }
-    let unchanged = guard.map_or(0, |guard| guard.mod_revision.get());
-    let target = CompareTarget::ModRevision(i64::try_from(unchanged).unwrap_or(i64::MAX));
-    let request = TxnRequest {
-        compare: vec![Compare::new(key.clone(), CompareResult::Equal, target)],
-        success: vec![operation, Operation::Put(PutRequest::new(key, number.to_string()))],
-        failure: Vec::new(),
-    };
-    Ok(kv.txn(request).await?.succeeded)
-}
-
-fn guard_key(service: &str) -> String {
-    format!("{GUARDS}{service}")
-}
-
-/// A removed service leaves no guard behind: the next one of its name counts from 1.
-pub(crate) async fn forget(context: &Context, service: &str) -> Result<(), KvError> {
-    let delete = DeleteRangeRequest::key(guard_key(service));
-    context.kv.delete_range(delete).await.map(drop)
-}
-
-fn file(outcome: Result<(), FilesError>) -> Outcome {
-    match outcome {
-        Ok(()) => (None, false),
-        Err(error) => {
-            let may_pass = error.is_closed()
-                || matches!(error, FilesError::Unavailable { .. } | FilesError::Unknown { .. });
-            (Some(error.to_string()), may_pass)
-        }
-    }
-}
-
-async fn write(context: &Context, path: &str, bytes: &Bytes) -> Result<(), FilesError> {
-    let path: FilePath = path.parse()?;
-    let options = onefold_files::CreateOptions::default();
-    let mut writer = context.files.create(path.bucket(), path.key(), options).await?;
-    writer.write(bytes.clone()).await?;
-    writer.finish(onefold_files::FinishOptions::default()).await.map(drop)
-}
-
-async fn remove(context: &Context, path: &str) -> Result<(), FilesError> {
-    let path: FilePath = path.parse()?;
-    context.files.remove(path.bucket(), path.key()).await.map(drop)
 }

@@ -72,10 +72,12 @@ impl Runner {
     }
 
     /// Works until the replica ends.
-    pub(super) fn run(mut self, is_anew: bool) {
+    pub(super) fn run(mut self, first_entry: Option<Cause>) {
         self.count();
         self.count_memory();
-        if is_anew && let Err(error) = self.append_entry(Cause::Anew { seed: rand::random() }) {
+        if let Some(cause) = first_entry
+            && let Err(error) = self.append_entry(cause)
+        {
             self.member.finish(MemberEnd::Failed(error.to_string()));
         }
         loop {
@@ -234,7 +236,11 @@ impl Runner {
             Task::Done { number, problem } => {
                 let first = self.service.orders().waiting.front();
                 if first.is_some_and(|first| first.number == number) && self.runs() {
-                    self.append_entry(Cause::Done { problem })?;
+                    let is_refused = problem.is_some();
+                    let position = self.append_entry(Cause::Done { problem })?;
+                    if is_refused {
+                        self.member.last_refusal.store(position.0, Ordering::Release);
+                    }
                 }
                 self.flush()
             }
@@ -328,6 +334,9 @@ impl Runner {
     /// Goes on as the primary.
     fn lead(&mut self, view: View, durable: Position) {
         self.member.fenced.store(view.epoch.0, Ordering::Relaxed);
+        self.member.first_own_order.store(self.service.orders().next, Ordering::Release);
+        // What is shown may be from a time when this replica led before.
+        self.publish();
         self.member.step(|role, _| {
             *role = match std::mem::replace(role, Role::Changing) {
                 Role::Backup(backup) => Role::Primary(backup.promote(durable)),
@@ -335,7 +344,6 @@ impl Runner {
             };
         });
         self.member.unwritten.notify_one();
-        self.publish();
         let service = &self.member.deployment.name;
         tracing::info!(service, epoch = %view.epoch, "this node serves the service now");
         if view.backup.is_none() {

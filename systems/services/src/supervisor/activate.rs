@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use onefold_pair::{Base, Cause, Epoch, Fault, Log, Service, View};
 use onefold_transport::Class;
-use onefold_types::NodeId;
+use onefold_types::{Feature, NodeId};
 
 use super::Supervisor;
 use crate::catalog::Known;
@@ -71,6 +71,8 @@ impl Supervisor {
         };
         let journal = self.journal(known).await?;
         let has_everything = is_first || saved.is_some() || journal.is_some();
+        let may_reseed = context.has(Feature::Reseed).await;
+        let may_reseed = may_reseed.ok_or("the cluster's format level is not known yet")?;
         let local = match saved {
             Some(base) => Some(transfer::install(context, deployment, base).await?),
             None if is_first => Some(initial_service(context, deployment).await?),
@@ -100,7 +102,14 @@ impl Supervisor {
         } else if deployment.problem.as_ref().is_some_and(|it| !it.starts_with(STATE_LOST)) {
             self.set_problem(deployment, None).await;
         }
-        let role = StartRole::Primary { view: next, asked_at, is_anew: !has_everything };
+        let seed = rand::random();
+        let first_entry = if has_everything {
+            // Nobody can tell whether the state comes from a backup, or from a disk that was set back.
+            (may_reseed && !is_first).then_some(Cause::Reseed { seed })
+        } else {
+            Some(Cause::Anew { seed })
+        };
+        let role = StartRole::Primary { view: next, asked_at, first_entry };
         self.host(deployment.clone(), Start { service, log, role, journal });
         Ok(())
     }
