@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use onefold_admin::{
     CreateAccountKey, CreateS3Key, ListS3Accounts, ListS3Keys, NewS3Key, RemoveS3Key, S3Account,
     S3Key, S3KeyName, SetObjectOwnership,
 };
+use onefold_authz::s3::{Policy, Requester};
 use onefold_kv::{
     Compare, DeleteRangeRequest, Kv, KvError, Operation, PutRequest, RangeRequest, TxnRequest,
 };
@@ -16,6 +18,7 @@ use onefold_types::Feature;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
+use crate::directory::Directory;
 use crate::key_cache::{KEY_PREFIX, KeyCache};
 use crate::{AccessControl, propagated};
 
@@ -337,6 +340,27 @@ impl S3Keys {
                 )
             },
         ))
+    }
+
+    /// The holder of each key in this node's copy. A key that is damaged, or whose user is gone, opens nothing.
+    pub(crate) fn holders(&self, directory: &Directory) -> Vec<Requester> {
+        let holder = |(stored_key, value): (&Bytes, &Bytes)| {
+            let access_key = str::from_utf8(&stored_key[KEY_PREFIX.len()..]).ok()?;
+            let stored = parse(access_key, value).ok()?;
+            let policy = stored.policy.as_deref().map(Policy::of_key).transpose().ok()?;
+            let holder = match &stored.user {
+                Some((name, number)) => {
+                    Requester::of_user(directory.permissions(directory.find(name, *number)?)?)
+                }
+                None => Requester {
+                    access_key: Some(access_key.to_owned()),
+                    account: Some(stored.account(access_key).ok()?),
+                    ..Requester::default()
+                },
+            };
+            Some(Requester { policy: policy.map(Arc::new), ..holder })
+        };
+        self.cache.all().iter().filter_map(holder).collect()
     }
 
     /// What belongs to a key, and whose it is.

@@ -237,8 +237,12 @@ impl BucketRules {
         action: Action,
         resource: Resource<'_>,
     ) -> Decision<'a> {
-        let s3 = self.bucket.as_ref().map(|bucket| s3::Context::new(&self.attributes, bucket));
-        decide(actor, action, resource, &Context { s3, ..Context::default() })
+        decide(actor, action, resource, &Context { s3: self.context(), ..Context::default() })
+    }
+
+    /// Nothing if no bucket's rules were read.
+    pub(crate) fn context(&self) -> Option<s3::Context<'_>> {
+        self.bucket.as_ref().map(|bucket| s3::Context::new(&self.attributes, bucket))
     }
 }
 

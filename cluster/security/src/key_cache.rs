@@ -23,6 +23,10 @@ impl KeyCache {
         self.0.read().1.get(stored_key.as_bytes()).cloned()
     }
 
+    pub(crate) fn all(&self) -> BTreeMap<Bytes, Bytes> {
+        self.0.read().1.clone()
+    }
+
     /// Reads the keys: from the nearest replica, or with every change that was acknowledged. An older state than
     /// the one that is known is not taken. Answers the revision that is known afterwards.
     pub(crate) async fn load(

@@ -27,6 +27,7 @@ mod authorizer;
 mod decision;
 pub mod grants;
 mod iam;
+mod links;
 mod network;
 mod permissions;
 mod principal;
@@ -40,6 +41,7 @@ pub use authorizer::{
     Agent, AuditEvent, AuditLog, Authorizer, Origin, Outcome, Request, RequestContext,
 };
 pub use decision::{Basis, Decision};
+pub use links::LinkedWrite;
 pub use network::Network;
 pub use permissions::{Permissions, Source};
 pub use principal::{Denial, InvalidLoginId, LoginId, Principal, Revocations, Role, Subject};

@@ -25,6 +25,14 @@ pub struct Attr {
     pub valid_for: Duration,
 }
 
+impl Attr {
+    /// The same as the answer to a lookup. The kernel names only the inode when it opens a file, so it has to look up
+    /// each use of a file with several names.
+    pub(crate) fn for_entry(self) -> Self {
+        if self.stat.links > 1 { Self { valid_for: Duration::ZERO, ..self } } else { self }
+    }
+}
+
 /// A point in the life of a mount. Answers overtake each other, and that to the later question counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Moment {
@@ -115,6 +123,12 @@ impl<H: Host> Inode<H> {
 }
 
 impl<H: Host> State<H> {
+    /// Whether it is being written and has several names. Then it stays with the name under which it was opened, by
+    /// which the cluster decides which others a write reaches.
+    pub(crate) fn keeps_place(&self) -> bool {
+        self.stat.links > 1 && self.file.as_ref().is_some_and(|file| file.writers > 0)
+    }
+
     pub(crate) fn dirty(&self) -> Option<&Dirty<H>> {
         self.file.as_ref()?.dirty.as_ref()
     }

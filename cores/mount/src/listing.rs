@@ -97,9 +97,9 @@ impl<H: Host> Mount<H> {
             if entered_at > page.as_of { Duration::ZERO } else { page.as_of.time + CACHE_TIME };
         let entries = page.entries.iter().zip(page.first + 1..);
         for ((shown, entry), next) in entries.skip(position.saturating_sub(page.first) as usize) {
-            let attr =
-                self.remember(directory, entry.name.clone(), entry.stat, page.as_of).attr(now);
-            if !take(shown, Attr { valid_for: valid_until.saturating_sub(now), ..attr }, next) {
+            let attr = self.remember_found(directory, entry.name.clone(), entry.stat, page.as_of);
+            let attr = Attr { valid_for: valid_until.saturating_sub(now), ..attr };
+            if !take(shown, attr.for_entry(), next) {
                 self.forget(entry.stat.ino, 1);
                 break;
             }

@@ -17,7 +17,7 @@ use crate::lease::Lease;
 use crate::listing::Listing;
 use crate::read::Handle;
 use crate::sync::{Budget, Gate};
-use crate::{Error, Host, Mutex, Result};
+use crate::{Attr, Error, Host, Mutex, Result};
 
 /// How often one request follows an inode that keeps moving.
 const RELOCATIONS_MAX: usize = 32;
@@ -127,6 +127,22 @@ impl<H: Host> Mount<H> {
         let by_number =
             BTreeMap::from_iter(handles.values().map(|it| (it.inode.ino, it.inode.clone())));
         by_number.into_values().collect()
+    }
+
+    /// As [`remember`](Self::remember), for an entry that may be just one more name of its inode.
+    pub(crate) fn remember_found(
+        &self,
+        parent: &Arc<Inode<H>>,
+        name: String,
+        stat: Stat,
+        as_of: Moment,
+    ) -> Attr {
+        let known = self.inode(stat.ino).ok();
+        let kept = known.and_then(|inode| {
+            inode.with(|state| state.place.clone().filter(|_| state.keeps_place()))
+        });
+        let (parent, name) = kept.unwrap_or_else(|| (parent.clone(), name));
+        self.remember(&parent, name, stat, as_of).attr(self.host.now())
     }
 
     /// Takes in that a directory has an entry, and counts a reference to its inode.

@@ -33,7 +33,7 @@ impl<H: Host> Mount<H> {
     pub async fn look_up(&self, parent: Ino, name: &[u8]) -> Result<Attr> {
         let (parent, as_of) = (self.inode(parent)?, self.moment());
         let Named { name, stat, .. } = self.find(&parent, name).await?;
-        Ok(self.remember(&parent, name, stat, as_of).attr(self.host.now()))
+        Ok(self.remember_found(&parent, name, stat, as_of).for_entry())
     }
 
     /// Asks for the attributes of some inodes, wherever they are now.
@@ -219,7 +219,10 @@ impl<H: Host> Mount<H> {
         };
         let outcome = self.change_at([&inode, &parent], link).await?;
         let (stat, _) = self.entered(&[&parent], outcome)?;
-        Ok(self.remember(&parent, name, stat, self.moment()).attr(self.host.now()))
+        // It stays with its old name, which the kernel may use without a lookup for another second.
+        self.retain(&inode);
+        inode.with(|state| state.learn(stat, self.moment()));
+        Ok(inode.attr(self.host.now()).for_entry())
     }
 
     /// unlink(2) and rmdir(2).

@@ -1,5 +1,7 @@
 //! Which calls the audit log records, and what it says of them. Never a secret.
 
+use std::fmt::Display;
+
 use onefold_admin::doctor::GetSupportBundle;
 use onefold_admin::*;
 use onefold_files::Request;
@@ -10,21 +12,36 @@ use onefold_kv::methods::{ChangeAuth, Import, KeyspaceRequest};
 use onefold_kv::{AuthChange, ImportStep};
 use onefold_mapreduce::methods::{CancelMethod, SubmitMethod};
 use onefold_standby::api::{Follow, Forget, GiveWay, Promote, Switch};
-use onefold_transport::{Method, MethodId, PendingCall};
+use onefold_transport::{EncodedAnswer, Method, MethodId, PendingCall};
 use onefold_types::GroupId;
 use serde_json::{Value, json};
 
 use super::Answer;
 use crate::AccessControl;
 
-/// The target of a call that is recorded even if it is allowed.
-pub(super) fn target(control: &AccessControl, call: &PendingCall) -> Option<Value> {
+/// A call that is recorded even if it is allowed.
+pub(super) struct Audited {
+    /// What it is about.
+    pub(super) target: Value,
+    /// Why it failed, if its response says that it did.
+    pub(super) failure_in: fn(&EncodedAnswer) -> Option<String>,
+}
+
+impl Audited {
+    /// A call that is recorded only because it was refused.
+    pub(super) const REFUSED: Self = Self { target: Value::Null, failure_in: |_| None };
+}
+
+/// Nothing for a call that is recorded only if it is refused.
+pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Audited> {
     macro_rules! of {
         ($($method:ident($request:pat) => $target:expr,)*) => {
             match call.method {
                 $($method::ID => {
                     let $request = call.request::<$method>().ok()?;
-                    Some(json!($target))
+                    let failure_in =
+                        |answer: &EncodedAnswer| Response(answer.response::<$method>().ok()?).failure();
+                    Some(Audited { target: json!($target), failure_in })
                 })*
                 _ => None,
             }
@@ -127,13 +144,34 @@ pub(super) fn created(method: MethodId, answer: &Answer) -> Option<String> {
     }
 }
 
-/// Why a call failed. Those on files say so within their answer.
-pub(super) fn failure(method: MethodId, answer: &Answer) -> Option<String> {
-    match answer {
-        Err(error) => Some(error.message.clone()),
-        Ok(answer) if method == Call::ID => {
-            answer.response::<Call>().ok()?.answer.err().map(|it| it.to_string())
-        }
-        Ok(_) => None,
+/// The response to a call. Its type says whether it can hold a failure, so no new call is left out: the methods
+/// below take precedence over that of [`Success`].
+struct Response<T>(T);
+
+impl<T, E: Display> Response<Result<T, E>> {
+    fn failure(self) -> Option<String> {
+        self.0.err().map(|error| error.to_string())
     }
 }
+
+impl Response<onefold_files::methods::Answer> {
+    fn failure(self) -> Option<String> {
+        Response(self.0.answer).failure()
+    }
+}
+
+/// A removal says whether it has found anything.
+impl Response<bool> {
+    fn failure(self) -> Option<String> {
+        (!self.0).then(|| "it does not exist".to_owned())
+    }
+}
+
+/// Any other response.
+trait Success: Sized {
+    fn failure(self) -> Option<String> {
+        None
+    }
+}
+
+impl<T> Success for Response<T> {}

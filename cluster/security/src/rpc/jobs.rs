@@ -3,7 +3,7 @@
 use onefold_authz::{Action, Resource};
 use onefold_files::{FilePath, FilesError};
 use onefold_mapreduce::methods::*;
-use onefold_mapreduce::{Demands, JobId, JobSpec};
+use onefold_mapreduce::{Counters, Demands, JobId, JobSpec};
 use onefold_transport::{EncodedAnswer, Method, PendingCall, RemoteCode, RemoteError};
 
 use super::files::{Needed, below};
@@ -64,7 +64,8 @@ impl UserCall<'_> {
         Ok(())
     }
 
-    /// The reasons of failures quote what tasks wrote, which may be data.
+    /// The reasons of failures quote what tasks wrote, which may be data. So may the names of all counters but those
+    /// that every job has: they are keys, files, or whatever the job's program chose.
     async fn job_status(&self, call: PendingCall) -> Answer {
         let job = call.request::<StatusMethod>()?;
         if self.decide_on_job(Action::Read, job).await?.is_ok() {
@@ -75,6 +76,7 @@ impl UserCall<'_> {
         for reason in status.failures.iter_mut().map(|it| &mut it.reason).chain(&mut status.error) {
             "the reason is shown to those who may read the job's logs".clone_into(reason);
         }
+        status.counters.0.retain(|group, _| group == Counters::TASK);
         EncodedAnswer::new::<StatusMethod>(&status)
     }
 

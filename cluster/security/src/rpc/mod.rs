@@ -8,6 +8,7 @@ mod cluster;
 mod files;
 mod jobs;
 mod keyspaces;
+mod links;
 mod mounts;
 mod services;
 mod users;
@@ -21,9 +22,9 @@ use onefold_authz::{
 };
 use onefold_cipher::Key;
 use onefold_transport::{EncodedAnswer, Interceptor, PendingCall, RemoteCode, RemoteError};
-use serde_json::Value;
 use tokio::sync::OnceCell;
 
+use self::audited::Audited;
 use crate::authorizer::actor;
 use crate::{AccessControl, to_remote};
 
@@ -87,17 +88,22 @@ impl Interceptor for Authorizing {
     ) -> BoxFuture<'a, Answer> {
         Box::pin(async move {
             let (log, operation, method) = (&self.control.security.audit, call.name(), call.method);
-            let target = audited::target(&self.control, &call);
-            if let (Some(target), Some(Role::Admin | Role::Operator)) = (&target, context.role()) {
+            let audited = audited::describe(&self.control, &call);
+            if let (Some(Audited { target, .. }), Some(Role::Admin | Role::Operator)) =
+                (&audited, context.role())
+            {
                 log.record(AuditEvent::new(context, operation, target.clone(), Outcome::Asked));
             }
             let answer = self.authorize_and_run(context, call).await;
             let is_refused = answer
                 .as_ref()
                 .is_err_and(|it| it.code == RemoteCode::Denied || context.role().is_none());
-            if let Some(target) = target.or(is_refused.then_some(Value::Null)) {
-                let (failure, created) =
-                    (audited::failure(method, &answer), audited::created(method, &answer));
+            if let Some(Audited { target, failure_in }) =
+                audited.or(is_refused.then_some(Audited::REFUSED))
+            {
+                let failure =
+                    answer.as_ref().map_or_else(|error| Some(error.message.clone()), failure_in);
+                let created = audited::created(method, &answer);
                 let outcome = Outcome::of(failure.as_deref(), is_refused);
                 log.record(AuditEvent { context, operation, target, outcome, created });
             }

@@ -47,7 +47,7 @@ fn of_operation(operation: Operation) -> Vec<Right> {
         Operation::Lock { held, probe: None, .. } if held.is_empty() => Vec::new(),
         Operation::Lock { file, .. } => vec![On(Read, file.key)],
         Operation::Create { place, .. } => vec![On(Write, place.key())],
-        // Whoever may write under the new name changes the old one too.
+        // A write under the new name may change the old one too.
         Operation::Link { file, to } => {
             vec![On(Read, file.key.clone()), On(Write, file.key), On(Write, to.key())]
         }
@@ -84,6 +84,7 @@ impl UserCall<'_> {
             }
         };
         if self.user.is_admin() {
+            self.confine_to_rights(&mut call).await?;
             return self.on_everything(call).await;
         }
         let bucket = &bucket[..];
@@ -103,6 +104,7 @@ impl UserCall<'_> {
         if !issuer.accepts(&extents, &call.body) {
             self.require_admin("a file that is made of the bytes of others")?;
         }
+        self.confine_to_rights(&mut call).await?;
         let with_tokens = |answer: &mut Result<MountAnswer, FilesError>, body: &mut Bytes| {
             answer.iter().for_each(|it| *body = issuer.issue(it.content()));
         };

@@ -24,12 +24,22 @@ pub struct Attributes {
     pub query: Vec<(String, String)>,
     /// `None` at ports that do not look at tags. There a condition on tags holds if it denies, and fails if it allows.
     pub tags: Option<super::Tags>,
+    /// Asks what the most fortunate request could do: every condition holds if it allows, and fails if it denies.
+    pub is_best_case: bool,
 }
 
 impl Attributes {
     /// Those of a request without headers and parameters.
     pub const fn new(address: IpAddr, is_encrypted: bool, now_s: u64) -> Self {
-        Self { address, is_encrypted, now_s, headers: Vec::new(), query: Vec::new(), tags: None }
+        Self {
+            address,
+            is_encrypted,
+            now_s,
+            headers: Vec::new(),
+            query: Vec::new(),
+            tags: None,
+            is_best_case: false,
+        }
     }
 
     /// The headers that conditions can name, in lower case.

@@ -196,10 +196,12 @@ impl Statement {
                 (_, None) => false,
             })
         }) && self.actions.has_action(action)
-            && self
-                .conditions
-                .iter()
-                .all(|condition| condition.holds(action, facts).unwrap_or(!self.allows))
+            && self.conditions.iter().all(|condition| {
+                if facts.attributes.is_best_case {
+                    return self.allows;
+                }
+                condition.holds(action, facts).unwrap_or(!self.allows)
+            })
     }
 }
 

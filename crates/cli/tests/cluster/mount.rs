@@ -44,6 +44,7 @@ fn a_mount_has_the_rights_of_its_login() {
         site.start(1, "--tls");
         site.until("grep 'is ready' n1.log");
         site.must(include_str!("../../../../tests/mount/rights.sh"));
+        site.must(include_str!("../../../../tests/mount/links.sh"));
     }
 }
 
