@@ -10,7 +10,7 @@ use onefold_kv::limits::{
 };
 use onefold_node::EtcdOptions;
 
-use crate::store_options;
+use crate::duration;
 
 /// Bounds of the interval of progress notifications. The lower one is etcd's.
 const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -54,7 +54,7 @@ pub struct EtcdArgs {
 fn progress_interval(text: &str) -> anyhow::Result<Duration> {
     // Other flags read a number alone as hours, which nobody means here.
     ensure!(text.ends_with(char::is_alphabetic), "it needs a unit, as in 500ms, 5s or 10m");
-    let interval = store_options::time(text)?;
+    let interval = duration::parse(text)?;
     let is_within = (PROGRESS_INTERVAL_MIN..=PROGRESS_INTERVAL_MAX).contains(&interval);
     ensure!(is_within, "give a time from 100ms to 24h");
     Ok(interval)

@@ -7,6 +7,10 @@
 // Nothing of a program can be reached from outside it.
 #![allow(unreachable_pub)]
 
+// First, since the others use its macros.
+#[macro_use]
+mod terminal;
+
 mod backup;
 mod bench;
 mod console;
@@ -15,6 +19,7 @@ mod demo;
 mod dev;
 mod disk;
 mod doctor;
+mod duration;
 mod engine;
 mod etcd_options;
 mod fs;
@@ -295,6 +300,9 @@ fn parse(mut arguments: Vec<std::ffi::OsString>) -> anyhow::Result<Cli> {
         Ok(matches) => matches,
         Err(error) => return Err(file.explain(&error).unwrap_or_else(|| error.exit())),
     };
+    for warning in duration::warnings(&command, &matches) {
+        eprintln!("warning: {warning}");
+    }
     let mut cli =
         Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit());
     cli.global.is_endpoint_typed =

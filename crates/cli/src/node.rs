@@ -21,7 +21,7 @@ use crate::output::{Format, Progress, Unit, print_json, print_outcome, print_row
 use crate::security::keys::KeyArgs;
 use crate::security::{TokenArgs, login};
 use crate::status::SMALL_CLUSTER_NODES_MAX;
-use crate::{recovery, revive, store_options};
+use crate::{duration, recovery, revive};
 
 /// How often a node that goes is looked at.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -79,7 +79,7 @@ pub enum NodeCommand {
         /// The node's number.
         node: u64,
         /// For how long from now, such as 30m or 4h; at most a week.
-        #[arg(long = "for", default_value = "1h", value_name = "TIME", value_parser = store_options::time)]
+        #[arg(long = "for", default_value = "1h", value_name = "TIME", value_parser = duration::parse)]
         time: Duration,
         /// End the maintenance now.
         #[arg(long, conflicts_with = "time")]

@@ -11,6 +11,8 @@ use jiff::Timestamp;
 pub use onefold_admin::words::bytes;
 use serde::Serialize;
 
+use crate::terminal::{escaped, is_obeyed};
+
 /// How tables are printed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Format {
@@ -74,13 +76,8 @@ pub fn print_rows<T: Serialize>(
     }
 }
 
-/// A name that stays text on a terminal: with a character that one would obey, it is written with escapes.
+/// A name on one line: with any character that a terminal would obey, newlines too, it is written with escapes.
 pub fn plain(name: String) -> String {
-    // Those that turn the direction of writing, and the separators of lines.
-    let is_obeyed = |it: char| {
-        it.is_control()
-            || matches!(it, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
     if name.contains(is_obeyed) { name.escape_debug().to_string() } else { name }
 }
 
@@ -101,17 +98,14 @@ fn print_table(head: &[&str], rows: &mut dyn Iterator<Item = Vec<String>>) -> an
 pub fn print_outcome<T: Serialize>(format: Format, value: &T, text: &str) -> anyhow::Result<()> {
     match format {
         Format::Json => print_json(value),
-        Format::Table => Ok(writeln!(std::io::stdout(), "{text}")?),
+        Format::Table => Ok(writeln!(std::io::stdout(), "{}", escaped(text))?),
     }
 }
 
 /// Prints one value as JSON.
 pub fn print_json<T: Serialize>(value: &T) -> anyhow::Result<()> {
-    let mut out = std::io::stdout().lock();
-    // As what it is, so that a reader who goes away is known as such.
-    serde_json::to_writer_pretty(&mut out, value).map_err(std::io::Error::from)?;
-    writeln!(out)?;
-    Ok(())
+    let json = serde_json::to_string_pretty(value)?;
+    Ok(writeln!(std::io::stdout(), "{}", escaped(&json))?)
 }
 
 /// Milliseconds since 1970 as a date and time in UTC.
@@ -155,7 +149,7 @@ impl Progress {
         let target =
             if terminal { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
         let bar = ProgressBar::with_draw_target(Some(total), target).with_style(style);
-        bar.set_message(what.to_owned());
+        bar.set_message(plain(what.to_owned()));
         Self { bar, what: what.to_owned(), unit, plain: (!terminal).then(Instant::now) }
     }
 
@@ -176,7 +170,7 @@ impl Progress {
     pub fn rename(&mut self, what: &str) {
         if self.what != what {
             what.clone_into(&mut self.what);
-            self.bar.set_message(self.what.clone());
+            self.bar.set_message(plain(self.what.clone()));
         }
     }
 

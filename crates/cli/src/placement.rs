@@ -31,7 +31,7 @@ pub fn replica_count(text: &str) -> Result<u8, String> {
 
 /// Reads `--replace-dead-after`.
 pub fn replace_dead_after(text: &str) -> anyhow::Result<Duration> {
-    let time = crate::store_options::time(text)?;
+    let time = crate::duration::parse(text)?;
     let is_within = (REPLACE_DEAD_AFTER_MIN..=REPLACE_DEAD_AFTER_MAX).contains(&time);
     ensure!(time.is_zero() || is_within, "give 5s to 8760h, or 0 for never");
     Ok(time)

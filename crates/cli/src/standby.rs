@@ -14,8 +14,8 @@ use onefold_standby::current_status;
 use onefold_standby::missing::{Difference, Kind, compare};
 use onefold_types::ClusterId;
 
+use crate::duration;
 use crate::output::{self, Format, print_outcome};
-use crate::store_options::time;
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 const OPENING_MAX: Duration = Duration::from_secs(5);
@@ -28,10 +28,10 @@ pub enum StandbyCommand {
         #[command(flatten)]
         primary: OtherSite,
         /// The time from one round of copying to the next.
-        #[arg(long, value_name = "TIME", default_value = "2s", value_parser = time)]
+        #[arg(long, value_name = "TIME", default_value = "2s", value_parser = duration::parse)]
         interval: Duration,
         /// Have the primary refuse writes while the standby is further behind, so that no more can be lost.
-        #[arg(long, value_name = "TIME", value_parser = time)]
+        #[arg(long, value_name = "TIME", value_parser = duration::parse)]
         lag_max: Option<Duration>,
         /// Replace the data that this cluster has, also what its primary has lost.
         #[arg(long)]

@@ -1,10 +1,10 @@
 //! Flags of `onefold start` about the key-value store, named like etcd's.
 
-use std::time::Duration;
-
-use anyhow::{Context, bail};
+use anyhow::Context;
 use clap::{Args, ValueEnum};
 use onefold_kv::{AutoCompaction, KvOptions, QUOTA_BYTES_DEFAULT};
+
+use crate::duration;
 
 /// What bounds the key-value store. The node that leads says it for all.
 #[derive(Args)]
@@ -67,7 +67,7 @@ fn auto_compaction(mode: Mode, retention: &str) -> anyhow::Result<AutoCompaction
         return Ok(AutoCompaction::Off);
     }
     Ok(match mode {
-        Mode::Periodic => AutoCompaction::Periodic { retention: time(retention)? },
+        Mode::Periodic => AutoCompaction::Periodic { retention: duration::parse(retention)? },
         Mode::Revision => {
             let retention = retention.parse();
             AutoCompaction::Revision {
@@ -77,46 +77,11 @@ fn auto_compaction(mode: Mode, retention: &str) -> anyhow::Result<AutoCompaction
     })
 }
 
-/// Reads a time as etcd writes them: `1h30m`, `90s`, `500ms`; a number alone is hours.
-pub fn time(text: &str) -> anyhow::Result<Duration> {
-    if let Ok(hours) = text.parse::<u32>() {
-        return Ok(Duration::from_secs(3600) * hours);
-    }
-    let mut sum = Duration::ZERO;
-    let mut rest = text;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());
-        let (number, tail) = rest.split_at(digits);
-        let letters = tail.find(|c: char| c.is_ascii_digit()).unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(letters);
-        let unit = match unit {
-            "h" => Duration::from_secs(3600),
-            "m" => Duration::from_secs(60),
-            "s" => Duration::from_secs(1),
-            "ms" => Duration::from_millis(1),
-            _ => bail!("{text:?} is no time; write it like 30m, 1h or 1h30m"),
-        };
-        let number: u32 = number.parse().with_context(|| format!("{text:?} is no time"))?;
-        let part = unit.checked_mul(number).and_then(|part| sum.checked_add(part));
-        sum = part.with_context(|| format!("{text:?} is too long"))?;
-        rest = tail;
-    }
-    Ok(sum)
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use std::time::Duration;
 
-    #[test]
-    fn times_are_read_as_etcd_writes_them() {
-        for (text, seconds) in [("1", 3600), ("1h", 3600), ("1h30m", 5400), ("45s", 45)] {
-            assert_eq!(time(text).expect("a time"), Duration::from_secs(seconds), "{text}");
-        }
-        for text in ["h", "1x", "-1h", "1h1"] {
-            assert!(time(text).is_err(), "{text}");
-        }
-    }
+    use super::*;
 
     #[test]
     fn the_mode_says_what_the_retention_means() {

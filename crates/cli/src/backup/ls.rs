@@ -15,6 +15,7 @@ use serde::Serialize;
 use super::flags::{TargetArgs, moment, path};
 use super::run_with_progress;
 use crate::output::{Format, bytes, plain, print_rows, time};
+use crate::terminal::escaped;
 
 /// What is listed.
 #[derive(Args)]
@@ -134,7 +135,7 @@ async fn print_files(
                 out,
                 "{}\n  {}",
                 if last.is_none() { '[' } else { ',' },
-                serde_json::to_string(&row)?
+                escaped(&serde_json::to_string(&row)?)
             )?;
         } else {
             let modified = row.modified.map(|it| time(it.get())).unwrap_or_default();

@@ -9,7 +9,7 @@ use onefold_types::Timestamp;
 
 use super::flags::{KeepArgs, Location, RateArgs, TargetArgs, moment};
 use crate::output::{Format, bytes, print_outcome, time};
-use crate::{Global, store_options};
+use crate::{Global, duration};
 
 /// What can be done.
 #[derive(Subcommand)]
@@ -20,7 +20,7 @@ pub enum ScheduleCommand {
         #[command(flatten)]
         target: Box<TargetArgs>,
         /// How often, like 1h or 24h.
-        #[arg(long, value_name = "TIME", value_parser = store_options::time)]
+        #[arg(long, value_name = "TIME", value_parser = duration::parse)]
         every: Duration,
         /// When the first is due, which also sets the hour of the others [default: now].
         #[arg(long, value_name = "TIME", value_parser = moment)]

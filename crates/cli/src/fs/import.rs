@@ -10,8 +10,8 @@ use onefold_import::{Deletions, Depth, Error, Importer, Options, Report};
 use onefold_s3_client::{S3Flags, Settings, environment};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use crate::duration;
 use crate::output::{Format, Progress, Unit, bytes, parse_bytes, plain, print_outcome};
-use crate::store_options;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 const PASS_INTERVAL: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ pub struct ImportArgs {
     #[arg(long)]
     follow: bool,
     /// The pause between two passes of --follow [default: 10s].
-    #[arg(long, value_name = "TIME", value_parser = store_options::time, requires = "follow")]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse, requires = "follow")]
     interval: Option<Duration>,
     /// Remove what was imported earlier and is gone from the source, unless the source is empty.
     #[arg(long)]

@@ -103,7 +103,7 @@ pub async fn lock(
     let hold = async {
         contender.wait_for_turn(kv).await?;
         let Some((program, arguments)) = command.split_first() else {
-            println!("{}", Text(contender.key.clone()));
+            Text(contender.key.clone()).print()?;
             return std::future::pending().await;
         };
         let status = tokio::process::Command::new(program)
@@ -128,7 +128,8 @@ pub async fn campaign(kv: &Arc<dyn Kv>, name: &str, value: &str, ttl: i64) -> an
     let contender = Contender::enter(&**kv, name, value, ttl).await?;
     let lead = async {
         contender.wait_for_turn(kv).await?;
-        println!("{}\n{value}", Text(contender.key.clone()));
+        Text(contender.key.clone()).print()?;
+        Text(value.to_owned().into()).print()?;
         std::future::pending::<anyhow::Result<()>>().await
     };
     let outcome = while_alive(kv, contender.lease, lead).await;
@@ -177,7 +178,8 @@ pub async fn observe(kv: &Arc<dyn Kv>, name: &str) -> anyhow::Result<()> {
         if let Some(leader) = &leader
             && last.as_ref() != Some(&leader.key)
         {
-            println!("{}\n{}", Text(leader.key.clone()), Text(leader.value.clone()));
+            Text(leader.key.clone()).print()?;
+            Text(leader.value.clone()).print()?;
         }
         last = leader.map(|leader| leader.key);
         let from_revision = answer.header.revision.next();

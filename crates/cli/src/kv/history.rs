@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::text::Record;
 use super::watch::name;
+use crate::terminal::escaped;
 
 /// How long a poll may look for changes of the span. Where its last ones are long past, the end is
 /// found after this time.
@@ -71,8 +72,7 @@ pub async fn run(
             }
             let (event, kv) = (name(event.kind), event.kv);
             let change = Change { revision, event, record: Record::from(kv) };
-            serde_json::to_writer(&mut out, &change)?;
-            writeln!(out)?;
+            writeln!(out, "{}", escaped(&serde_json::to_string(&change)?))?;
         }
         watch.from_revision = batch.next_revision;
     }

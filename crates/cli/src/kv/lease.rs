@@ -85,8 +85,7 @@ async fn time_to_live(kv: &dyn Kv, id: LeaseId, format: Format) -> anyhow::Resul
         }));
     }
     println!("lease {id}: {} s of {} s left", answer.ttl_seconds, answer.granted_ttl_seconds);
-    keys.iter().for_each(|key| println!("{key}"));
-    Ok(())
+    Ok(keys.iter().try_for_each(Text::print)?)
 }
 
 /// Creates a lease.

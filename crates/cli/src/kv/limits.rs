@@ -6,8 +6,8 @@ use anyhow::ensure;
 use clap::Args;
 use onefold_admin::{History, KeyspaceLimits, LimitsChange};
 
+use crate::duration;
 use crate::output::parse_bytes;
-use crate::store_options::time;
 
 /// What bounds a keyspace.
 #[derive(Args)]
@@ -72,7 +72,7 @@ fn history(text: &str) -> anyhow::Result<Chosen<History>> {
         ensure!(revisions > 0, "the newest revision is always kept; say 1 for no history");
         return Ok(Chosen(Some(History::Revisions(revisions))));
     }
-    let kept = time(text)?;
+    let kept = duration::parse(text)?;
     ensure!(kept >= Duration::from_secs(1), "{text:?} is less than a second");
     Ok(Chosen(Some(History::Seconds(kept.as_secs()))))
 }

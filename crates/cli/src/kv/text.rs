@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fmt;
-use std::io::Write;
 use std::os::unix::ffi::OsStringExt;
 
 use bytes::Bytes;
 use onefold_kv::{KeyValue, LeaseId};
 use onefold_types::Revision;
 use serde::{Serialize, Serializer};
+
+use crate::terminal::print_data;
 
 /// The bytes of an argument, which need not be text.
 pub fn bytes(argument: OsString) -> Bytes {
@@ -19,6 +20,13 @@ pub fn bytes(argument: OsString) -> Bytes {
 /// Bytes that are text as they are, and others in hexadecimal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Text(pub Bytes);
+
+impl Text {
+    /// Prints it on a line, as data that a script may read.
+    pub fn print(&self) -> std::io::Result<()> {
+        print_data(self.to_string().as_bytes())
+    }
+}
 
 impl fmt::Display for Text {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -67,16 +75,13 @@ impl From<KeyValue> for Record {
 }
 
 impl Record {
-    /// Prints key and value on a line each, unchanged.
+    /// Prints key and value on a line each.
     pub fn print(&self, key_only: bool, value_only: bool) -> std::io::Result<()> {
-        let mut out = std::io::stdout().lock();
         if !value_only {
-            out.write_all(&self.key.0)?;
-            writeln!(out)?;
+            print_data(&self.key.0)?;
         }
         if !key_only {
-            out.write_all(&self.value.0)?;
-            writeln!(out)?;
+            print_data(&self.value.0)?;
         }
         Ok(())
     }

@@ -213,19 +213,25 @@ fn show(status: &JobStatus, format: Format) -> anyhow::Result<()> {
     show_phases(status);
     println!("failures   {} attempts", status.failed_attempts);
     for failure in &status.failures {
-        println!("           {} on node {}: {}", failure.attempt, failure.node, failure.reason);
+        let reason = indented(&failure.reason);
+        println!("           {} on node {}: {reason}", failure.attempt, failure.node);
     }
     if let Some(error) = &status.error {
-        println!("error      {error}");
+        println!("error      {}", indented(error));
     }
     // The warnings name the files and keys.
     let groups = status.counters.0.iter();
     for (group, counters) in groups.filter(|(group, _)| !Counters::is_about_data(group)) {
         for (name, value) in counters {
-            println!("counter    {group}.{name} = {value}");
+            println!("counter    {} = {value}", plain(format!("{group}.{name}")));
         }
     }
     Ok(())
+}
+
+/// What a task wrote, such that none of its lines can pass for a line of the status.
+fn indented(text: &str) -> String {
+    text.replace('\n', "\n           ")
 }
 
 /// Time and bytes by phase, summed over the finished tasks.

@@ -10,7 +10,7 @@ use onefold_tls::KeyFiles;
 
 use super::jobs::SandboxArgs;
 use super::keys::AtRestArgs;
-use crate::store_options::time;
+use crate::duration;
 
 /// A third of it must be more than the second in which a node looks at its certificate.
 const CERTIFICATE_LIFETIME_MIN: Duration = Duration::from_secs(10);
@@ -147,7 +147,7 @@ impl SecurityArgs {
 }
 
 fn lifetime(text: &str) -> anyhow::Result<Duration> {
-    let lifetime = time(text)?;
+    let lifetime = duration::parse(text)?;
     ensure!(lifetime >= CERTIFICATE_LIFETIME_MIN, "give at least {CERTIFICATE_LIFETIME_MIN:?}");
     Ok(lifetime)
 }

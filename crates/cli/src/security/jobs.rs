@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use onefold_sandbox::{Config, Demands, Limits, Mode};
 
+use crate::duration;
 use crate::output::parse_bytes;
-use crate::store_options::time;
 
 /// The flags of a node.
 #[derive(Args)]
@@ -26,7 +26,7 @@ pub struct SandboxArgs {
     #[arg(long, env = "ONEFOLD_JOB_PROCESSES", value_name = "N", default_value_t = 1024)]
     job_processes: u64,
     /// Longest time of a command.
-    #[arg(long, env = "ONEFOLD_JOB_TIME_LIMIT", value_name = "TIME", default_value = "24h", value_parser = time)]
+    #[arg(long, env = "ONEFOLD_JOB_TIME_LIMIT", value_name = "TIME", default_value = "24h", value_parser = duration::parse)]
     job_time_limit: Duration,
 }
 
@@ -88,7 +88,7 @@ pub struct DemandArgs {
     #[arg(long, value_name = "N", conflicts_with = "local")]
     processes: Option<u64>,
     /// Longest time of each, such as 10m.
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     time_limit: Option<Duration>,
 }
 

@@ -13,8 +13,8 @@ use std::time::Duration;
 use anyhow::ensure;
 use onefold_admin::TOKEN_LIFETIME_MAX;
 
+use crate::duration;
 use crate::output::{Format, print_outcome};
-use crate::store_options::time;
 
 /// The flag of the verbs that make tokens.
 #[derive(clap::Args)]
@@ -38,7 +38,7 @@ pub fn check_token_places(arguments: &[OsString]) -> anyhow::Result<()> {
 }
 
 fn token_lifetime(text: &str) -> anyhow::Result<Duration> {
-    let lifetime = time(text)?;
+    let lifetime = duration::parse(text)?;
     ensure!((Duration::from_secs(1)..=TOKEN_LIFETIME_MAX).contains(&lifetime), "give 1s to 168h");
     Ok(lifetime)
 }

@@ -141,3 +141,23 @@ fn grants_hold_for_grpc_calls_and_end_open_watches() {
          absent -r her-password n?/audit n?.log",
     );
 }
+
+#[test]
+fn an_operator_sees_no_data_the_audit_log_sees_failures_and_terminals_see_text() {
+    let mut site = Site::new();
+    site.start(1, "--tls");
+    site.until("grep 'is ready' n1.log");
+    site.must(
+        r#"onefold user add olga --role operator | onefold --login olga login
+           onefold fs mkdir /data; echo row >row; onefold fs put row /data/in/row; onefold fs put row /data/in/_secret-file
+           onefold mr run --mapper 'cat; printf "reporter:counter:names,secret-\033[2J,1\n\033[2J\n" >&2' --reducers 0 -i /data/in --output /data/out
+           { onefold mr status 1; onefold mr logs 1; } >whole 2>&1; grep secret-file whole; grep 'names.secret' whole; absent $'\033' whole
+           onefold --login olga mr status 1 --output json >seen 2>&1; grep map_input_bytes seen; absent secret seen"#,
+    );
+    for (command, operation) in
+        [("fs storage /data 8+3", "files.set_storage"), ("user remove nobody", "user.remove")]
+    {
+        site.refuses(&format!("onefold {command}"), "error");
+        site.until(&format!(r#"grep {operation} n1/audit/changes.jsonl | grep '"failed"'"#));
+    }
+}
