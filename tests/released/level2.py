@@ -1,17 +1,14 @@
 """Starts a build on the encrypted nodes of level 2, restores their backups, and reads all back."""
 
 import argparse
-import hashlib
-import http.client
 import json
-import re
 import time
 from base64 import b64decode
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Optional
 
-from cluster import Answer, Node, b64, eventually, running, same, sha256, unpacked
+from cluster import Node, b64, running, same, unpacked
+from stored import CUSTOMER_KEY, KEEP_ALL, SSE, Site, customer, digest, once_served
 
 HERE = Path(__file__).parent / "level2"
 WANTED = json.loads((HERE / "contents.json").read_bytes())
@@ -20,67 +17,6 @@ LAST = 3
 # The stored ports lie between this one and a hundred above.
 STORED_PORTS = 1000
 TEAM_PORT, SERVICE_PORTS = 1060, {"pair": 1070, "durable": 1080}
-# Nothing may expire, however much later this runs.
-KEEP_ALL = ("--undelete-hours=800000", "--etcd-auto-compaction-retention=0")
-CUSTOMER_KEY = hashlib.sha256(b"a throw-away key of a client").digest()
-SSE = "x-amz-server-side-encryption"
-
-
-def digest(data: bytes) -> str:
-    return sha256(data)[:16]
-
-
-def customer(key: bytes) -> dict[str, str]:
-    return {
-        f"{SSE}-customer-algorithm": "AES256",
-        f"{SSE}-customer-key": b64(key),
-        f"{SSE}-customer-key-md5": b64(hashlib.md5(key).digest()),
-    }
-
-
-@dataclass
-class Site:
-    """A cluster that has to hold one generation of the contents."""
-
-    program: str
-    nodes: list[Node]
-    generation: int
-    turn: int = 0
-
-    def any(self) -> Node:
-        """Each node in turn."""
-        self.turn += 1
-        return self.nodes[self.turn % len(self.nodes)]
-
-    def must(self, *arguments: str, login: Optional[Path] = None) -> bytes:
-        return self.any().must(self.program, *arguments, login=login)
-
-    def may(self, login: Path, *arguments: str) -> bool:
-        return self.any().run(self.program, *arguments, login=login).returncode == 0
-
-    def says(self, command: str, words: str) -> None:
-        said = self.must(*command.split()).decode()
-        same((command, said), words in said, True)
-
-    def listed(self, *arguments: str) -> Any:
-        return json.loads(self.must("--output=json", *arguments))
-
-    def s3(
-        self,
-        method: str,
-        path: str,
-        query: str = "",
-        body: bytes = b"",
-        headers: Optional[dict[str, str]] = None,
-        key: Optional[str] = None,
-    ) -> Answer:
-        """Signed with the key of that name, by default that of the owner; "" is nobody's."""
-        node = self.any()
-        if key == "":
-            return node.request(node.address("s3-listen"), method, path)
-        key = key or ("partner" if path.startswith("/theirs") else "main")
-        access, secret = f"example-{key}", f"throw-away-{key}"
-        return node.s3(method, path, query, body, access, secret, headers=headers)
 
 
 def record(answer: Any) -> Optional[list[object]]:
@@ -120,23 +56,6 @@ def read_keys(site: Site) -> None:
         same(answer, "token" in answer, password == WANTED["password"])
 
 
-def once_served(node: Node, port: int, path: str, body: bytes, login: Optional[Path]) -> bytes:
-    """The answer at the port of a keyspace or service, which opens some time after the node."""
-    bodies: list[bytes] = []
-
-    def is_answered() -> bool:
-        head = {"idempotency-key": "check"}
-        try:
-            answer = node.request(node.moved(port), "POST", path, head, body, 1, login)
-        except (OSError, http.client.HTTPException):
-            return False
-        bodies.append(answer.body)
-        return answer.status == 200
-
-    same(f"an answer at port {port}", eventually(is_answered), True)
-    return bodies[-1]
-
-
 def read_objects(site: Site) -> None:
     latest: dict[tuple[str, str], Any] = {}
     for row in WANTED["objects"]:
@@ -144,14 +63,7 @@ def read_objects(site: Site) -> None:
         if row["since"] <= site.generation:
             latest[row["path"], ""] = latest[row["path"], row["version"]] = row
     for (path, version), row in latest.items():
-        headers = customer(CUSTOMER_KEY) if row.get("sse") == "c" else None
-        got = site.s3("GET", path, version and f"versionId={version}", headers=headers)
-        same((path, version), got.status, 200 if "digest" in row else 404)
-        if "digest" in row:
-            is_customers = f"{SSE}-customer-algorithm" in got.headers
-            sse = "c" if is_customers else "s3" if SSE in got.headers else ""
-            found = [sse, len(got.body), digest(got.body), got.headers["etag"].strip('"')]
-            same(row, found, [row[it] for it in ("sse", "size", "digest", "etag")])
+        site.compare_object(path, row, version and f"versionId={version}")
     through_cli = digest(site.must("fs", "cat", "/secret/s3-large"))
     same("SSE-S3 through fs", through_cli, latest["/secret/s3-large", ""]["digest"])
     later = site.generation > 1
@@ -167,9 +79,7 @@ def read_objects(site: Site) -> None:
 
 
 def read_protections(site: Site) -> None:
-    for row in WANTED["settings"]:
-        text = site.s3("GET", row["path"], row["query"]).body.decode()
-        same((row, text), all(words in text for words in row["has"]), True)
+    site.compare_settings(WANTED["settings"])
     secret = "/secret/c-large"
     same("SSE-C without a key", site.s3("GET", secret).status, 400)
     same("with another", site.s3("GET", secret, headers=customer(bytes(32))).status, 403)
@@ -198,9 +108,7 @@ def read_rights(site: Site) -> None:
         answer = site.s3(row["method"], row["path"], body=body, key=row["key"])
         same(row, answer.status, row["status"])
     node = site.any()
-    ann = node.folder / f"ann-{site.generation}.pem"
-    token = re.findall(rb"onefold\d+_\S+", site.must("user", "add", "ann"))[0]
-    same("a login", node.run(site.program, "login", login=ann, given=token).returncode, 0)
+    ann = site.log_in("ann")
     for command, is_allowed in (
         ("fs cat /plain/described", True),
         ("fs cat /secret/s3-small", False),
@@ -238,10 +146,7 @@ def read_what_backups_lack(site: Site) -> None:
         site.must("fs", "undelete", path)
         same(path, digest(site.must("fs", "cat", path)), wanted)
     upload = WANTED["upload"]
-    part = f"<Part><PartNumber>1</PartNumber><ETag>{upload['etag']}</ETag></Part>"
-    parts = f"<CompleteMultipartUpload>{part}</CompleteMultipartUpload>".encode()
-    site.s3("POST", "/secret/unfinished", f"uploadId={upload['id']}", parts)
-    same("an upload", digest(site.s3("GET", "/secret/unfinished").body), upload["sha"])
+    same("an upload", digest(site.complete("/secret/unfinished", upload)), upload["sha"])
     site.must(*"mr run wordcount --input=/vault/words --output=/plain/again --reducers=1".split())
     same("a job", digest(site.must("fs", "cat", "/plain/again/part-r-00000")), WANTED["words"])
     site.must("fs", "scrub")
@@ -261,12 +166,7 @@ def check_nodes(program: str, nodes: list[Node]) -> None:
         for node in nodes:
             node.wait_until_ready()
         site = Site(program, nodes, LAST)
-
-        def are_noted() -> bool:
-            listed = nodes[0].run(program, "node", "list").stdout.decode()
-            return all(node.address("listen") in listed for node in nodes)
-
-        same("the new addresses", eventually(are_noted), True)
+        site.wait_until_addresses_are_noted()
         read_all(site)
         read_what_backups_lack(site)
 
