@@ -154,6 +154,12 @@ def survey_files(it: Survey, folder: Path) -> None:
     it.run("fs ls --removed", "/data")
     it.run("fs df")
     it.run("fs scrub")
+    it.run("fs storage")
+    it.run("fs storage /data")
+    it.run("fs groups")
+    it.run("fs groups --buckets")
+    it.run("fs mounts")
+    it.run("disk list")
 
 
 def survey_jobs_and_services(it: Survey, port: int) -> None:
@@ -176,6 +182,8 @@ def survey_users(it: Survey, folder: Path) -> None:
     it.do("group", "add", "team", "ada")
     it.run("user list")
     it.run("group list")
+    it.run("user can", "ada", "read", "bucket/data")
+    it.run("user logins", "ada")
     it.run("s3 key create", "--user=ada")
     it.run("s3 key create --account=partner")
     it.run("s3 key list")
@@ -190,6 +198,7 @@ def survey_backups(it: Survey, folder: Path) -> None:
     target = folder / "backups"
     it.run("backup create", target)
     it.run("backup list", target)
+    it.run("backup ls", target)
     it.run("backup verify", target)
     it.run("backup restore", target, "--path=/data/in", "--to=back")
     it.run("backup prune", target, "--keep-last=1")

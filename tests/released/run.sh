@@ -1,18 +1,23 @@
 #!/usr/bin/env bash
 # Rolling upgrades from the last release under load: run.sh PROGRAM [PROGRAM_OF_THAT_RELEASE]
 set -euo pipefail
-release=${RELEASE:-d91d201}
+release=${RELEASE:-4b512b1}
 root=$(cd "$(dirname "$0")/../.." && pwd)
 work=$root/target/released/$release
-previous=${2:-$work/target/release/onefold}
+previous=${2:-$work/onefold}
 
 mkdir -p "$work"
-if [ $# -lt 2 ]; then
-  if [ ! -e "$previous" ]; then
-    git -C "$root" archive "$release" | tar -xm -C "$work"
+if [ $# -lt 2 ] && [ ! -e "$previous" ]; then
+  git -C "$root" archive "$release" | tar -xm -C "$work"
+  # With the profile of that release's own tests, which builds soonest; without their lints.
+  profile=debug
+  flags=(--locked --target-dir target --bin onefold)
+  if [ -e "$work/.ci/profile.toml" ]; then
+    profile=release
+    flags+=(--release --config .ci/profile.toml)
   fi
-  # With the profile of that release's own checks, which builds in a third of the time; without their lints.
-  (cd "$work" && RUSTC_WORKSPACE_WRAPPER='' cargo build --release --locked --target-dir target --config .ci/profile.toml)
+  (cd "$work" && RUSTC_WORKSPACE_WRAPPER='' cargo build "${flags[@]}")
+  ln -f "$work/target/$profile/onefold" "$previous"
 fi
 go build -C "$root/tests/clients/go" -o "$work/load" ./load
 for check in upgrade surplus; do

@@ -1,4 +1,4 @@
-"""Upgrades nine nodes of the last release, which all hold every group, and sees replicas shed under load."""
+"""Upgrades nine nodes of a release under load, and sees their replicas and buckets find their places."""
 
 import json
 import tempfile

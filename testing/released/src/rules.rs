@@ -132,8 +132,9 @@ fn every_other_library_says_that_it_is_internal() {
 fn every_other_variable_of_a_release_is_still_named() {
     let sources: String = crates().iter().map(|folder| source(&folder.join("src"))).collect();
     let sources = sources.to_ascii_lowercase();
-    let list = fs::read_to_string(root().join("tests/released/interface/0.2.0/variables.txt"));
-    for variable in list.unwrap().lines() {
+    let releases = entries(&root().join("tests/released/interface"));
+    let read = |release: &PathBuf| fs::read_to_string(release.join("variables.txt")).unwrap();
+    for variable in releases.iter().map(read).collect::<String>().lines() {
         assert!(
             sources.contains(&format!("\"{}\"", variable.to_ascii_lowercase())),
             "{variable} is gone"
