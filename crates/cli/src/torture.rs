@@ -37,7 +37,7 @@ pub struct TortureArgs {
     #[arg(long, env = "ONEFOLD_SEED", value_name = "S")]
     seed: Option<u64>,
 
-    /// Which faults [default: all that need no root].
+    /// Which faults [default: those from kill to shrink].
     #[arg(long, env = "ONEFOLD_FAULTS", value_delimiter = ',', value_name = "FAULT,…")]
     faults: Vec<Fault>,
 
@@ -50,8 +50,8 @@ pub struct TortureArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
     disks: Option<u8>,
 
-    /// Which systems are under load; one alone gets more of it [default: all, but services only on three
-    /// nodes or more].
+    /// Which systems are under load; one alone gets more of it [default: those from kv to durable, but
+    /// services only on three nodes or more].
     #[arg(long, value_delimiter = ',', value_name = "SYSTEM,…")]
     workloads: Vec<System>,
 
@@ -88,7 +88,7 @@ pub struct TortureArgs {
     #[arg(long, env = "ONEFOLD_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
-    /// Node k (from 0) uses ports P+10k to P+10k+5, and a node that joins the next ones [default: free ones].
+    /// Node k (from 0) uses ports P+10k to P+10k+7; a node that joins and the standby use the next ones [default: free ones].
     #[arg(long, env = "ONEFOLD_BASE_PORT", value_name = "P")]
     base_port: Option<u16>,
 }

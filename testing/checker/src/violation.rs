@@ -62,6 +62,14 @@ pub enum Guarantee {
     LeaseAtomic,
     /// A lease that nobody keeps alive ends.
     LeaseEnds,
+    /// A lifecycle rule expires nothing before it is due.
+    Retained,
+    /// A locked version cannot be deleted.
+    Locked,
+    /// A user does nothing beyond its rights.
+    Authorized,
+    /// A backup or a standby holds the cluster as it was at one moment.
+    Copied,
 }
 
 impl Guarantee {
@@ -95,6 +103,10 @@ impl Guarantee {
             Self::LeaseTime => "leases live as long as they were granted",
             Self::LeaseAtomic => "the keys of a lease go together",
             Self::LeaseEnds => "leases that nobody keeps alive end",
+            Self::Retained => "nothing expires before it is due",
+            Self::Locked => "locks hold",
+            Self::Authorized => "users do only what they may",
+            Self::Copied => "a copy holds the cluster of one moment",
         }
     }
 }

@@ -2,26 +2,30 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use futures::future::try_join_all;
 use hyper::Request;
+use jiff::{SignedDuration, Timestamp};
 use onefold_admin::{Claimant, NodeInfo, NodeRemoval, NodeState, User, redeem};
 use onefold_checker::history::Nanos;
 use onefold_client::Client;
 use onefold_local::retry_for;
 use onefold_local::{NodeEntry, check_ports, founders_among, raise_open_files_limit};
 use onefold_security::SecurityConfig;
-use onefold_tls::{Connector, Keys, Login, NewKey, Protocol, Role, write_secret};
+use onefold_tls::{Connector, Login, NewKey, Protocol, Role, write_secret};
 use onefold_types::NodeId;
 use parking_lot::Mutex;
 
 use crate::etcd::session::Address;
 use crate::http::{Connection, Endpoint};
-use crate::machines::{Admission, Launch, Machines};
+use crate::interposer::{self, Controls};
+use crate::machines::{Admission, Ending, Launch, Machines};
 use crate::network::Network;
+use crate::program::Program;
 
 /// How long a cluster without faults may take to be whole again, and its clients to be told everything.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
@@ -47,6 +51,8 @@ pub struct Options {
     pub node_flags: Vec<String>,
     pub is_encrypted: bool,
     pub has_disks: bool,
+    /// Whether clocks or syncs have faults.
+    pub has_interposer: bool,
     /// Disks for chunks of each machine; without any they are in its data directory.
     pub chunk_disks: usize,
 }
@@ -61,9 +67,36 @@ pub struct Node {
     pub etcd: Address,
     pub s3: Endpoint,
     http: Endpoint,
+    controls: Option<Arc<Controls>>,
 }
 
 impl Node {
+    /// Reaches a machine with the login of `any`.
+    pub fn new(
+        entry: &NodeEntry,
+        any: &Client,
+        controls: Option<Arc<Controls>>,
+    ) -> anyhow::Result<Self> {
+        let endpoint = |address: &String, protocol| {
+            let tls = any.keys().map(|keys| Connector::new(protocol, keys)).transpose()?;
+            anyhow::Ok(Endpoint { address: address.clone(), tls })
+        };
+        Ok(Self {
+            id: entry.id,
+            client: any.at(None, vec![entry.peer.clone()])?,
+            etcd: Address { node: NodeId(entry.id), etcd: endpoint(&entry.etcd, Protocol::Grpc)? },
+            s3: endpoint(&entry.s3, Protocol::Web)?,
+            http: endpoint(&entry.http, Protocol::Web)?,
+            controls,
+        })
+    }
+
+    /// What the machine's wall clock shows.
+    pub fn wall_clock(&self) -> Timestamp {
+        let ahead = self.controls.as_ref().map_or(0, |controls| controls.wall_ahead_seconds());
+        Timestamp::now() + SignedDuration::from_secs(ahead)
+    }
+
     /// Fails unless a page of the node's health, such as `/readyz`, says yes.
     pub async fn check(&self, page: &str) -> anyhow::Result<()> {
         let (request, mut connection) = (Request::get(page), Connection::default());
@@ -76,8 +109,17 @@ impl Node {
 
     /// Where it serves the service that was deployed at this port.
     pub fn service(&self, port: u16) -> Endpoint {
-        let port = u64::from(port) + Machines::port_offset(self.id);
-        Endpoint { address: format!("127.0.0.1:{port}"), tls: self.http.tls.clone() }
+        Endpoint { address: self.address_of(port), tls: self.http.tls.clone() }
+    }
+
+    /// Where it serves the keyspace that was created with this port.
+    pub fn keyspace(&self, port: u16) -> Address {
+        let etcd = Endpoint { address: self.address_of(port), tls: self.etcd.etcd.tls.clone() };
+        Address { node: self.etcd.node, etcd }
+    }
+
+    fn address_of(&self, port: u16) -> String {
+        format!("127.0.0.1:{}", u64::from(port) + Machines::port_offset(self.id))
     }
 }
 
@@ -89,6 +131,8 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     /// Asks any node, as an administrator.
     pub client: Client,
+    /// The same by the command line.
+    pub program: Program,
     /// All times of a run are counted from here.
     pub epoch: Instant,
     /// The machines whose nodes have joined and are not leaving, with the numbers of these in the cluster.
@@ -114,8 +158,23 @@ impl Cluster {
             flags.push(format!("--encryption-key-file={}", path.display()));
         }
         flags.extend(options.node_flags);
+        let mut controls = BTreeMap::new();
+        if options.has_interposer {
+            let library = interposer::compile(&folder).await?;
+            for entry in &entries {
+                let path = entry.data_dir.with_extension("controls");
+                controls.insert(entry.id, Arc::new(Controls::create(&library, path)?));
+            }
+        }
+        let mut program = Program {
+            path: program,
+            endpoints: peers.clone(),
+            login: None,
+            config_home: folder.join("client"),
+        };
         let launch = Launch {
-            program,
+            program: program.path.clone(),
+            controls: controls.clone(),
             flags,
             routes: network.routes(),
             has_disks,
@@ -127,21 +186,27 @@ impl Cluster {
         if is_encrypted {
             machines.install(1, Admission::Found).await?;
             let login = while_running(&machines, retry_for(TIMEOUT, || log_in(&machines))).await?;
-            client = client.with_login(&login)?;
+            let path = folder.join("login.pem");
+            Login::write(&path, &[], &login)?;
+            client = client.with_login(&Login::read(&path)?)?;
+            program.login = Some(path);
         } else {
             for id in 1..=founders {
                 machines.install(id, Admission::Join(peers[..founders as usize].to_vec())).await?;
             }
         }
-        let reach = |id| reach(machines.entry(id), &client);
+        let reach = |id| Node::new(machines.entry(id), &client, controls.get(&id).cloned());
         let all = (1..=options.machines).map(reach).collect::<anyhow::Result<_>>()?;
         let (epoch, members) = (Instant::now(), Mutex::default());
-        let cluster = Self { machines, network, nodes: all, client, epoch, members };
+        let cluster = Self { machines, network, nodes: all, client, program, epoch, members };
         let forming = async {
             try_join_all((1..=founders).map(|id| cluster.wait_until_active(id))).await?;
             try_join_all((founders + 1..=nodes).map(|id| cluster.add(id))).await
         };
         while_running(&cluster.machines, forming).await?;
+        if let Some(founder) = controls.get(&1) {
+            founder.check_loaded()?;
+        }
         Ok(cluster)
     }
 
@@ -200,6 +265,7 @@ impl Cluster {
     /// Removes a member from the cluster, and wipes its machine.
     pub async fn remove(&self, id: u64) -> anyhow::Result<()> {
         let Some(node) = self.disown(id) else { return Ok(()) };
+        self.machines.allow_ending(id, Ending::WhenRemoved);
         self.decommission(id, node).await?;
         let give_up = Instant::now() + REMOVED_TIMEOUT;
         while self.machines.is_running(id) && Instant::now() < give_up {
@@ -262,8 +328,8 @@ async fn while_running<T>(
     }
 }
 
-/// Adds an administrator, whose login outlasts the founder and its folder.
-async fn log_in(machines: &Machines) -> anyhow::Result<Login> {
+/// Adds an administrator, whose login outlasts the founder and its folder. Returns its certificates and key.
+async fn log_in(machines: &Machines) -> anyhow::Result<String> {
     let founder = machines.entry(1);
     let root = Login::read(SecurityConfig::admin_login(&founder.data_dir))?;
     let client = Client::new(vec![founder.peer.clone()])?.with_login(&root)?;
@@ -271,19 +337,5 @@ async fn log_in(machines: &Machines) -> anyhow::Result<Login> {
     let token = client.add_user(user, TOKEN_LIFETIME).await?.parse()?;
     let key = NewKey::generate()?;
     let certificates = redeem(&token, Claimant::User(key.public().to_vec())).await?;
-    Ok(Login { addresses: Vec::new(), keys: Keys::from_pem(&(certificates + &key.secret_pem()))? })
-}
-
-fn reach(entry: &NodeEntry, any: &Client) -> anyhow::Result<Node> {
-    let endpoint = |address: &String, protocol| {
-        let tls = any.keys().map(|keys| Connector::new(protocol, keys)).transpose()?;
-        anyhow::Ok(Endpoint { address: address.clone(), tls })
-    };
-    Ok(Node {
-        id: entry.id,
-        client: any.at(None, vec![entry.peer.clone()])?,
-        etcd: Address { node: NodeId(entry.id), etcd: endpoint(&entry.etcd, Protocol::Grpc)? },
-        s3: endpoint(&entry.s3, Protocol::Web)?,
-        http: endpoint(&entry.http, Protocol::Web)?,
-    })
+    Ok(certificates + &key.secret_pem())
 }

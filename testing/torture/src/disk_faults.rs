@@ -16,8 +16,6 @@ use onefold_local::retry_for;
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
-use rustix::fs::{FallocateFlags, fallocate};
-use rustix::io::Errno;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::{Cluster, TIMEOUT};
@@ -112,10 +110,7 @@ async fn pull(folder: &Path, lasts: Duration) -> anyhow::Result<()> {
 }
 
 async fn fill(folder: &Path, lasts: Duration) -> anyhow::Result<()> {
-    let ballast = tempfile::tempfile_in(folder)?;
-    // It keeps what it got, which takes no room in the file behind the disk.
-    let filled = fallocate(&ballast, FallocateFlags::empty(), 0, disks::DISK_BYTES);
-    ensure!(filled == Err(Errno::NOSPC), "the disk is not full: {filled:?}");
+    let _ballast = disks::fill(folder, 0)?;
     sleep(lasts).await;
     Ok(())
 }

@@ -4,14 +4,17 @@
 //! is still in the page cache above it. So a copy of that file, taken when the node is dead and mounted
 //! in place of the original, is the disk after a power cut.
 
+use std::fs::File;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
 use tokio::process::Command;
 
 /// The file is sparse.
-pub const DISK_BYTES: u64 = 8 << 30;
+const DISK_BYTES: u64 = 8 << 30;
 
 /// `commit` keeps the journal from being written while the file is copied, `noauto_da_alloc` keeps ext4
 /// from making up for a missing sync before a rename, and `discard` keeps the file small.
@@ -25,8 +28,8 @@ const OWN_MOUNTS: &str = "ONEFOLD_TORTURE_HAS_OWN_MOUNTS";
 pub fn enter_own_mounts() -> anyhow::Result<()> {
     ensure!(
         rustix::process::geteuid().is_root(),
-        "power cuts and --disks mount file systems, which only root may; run this as root, or \
-         leave them out"
+        "power cuts, full nodes and --disks mount file systems, which only root may; run this as \
+         root, or leave them out"
     );
     if std::env::var_os(OWN_MOUNTS).is_some() {
         return Ok(());
@@ -37,7 +40,7 @@ pub fn enter_own_mounts() -> anyhow::Result<()> {
         .args(std::env::args_os().skip(1))
         .env(OWN_MOUNTS, "1")
         .exec();
-    Err(error).context("power cuts and --disks need the program unshare; install util-linux")
+    Err(error).context("the nodes' disks need the program unshare; install util-linux")
 }
 
 /// Mounts an empty disk at a folder. Its file lies beside that, and ends in `.img`.
@@ -45,11 +48,12 @@ pub async fn create(folder: &Path) -> anyhow::Result<()> {
     let image = folder.with_extension("img");
     let prepare = || {
         std::fs::create_dir_all(folder)?;
-        std::fs::File::create_new(&image)?.set_len(DISK_BYTES)
+        File::create_new(&image)?.set_len(DISK_BYTES)
     };
     prepare().with_context(|| format!("cannot create {}", image.display()))?;
     let options = ["-q", "-F", "-J", "size=16", "-E", "lazy_itable_init=1,lazy_journal_init=1"];
-    run(Command::new("mkfs.ext4").args(options).arg(&image)).await?;
+    // Nodes run as root here, and must not have more room than they are told of.
+    run(Command::new("mkfs.ext4").args(options).args(["-m", "0"]).arg(&image)).await?;
     mount(folder).await?;
     // Older releases take no folder that has anything in it.
     std::fs::remove_dir(folder.join("lost+found"))?;
@@ -63,6 +67,19 @@ pub async fn cut_power(folder: &Path) -> anyhow::Result<()> {
     unmount(folder).await?;
     std::fs::rename(&copy, &image)?;
     mount(folder).await
+}
+
+/// Takes all room on the disk but so many bytes, until the file that it returns is dropped.
+pub fn fill(folder: &Path, left_bytes: u64) -> anyhow::Result<File> {
+    let spacer = tempfile::tempfile_in(folder)?;
+    if left_bytes > 0 {
+        fallocate(&spacer, FallocateFlags::empty(), 0, left_bytes)?;
+    }
+    let ballast = tempfile::tempfile_in(folder)?;
+    // It keeps what it got, which takes no room in the file behind the disk.
+    let filled = fallocate(&ballast, FallocateFlags::empty(), 0, DISK_BYTES);
+    ensure!(filled == Err(Errno::NOSPC), "the disk is not full: {filled:?}");
+    Ok(ballast)
 }
 
 /// Mounts the disk at another folder instead.
@@ -90,9 +107,7 @@ async fn mount(folder: &Path) -> anyhow::Result<()> {
 async fn run(command: &mut Command) -> anyhow::Result<()> {
     let program = command.as_std().get_program().display().to_string();
     let output = command.output().await.with_context(|| {
-        format!(
-            "power cuts and --disks need the program {program}; install e2fsprogs and util-linux"
-        )
+        format!("the nodes' disks need the program {program}; install e2fsprogs and util-linux")
     })?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{program} failed at a node's disk: {}", said.trim());

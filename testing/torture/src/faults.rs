@@ -11,12 +11,12 @@ use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::cluster::TIMEOUT;
-use crate::disk_faults;
 use crate::network::Flow;
 use crate::plan::{Fault, Lane, Step, Victim};
 use crate::roles::{self, View};
 use crate::run::Run;
 use crate::system::System;
+use crate::{clock_faults, disk_faults, node_faults};
 
 /// How long the next fault of a process waits for nodes that are starting.
 const READY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -26,8 +26,6 @@ const IMPATIENT_FAULTS: u64 = 4;
 const FLAP_TURN: Duration = Duration::from_millis(250);
 /// Longest delay of a slow link, in milliseconds.
 const DELAY_MS_MAX: u64 = 400;
-/// What a node may take to stop beyond the bound of liveness: it first drains its clients.
-const STOP_GRACE: Duration = Duration::from_secs(20);
 
 /// How long the view of a service has to stay the same before it is believed.
 const VIEW_SETTLE: Duration = Duration::from_millis(700);
@@ -41,7 +39,8 @@ pub struct Hit {
     pub victim: u64,
     /// Who goes with it, if the fault takes two.
     partner: u64,
-    detail: u64,
+    /// As that of a [`Step`].
+    pub detail: u64,
 }
 
 /// Does the faults of a run.
@@ -114,8 +113,8 @@ impl<'a> Injector<'a> {
         Ok(())
     }
 
-    /// Does a fault of processes or of the network, and mends it when `lasting` has ended. One that has
-    /// to wait for its moment is left out at `ends`.
+    /// Does a fault of processes, clocks or the network, and mends it when `lasting` has ended. One that
+    /// has to wait for its moment is left out at `ends`.
     pub async fn inject(
         &self,
         fault: Fault,
@@ -136,7 +135,21 @@ impl<'a> Injector<'a> {
             network.heal();
             return Ok(());
         }
+        if fault.lane() == Lane::Clocks {
+            let hit = self.aim(fault, victim, detail).await;
+            return clock_faults::set_wrong(machines, fault, &hit, lasting).await;
+        }
         let _disturbed = self.processes.lock().await;
+        if fault == Fault::SkipHour {
+            if self.run.report.lock().count_fault(fault) > clock_faults::SKIPPED_HOURS_MAX {
+                return Ok(());
+            }
+            return clock_faults::skip_hour(machines);
+        }
+        if fault.is_of_machine() {
+            let hit = self.aim(fault, victim, detail).await;
+            return node_faults::inject(self.run, fault, &hit, lasting).await;
+        }
         let mut protected = None;
         if self.run.systems.contains(&System::Pair)
             && matches!(fault, Fault::Kill | Fault::KillBoth | Fault::PowerCut)
@@ -188,7 +201,7 @@ impl<'a> Injector<'a> {
                 return Ok(());
             }
             Fault::Stop | Fault::StopAll => {
-                let timeout = self.run.liveness_bound + STOP_GRACE;
+                let timeout = self.run.stop_timeout();
                 for id in cluster.machines.stop(down, timeout).await {
                     let what = format!("node {id} still ran {} s after SIGTERM", timeout.as_secs());
                     self.run.report.lock().add_stall(what);
@@ -229,7 +242,7 @@ impl<'a> Injector<'a> {
     /// Notes in the report that a fault is done.
     pub fn count(&self, fault: Fault, role: Victim) {
         let mut report = self.run.report.lock();
-        *report.faults.entry(fault).or_default() += 1;
+        report.count_fault(fault);
         *report.hit.entry(role.to_string()).or_default() += 1;
     }
 
@@ -243,6 +256,7 @@ impl<'a> Injector<'a> {
             Victim::Leader => found = roles::leader(cluster, GroupId::KV).await,
             Victim::SystemLeader => found = roles::leader(cluster, GroupId::SYSTEM).await,
             Victim::FilesLeader => found = roles::leader(cluster, GroupId::NAMESPACE).await,
+            Victim::KeyspaceLeader => found = roles::keyspace_leader(cluster).await,
             Victim::Primary | Victim::Backup => {
                 let mut services = self.run.services();
                 // Only that mode promises to go on after it.
@@ -327,7 +341,7 @@ impl<'a> Injector<'a> {
 
     /// Has a node join from an empty machine.
     pub async fn grow(&self, id: u64) -> anyhow::Result<()> {
-        *self.run.report.lock().faults.entry(Fault::Grow).or_default() += 1;
+        self.run.report.lock().count_fault(Fault::Grow);
         let added = self.run.cluster.add(id).await;
         added.map(|node| eprintln!("node {id} has joined, as number {node}"))
     }

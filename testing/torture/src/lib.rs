@@ -4,14 +4,15 @@
 //! ```text
 //! rounds     load and faults, checks of liveness, then the judges
 //! plan       which faults, when, drawn from a seed
-//! faults     does them, aimed at the `roles` of the moment; `disk_faults` those of disks
+//! faults     does them, aimed at the `roles` of the moment; also `disk_faults`, `node_faults`, `clock_faults`
+//! trials     the faults that come alone, with checks of their own
 //! resize     grows and shrinks the cluster; `replicas` says whether it has healed
 //! liveness   does every system answer in time?
 //! workloads  for each system: its load, its probe and its judge
 //! etcd       the clients of the etcd API
 //! ledger     a service, its clients and their judge
 //! cluster    the nodes as clients reach them; joining and leaving
-//! machines   their processes, on `disks` that can lose power
+//! machines   their processes, on `disks` that can lose power, with an `interposer` for clocks and syncs
 //! network    the relays between them
 //! report     what is printed in the end
 //! ```
@@ -21,6 +22,7 @@
 // `pub` marks what a module offers to its neighbours.
 #![allow(unreachable_pub)]
 
+mod clock_faults;
 mod cluster;
 mod disk_faults;
 mod disks;
@@ -28,11 +30,14 @@ mod etcd;
 mod faults;
 mod findings;
 pub mod http;
+mod interposer;
 pub mod ledger;
 mod liveness;
 mod machines;
 mod network;
+mod node_faults;
 mod plan;
+mod program;
 mod replicas;
 mod report;
 mod resize;
@@ -40,6 +45,7 @@ mod roles;
 mod rounds;
 mod run;
 mod system;
+mod trials;
 pub mod word_count;
 mod workloads;
 
@@ -82,13 +88,13 @@ pub struct Settings {
     pub seconds: u64,
     /// Decides which faults happen when; random if none.
     pub seed: Option<u64>,
-    /// Which faults; all that need no root if empty.
+    /// Which faults; the usual ones if empty.
     pub faults: Vec<Fault>,
     /// Whether power cuts are added to them.
     pub power_cuts: bool,
     /// Disks for chunks of each node, on loop devices; none if zero.
     pub disks: usize,
-    /// Which systems are under load; all that so many nodes can run if empty.
+    /// Which systems are under load; the usual ones that so many nodes can run if empty.
     pub workloads: Vec<System>,
     /// Whether the cluster has TLS and encryption at rest.
     pub encrypted: bool,
@@ -112,7 +118,7 @@ pub fn run(settings: Settings) -> BoxFuture<'static, anyhow::Result<Report>> {
 async fn run_in_folder(settings: Settings) -> anyhow::Result<Report> {
     let systems = settings.systems()?;
     let faults = settings.faults(&systems)?;
-    if Fault::cut_power(&faults) || settings.disks > 0 {
+    if faults.iter().any(|fault| fault.needs_file_systems()) || settings.disks > 0 {
         disks::enter_own_mounts()?;
     }
     let mut signals = StopSignals::listen()?;
@@ -151,9 +157,10 @@ async fn torture(
     if !settings.resize.is_empty() && !sets_patience {
         node_flags.push(format!("--replace-dead-after={}", resize::REPLACE_DEAD_AFTER));
     }
-    let base_port = settings.base_port.map_or_else(|| free_base_port(machines), Ok)?;
+    let with_standby = machines + usize::from(systems.contains(&System::Standby));
+    let base_port = settings.base_port.map_or_else(|| free_base_port(with_standby), Ok)?;
     // The ports of the services on the last machine lie below those of a further one.
-    Ports::of(machines, Some(base_port))?;
+    Ports::of(with_standby, Some(base_port))?;
     let program = match settings.node_program {
         Some(program) => std::fs::canonicalize(&program)
             .with_context(|| format!("--node-program {} cannot be used", program.display()))?,
@@ -169,7 +176,8 @@ async fn torture(
         node_flags,
         is_encrypted: encrypted,
         chunk_disks: settings.disks,
-        has_disks: Fault::cut_power(&faults),
+        has_disks: faults.iter().any(|fault| fault.needs_file_systems()),
+        has_interposer: faults.iter().any(|fault| fault.needs_interposer()),
     };
     let liveness = Liveness { bound_seconds: liveness_seconds, ..Liveness::default() };
     let workloads = systems.clone();
@@ -203,7 +211,7 @@ async fn torture(
 }
 
 impl Settings {
-    /// The systems that were asked for, or all that so many nodes can run.
+    /// The systems that were asked for, or the usual ones that so many nodes can run.
     fn systems(&self) -> anyhow::Result<Vec<System>> {
         let nodes = self.nodes;
         ensure!(
@@ -221,14 +229,16 @@ impl Settings {
             asked.iter().all(fits),
             "a service needs {NODES_DEFAULT} nodes to survive one, not {nodes}; choose another --nodes"
         );
+        let wanted = if asked.is_empty() { &System::USUAL[..] } else { asked };
         let all = System::value_variants().iter().copied().filter(fits);
-        Ok(all.filter(|system| asked.is_empty() || asked.contains(system)).collect())
+        Ok(all.filter(|system| wanted.contains(system)).collect())
     }
 
-    /// The faults that were asked for, or all. A service in mode pair that is tortured alone is to lose
-    /// nothing, and gets none that may take both of its memories.
+    /// The faults that were asked for, or the usual ones. A service in mode pair that is tortured alone is to
+    /// lose nothing, and gets none that may take both of its memories.
     fn faults(&self, systems: &[System]) -> anyhow::Result<Vec<Fault>> {
-        let is_survived = |fault: &Fault| systems != [System::Pair] || !fault.kills_several();
+        let is_survived =
+            |fault: &Fault| systems != [System::Pair] || !fault.may_take_both_memories();
         if let Some(fault) = self.faults.iter().find(|fault| !is_survived(fault)) {
             bail!(
                 "a service in mode pair does not survive {fault}; give --service durable or other --faults"
@@ -247,6 +257,17 @@ impl Settings {
                 || faults.contains(&Fault::Grow)
                 || self.nodes > NODES_DEFAULT,
             "a cluster is not shrunk below {NODES_DEFAULT} nodes; add grow to --faults, or give more --nodes"
+        );
+        ensure!(
+            !faults.contains(&Fault::FillAll) || !systems.contains(&System::Jobs),
+            "jobs fail in a cluster that is full; give --workloads without jobs, or other --faults"
+        );
+        let changes_size =
+            !self.resize.is_empty() || faults.iter().any(|fault| fault.lane() == Lane::Membership);
+        ensure!(
+            !faults.contains(&Fault::BootUnmounted) || self.nodes >= NODES_DEFAULT && !changes_size,
+            "boot-unmounted needs {NODES_DEFAULT} nodes or more, without grow, shrink or --resize; give \
+             other flags"
         );
         faults.extend(Fault::POWER_CUTS.into_iter().filter(|_| self.power_cuts));
         faults.retain(is_survived);

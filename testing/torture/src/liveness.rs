@@ -11,7 +11,7 @@ use crate::run::Run;
 use crate::workloads::Workload;
 
 /// How long beyond the bound an answer is waited for, to tell a slow system from one that is stuck.
-const OVERTIME: Duration = Duration::from_secs(30);
+pub const OVERTIME: Duration = Duration::from_secs(30);
 
 /// Asks all these systems at all these nodes, which nothing disturbs any more, and notes which are late.
 /// The time counts from when the nodes' processes are up. `when` describes the moment.
@@ -33,14 +33,6 @@ pub async fn check(run: &Run, workloads: &[&dyn Workload], nodes: &[Node], when:
     for (system, outcome, waited) in outcomes {
         let longest = report.liveness.waited_ms_max.entry(system).or_default();
         *longest = waited.as_millis().max(*longest);
-        let seconds = waited.as_secs_f64();
-        match outcome {
-            Ok(()) if waited <= run.liveness_bound => {}
-            Ok(()) => report.add_stall(format!("{system}: an answer took {seconds:.1} s {when}")),
-            Err(error) => {
-                report
-                    .add_stall(format!("{system}: no answer for {seconds:.0} s {when}: {error:#}"));
-            }
-        }
+        report.judge_wait(system, outcome, waited, when);
     }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -14,6 +15,7 @@ use onefold_security::SecurityConfig;
 use parking_lot::Mutex;
 
 use crate::disks;
+use crate::interposer::Controls;
 use crate::network::Route;
 
 /// What all nodes are started with.
@@ -21,7 +23,9 @@ pub struct Launch {
     pub program: PathBuf,
     pub flags: Vec<String>,
     pub routes: BTreeMap<u64, Vec<Route>>,
-    /// Whether each machine has a disk that can lose power.
+    /// Those of each machine, if clocks or syncs have faults.
+    pub controls: BTreeMap<u64, Arc<Controls>>,
+    /// Whether each data directory is a disk, which can lose power and be filled.
     pub has_disks: bool,
     /// Disks for chunks of each machine; without any they are in its data directory.
     pub chunk_disks: usize,
@@ -37,8 +41,19 @@ pub enum Admission {
     Token(String),
 }
 
+/// When a node may end without being told to.
+#[derive(Clone, Copy)]
+pub enum Ending {
+    Never,
+    /// Once the cluster has removed it, as it was asked to.
+    WhenRemoved,
+    /// At any time, since its machine cannot run it.
+    Anyhow,
+}
+
 struct Installed {
     admission: Admission,
+    ending: Ending,
     process: Option<NodeProcess>,
 }
 
@@ -78,6 +93,17 @@ impl Machines {
         data_dir.into_iter().chain(self.chunk_dirs(id)).collect()
     }
 
+    /// The clocks and syncs of a machine.
+    pub fn controls(&self, id: u64) -> anyhow::Result<&Controls> {
+        let controls = self.launch.controls.get(&id).map(Arc::as_ref);
+        controls.context("the nodes run without the library for faults of clocks and syncs")
+    }
+
+    /// All of them, with or without a node.
+    pub fn all(&self) -> Vec<u64> {
+        self.entries.iter().map(|entry| entry.id).collect()
+    }
+
     /// Those that have a node, running or not.
     pub fn in_use(&self) -> Vec<u64> {
         self.installed.lock().keys().copied().collect()
@@ -89,7 +115,8 @@ impl Machines {
         for mount in self.mounts(id) {
             disks::create(&mount).await?;
         }
-        self.installed.lock().insert(id, Installed { admission, process: None });
+        let installed = Installed { admission, ending: Ending::Never, process: None };
+        self.installed.lock().insert(id, installed);
         self.start(&[id])
     }
 
@@ -130,6 +157,9 @@ impl Machines {
             .args(&self.launch.flags)
             // An encrypted node would make its login the usual one of the user.
             .env("XDG_CONFIG_HOME", entry.data_dir.with_file_name("config"));
+        if let Some(controls) = self.launch.controls.get(&id) {
+            command.envs(controls.environment());
+        }
         match admission {
             Admission::Join(addresses) => command.args(["--join", &addresses.join(",")]),
             Admission::Found => command.arg("--tls"),
@@ -167,6 +197,31 @@ impl Machines {
         try_join_all(cuts).await.map(drop)
     }
 
+    /// Leaves an empty folder in the place of the data directory of a node that does not run.
+    pub async fn hide_data_dir(&self, id: u64) -> anyhow::Result<()> {
+        let folder = &self.entry(id).data_dir;
+        let hidden = folder.with_extension("away");
+        if self.launch.has_disks {
+            std::fs::create_dir_all(&hidden)?;
+            return disks::move_mount(folder, &hidden).await;
+        }
+        std::fs::rename(folder, hidden)?;
+        Ok(std::fs::create_dir(folder)?)
+    }
+
+    /// Undoes [`hide_data_dir`](Self::hide_data_dir), and deletes what the node wrote meanwhile.
+    pub async fn return_data_dir(&self, id: u64) -> anyhow::Result<()> {
+        let folder = &self.entry(id).data_dir;
+        let hidden = folder.with_extension("away");
+        self.clear_memory(id);
+        std::fs::remove_dir_all(folder)?;
+        if self.launch.has_disks {
+            std::fs::create_dir(folder)?;
+            return disks::move_mount(&hidden, folder).await;
+        }
+        Ok(std::fs::rename(hidden, folder)?)
+    }
+
     /// Stops these nodes in order, and says which had to be killed after `timeout`.
     pub async fn stop(&self, ids: &[u64], timeout: Duration) -> Vec<u64> {
         let _busy = self.busy.lock().await;
@@ -189,13 +244,24 @@ impl Machines {
         self.installed.lock().get(&id).is_some_and(|it| it.process.is_some())
     }
 
-    /// The nodes that have ended without being told to and without being removed, and why.
+    /// Says when a node may end by itself from now on, and returns what held before.
+    pub fn allow_ending(&self, id: u64, ending: Ending) -> Ending {
+        let mut installed = self.installed.lock();
+        installed.get_mut(&id).map_or(ending, |node| std::mem::replace(&mut node.ending, ending))
+    }
+
+    /// The nodes that have ended although they may not, and why.
     pub fn reap(&self) -> Vec<(u64, String)> {
         let mut ended = Vec::new();
         for (id, installed) in self.installed.lock().iter_mut() {
             if let Some(reason) = installed.process.as_mut().and_then(NodeProcess::ended) {
                 installed.process = None;
-                if !DataDir::is_removed(&self.entry(*id).data_dir) {
+                let is_allowed = match installed.ending {
+                    Ending::Never => false,
+                    Ending::WhenRemoved => DataDir::is_removed(&self.entry(*id).data_dir),
+                    Ending::Anyhow => true,
+                };
+                if !is_allowed {
                     ended.push((*id, reason));
                 }
             }

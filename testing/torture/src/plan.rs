@@ -55,6 +55,26 @@ pub enum Fault {
     DamageDisk,
     /// A disk is destroyed, and an empty one added in its place.
     ReplaceDisk,
+    /// A node's wall clock is wrong, by minutes or by years. Needs a C compiler, as do the next four.
+    WrongClock,
+    /// The wall clocks of all nodes are wrong alike.
+    WrongClockAll,
+    /// An hour passes at once on the wall clocks and timers of all nodes, so that lifecycle rules are applied.
+    SkipHour,
+    /// Each read, write and sync of one disk takes up to half a second.
+    SlowDisk,
+    /// Every sync of a node fails.
+    FailSync,
+    /// A node runs for a hundredth of the time.
+    SlowNode,
+    /// A node starts on an empty data directory, and later on its own again.
+    BootUnmounted,
+    /// A node's data directory has no room for a while. Needs root.
+    FillNode,
+    /// Small objects take the last room in the data directories of all nodes. Needs root.
+    FillAll,
+    /// As many nodes are killed at once as `fs storage` says that a bucket survives.
+    KillTolerated,
     /// A node is killed and its data deleted. Only `--resize` does that.
     #[value(skip)]
     Die,
@@ -67,6 +87,9 @@ pub enum Lane {
     Network,
     Membership,
     Disks,
+    Clocks,
+    /// Those that come once in a round, when all others have ended.
+    Trials,
 }
 
 impl Fault {
@@ -77,11 +100,24 @@ impl Fault {
     pub const OF_DISKS: [Self; 4] =
         [Self::PullDisk, Self::FillDisk, Self::DamageDisk, Self::ReplaceDisk];
 
-    /// All that need no root.
+    /// Those of a run that names none. They need neither root nor a compiler.
     pub fn usual() -> Vec<Self> {
-        let all = Self::value_variants().iter().copied();
-        all.filter(|fault| !Self::POWER_CUTS.contains(fault) && fault.lane() != Lane::Disks)
-            .collect()
+        vec![
+            Self::Kill,
+            Self::Stop,
+            Self::Pause,
+            Self::RestartAll,
+            Self::Partition,
+            Self::OneWay,
+            Self::Flap,
+            Self::Slow,
+            Self::Cut,
+            Self::Firewall,
+            Self::KillBoth,
+            Self::StopAll,
+            Self::Grow,
+            Self::Shrink,
+        ]
     }
 
     /// Whether one of these faults cuts power.
@@ -98,7 +134,13 @@ impl Fault {
             | Self::KillBoth
             | Self::StopAll
             | Self::PowerCut
-            | Self::PowerCutAll => Lane::Processes,
+            | Self::PowerCutAll
+            | Self::SkipHour
+            | Self::SlowDisk
+            | Self::FailSync
+            | Self::SlowNode
+            | Self::BootUnmounted
+            | Self::FillNode => Lane::Processes,
             Self::Partition
             | Self::OneWay
             | Self::Flap
@@ -107,12 +149,47 @@ impl Fault {
             | Self::Firewall => Lane::Network,
             Self::Grow | Self::Shrink | Self::Die => Lane::Membership,
             Self::PullDisk | Self::FillDisk | Self::DamageDisk | Self::ReplaceDisk => Lane::Disks,
+            Self::WrongClock | Self::WrongClockAll => Lane::Clocks,
+            Self::FillAll | Self::KillTolerated => Lane::Trials,
         }
     }
 
-    /// Whether it can take both memories of a service at once.
-    pub fn kills_several(self) -> bool {
-        matches!(self, Self::RestartAll | Self::KillBoth | Self::PowerCutAll)
+    /// Whether it can take both memories of a service: it kills several nodes, or one at a moment at which
+    /// the service may have no backup.
+    pub fn may_take_both_memories(self) -> bool {
+        matches!(
+            self,
+            Self::RestartAll
+                | Self::KillBoth
+                | Self::PowerCutAll
+                | Self::KillTolerated
+                | Self::FailSync
+                | Self::BootUnmounted
+        )
+    }
+
+    /// Whether a library has to be preloaded into the nodes for it.
+    pub fn needs_interposer(self) -> bool {
+        self.lane() == Lane::Clocks
+            || matches!(self, Self::SkipHour | Self::SlowDisk | Self::FailSync)
+    }
+
+    /// Whether it takes the room of logs and tables.
+    pub fn fills_data_dirs(self) -> bool {
+        matches!(self, Self::FillNode | Self::FillAll)
+    }
+
+    /// Whether each data directory has to be a file system of its own for it.
+    pub fn needs_file_systems(self) -> bool {
+        Self::POWER_CUTS.contains(&self) || self.fills_data_dirs()
+    }
+
+    /// Whether it leaves a node running on a machine that is not well.
+    pub(crate) fn is_of_machine(self) -> bool {
+        matches!(
+            self,
+            Self::SlowDisk | Self::FailSync | Self::SlowNode | Self::BootUnmounted | Self::FillNode
+        )
     }
 
     /// Whether it can keep one node out for any time, and leave the others whole.
@@ -127,7 +204,8 @@ impl Fault {
                 | Self::Partition
                 | Self::OneWay
                 | Self::Firewall
-        )
+                | Self::WrongClock
+        ) || self.is_of_machine()
     }
 }
 
@@ -154,6 +232,8 @@ pub enum Victim {
     SystemLeader,
     /// Whichever node leads the files' namespace, and is their master.
     FilesLeader,
+    /// Whichever node leads the further keyspace.
+    KeyspaceLeader,
     /// The node with this number.
     Node(u64),
 }
@@ -166,6 +246,7 @@ impl fmt::Display for Victim {
             Self::Backup => f.write_str("the backup"),
             Self::SystemLeader => f.write_str("the system group's leader"),
             Self::FilesLeader => f.write_str("the leader of the files"),
+            Self::KeyspaceLeader => f.write_str("the leader of the keyspace"),
             Self::Node(node) => write!(f, "node {node}"),
         }
     }
@@ -221,7 +302,7 @@ const SECONDS_PER_OUTAGE: u64 = 20;
 /// Draws the faults of one round, lane by lane.
 pub fn draw(seed: u64, faults: &[Fault], victims: &[Victim], round: Duration) -> Vec<Step> {
     let mut steps = Vec::new();
-    for lane in [Lane::Processes, Lane::Network, Lane::Membership, Lane::Disks] {
+    for lane in [Lane::Processes, Lane::Network, Lane::Membership, Lane::Disks, Lane::Clocks] {
         let mut random = SmallRng::seed_from_u64(seed ^ lane as u64);
         let kinds: Vec<Fault> = faults.iter().copied().filter(|it| it.lane() == lane).collect();
         // Growing and shrinking take turns, so that neither meets the bound of the size.
@@ -230,7 +311,7 @@ pub fn draw(seed: u64, faults: &[Fault], victims: &[Victim], round: Duration) ->
         loop {
             let (pause, lasts, fault) = match lane {
                 Lane::Membership => (random.random_range(MEMBERSHIP_PAUSE_MS), 0, turns.next()),
-                Lane::Processes | Lane::Network | Lane::Disks => (
+                _ => (
                     random.random_range(PAUSE_MS),
                     random.random_range(LASTS_MS),
                     kinds.choose(&mut random),
@@ -308,6 +389,19 @@ mod tests {
             let first = plan.iter().find(|step| step.fault.lane() == Lane::Processes);
             assert_eq!(first.unwrap().fault, Fault::PowerCutAll);
         }
+    }
+
+    #[test]
+    fn wrong_clocks_overlap_skipped_hours_and_trials_overlap_nothing() {
+        let faults = [Fault::WrongClock, Fault::SkipHour, Fault::KillTolerated, Fault::FillAll];
+        let plan = draw(7, &faults, VICTIMS, MINUTE);
+        let of = |fault| plan.iter().filter(move |step| step.fault == fault);
+        let is_during_wrong_clock = |skip: &Step| {
+            of(Fault::WrongClock)
+                .any(|wrong| (wrong.after..wrong.after + wrong.lasts).contains(&skip.after))
+        };
+        assert!(of(Fault::SkipHour).any(is_during_wrong_clock));
+        assert!(plan.iter().all(|step| step.fault.lane() != Lane::Trials));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::Range;
+use std::time::Duration;
 
 use onefold_admin::Mode;
 use onefold_checker::history::Nanos;
@@ -63,7 +64,7 @@ pub struct Report {
     pub(crate) looked: Examined,
     /// Longest time in which no client had any linearizable answer.
     pub(crate) unavailable_ms_max: u64,
-    /// What was judged of objects, records and jobs.
+    /// What was judged of the other systems.
     pub(crate) checked: BTreeMap<System, BTreeMap<&'static str, usize>>,
     /// What was judged of services.
     pub(crate) services: BTreeMap<System, Tally>,
@@ -97,7 +98,39 @@ impl Report {
     /// system that is stuck takes minutes.
     pub(crate) fn add_stall(&mut self, what: String) {
         eprintln!("not live: {what}");
-        self.violations.push(Violation { promise: Guarantee::Live, what, evidence: Vec::new() });
+        self.add_violation(Guarantee::Live, what);
+    }
+
+    /// Notes a broken promise that no history shows.
+    pub(crate) fn add_violation(&mut self, promise: Guarantee, what: String) {
+        self.violations.push(Violation { promise, what, evidence: Vec::new() });
+    }
+
+    /// Notes a stall unless `subject` was served within the bound of liveness. `when` describes the moment.
+    pub(crate) fn judge_wait(
+        &mut self,
+        subject: impl Display,
+        served: anyhow::Result<()>,
+        waited: Duration,
+        when: &str,
+    ) {
+        let seconds = waited.as_secs_f64();
+        match served {
+            Ok(()) if waited <= Duration::from_secs(self.liveness.bound_seconds) => {}
+            Ok(()) => self.add_stall(format!("{subject}: an answer took {seconds:.1} s {when}")),
+            Err(error) => {
+                self.add_stall(format!(
+                    "{subject}: no answer for {seconds:.0} s {when}: {error:#}"
+                ));
+            }
+        }
+    }
+
+    /// Notes that a fault is done, and says how often it has been.
+    pub(crate) fn count_fault(&mut self, fault: Fault) -> u64 {
+        let count = self.faults.entry(fault).or_default();
+        *count += 1;
+        *count
     }
 
     /// Counts something that the judge of a system has looked at.
@@ -116,7 +149,7 @@ impl Report {
             println!("sizes: {sizes:?}; healed after each death in {healed_ms:?} ms");
             println!("replicas in the end: {}", list(replicas));
         }
-        if self.workloads.contains(&System::Kv) {
+        if self.workloads.iter().any(|system| matches!(system, System::Kv | System::Keyspace)) {
             self.print_store();
         }
         for (system, counts) in &self.checked {

@@ -31,6 +31,14 @@ pub async fn leader(cluster: &Cluster, group: GroupId) -> Option<u64> {
     cluster.machine_of(leader)
 }
 
+/// The machine that leads the keyspace of the workload of that name.
+pub async fn keyspace_leader(cluster: &Cluster) -> Option<u64> {
+    let keyspaces = timeout(ANSWER_TIMEOUT, cluster.client.keyspaces()).await.ok()?.ok()?;
+    let name = System::Keyspace.to_string();
+    let keyspace = keyspaces.into_iter().find(|keyspace| keyspace.name == name)?;
+    cluster.machine_of(keyspace.leader?)
+}
+
 /// The members that answer and have a replica of a group, each with what it says of it.
 pub async fn replicas(cluster: &Cluster, group: GroupId) -> Vec<(u64, GroupReport)> {
     let asking = cluster.members().into_iter().map(|node| async move {

@@ -1,10 +1,10 @@
 //! The rounds of a run. They bound what has to be remembered, and tell of a violation soon after it.
 //!
 //! ```text
-//!   load      ├────────────────────────────────────────────────────────┤
-//!   faults    ├── up to a minute ──┤        ├ outage ┤   ├ outage ┤
+//!   load      ├──────────────────────────────────────────────────────────────────┤
+//!   faults    ├── up to a minute ──┤        ├ outage ┤   ├ outage ┤   ├ trial ┤
 //!   liveness                       ├ check ┤ ├ check ┤    ├ check ┤
-//!   safety                                                             ├ read back, judge ┤
+//!   safety                                                                       ├ read back, judge ┤
 //! ```
 
 use std::time::Duration;
@@ -22,7 +22,7 @@ use crate::resize::Resizer;
 use crate::run::{Round, Run};
 use crate::system::System;
 use crate::workloads::{self, Workload, begin_segments};
-use crate::{disk_faults, liveness, roles};
+use crate::{disk_faults, liveness, roles, trials};
 use onefold_local::NODES_DEFAULT;
 use onefold_local::retry_for;
 
@@ -112,6 +112,14 @@ impl Run {
             self.outage(&injector, outage, &running).await?;
             when = format!("after {} of {} ended", outage.fault, outage.victim);
         }
+        for &fault in self.faults.iter().filter(|fault| fault.lane() == Lane::Trials) {
+            if !self.wait_until_whole(&when).await {
+                break;
+            }
+            let tried = trials::run(self, &injector, fault, round).await;
+            tried.with_context(|| format!("{fault} cannot be judged"))?;
+            when = format!("after {fault} ended");
+        }
         self.wait_until_whole(&when).await;
         let judging = workloads.iter_mut().map(async |workload| {
             let system = workload.system();
@@ -157,7 +165,8 @@ impl Run {
         let began = Instant::now();
         let lane = |lane| injector.lane(lane, steps, began, began + time);
         let faults = async {
-            tokio::try_join!(lane(Lane::Processes), lane(Lane::Network), lane(Lane::Disks))?;
+            try_join_all([Lane::Processes, Lane::Network, Lane::Disks, Lane::Clocks].map(lane))
+                .await?;
             sleep_until(began + time).await;
             liveness::check(self, workloads, &self.cluster.members(), "after all faults ended")
                 .await;
@@ -194,7 +203,7 @@ impl Run {
 
     /// Waits until all nodes are ready and all services have a backup, and says whether they came to
     /// that. Does not wait once something was found.
-    async fn wait_until_whole(&self, when: &str) -> bool {
+    pub async fn wait_until_whole(&self, when: &str) -> bool {
         if !self.report.lock().is_clean() {
             return false;
         }

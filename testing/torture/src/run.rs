@@ -13,6 +13,9 @@ use crate::plan::Fault;
 use crate::report::Report;
 use crate::system::System;
 
+/// What a node may take to stop beyond the bound of liveness: it first drains its clients.
+const STOP_GRACE: Duration = Duration::from_secs(20);
+
 /// One run of the verb.
 pub struct Run {
     pub cluster: Cluster,
@@ -42,6 +45,11 @@ impl Run {
     /// The services among the systems.
     pub fn services(&self) -> Vec<System> {
         self.systems.iter().copied().filter(|system| system.mode().is_some()).collect()
+    }
+
+    /// How long a node may take to stop.
+    pub fn stop_timeout(&self) -> Duration {
+        self.liveness_bound + STOP_GRACE
     }
 
     /// Keeps the history of a round in which something was found.

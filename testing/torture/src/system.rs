@@ -24,15 +24,31 @@ pub enum System {
     Pair,
     /// The same in mode durable.
     Durable,
+    /// The load of kv on a further keyspace.
+    Keyspace,
+    /// Versions of objects with locks and lifecycle rules, written by a user who owns only their bucket.
+    Versions,
+    /// A user who tries more than its rights allow.
+    Rights,
+    /// A service that orders writes to a file and a key.
+    Orders,
+    /// Backups, which are verified and restored.
+    Backups,
+    /// A standby of one node.
+    Standby,
 }
 
 impl System {
+    /// Those of a run that names none.
+    pub const USUAL: [Self; 6] =
+        [Self::Kv, Self::S3, Self::Appends, Self::Jobs, Self::Pair, Self::Durable];
+
     /// The mode, if it is a service.
     pub fn mode(self) -> Option<Mode> {
         match self {
             Self::Pair => Some(Mode::Pair),
-            Self::Durable => Some(Mode::Durable),
-            Self::Kv | Self::S3 | Self::Appends | Self::Jobs => None,
+            Self::Durable | Self::Orders => Some(Mode::Durable),
+            _ => None,
         }
     }
 
@@ -40,9 +56,11 @@ impl System {
     pub(crate) fn roles(self) -> &'static [Victim] {
         match self {
             Self::Kv => &[Victim::Leader],
-            Self::S3 | Self::Appends => &[Victim::FilesLeader],
-            Self::Jobs => &[Victim::SystemLeader],
-            Self::Pair | Self::Durable => {
+            Self::Keyspace => &[Victim::KeyspaceLeader],
+            Self::S3 | Self::Appends | Self::Versions => &[Victim::FilesLeader],
+            Self::Jobs | Self::Rights => &[Victim::SystemLeader],
+            Self::Backups | Self::Standby => &[Victim::FilesLeader, Victim::SystemLeader],
+            Self::Pair | Self::Durable | Self::Orders => {
                 &[Victim::Primary, Victim::Primary, Victim::Backup, Victim::SystemLeader]
             }
         }

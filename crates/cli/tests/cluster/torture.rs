@@ -79,6 +79,21 @@ fn a_ledger_that_runs_as_a_service_loses_and_doubles_nothing() {
 }
 
 #[test]
+fn versions_rights_and_copies_outlast_failing_syncs_and_slow_disks() {
+    let flags = "--seconds 12 --workloads keyspace,versions,rights,backups,standby \
+                 --faults fail-sync,slow-disk";
+    let looked_at = [
+        "/faults/fail-sync",
+        "/checked/keyspace/operations",
+        "/checked/versions/locked versions",
+        "/checked/rights/denied",
+        "/checked/backups/restored",
+        "/checked/standby/objects compared",
+    ];
+    clean_run(flags, &looked_at);
+}
+
+#[test]
 #[ignore = "takes two minutes"]
 fn an_encrypted_cluster_grows_and_shrinks_under_load() {
     let report = clean_run("--seconds 60 --encrypted --faults grow,shrink,kill", &ALL_SYSTEMS);
@@ -117,6 +132,8 @@ fn what_cannot_be_tortured_is_refused() {
         ("--faults shrink", "add grow to --faults"),
         ("--resize 12,2", "with --resize the cluster has 3 to 16 nodes"),
         ("--resize 5 --faults kill,grow", "take grow and shrink out of --faults"),
+        ("--faults fill-all", "give --workloads without jobs"),
+        ("--faults boot-unmounted --nodes 1", "boot-unmounted needs 3 nodes or more"),
         ("--node-program /nowhere/onefold", "--node-program /nowhere/onefold cannot be used"),
     ] {
         let folder = tempfile::tempdir().expect("a temporary folder");

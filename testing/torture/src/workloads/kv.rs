@@ -1,4 +1,4 @@
-//! The key-value store and its watches. The clients are in `workload/`; `onefold-checker` is the judge.
+//! A keyspace and its watches: the default one, or a further one. The clients are in `etcd/`; `onefold-checker` is the judge.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use onefold_types::{GroupId, Revision};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::probe::at_each;
-use super::{System, Workload};
+use super::{System, Workload, create_keyspace};
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::etcd::probe::{watch_nothing, write_nothing};
 use crate::etcd::readback::{count, present, read_copy, read_history};
@@ -27,8 +27,14 @@ use crate::run::{Round, Run};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Which of a node's ten ports the further keyspace has.
+const KEYSPACE_PORT: u16 = 6;
+
 /// The store, with what one round hands to the next.
 pub struct Store {
+    system: System,
+    /// None for the default keyspace.
+    port: Option<u16>,
     begin: Revision,
     base: Vec<Record>,
     /// Requests without an answer, which may still happen.
@@ -37,11 +43,15 @@ pub struct Store {
 }
 
 impl Store {
-    pub async fn prepare(run: &Run) -> anyhow::Result<Self> {
-        let members = addresses(&run.cluster.members());
+    pub async fn prepare(run: &Run, system: System) -> anyhow::Result<Self> {
+        let port = (system == System::Keyspace).then_some(run.base_port + KEYSPACE_PORT);
+        if port.is_some() {
+            create_keyspace(&run.cluster, &system.to_string(), port).await?;
+        }
+        let members = addresses(&run.cluster.members(), port);
         let begin = latest(&members).await?;
         let base = read_copy(&members[0], begin, TIMEOUT).await?.records;
-        Ok(Self { begin, base, open: Vec::new(), clients: None })
+        Ok(Self { system, port, begin, base, open: Vec::new(), clients: None })
     }
 
     /// Lets the store come to rest, and reads back what it holds.
@@ -78,7 +88,7 @@ impl Store {
 #[async_trait]
 impl Workload for Store {
     fn system(&self) -> System {
-        System::Kv
+        self.system
     }
 
     fn start(&mut self, run: &Run, round: Round) {
@@ -86,15 +96,16 @@ impl Workload for Store {
         let recorder = Arc::new(Recorder::new(run.cluster.epoch, self.begin));
         // Alone the clients keep all processors busy. More nodes leave less of them to each.
         let slowdown = if run.systems.len() == 1 { 1 } else { 2 * run.cluster.nodes.len() as u32 };
-        let all = addresses(&run.cluster.nodes).into();
+        let all = addresses(&run.cluster.nodes, self.port).into();
         self.clients = Some(Clients::start(&keys, round.seed, recorder, all, self.begin, slowdown));
     }
 
     async fn probe(&self, nodes: &[Node], deadline: Instant) -> anyhow::Result<()> {
         at_each(nodes, deadline, |node| async {
-            write_nothing(&node.etcd, 1).await.context("a write")?;
-            present(&node.etcd).await.context("a read")?;
-            watch_nothing(&node.etcd).await.context("a watch")
+            let address = address(node, self.port);
+            write_nothing(&address, 1).await.context("a write")?;
+            present(&address).await.context("a read")?;
+            watch_nothing(&address).await.context("a watch")
         })
         .await
     }
@@ -105,14 +116,14 @@ impl Workload for Store {
         round: Round,
         under_faults: &Range<Nanos>,
     ) -> anyhow::Result<()> {
-        let members = addresses(&run.cluster.members());
+        let members = addresses(&run.cluster.members(), self.port);
         let mut history = self.settle(&Keys::of_round(round.number), &members).await?;
         count_operations(&history.operations, under_faults, &mut run.report.lock());
         let carried_over = self.open.len();
         history.operations.append(&mut self.open);
         let judging = tokio::task::spawn_blocking(move || (judge(&history), history));
         let (verdict, history) = judging.await.context("the checker failed")?;
-        let name = format!("history-{}.json", round.number);
+        let name = format!("history-{}-{}.json", self.system, round.number);
         let keep = || run.keep(&name, &serde_json::to_vec(&history)?);
         let verdict = match verdict {
             Ok(verdict) => verdict,
@@ -125,7 +136,10 @@ impl Workload for Store {
         report.looked.add(&verdict.looked);
         // Those of the round before were counted then.
         report.looked.unknown -= carried_over;
-        report.violations.extend(verdict.violations);
+        if self.system == System::Keyspace {
+            report.count(self.system, "operations", history.operations.len() - carried_over);
+        }
+        report.add(self.system, verdict.violations);
         (self.begin, self.base, self.open) = (history.end, verdict.state, verdict.open);
         Ok(())
     }
@@ -153,8 +167,12 @@ pub async fn begin_segments(cluster: &Cluster) -> anyhow::Result<()> {
     timeout(2 * TIMEOUT, writing).await.context("the logs begin no new segment")
 }
 
-fn addresses(nodes: &[Node]) -> Vec<Address> {
-    nodes.iter().map(|node| node.etcd.clone()).collect()
+fn address(node: &Node, port: Option<u16>) -> Address {
+    port.map_or_else(|| node.etcd.clone(), |port| node.keyspace(port))
+}
+
+fn addresses(nodes: &[Node], port: Option<u16>) -> Vec<Address> {
+    nodes.iter().map(|node| address(node, port)).collect()
 }
 
 /// The present revision, once a majority answers every node.

@@ -1,23 +1,32 @@
 //! The workloads: for each system of the cluster its load, its probe of liveness and its judge of safety.
 
+mod backups;
 mod jobs;
 mod kv;
 mod objects;
-mod payload;
-mod probe;
+mod orders;
+pub mod payload;
+pub mod probe;
 mod records;
-mod s3_client;
+mod rights;
+pub mod s3_client;
+mod sequence;
 mod service;
+mod standby;
+mod versions;
 
 use std::ops::Range;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use onefold_admin::Mode;
+use onefold_admin::{
+    Grant, Holder, KeyspaceLimits, Mode, NewKeyspace, NewS3Key, RightsChange, User,
+};
 use onefold_checker::history::Nanos;
 use onefold_files::FilesError;
 use onefold_files::storage::Storage;
-use onefold_local::retry_for;
+use onefold_local::{S3_ACCESS_KEY, S3_SECRET_KEY, retry_for};
+use onefold_tls::Role;
 use onefold_worker::{boxed, spawn};
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
@@ -26,6 +35,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub use kv::begin_segments;
+use s3_client::S3User;
 
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::run::{Round, Run};
@@ -59,16 +69,63 @@ pub trait Workload: Send + Sync {
 /// Creates in the cluster what the clients of a system need.
 pub async fn prepare(system: System, run: &Run) -> anyhow::Result<Box<dyn Workload>> {
     Ok(match system {
-        System::Kv => Box::new(kv::Store::prepare(run).await?),
+        System::Kv | System::Keyspace => Box::new(kv::Store::prepare(run, system).await?),
         System::S3 => Box::new(objects::Objects::prepare(run).await?),
         System::Appends => Box::new(records::Records::prepare(run).await?),
         System::Jobs => Box::new(jobs::Jobs::prepare(run).await?),
         System::Pair => Box::new(service::Ledger::prepare(run, system, Mode::Pair).await?),
         System::Durable => Box::new(service::Ledger::prepare(run, system, Mode::Durable).await?),
+        System::Versions => Box::new(versions::Versions::prepare(run).await?),
+        System::Rights => Box::new(rights::Rights::prepare(run).await?),
+        System::Orders => Box::new(orders::Orders::prepare(run).await?),
+        System::Backups => Box::new(backups::Backups::prepare(run).await?),
+        System::Standby => Box::new(standby::Standby::prepare(run).await?),
     })
 }
 
-async fn create_bucket(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {
+/// Creates the access key that may do everything, unless it is there.
+pub async fn create_s3_key(cluster: &Cluster) -> anyhow::Result<()> {
+    let key = s3_key(S3_ACCESS_KEY);
+    let create = || async { Ok(cluster.client.create_s3_key(key.clone()).await?) };
+    retry_for(TIMEOUT, create).await.map(drop)
+}
+
+/// Adds a user who has these grants and no more, with an access key.
+async fn add_user(cluster: &Cluster, name: &str, grants: Vec<Grant>) -> anyhow::Result<S3User> {
+    let client = &cluster.client;
+    let add = || async {
+        client.add_user(User { name: name.to_owned(), role: Role::Member }, TIMEOUT).await?;
+        let holder = Holder::User(name.to_owned());
+        client.change_rights(holder, RightsChange::Grant(grants.clone())).await?;
+        Ok(client.create_user_key(name, s3_key(name)).await?)
+    };
+    Ok(S3User { access_key: retry_for(TIMEOUT, add).await?.access_key })
+}
+
+/// All keys of a run have the same secret.
+fn s3_key(access_key: &str) -> NewS3Key {
+    NewS3Key {
+        access_key: Some(access_key.to_owned()),
+        secret_key: Some(S3_SECRET_KEY.to_owned()),
+        loopback_only: true,
+        policy: None,
+    }
+}
+
+async fn create_keyspace(cluster: &Cluster, name: &str, port: Option<u16>) -> anyhow::Result<()> {
+    let create = || async {
+        let known = cluster.client.keyspaces().await?;
+        if !known.iter().any(|keyspace| keyspace.name == name) {
+            let new =
+                NewKeyspace { name: name.to_owned(), port, limits: KeyspaceLimits::default() };
+            cluster.client.create_keyspace(new).await?;
+        }
+        Ok(())
+    };
+    retry_for(TIMEOUT, create).await
+}
+
+pub async fn create_bucket(cluster: &Cluster, bucket: &str) -> anyhow::Result<()> {
     let create = || async {
         match cluster.client.files().create_bucket(bucket).await {
             Ok(()) | Err(FilesError::BucketExists { .. }) => Ok(()),
@@ -92,7 +149,7 @@ fn change_bucket_soon(run: &Run, bucket: &'static str) {
 }
 
 /// What one client of files or jobs has: any node, a clock, chance, and an end.
-struct Caller {
+pub struct Caller {
     nodes: Vec<Node>,
     epoch: std::time::Instant,
     random: SmallRng,

@@ -11,7 +11,6 @@ use anyhow::{Context, bail};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
-use onefold_admin::NewS3Key;
 use onefold_checker::history::Nanos;
 use onefold_checker::linearizability::{
     Operation, Register, RegisterInput, RegisterOutput, Unproven, check, simplify,
@@ -20,17 +19,19 @@ use onefold_checker::{Guarantee, Violation};
 use onefold_files::Removal;
 use onefold_files::limits::PART_BYTES_MIN;
 use onefold_local::retry_for;
-use onefold_local::{S3_ACCESS_KEY, S3_SECRET_KEY};
 use rand::RngExt;
 use tokio::time::Instant;
 
 use super::probe::at_each;
-use super::s3_client::{BUCKET, Refused, S3Client};
-use super::{Caller, Callers, System, Workload, change_bucket_soon, create_bucket, payload};
+use super::s3_client::{Refused, S3Client};
+use super::{
+    Caller, Callers, System, Workload, change_bucket_soon, create_bucket, create_s3_key, payload,
+};
 use crate::cluster::{Cluster, Node, TIMEOUT};
 use crate::findings::Findings;
 use crate::run::{Round, Run};
 
+const BUCKET: &str = "objects";
 const CLIENTS: usize = 3;
 const SHARED_KEYS: u32 = 4;
 const REST_MAX: Duration = Duration::from_millis(500);
@@ -77,14 +78,7 @@ pub struct Objects {
 
 impl Objects {
     pub async fn prepare(run: &Run) -> anyhow::Result<Self> {
-        let key = NewS3Key {
-            access_key: Some(S3_ACCESS_KEY.to_owned()),
-            secret_key: Some(S3_SECRET_KEY.to_owned()),
-            loopback_only: true,
-            policy: None,
-        };
-        let create = || async { Ok(run.cluster.client.create_s3_key(key.clone()).await?) };
-        retry_for(TIMEOUT, create).await?;
+        create_s3_key(&run.cluster).await?;
         create_bucket(&run.cluster, BUCKET).await?;
         let objects = Self { callers: Callers::new(), before: Vec::new() };
         objects.probe(&run.cluster.members(), Instant::now() + TIMEOUT).await?;
@@ -107,7 +101,7 @@ impl Workload for Objects {
 
     async fn probe(&self, nodes: &[Node], deadline: Instant) -> anyhow::Result<()> {
         at_each(nodes, deadline, |node| async {
-            let (mut s3, key) = (S3Client::new(&node.s3), format!("probe/{}", node.id));
+            let (mut s3, key) = (S3Client::new(node, BUCKET), format!("probe/{}", node.id));
             s3.put(&key, payload::bytes(payload::fresh(LARGE_BYTES.start))).await?;
             s3.get(&key).await?.map(drop).context("the object is gone")
         })
@@ -122,8 +116,8 @@ impl Workload for Objects {
         let read = read_back(cluster, &history).await?;
         run.report.lock().count(System::S3, "objects read back", read.len());
         history.extend(read);
-        let endpoint = &cluster.members()[0].s3;
-        let list = || async { S3Client::new(endpoint).list(&folder).await };
+        let node = &cluster.members()[0];
+        let list = || async { S3Client::new(node, BUCKET).list(&folder).await };
         let listed = retry_for(TIMEOUT, list).await?;
         let violations = judge(&history, &folder, &listed)?;
         if !violations.is_empty() {
@@ -154,7 +148,7 @@ async fn client(mut caller: Caller, round: u64, in_parts: bool) -> Vec<Seen> {
     while caller.rest(if in_parts { PARTS_REST_MAX } else { REST_MAX }).await {
         let (node, random) = (caller.any_node(), &mut caller.random);
         let kept = connected.take().filter(|_| !random.random_ratio(1, REQUESTS_PER_NODE));
-        let mut s3 = kept.unwrap_or_else(|| S3Client::new(&caller.nodes[node].s3));
+        let mut s3 = kept.unwrap_or_else(|| S3Client::new(&caller.nodes[node], BUCKET));
         let sizes = if random.random() { SMALL_BYTES } else { LARGE_BYTES };
         let length = random.random_range(sizes) + usize::from(in_parts) * PART_BYTES_MIN as usize;
         let id = payload::fresh(length);
@@ -198,8 +192,7 @@ fn is_unsent(error: &anyhow::Error) -> bool {
 
 fn read_event(content: Option<Bytes>) -> Event {
     let Some(content) = content else { return Event::Read(ABSENT) };
-    let id = payload::at_start(&content).filter(|id| payload::length(*id) == content.len());
-    id.map_or(Event::Garbled(content.len()), Event::Read)
+    payload::of(&content).map_or(Event::Garbled(content.len()), Event::Read)
 }
 
 /// Reads every key of the history, at one node after the other.
@@ -208,7 +201,7 @@ async fn read_back(cluster: &Cluster, history: &[Seen]) -> anyhow::Result<Vec<Se
     let members = cluster.members();
     let reads = keys.into_iter().zip(members.iter().cycle()).map(|(key, node)| async move {
         let called = cluster.now();
-        let get = || async { S3Client::new(&node.s3).get(key).await };
+        let get = || async { S3Client::new(node, BUCKET).get(key).await };
         let content = retry_for(TIMEOUT, get).await;
         let event = read_event(content.with_context(|| format!("{key} cannot be read"))?);
         Ok(Seen { key: key.clone(), called, returned: cluster.now(), event })

@@ -11,8 +11,13 @@ const WORD_BYTES: usize = size_of::<u64>();
 /// A number that no write had, for so many bytes: 8 or more, and less than 16 MiB.
 pub fn fresh(length: usize) -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
+    numbered(NEXT.fetch_add(1, Ordering::Relaxed), length)
+}
+
+/// The same for a writer that counts by itself.
+pub fn numbered(number: u64, length: usize) -> u64 {
     assert!((WORD_BYTES..1 << LENGTH_BITS).contains(&length));
-    NEXT.fetch_add(1, Ordering::Relaxed) << LENGTH_BITS | length as u64
+    number << LENGTH_BITS | length as u64
 }
 
 pub fn length(id: u64) -> usize {
@@ -29,6 +34,11 @@ pub fn bytes(id: u64) -> Bytes {
     }
     bytes.truncate(length(id));
     bytes.into()
+}
+
+/// The write whose bytes these are.
+pub fn of(content: &[u8]) -> Option<u64> {
+    at_start(content).filter(|id| length(*id) == content.len())
 }
 
 /// The write whose bytes, whole and right, these begin with.

@@ -4,40 +4,154 @@ use std::fmt;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use hyper::{Request, Response, StatusCode};
+use jiff::{SignedDuration, Timestamp};
+use md5::{Digest, Md5};
 use onefold_files::limits::PART_BYTES_MIN;
 use onefold_local::{S3_ACCESS_KEY, S3_SECRET_KEY};
 use rusty_s3::{Bucket, Method, UrlStyle};
 
-use crate::http::{Connection, Endpoint};
+use crate::cluster::Node;
+use crate::http::Connection;
 
-pub const BUCKET: &str = "objects";
 const REGION: &str = "us-east-1";
-const SIGNATURE_SECONDS: u64 = 900;
+/// A signature holds for days before and after the node's time, since that may skip while it is under way.
+const SIGNATURE_AGE: SignedDuration = SignedDuration::from_hours(3 * 24);
+const SIGNATURE_SECONDS: u64 = 2 * SIGNATURE_AGE.as_secs().unsigned_abs();
+/// What S3 says when the clock has jumped further than that.
+const OUT_OF_TIME: [&str; 2] = ["Request has expired", "Request is not valid yet"];
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// An answer that puts the blame on the request. No request of this client deserves one.
+/// An answer that puts the blame on the request.
 #[derive(Debug)]
-pub struct Refused(String);
+pub struct Refused {
+    pub status: StatusCode,
+    said: String,
+}
 
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.said)
     }
 }
 
 impl std::error::Error for Refused {}
 
-/// The client at one node. After an error other than [`Refused`] the outcome is unknown.
+/// The access key of a user with few rights.
+#[derive(Clone)]
+pub struct S3User {
+    pub access_key: String,
+}
+
+/// An entry in a listing of versions.
+#[derive(Debug)]
+pub struct ListedVersion {
+    pub key: String,
+    pub version: String,
+    pub is_delete_marker: bool,
+}
+
+/// The client of one bucket at one node. After an error other than [`Refused`] the outcome is unknown.
 pub struct S3Client {
-    endpoint: Endpoint,
+    node: Node,
+    bucket: String,
+    access_key: String,
     connection: Connection,
 }
 
 impl S3Client {
-    pub fn new(endpoint: &Endpoint) -> Self {
-        Self { endpoint: endpoint.clone(), connection: Connection::default() }
+    /// It signs with the key that may do everything.
+    pub fn new(node: &Node, bucket: &str) -> Self {
+        Self {
+            node: node.clone(),
+            bucket: bucket.to_owned(),
+            access_key: S3_ACCESS_KEY.to_owned(),
+            connection: Connection::default(),
+        }
+    }
+
+    /// The same client with a user's key.
+    pub fn of(self, user: &S3User) -> Self {
+        Self { access_key: user.access_key.clone(), ..self }
+    }
+
+    /// Creates the bucket with versions and object locks, unless its owner has done so.
+    pub async fn create_bucket_with_locks(&mut self) -> anyhow::Result<()> {
+        let headers = [("x-amz-bucket-object-lock-enabled", "true")];
+        let answer = self.send_with(Method::Put, "", &[], &headers, Bytes::new()).await?;
+        if elements(answer.body(), "Code") == ["BucketAlreadyOwnedByYou"] {
+            return Ok(());
+        }
+        success(answer).map(drop)
+    }
+
+    /// Sets a part of the bucket's configuration, such as `lifecycle`.
+    pub async fn configure(&mut self, part: &str, xml: &'static str) -> anyhow::Result<()> {
+        let digest = content_md5(xml.as_bytes());
+        let headers = [("content-md5", digest.as_str())];
+        let answer = self.send_with(Method::Put, "", &[(part, "")], &headers, xml.into()).await?;
+        success(answer).map(drop)
+    }
+
+    /// Returns the id of the new version. Its lock, if it has one, is in mode `COMPLIANCE`.
+    pub async fn put_version(
+        &mut self,
+        key: &str,
+        content: Bytes,
+        locked_until: Option<Timestamp>,
+    ) -> anyhow::Result<String> {
+        let digest = content_md5(&content);
+        let until = locked_until.map(|time| format!("{time:.0}"));
+        let mut headers = vec![("content-md5", digest.as_str())];
+        if let Some(until) = &until {
+            headers.push(("x-amz-object-lock-mode", "COMPLIANCE"));
+            headers.push(("x-amz-object-lock-retain-until-date", until));
+        }
+        let answer = success(self.send_with(Method::Put, key, &[], &headers, content).await?)?;
+        let version = answer.headers().get("x-amz-version-id").context("the put has no version")?;
+        Ok(version.to_str()?.to_owned())
+    }
+
+    pub async fn get_version(&mut self, listed: &ListedVersion) -> anyhow::Result<Bytes> {
+        let query = [("versionId", listed.version.as_str())];
+        Ok(success(self.send(Method::Get, &listed.key, &query, Bytes::new()).await?)?.into_body())
+    }
+
+    pub async fn delete_version(&mut self, key: &str, version: &str) -> anyhow::Result<()> {
+        let query = [("versionId", version)];
+        success(self.send(Method::Delete, key, &query, Bytes::new()).await?).map(drop)
+    }
+
+    /// The versions and delete markers with this prefix. A key's versions come newest first.
+    pub async fn list_versions(&mut self, prefix: &str) -> anyhow::Result<Vec<ListedVersion>> {
+        let mut listed = Vec::new();
+        let mut after: Option<(String, String)> = None;
+        loop {
+            let mut query = vec![("max-keys", "100"), ("prefix", prefix), ("versions", "")];
+            if let Some((key, version)) = &after {
+                query.extend([("key-marker", key.as_str()), ("version-id-marker", version)]);
+                query.sort_unstable();
+            }
+            let page = success(self.send(Method::Get, "", &query, Bytes::new()).await?)?;
+            let text = String::from_utf8_lossy(page.body());
+            for (tag, is_delete_marker) in [("<Version>", false), ("<DeleteMarker>", true)] {
+                for entry in text.split(tag).skip(1) {
+                    let key = first_element(entry, "Key")?;
+                    let version = first_element(entry, "VersionId")?;
+                    listed.push(ListedVersion { key, version, is_delete_marker });
+                }
+            }
+            if elements(page.body(), "IsTruncated") != ["true"] {
+                return Ok(listed);
+            }
+            let key = first_element(&text, "NextKeyMarker")?;
+            let next = Some((key, first_element(&text, "NextVersionIdMarker")?));
+            anyhow::ensure!(next != after, "a listing of versions stands still");
+            after = next;
+        }
     }
 
     pub async fn put(&mut self, key: &str, content: Bytes) -> anyhow::Result<()> {
@@ -100,7 +214,6 @@ impl S3Client {
         }
     }
 
-    /// `query` is sorted by name, as the signature wants it.
     async fn send(
         &mut self,
         method: Method,
@@ -108,23 +221,38 @@ impl S3Client {
         query: &[(&str, &str)],
         body: Bytes,
     ) -> anyhow::Result<Response<Bytes>> {
+        self.send_with(method, key, query, &[], body).await
+    }
+
+    /// `query` and `headers` are sorted by name, as the signature wants it.
+    async fn send_with(
+        &mut self,
+        method: Method,
+        key: &str,
+        query: &[(&str, &str)],
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> anyhow::Result<Response<Bytes>> {
         // The scheme is not signed.
-        let origin = format!("http://{}", self.endpoint.address).parse()?;
+        let origin = format!("http://{}", self.node.s3.address).parse()?;
         let url = rusty_s3::signing::sign(
-            &jiff::Timestamp::now(),
+            &(self.node.wall_clock() - SIGNATURE_AGE),
             method,
-            Bucket::new(origin, UrlStyle::Path, BUCKET, REGION)?.object_url(key),
-            S3_ACCESS_KEY,
+            Bucket::new(origin, UrlStyle::Path, self.bucket.clone(), REGION)?.object_url(key),
+            &self.access_key,
             S3_SECRET_KEY,
             None,
             REGION,
             SIGNATURE_SECONDS,
             query.iter().copied(),
-            std::iter::empty(),
+            headers.iter().copied(),
         );
         let target = format!("{}?{}", url.path(), url.query().unwrap_or_default());
-        let request = Request::builder().method(method.to_str()).uri(target);
-        self.connection.send(&self.endpoint, request, body, ANSWER_TIMEOUT).await
+        let mut request = Request::builder().method(method.to_str()).uri(target);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        self.connection.send(&self.node.s3, request, body, ANSWER_TIMEOUT).await
     }
 }
 
@@ -135,7 +263,21 @@ fn success(answer: Response<Bytes>) -> anyhow::Result<Response<Bytes>> {
     }
     let said = ["Code", "Message"].map(|name| elements(answer.body(), name).concat()).join(": ");
     let said = format!("S3 answers {} {said}", status.as_u16());
-    Err(if status.is_client_error() { Refused(said).into() } else { anyhow!(said) })
+    let is_out_of_time = OUT_OF_TIME.iter().any(|message| said.ends_with(message));
+    if status.is_client_error() && !is_out_of_time {
+        return Err(Refused { status, said }.into());
+    }
+    Err(anyhow!(said))
+}
+
+fn content_md5(content: &[u8]) -> String {
+    BASE64_STANDARD.encode(Md5::digest(content))
+}
+
+fn first_element(xml: &str, name: &str) -> anyhow::Result<String> {
+    let tag = format!("<{name}>");
+    let text = xml.split_once(&tag).and_then(|(_, rest)| rest.split('<').next());
+    text.map(str::to_owned).with_context(|| format!("a listing lacks {name}"))
 }
 
 /// The texts of all XML elements of this name. Nothing that is asked for here needs an escape.

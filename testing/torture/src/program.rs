@@ -1,0 +1,44 @@
+//! Runs commands of the nodes' program, for what only its command line does: backups and standbys.
+
+use std::path::PathBuf;
+use std::process::Stdio;
+
+use anyhow::{Context, ensure};
+use serde_json::Value;
+use tokio::process::Command;
+use tokio::time::timeout;
+
+use crate::cluster::CHANGE_TIMEOUT;
+
+/// The program, as a client of one cluster.
+#[derive(Clone)]
+pub struct Program {
+    pub path: PathBuf,
+    /// The peer addresses of the nodes.
+    pub endpoints: Vec<String>,
+    /// The file of an administrator's login, if the cluster is encrypted.
+    pub login: Option<PathBuf>,
+    /// Where it looks for its configuration, in place of the user's folder.
+    pub config_home: PathBuf,
+}
+
+impl Program {
+    /// Returns what the command prints as JSON. Fails with its message unless its exit code is 0.
+    pub async fn run(&self, words: &[&str]) -> anyhow::Result<Value> {
+        let mut command = Command::new(&self.path);
+        // The user's variables may name other clusters, keys and targets.
+        let kept = std::env::vars_os().filter(|(name, _)| name == "PATH" || name == "TMPDIR");
+        command.env_clear().envs(kept).env("XDG_CONFIG_HOME", &self.config_home);
+        command.args(["--output=json", "--endpoint", &self.endpoints.join(",")]);
+        if let Some(login) = &self.login {
+            command.arg("--login").arg(login);
+        }
+        command.args(words).stdin(Stdio::null()).kill_on_drop(true);
+        let name = format!("`onefold {}`", words.join(" "));
+        let output = timeout(CHANGE_TIMEOUT, command.output()).await;
+        let output = output.with_context(|| format!("{name} does not end"))??;
+        let said = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "{name} fails: {}", said.trim());
+        serde_json::from_slice(&output.stdout).with_context(|| format!("{name} prints no JSON"))
+    }
+}

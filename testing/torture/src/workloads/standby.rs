@@ -1,0 +1,159 @@
+//! A standby of one node that follows the cluster through its faults, and is itself killed in each round.
+//!
+//! It must never lose a step that it had, since the cluster deletes none during a round. When the faults
+//! are over it has to catch up.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use async_trait::async_trait;
+use onefold_checker::Guarantee;
+use onefold_checker::history::Nanos;
+use onefold_client::Client;
+use onefold_local::{NodeEntry, NodeProcess, retry_for};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+use super::sequence::{Held, Sequence};
+use super::{Caller, Callers, System, Workload};
+use crate::cluster::{Node, TIMEOUT};
+use crate::findings::Findings;
+use crate::machines::Machines;
+use crate::program::Program;
+use crate::run::{Round, Run};
+
+/// Of the bucket and the keyspace that are compared.
+const NAME: &str = "mirrored";
+const LOOK_REST_MAX: Duration = Duration::from_secs(2);
+const LOOK_TIMEOUT: Duration = Duration::from_secs(5);
+const KILL_DELAY_MAX: Duration = Duration::from_secs(40);
+
+/// The second site. Its machine comes after those of the cluster, and has none of their faults.
+struct Site {
+    program: Program,
+    entry: NodeEntry,
+    process: Mutex<Option<NodeProcess>>,
+}
+
+/// The standby of a run.
+pub struct Standby {
+    site: Arc<Site>,
+    node: Node,
+    sequence: Sequence,
+    /// They return what they found wrong.
+    callers: Callers<String>,
+}
+
+impl Standby {
+    pub async fn prepare(run: &Run) -> anyhow::Result<Self> {
+        Sequence::prepare(&run.cluster, NAME).await?;
+        let id = run.cluster.nodes.len() as u64 + 1;
+        let entry = NodeEntry::new(&run.folder, id, Some(run.base_port))?;
+        let primary = &run.cluster.program;
+        let endpoints = vec![entry.peer.clone()];
+        let node = Node::new(&entry, &Client::new(endpoints.clone())?, None)?;
+        let program = Program { endpoints, login: None, ..primary.clone() };
+        let site = Site { program, entry, process: Mutex::default() };
+        site.restart().await?;
+        retry_for(TIMEOUT, || node.check("/readyz")).await?;
+
+        let from = format!("--from={}", primary.endpoints.join(","));
+        let login = primary.login.as_ref().map(|path| format!("--from-login={}", path.display()));
+        let mut words = vec!["standby", "follow", &from];
+        words.extend(login.as_deref());
+        retry_for(TIMEOUT, || site.program.run(&words)).await?;
+        let sequence = Sequence::new(NAME, 0);
+        Ok(Self { site: Arc::new(site), node, sequence, callers: Callers::new() })
+    }
+}
+
+impl Site {
+    /// Kills the node if it runs, and starts it.
+    async fn restart(&self) -> anyhow::Result<()> {
+        let mut process = self.process.lock().await;
+        if let Some(mut running) = process.take() {
+            if let Some(reason) = running.ended() {
+                anyhow::bail!("its node ended by itself: {reason}");
+            }
+            running.kill().await;
+        }
+        let mut command = NodeProcess::command(&self.program.path, &self.entry);
+        command
+            .arg(format!("--keyspace-port-offset={}", Machines::port_offset(self.entry.id)))
+            .env("XDG_CONFIG_HOME", &self.program.config_home)
+            .kill_on_drop(true);
+        *process = Some(NodeProcess::spawn(command, &self.entry)?);
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl Workload for Standby {
+    fn system(&self) -> System {
+        System::Standby
+    }
+
+    fn start(&mut self, run: &Run, round: Round) {
+        self.sequence = Sequence::new(NAME, round.number);
+        let sequence = self.sequence.clone();
+        self.callers.spawn(run, round, |caller| async {
+            sequence.write(caller).await;
+            Vec::new()
+        });
+        let watcher = |caller| watch(caller, self.sequence.clone(), self.node.clone());
+        self.callers.spawn(run, round, watcher);
+        let site = self.site.clone();
+        self.callers.spawn(run, round, |mut caller| async move {
+            caller.rest(KILL_DELAY_MAX).await;
+            site.restart().await.err().map(|error| format!("{error:#}")).into_iter().collect()
+        });
+    }
+
+    /// How far it lags depends on the amount of data, so that has no bound. The judge waits for it.
+    async fn probe(&self, _: &[Node], _: Instant) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    async fn judge(&mut self, run: &Run, round: Round, _: &Range<Nanos>) -> anyhow::Result<()> {
+        let mut found = Findings::default();
+        for what in self.callers.finish().await {
+            found.add(Guarantee::Durable, || what);
+        }
+        let former = round.number.checked_sub(1).map(|number| Sequence::new(NAME, number));
+        let caught_up = || async {
+            let held = self.sequence.list(&self.node, NAME).await?;
+            held.check(self.sequence.acknowledged())?;
+            self.sequence.compare(&self.node, NAME, &held.objects).await?;
+            if let Some(former) = &former {
+                let Held { objects, keys } = former.list(&self.node, NAME).await?;
+                anyhow::ensure!(objects.is_empty() && keys.is_empty(), "it keeps what was deleted");
+            }
+            Ok(held.objects.len())
+        };
+        match retry_for(TIMEOUT, caught_up).await.context("long after all faults") {
+            Ok(count) => run.report.lock().count(System::Standby, "objects compared", count),
+            Err(error) => found.add(Guarantee::Copied, || format!("{error:#}")),
+        }
+        run.report.lock().add(System::Standby, found.into_violations());
+        self.sequence.remove(&run.cluster).await
+    }
+}
+
+/// Lists the standby again and again, and returns the objects that it had and then lacked. Keys are left
+/// out: a keyspace that has compacted what the standby lacks is copied anew.
+async fn watch(mut caller: Caller, sequence: Sequence, standby: Node) -> Vec<String> {
+    let mut lost = Vec::new();
+    let mut before = BTreeSet::new();
+    while caller.rest(LOOK_REST_MAX).await {
+        let Ok(Ok(held)) = timeout(LOOK_TIMEOUT, sequence.list(&standby, NAME)).await else {
+            continue;
+        };
+        let now: BTreeSet<u64> = held.objects.into_iter().collect();
+        lost.extend(before.difference(&now).map(|number| format!("it has lost object {number}")));
+        before = now;
+    }
+    lost
+}
