@@ -9,11 +9,17 @@
 
 #[path = "../../../tests/released/api/0.2.0/client.rs"]
 mod client_0_2_0;
+#[path = "../../../tests/released/api/0.3.0/client.rs"]
+mod client_0_3_0;
 #[cfg(feature = "node")]
 #[path = "../../../tests/released/api/0.1.0/crates.rs"]
 mod crates_0_1_0;
+#[path = "../../../tests/released/api/0.3.0/job.rs"]
+mod job_0_3_0;
 #[path = "../../../tests/released/api/0.2.0/service.rs"]
 mod service_0_2_0;
+#[path = "../../../tests/released/api/0.3.0/service.rs"]
+mod service_0_3_0;
 
 #[cfg(test)]
 mod rules;

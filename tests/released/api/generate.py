@@ -5,7 +5,7 @@
 FOLDER holds the JSON that `rustdoc.sh` writes for that release. Each line of the program uses one
 item as strictly as a program can, and is named after it, so that the compiler's error says what
 broke. `VERSION/left-out.txt` names the lines that are not written, each with the reason. Lines
-that the program of a later release has are not repeated.
+that the program of another release has are not repeated.
 """
 
 import sys
@@ -46,6 +46,11 @@ PROGRAMS = {
     "0.2.0": [
         Program("client.rs", modules("onefold_client::", *PARTS) | modules("onefold_", "client")),
         Program("service.rs", modules("onefold_", "service")),
+    ],
+    "0.3.0": [
+        Program("client.rs", modules("onefold_client::", *PARTS) | modules("onefold_", "client")),
+        Program("service.rs", modules("onefold_", "service")),
+        Program("job.rs", modules("onefold_", "job")),
     ],
 }
 
@@ -382,11 +387,12 @@ def main() -> None:
     entries = exceptions.read_text().splitlines() if exceptions.exists() else []
     left_out = [it for it in entries if it and not it.startswith("#")]
     unused = set(left_out)
-    later = [folder.parent / it for it in list(PROGRAMS)[list(PROGRAMS).index(version) + 1 :]]
-    held_later = "".join(file.read_text() for it in later for file in it.glob("*.rs"))
+    # The lines of 0.1.0 hold paths in the internal crates, and not those in the client.
+    others = [folder.parent / it for it in PROGRAMS if it not in (version, "0.1.0")]
+    held_elsewhere = "".join(file.read_text() for it in others for file in it.glob("*.rs"))
     for program in PROGRAMS[version]:
         generator = Generator(crates, program, left_out)
-        text = "\n".join(it for it in generator.lines() if f"\n{it}\n" not in held_later)
+        text = "\n".join(it for it in generator.lines() if f"\n{it}\n" not in held_elsewhere)
         (folder / program.file).write_text("\n".join([*preamble(version, program, text), text, ""]))
         unused &= generator.unused
     if unused:

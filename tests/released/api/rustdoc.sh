@@ -13,6 +13,9 @@ mapfile -t packages < <(cargo tree -p onefold-client -e normal --prefix none | g
 if [ -d crates/service ]; then
   packages+=(--package=onefold-service --features=onefold-service/json)
 fi
+if [ -d crates/job ]; then
+  packages+=(--package=onefold-job)
+fi
 # Without default features, each crate has those that the client gives it. JSON is an unstable output of rustdoc.
 RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS='-Zunstable-options --output-format json --document-hidden-items --cap-lints allow' \
   cargo doc --lib --no-deps --no-default-features --target-dir target "${packages[@]}"
