@@ -82,8 +82,8 @@ mod tests {
 
     use super::*;
     use crate::api::NewKeyspace;
-    use crate::registry::admission::{self, Arrival};
     use crate::catalog;
+    use crate::registry::admission::{self, Arrival};
 
     fn nodes<const N: usize>(numbers: [u64; N]) -> BTreeSet<NodeId> {
         numbers.map(NodeId).into()

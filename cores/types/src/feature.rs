@@ -77,7 +77,14 @@ impl Feature {
             | Self::PolicyConditions
             | Self::UploadIdPrefix
             | Self::BackupRoles => 3,
-Self::ReplicaCounts | Self::Revival | Self::ReversibleTime | Self::DiskTakeOver | Self::RebalancingPause | Self::GuardedOrders | Self::Reseed | Self::SeparateNames => 4,
+            Self::ReplicaCounts
+            | Self::Revival
+            | Self::ReversibleTime
+            | Self::DiskTakeOver
+            | Self::RebalancingPause
+            | Self::GuardedOrders
+            | Self::Reseed
+            | Self::SeparateNames => 4,
         }
     }
 

@@ -208,7 +208,7 @@ fn nodes_that_start_without_their_mounts_come_back_with_their_data() {
             |id| std::fs::read_to_string(empty(id).with_extension("moved.log")).expect("a log");
         log(4).contains("node 5 is missing too") && log(5).contains("node 4 is missing too")
     });
-    waiting.map(stop);
+    waiting.into_iter().for_each(stop);
     cluster.act_on_nodes(&["start", "4", "5"]);
     let mut expected = Vec::from_iter((1..=5).map(|id| (id, "active")));
     wait_for_states(&mut cluster, &expected);

@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 use std::error::Error;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use onefold_admin::ServiceLine;
 use onefold_authz::{Action, Resource};
-use onefold_files::{FilePath, FilesError};
+use onefold_files::{FilePath, FileSystem, FilesError};
 use onefold_kv::RangeRequest;
 use onefold_pair::{Cause, Environment, Finding, ModuleId, Question};
 use onefold_types::Timestamp;
@@ -43,8 +43,10 @@ impl Lines {
 
     pub(super) fn add(&self, text: &str) {
         let end = text.floor_char_boundary(LINE_BYTES_MAX);
-        let line =
-            ServiceLine { time: Timestamp(self.context.wall_ms()), text: text[..end].to_owned() };
+        // Only people read this time, so the node's own clock will do.
+        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let time = Timestamp(since.as_millis() as u64);
+        let line = ServiceLine { time, text: text[..end].to_owned() };
         let mut lines = self.lines.lock();
         if lines.len() >= LINES_MAX {
             lines.pop_front();

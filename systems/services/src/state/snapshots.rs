@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use onefold_files::FilesError;
+use onefold_files::{FileSystem, FilesError};
 use onefold_pair::limits::CHUNK_BYTES;
 use onefold_pair::{Base, Epoch};
 

@@ -31,7 +31,7 @@ impl<This> job::Data for job_Data_impl<This> where Self: job::Encode<Self> + job
 }
 fn job_Decoder_traits() where job::Decoder<'static>: Send + Sync + Unpin {}
 fn job_Emitter_emit<M: job::Mapper>(a: &mut job::Emitter<M>, b: impl job::Encode<M::Key>, c: M::Value) { job::Emitter::emit(a, b, c) }
-fn job_Emitter_traits_0<M>(it: job::Emitter<M>) -> impl Unpin where <M as job::Mapper>::Value: Unpin { it }
+fn job_Emitter_traits_0<M: job::Mapper>(it: job::Emitter<M>) -> impl Unpin where <M as job::Mapper>::Value: Unpin { it }
 fn job_Emitter_traits_1<M: job::Mapper>(it: job::Emitter<M>) -> impl std::ops::Deref<Target = job::Context> { it }
 fn job_Emitter_traits_2<M: job::Mapper>(it: job::Emitter<M>) -> impl std::ops::DerefMut { it }
 fn job_Encode<T, This: job::Encode<T>>(it: This, _: &dyn job::Encode<T>) -> impl Sized { it }
@@ -53,7 +53,7 @@ fn job_Job_new<M: job::Mapper>(a: M) -> job::Job<M> { job::Job::new(a) }
 fn job_Job_combiner<M: job::Mapper>(a: job::Job<M>, b: impl job::Combiner<M::Value> + 'static) -> job::Job<M> { job::Job::combiner(a, b) }
 fn job_Job_partitioner<M: job::Mapper>(a: job::Job<M>, b: impl job::Partitioner<M::Key> + 'static) -> job::Job<M> { job::Job::partitioner(a, b) }
 fn job_Job_reducer<M: job::Mapper>(a: job::Job<M>, b: impl job::Reducer<M::Key, M::Value> + 'static) -> job::Job<M> { job::Job::reducer(a, b) }
-fn job_Job_traits_0<M>(it: job::Job<M>) -> impl Unpin where M: Unpin { it }
+fn job_Job_traits_0<M: job::Mapper>(it: job::Job<M>) -> impl Unpin where M: Unpin { it }
 fn job_Mapper<This: job::Mapper>(it: This) -> impl Sized { it }
 struct job_Mapper_impl<This>(This);
 impl<This> job::Mapper for job_Mapper_impl<This> where Self: Sized {
@@ -108,6 +108,6 @@ fn job_Testing_parameter<M: job::Mapper>(a: job::Testing<M>, b: &str, c: impl st
 fn job_Testing_side_file<M: job::Mapper>(a: job::Testing<M>, b: &str, c: impl Into<Vec<u8>>) -> job::Testing<M> { job::Testing::side_file(a, b, c) }
 fn job_Testing_reducers<M: job::Mapper>(a: job::Testing<M>, b: u32) -> job::Testing<M> { job::Testing::reducers(a, b) }
 fn job_Testing_run<M: job::Mapper>(a: job::Testing<M>) -> job::Result<job::Outcome> { job::Testing::run(a) }
-fn job_Testing_traits_0<M>(it: job::Testing<M>) -> impl Unpin { it }
+fn job_Testing_traits_0<M: job::Mapper>(it: job::Testing<M>) -> impl Unpin { it }
 fn job_Values_traits_0<'a, V>(it: job::Values<'a, V>) -> impl Unpin where V: Unpin { it }
 fn job_Values_traits_1<V: job::Data>(it: job::Values<'static, V>) -> impl Iterator<Item = V> { it }
