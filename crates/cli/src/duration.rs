@@ -96,7 +96,7 @@ mod tests {
                         for seconds, or 3600h for hours";
         assert_eq!(warnings_of("onefold backup schedule set /b --every 3600"), [expected]);
         let start =
-            "onefold start --replace-dead-after 120 --job-time-limit 5 --certificate-lifetime 9";
+            "onefold start --data-dir d --replace-dead-after 120 --job-time-limit 5 --certificate-lifetime 9";
         assert_eq!(warnings_of(start).len(), 3);
         for line in [
             "onefold backup schedule set /b --every 3600s --keep-last 7",

@@ -6,9 +6,10 @@ use anyhow::{Context, ensure};
 use onefold_admin::{ClusterStatus, GroupMembers, Role};
 use onefold_types::{GroupId, NodeId};
 
-/// The replicas that are promised where there are enough nodes. A keyspace may have either number.
+/// The replicas that are promised where there are enough nodes. A keyspace may have any of these numbers.
 const REPLICAS_OF_OWN_GROUPS: usize = 5;
 const REPLICAS_MIN: usize = 3;
+const REPLICAS_MAX: usize = 7;
 
 /// How much is asked of the groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +64,7 @@ fn check_group(
     ensure!(outgoing.is_empty(), "its voters are changing");
     ensure!(voters.is_subset(living), "dead nodes vote: {}", list(&(voters - living)));
     let is_full = voters.len() == REPLICAS_OF_OWN_GROUPS.min(living.len())
+        || voters.len() == REPLICAS_MAX
         || group.is_in_catalog() && voters.len() == REPLICAS_MIN;
     ensure!(is_full, "its voters are {}, among {} living nodes", list(voters), living.len());
     if demand == Demand::Settled {

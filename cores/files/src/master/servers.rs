@@ -121,7 +121,7 @@ impl Servers {
     /// The nodes that answer, and have no disk in service.
     pub(super) fn diskless(&self, now: u64) -> BTreeSet<NodeId> {
         let alive = self.nodes.iter().filter(|(_, server)| server.is_alive(now));
-        let diskless = alive.filter(|(_, server)| server.had_disk_ms < server.heard_ms);
+        let diskless = alive.filter(|(_, server)| !server.has_disk());
         diskless.map(|(node, _)| *node).collect()
     }
 
@@ -301,10 +301,11 @@ impl Servers {
         usable.into_iter().map(|(node, _)| *node).collect()
     }
 
-    /// Whether the disk of a node that answers is nearly full.
+    /// Whether the disk of a node that answers is nearly full. One without a disk says nothing about room.
     pub(super) fn are_short_of_space(&self, now: u64) -> bool {
-        let mut alive = self.nodes.values().filter(|server| server.is_alive(now));
-        alive.any(|server| server.fullness() > FULLNESS_EASY || !server.has_space())
+        let alive = self.nodes.values().filter(|server| server.is_alive(now));
+        let mut with_disks = alive.filter(|server| server.has_disk());
+        with_disks.any(|server| server.fullness() > FULLNESS_EASY || !server.has_space())
     }
 
     /// Whether the node answers, and takes no new chunks.
@@ -391,6 +392,10 @@ impl Servers {
 }
 
 impl Server {
+    fn has_disk(&self) -> bool {
+        self.had_disk_ms >= self.heard_ms
+    }
+
     fn is_alive(&self, now: u64) -> bool {
         self.heard_ms > 0 && now.saturating_sub(self.heard_ms) < DEAD_AFTER_MS
     }
@@ -467,6 +472,16 @@ mod tests {
         assert_eq!(place(&servers, 2, 1, &[]), Ok(nodes(&[4, 3, 2])), "its own disk is overfull");
         assert_eq!(place(&servers, 2, 1, &[2]), Ok(nodes(&[1, 4, 3])), "and needed");
         assert_eq!(place(&servers, 2, 9, &[]), Ok(nodes(&[4, 3, 2])));
+    }
+
+    #[test]
+    fn a_node_without_a_disk_does_not_make_the_cluster_short_of_space() {
+        let mut servers = servers(&[8 * GIB, 8 * GIB]);
+        servers.heard(NodeId(2), 2, (0, 0, 0));
+        assert_eq!(servers.diskless(2), BTreeSet::from([NodeId(2)]));
+        assert!(!servers.are_short_of_space(2));
+        servers.heard(NodeId(2), 3, (0, GIB, 0));
+        assert!(servers.are_short_of_space(3));
     }
 
     #[test]

@@ -16,6 +16,12 @@ pub(super) fn grace_began_before(now: ClusterTime, grace_ms: u64) -> Timestamp {
     if grace_ms == 0 { now.latest() } else { Timestamp(now.earliest().0.saturating_sub(grace_ms)) }
 }
 
+/// Unused chunks go by the time that dates them. Their grace only spares readers and writers an error, which is no
+/// reason to keep a full cluster waiting for as long as its clocks are in doubt.
+pub(super) fn unused_before(now: ClusterTime, grace_ms: u64) -> Timestamp {
+    Timestamp(now.latest().0.saturating_sub(grace_ms))
+}
+
 /// A kind of such work. Each leaves work for those after it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Chore {
@@ -46,20 +52,19 @@ impl Chore {
             }
             _ => 0,
         };
-        let before = grace_began_before(now, grace_ms);
         let limit = STEP;
         let has_misdated =
             |rows: Dated| rows.in_future(query.0, now, 1).map(|keys| !keys.is_empty());
         let (is_due, command) = match self {
             Self::Purge(_) => (
-                query.has_removed(before)? || has_misdated(Dated::Removed)?,
+                query.has_removed(grace_began_before(now, grace_ms))? || has_misdated(Dated::Removed)?,
                 Command::Purge { grace_ms, limit },
             ),
             Self::Sweep => (query.has_discarded()?, GroupCommand::Sweep { limit }.into()),
             Self::Reclaim => (query.has_ownerless()?, Command::Reclaim { limit }),
             Self::Merge => (query.has_merges()?, Command::Merge { limit }),
             Self::Collect(_) => (
-                query.has_garbage(before)? || has_misdated(Dated::Garbage)?,
+                query.has_garbage(unused_before(now, grace_ms))? || has_misdated(Dated::Garbage)?,
                 Command::Collect { grace_ms, limit },
             ),
         };

@@ -13,7 +13,7 @@ use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::limits::{CHUNK_BYTES_MAX, CHUNK_REPLICAS};
 use onefold_types::{ChunkId, ChunkVersion, NodeId, Timestamp};
 
-use super::chores::grace_began_before;
+use super::chores::unused_before;
 use super::command::{COMMAND_CHUNKS_MAX, Reply};
 use super::files::invalid;
 use super::groups::ROOT;
@@ -243,7 +243,7 @@ impl Change<'_> {
             return Ok(Reply::Collected(Vec::new()));
         }
         self.redate_garbage()?;
-        let before = grace_began_before(self.cluster_time, grace_ms);
+        let before = unused_before(self.cluster_time, grace_ms);
         let (start, end) = keys::garbage_until(before);
         let limit = (limit as usize).min(COMMAND_CHUNKS_MAX);
         let mut due = Vec::new();

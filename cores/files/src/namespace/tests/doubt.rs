@@ -41,10 +41,11 @@ fn with_leftovers(date_ms: u64) -> Store {
 }
 
 #[test]
-fn a_grace_ends_only_when_both_times_say_so() {
+fn a_removed_file_stays_until_both_times_say_so_and_an_unused_chunk_until_one_does() {
     let mut store = with_leftovers(TODAY_MS);
-    assert_eq!(tidy(&mut store, time(TODAY_MS + 100, NEXT_YEAR_MS)), (1, 1));
-    assert_eq!(tidy(&mut store, time(NEXT_YEAR_MS, TODAY_MS + 100)), (1, 1));
+    assert_eq!(tidy(&mut store, time(TODAY_MS + 100, TODAY_MS + HOUR_MS / 2)), (1, 1));
+    assert_eq!(tidy(&mut store, time(TODAY_MS + 100, NEXT_YEAR_MS)), (1, 0));
+    assert_eq!(tidy(&mut store, time(NEXT_YEAR_MS, TODAY_MS + 100)), (1, 0));
     assert_eq!(tidy(&mut store, time(TODAY_MS + 2 * HOUR_MS, NEXT_YEAR_MS)), (0, 0));
 }
 
