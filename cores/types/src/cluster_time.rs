@@ -10,6 +10,7 @@ use crate::Timestamp;
 /// the new time has lasted for its [probation](Self::probation_ms). Either may be right meanwhile, so records are
 /// dated with the [latest](Self::latest), and nothing expires before the [earliest](Self::earliest) says so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct ClusterTime {
     /// The last time that was trusted, plus what has measurably passed since.
     pub steady: Timestamp,
@@ -26,6 +27,11 @@ impl ClusterTime {
     pub const PROBATION_MS_MIN: u64 = 5 * 60_000;
     /// The longest probation: long enough for a person to notice.
     pub const PROBATION_MS_MAX: u64 = 24 * 3_600_000;
+
+    /// A time of these parts.
+    pub fn new(steady: Timestamp, clocks: Timestamp, is_reversible: bool) -> Self {
+        Self { steady, clocks, is_reversible }
+    }
 
     /// For how long clocks must run evenly before a difference of this size is trusted. The more it could expire,
     /// the longer: 50 minutes for a week, a day for a year.

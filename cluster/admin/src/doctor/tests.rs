@@ -177,7 +177,7 @@ fn the_wrong_clock_is_named_even_if_it_is_that_of_who_asks() {
 #[test]
 fn clocks_that_the_cluster_does_not_trust_are_named() {
     let judged = |facts: &Facts, trusted_ms: u64| {
-        let time = ClusterTime { is_reversible: true, ..Timestamp(trusted_ms).into() };
+        let time = ClusterTime::new(Timestamp(trusted_ms), Timestamp(trusted_ms), true);
         judge_time(facts, time).map(|finding| (finding.severity, finding.to_string()))
     };
     let mut facts = healthy(2);

@@ -57,7 +57,8 @@ impl Chore {
             |rows: Dated| rows.in_future(query.0, now, 1).map(|keys| !keys.is_empty());
         let (is_due, command) = match self {
             Self::Purge(_) => (
-                query.has_removed(grace_began_before(now, grace_ms))? || has_misdated(Dated::Removed)?,
+                query.has_removed(grace_began_before(now, grace_ms))?
+                    || has_misdated(Dated::Removed)?,
                 Command::Purge { grace_ms, limit },
             ),
             Self::Sweep => (query.has_discarded()?, GroupCommand::Sweep { limit }.into()),

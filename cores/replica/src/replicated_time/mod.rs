@@ -105,14 +105,16 @@ impl ReplicatedTime {
             self.doubted_micros = shown;
         }
         let clocks = Timestamp(self.doubted_micros / 1000);
-        Some(ClusterTime { clocks, ..self.settle(expected, now_micros) })
+        let steady = self.settle(expected, now_micros).steady;
+        Some(ClusterTime::new(steady, clocks, self.is_reversible))
     }
 
     /// The time as a leader would stamp it at level 4, for decisions outside the state machine.
     pub fn peek(mut self, reading: &Reading, now_micros: u64) -> Option<ClusterTime> {
         let is_reversible = self.is_reversible;
         self.allow_reversal();
-        self.stamp(reading, now_micros).map(|time| ClusterTime { is_reversible, ..time })
+        let time = self.stamp(reading, now_micros)?;
+        Some(ClusterTime::new(time.steady, time.clocks, is_reversible))
     }
 
     fn settle(&mut self, steady_micros: u64, now_micros: u64) -> ClusterTime {
@@ -121,7 +123,7 @@ impl ReplicatedTime {
             self.set(steady_micros, now_micros);
         }
         let steady = Timestamp(steady_micros / 1000);
-        ClusterTime { steady, clocks: steady, is_reversible: self.is_reversible }
+        ClusterTime::new(steady, steady, self.is_reversible)
     }
 
     fn set(&mut self, steady_micros: u64, now_micros: u64) {

@@ -102,7 +102,7 @@ impl Envelope {
         let mut number = || rest.try_get_u64_le().map_err(|_| "it ends within its envelope");
         let steady = Timestamp(u64::from_le_bytes(*time));
         let clocks = if flags & WITH_CLOCKS == 0 { steady } else { Timestamp(number()?) };
-        let time = ClusterTime { steady, clocks, is_reversible: flags & REVERSIBLE != 0 };
+        let time = ClusterTime::new(steady, clocks, flags & REVERSIBLE != 0);
         let mut session = None;
         if flags & WITH_SESSION != 0 {
             session = Some(SessionTag {
@@ -124,8 +124,8 @@ mod tests {
 
     #[test]
     fn an_envelope_gives_back_what_was_put_in() {
-        let reversible = ClusterTime { is_reversible: true, ..Timestamp(9).into() };
-        let doubted = ClusterTime { clocks: Timestamp(4), ..reversible };
+        let reversible = ClusterTime::new(Timestamp(9), Timestamp(9), true);
+        let doubted = ClusterTime::new(Timestamp(9), Timestamp(4), true);
         for (time, flags) in [(Timestamp(9).into(), 0), (reversible, 2), (doubted, 6)] {
             for session in [None, Some(TAG)] {
                 let sealed = seal(time, session, b"add").expect("a small command");

@@ -327,7 +327,7 @@ impl GroupState {
         self.state.time = steady;
         self.state.session_time = self.sessions.time_after(self.state.session_time, before, steady);
         let clocks = if stamped.clocks == stamped.steady { steady } else { stamped.clocks };
-        ClusterTime { steady, clocks, ..stamped }
+        ClusterTime::new(steady, clocks, stamped.is_reversible)
     }
 
     /// Executes a command unless its session knows that it was executed.
@@ -497,7 +497,7 @@ mod tests {
     #[test]
     fn a_reversible_stamp_turns_time_back_and_is_remembered() {
         let reversible = |index: u64, steady: u64| {
-            let time = ClusterTime { is_reversible: true, ..Timestamp(steady).into() };
+            let time = ClusterTime::new(Timestamp(steady), Timestamp(steady), true);
             let command = seal_command(time, None, b"now").expect("a small command");
             Entry { term: Term(1), index: LogIndex(index), payload: Payload::Command(command) }
         };

@@ -69,7 +69,7 @@ fn a_restored_service_draws_other_random_bytes() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let backup = folder.path().join("backup");
     let backup = backup.to_str().expect("a plain path");
-    let original = LocalCluster::start(&folder.path().join("original"), 1);
+    let original = LocalCluster::start(folder.path(), 1);
     let base_port = original.base_port();
     let front = address(&original, 1);
     deploy(&original, "durable");
@@ -78,7 +78,8 @@ fn a_restored_service_draws_other_random_bytes() {
     let drawn = ask(&front, "");
     original.stop();
 
-    let mut restored = LocalCluster::start_at(&folder.path().join("restored"), 1, base_port);
+    let other = tempfile::tempdir().expect("a temporary folder");
+    let mut restored = LocalCluster::start_at(other.path(), 1, base_port);
     restored.must(&["backup", "restore", backup]);
     assert_ne!(ask(&front, ""), drawn);
     wait_for_count(&mut restored, "B");

@@ -182,9 +182,9 @@ fn a_standby_keeps_what_its_primary_has_lost_until_it_is_told() {
 
     site.must(&format!("{follow} --overwrite"));
     site.until(
-        "export ONEFOLD_ENDPOINT=$PEER2; onefold kv get c | grep 3; ! onefold fs cat /data/4",
+        "export ONEFOLD_ENDPOINT=$PEER2; onefold kv get c | grep 3; fails onefold fs cat /data/4",
     );
-    site.must("! onefold --endpoint $PEER2 kv get b | grep 2");
+    site.must("onefold --endpoint $PEER2 kv get b --prefix >seen; absent 2 seen");
 }
 
 #[test]

@@ -139,5 +139,6 @@ async fn a_write_goes_on_when_a_holder_dies_and_its_fragment_is_rebuilt() {
             .then_some(())
     })
     .await;
-    assert_eq!(files.redundancy().await.unwrap().tolerance.unwrap().nodes, 1);
+    // The chunks would survive another loss, but the three voters that are left of four would not.
+    assert_eq!(files.redundancy().await.unwrap().tolerance.unwrap().nodes, 0);
 }

@@ -33,7 +33,7 @@ impl RoutedGroup {
         };
         let passed_ms = monotonic_micros().saturating_sub(at_micros) / 1000;
         let later = |time: Timestamp| Timestamp(time.get().saturating_add(passed_ms));
-        ClusterTime { steady: later(time.steady), clocks: later(time.clocks), ..time }
+        ClusterTime::new(later(time.steady), later(time.clocks), time.is_reversible)
     }
 }
 

@@ -30,8 +30,13 @@ impl World {
         let voters = &process.consensus.as_ref()?.raft(group_id(group))?.membership().voters;
         let reading = process.clocks.reading(id, voters, wall, monotonic);
         let stamped = hosted.time.stamp(&reading, monotonic);
+        let last = hosted.state.time().max(Timestamp(1));
         if stamped.is_none() {
             self.coverage.hit(Branch::TimeUnknown);
+        }
+        // As a bug on purpose: a new group has a time, and it is 1970.
+        if self.sabotage == Some(Sabotage::JumpsEndSessions) {
+            return stamped.or(Some(last.into()));
         }
         stamped
     }
@@ -45,12 +50,9 @@ impl World {
 
     /// The time of a group whose state was just read from the table.
     pub(super) fn time_read(&self, id: NodeId, time: Timestamp) -> ReplicatedTime {
-        // As a bug on purpose: a new group has a time, and it is 1970.
-        let begins_anywhere = self.sabotage == Some(Sabotage::JumpsEndSessions);
-        let time = if begins_anywhere { time.max(Timestamp(1)) } else { time };
         let mut time = ReplicatedTime::new(time, self.node(id).clock.monotonic(self.now));
         // A run is shorter than any probation, so only the time of level 3 jumps in it.
-        if !begins_anywhere {
+        if self.sabotage != Some(Sabotage::JumpsEndSessions) {
             time.allow_reversal();
         }
         time

@@ -10,7 +10,7 @@ const TODAY_MS: u64 = 500_000 * HOUR_MS;
 const NEXT_YEAR_MS: u64 = TODAY_MS + 9000 * HOUR_MS;
 
 fn time(steady_ms: u64, clocks_ms: u64) -> ClusterTime {
-    ClusterTime { steady: Timestamp(steady_ms), clocks: Timestamp(clocks_ms), is_reversible: true }
+    ClusterTime::new(Timestamp(steady_ms), Timestamp(clocks_ms), true)
 }
 
 /// Runs what the leader would, with a grace of an hour. Says how many removed files and unused chunks are left.
