@@ -99,7 +99,7 @@ mod tests {
         assert_eq!(warnings_of(start).len(), 3);
         for line in [
             "onefold backup schedule set /b --every 3600s --keep-last 7",
-            "onefold start --replace-dead-after 0 --undelete-hours 5",
+            "onefold start --data-dir d --replace-dead-after 0 --undelete-hours 5",
         ] {
             assert_eq!(warnings_of(line), [""; 0], "{line}");
         }

@@ -480,7 +480,7 @@ mod tests {
         servers.heard(NodeId(2), 2, (0, 0, 0));
         assert_eq!(servers.diskless(2), BTreeSet::from([NodeId(2)]));
         assert!(!servers.are_short_of_space(2));
-        servers.heard(NodeId(2), 3, (0, GIB, 0));
+        servers.heard(NodeId(2), 3, (0, GIB, 16));
         assert!(servers.are_short_of_space(3));
     }
 
