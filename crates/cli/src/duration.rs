@@ -95,7 +95,8 @@ mod tests {
         let expected = "--every 3600 has no unit and means 3600 hours, about 150 days; write 3600s \
                         for seconds, or 3600h for hours";
         assert_eq!(warnings_of("onefold backup schedule set /b --every 3600"), [expected]);
-        let start = "onefold start --data-dir d --replace-dead-after 120 --job-time-limit 5 --certificate-lifetime 9";
+        let start = "onefold start --data-dir d --replace-dead-after 120 --job-time-limit 5 \
+                     --certificate-lifetime 9";
         assert_eq!(warnings_of(start).len(), 3);
         for line in [
             "onefold backup schedule set /b --every 3600s --keep-last 7",
