@@ -8,7 +8,7 @@ from cluster import Node, eventually, running, same
 from load import Load
 from upgrade import arguments
 
-NODES, HOLDERS, BUCKETS = 9, 5, 12
+NODES, HOLDERS, BUCKETS = 9, 7, 12
 OWN_GROUPS = (1, 2, 3)
 
 
@@ -18,7 +18,7 @@ def content(bucket: int) -> bytes:
 
 
 def is_settled(node: Node, program: str) -> bool:
-    """Whether five nodes hold the cluster's own groups, and further namespace groups have buckets."""
+    """Whether seven nodes hold the cluster's own groups, and further namespace groups have buckets."""
     status = node.run(program, "status", "--output=json")
     placement = status.returncode == 0 and json.loads(status.stdout).get("placement")
     if not placement or placement["moves"]:
