@@ -13,6 +13,7 @@ use crate::disks;
 use crate::faults::{Hit, pick};
 use crate::machines::{Ending, Machines};
 use crate::plan::Fault;
+use crate::replicas::{self, Demand};
 use crate::run::Run;
 
 /// A slow node runs for a hundredth of the time.
@@ -24,6 +25,9 @@ const DISK_DELAYS_MS: [u64; 3] = [20, 100, 500];
 
 /// How long a node without its data is given to find its place in the cluster.
 const UNMOUNTED_TIME: Duration = Duration::from_secs(10);
+
+/// How long it may take until a node has its votes and replicas again.
+const RETURN_TIME_MAX: Duration = Duration::from_secs(120);
 
 /// Does a fault to the victim, and mends it when `lasting` has ended.
 pub async fn inject(
@@ -129,5 +133,11 @@ async fn boot_unmounted(
     machines.kill(&[id]).await;
     machines.return_data_dir(id).await?;
     machines.allow_ending(id, usual);
-    machines.start(&[id])
+    machines.start(&[id])?;
+    // The node that stood in for it may have got its votes, which are missing until it has them back.
+    let cluster = &run.cluster;
+    let healed = || async {
+        replicas::check(&cluster.client.status().await?, &cluster.living(), Demand::Healed)
+    };
+    retry_for(RETURN_TIME_MAX, healed).await.map(drop)
 }
