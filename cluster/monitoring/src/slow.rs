@@ -19,6 +19,7 @@ use onefold_node_core::slow::{Detector, Verdict, Window, median};
 use onefold_transport::{Router, methods};
 use onefold_types::NodeId;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::status::LocalStatus;
@@ -46,13 +47,19 @@ const BUSY_SHARE: f64 = 0.25;
 
 methods! {
     /// Times a round trip. It carries the caller's and the usual latency if the caller finds the node slow.
-    623 Compare "node.compare" Option<(Duration, Duration)> => DiskLatencies, Peer on Cluster;
+    623 Compare "node.compare" Option<(Duration, Duration)> => Latencies, Peer on Cluster;
     /// Asks a node what is slow there.
     624 pub(crate) GetSlowParts "node.slow_parts" () => Vec<SlowPart>, Peer on Cluster;
 }
 
-/// Of a node's disks for chunks, and of the one with its log.
-type DiskLatencies = (Vec<Duration>, Option<Duration>);
+/// What a node has lately measured of itself.
+#[derive(Default, Serialize, Deserialize)]
+struct Latencies {
+    chunk_disks: Vec<Duration>,
+    log_disk: Option<Duration>,
+    /// By how much its timers are late.
+    timers: Duration,
+}
 
 /// Watches this node's disks, and some other nodes.
 pub struct SlowWatch {
@@ -80,7 +87,7 @@ struct WatchedDisk {
 
 struct WatchedNode {
     detector: Detector,
-    disks: DiskLatencies,
+    own: Latencies,
     failures: u32,
 }
 
@@ -98,7 +105,7 @@ impl SlowWatch {
             if let Some((latency, usual)) = complaint {
                 state.complaints.insert(from, (Verdict { latency, usual }, Instant::now()));
             }
-            Ok(state.disk_latencies())
+            Ok(state.latencies())
         });
         router.answer_node(GetSlowParts, self, async |watch, _, ()| Ok(watch.slow_parts()));
     }
@@ -174,21 +181,24 @@ impl SlowWatch {
     }
 
     /// The time of a round trip, and the node's answer. A node of 0.3.0 gives none.
-    async fn compare(&self, node: NodeId) -> Option<(Duration, DiskLatencies)> {
+    async fn compare(&self, node: NodeId) -> Option<(Duration, Latencies)> {
         let verdict = self.state.lock().nodes.get(&node).and_then(|known| known.detector.verdict());
         let complaint = verdict.map(|verdict| (verdict.latency, verdict.usual));
         let began = Instant::now();
-        let disks = self.local.member.peers.ask::<Compare>(node, &complaint, CALL_TIMEOUT).await;
-        Some((began.elapsed(), disks.ok()?))
+        let own = self.local.member.peers.ask::<Compare>(node, &complaint, CALL_TIMEOUT).await;
+        Some((began.elapsed(), own.ok()?))
     }
 }
 
 impl State {
-    fn disk_latencies(&self) -> DiskLatencies {
+    fn latencies(&self) -> Latencies {
         let with_chunks = self.disks.values().filter(|disk| disk.last.has_chunks);
         let with_log = self.disks.values().find(|disk| disk.last.has_log);
-        let of_chunks = with_chunks.filter_map(|disk| disk.detector.latency()).collect();
-        (of_chunks, with_log.and_then(|disk| disk.detector.latency()))
+        Latencies {
+            chunk_disks: with_chunks.filter_map(|disk| disk.detector.latency()).collect(),
+            log_disk: with_log.and_then(|disk| disk.detector.latency()),
+            timers: self.lateness.median().unwrap_or_default(),
+        }
     }
 
     /// Compares disks for chunks with each other, and so those that have only a log: they are often other hardware.
@@ -202,9 +212,9 @@ impl State {
             }
             self.disks.insert(last.path.clone(), WatchedDisk { detector, last });
         }
-        let (mut of_chunks, _) = self.disk_latencies();
-        of_chunks.extend(self.nodes.values().flat_map(|node| &node.disks.0));
-        let usual_of_logs = median(self.nodes.values().filter_map(|node| node.disks.1));
+        let mut of_chunks = self.latencies().chunk_disks;
+        of_chunks.extend(self.nodes.values().flat_map(|node| &node.own.chunk_disks));
+        let usual_of_logs = median(self.nodes.values().filter_map(|node| node.own.log_disk));
         for disk in self.disks.values_mut() {
             let own = of_chunks.iter().position(|other| Some(*other) == disk.detector.latency());
             let others = of_chunks.iter().enumerate().filter(|(place, _)| Some(*place) != own);
@@ -216,20 +226,21 @@ impl State {
     /// Compares each node with the fastest other one. A watcher that is slow itself finds none slower than that.
     fn judge_nodes(
         &mut self,
-        answers: impl Iterator<Item = (NodeId, Option<(Duration, DiskLatencies)>)>,
+        answers: impl Iterator<Item = (NodeId, Option<(Duration, Latencies)>)>,
     ) {
         for (id, answer) in answers {
             let node = self.nodes.entry(id).or_insert_with(|| WatchedNode {
                 detector: Detector::of_node(),
-                disks: DiskLatencies::default(),
+                own: Latencies::default(),
                 failures: 0,
             });
-            let Some((round_trip, disks)) = answer else {
+            let Some((round_trip, own)) = answer else {
                 node.failures += 1;
                 continue;
             };
             node.detector.record(round_trip);
-            node.disks = disks;
+            node.detector.record_lateness(own.timers);
+            node.own = own;
             node.failures = 0;
         }
         self.nodes.retain(|_, node| node.failures < FAILURES_MAX);

@@ -65,6 +65,8 @@ pub struct Detector {
     window: Window,
     /// Its lowest median so far.
     best: Duration,
+    /// Whether the part itself says that it waits to run. Then distance is not what makes it slow.
+    is_stalled: bool,
     verdict: Option<Verdict>,
     /// Judgements in a row that went against the verdict.
     streak: u32,
@@ -88,6 +90,7 @@ impl Detector {
             floor,
             window: Window::default(),
             best: Duration::MAX,
+            is_stalled: false,
             verdict: None,
             streak: 0,
             recovery_rounds: 0,
@@ -99,6 +102,11 @@ impl Detector {
     pub fn record(&mut self, sample: Duration) {
         self.window.record(sample);
         self.best = self.best.min(self.latency().unwrap_or(Duration::MAX));
+    }
+
+    /// Takes up by how much the timers of a node have lately been late.
+    pub fn record_lateness(&mut self, lateness: Duration) {
+        self.is_stalled = lateness >= self.floor;
     }
 
     /// What its probes have lately taken.
@@ -135,7 +143,7 @@ impl Detector {
     fn is_slow(&self, Verdict { latency, usual }: Verdict) -> bool {
         let latency = latency.saturating_mul(if self.verdict.is_some() { 2 } else { 1 });
         let has_changed = latency >= self.best.saturating_mul(RATIO).min(ALWAYS_SLOW);
-        has_changed && latency >= usual.saturating_mul(RATIO).max(self.floor)
+        (has_changed || self.is_stalled) && latency >= usual.saturating_mul(RATIO).max(self.floor)
     }
 }
 
@@ -177,5 +185,14 @@ mod tests {
         }
         assert_eq!(slow_rounds(&mut Detector::of_node(), 60, 40_000, 300), 0, "it is far away");
         assert!(slow_rounds(&mut Detector::of_disk(), 60, 500_000, 300) > 0, "slow from the start");
+    }
+
+    #[test]
+    fn a_node_that_was_starved_from_the_start_is_not_taken_for_a_distant_one() {
+        let mut node = Detector::of_node();
+        node.record_lateness(Duration::from_millis(2));
+        assert_eq!(slow_rounds(&mut node, 60, 45_000, 300), 0);
+        node.record_lateness(Duration::from_millis(40));
+        assert!(slow_rounds(&mut node, 10, 45_000, 300) > 0);
     }
 }
