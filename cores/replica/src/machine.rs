@@ -4,6 +4,8 @@ use bytes::Bytes;
 use onefold_table_core::{Overlay, SpaceView, TableError};
 use onefold_types::{ClusterTime, LogIndex, Term};
 
+use crate::state::SessionTable;
+
 /// A deterministic state machine of one group.
 ///
 /// All its state is in its key space of the table, so that it survives a restart and travels in a
@@ -62,4 +64,6 @@ pub struct Apply<'a, 'v> {
     pub time: ClusterTime,
     /// The group's own key space, with the writes of earlier commands.
     pub table: &'a mut Overlay<'v>,
+    /// The group's sessions, as earlier commands have left them.
+    pub sessions: SessionTable<'a>,
 }

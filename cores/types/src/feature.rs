@@ -58,6 +58,8 @@ pub enum Feature {
     Reseed,
     /// A write separates the hard links that rights keep apart.
     SeparateNames,
+    /// The root knows which commands the former group of a bucket may have answered.
+    SessionSummaries,
 }
 
 impl Feature {
@@ -84,7 +86,8 @@ impl Feature {
             | Self::RebalancingPause
             | Self::GuardedOrders
             | Self::Reseed
-            | Self::SeparateNames => 4,
+            | Self::SeparateNames
+            | Self::SessionSummaries => 4,
         }
     }
 

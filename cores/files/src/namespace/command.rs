@@ -10,7 +10,7 @@ use bytes::Bytes;
 use onefold_types::{ChunkId, ChunkVersion, NodeId, Term, serialize_after};
 use serde::{Deserialize, Serialize};
 
-use super::groups::{Arrived, Declined, GroupCommand, Pin};
+use super::groups::{Arrived, Declined, GroupCommand, Pin, SessionSummary};
 use super::guards::GuardSwap;
 use super::records::{ChunkRecord, Content, Extent};
 use super::storage::StorageCommand;
@@ -317,6 +317,8 @@ pub enum Reply {
         refused: Vec<(u32, FilesError)>,
     },
     Mount(Box<Outcome>),
+    /// Nothing if the group has too many sessions.
+    Summary(Option<SessionSummary>),
 }
 
 /// How every [`Reply::Declined`] begins: the format, `Ok`, and the number of the variant.

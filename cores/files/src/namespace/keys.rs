@@ -38,6 +38,7 @@
 //! | `n` | class | how many these are, and their bytes |
 //! | `p` | chunk, group | [`Pin`](super::groups::Pin) |
 //! | `r` | bucket name | in the root: its [`Route`](super::groups::Route) |
+//! | `s` | group; group, 0 | in the root: the newest route that its [summary](super::groups::SessionSummary) holds for; that summary |
 //! | `v` | bucket, hash of a place | how many directories took their inode number from there and left |
 
 use alloc::string::String;
@@ -88,6 +89,14 @@ pub(super) fn page(number: u64) -> Vec<u8> {
 
 pub(super) fn route(bucket: &str) -> Vec<u8> {
     key(b'r', &[], bucket.as_bytes())
+}
+
+pub(super) fn summary_generation(group: GroupId) -> Vec<u8> {
+    key(b's', &[group.0], b"")
+}
+
+pub(super) fn summary(group: GroupId) -> Vec<u8> {
+    key(b's', &[group.0], &[0])
 }
 
 pub(super) fn pin(chunk: ChunkId, group: GroupId) -> Vec<u8> {

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
-use onefold_types::{ChunkId, GroupId, Timestamp};
+use onefold_types::{ChunkId, GroupId, SessionTag, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::groups::{Access, pins_of};
@@ -103,6 +103,8 @@ pub enum Lookup {
     Guard(String, u64),
     /// The other names of a file in this bucket; nothing if the target is stale.
     OtherNames(String, Target),
+    /// Those former groups of a route that may have answered a command of this name.
+    PossibleAnswerers(Route, SessionTag),
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -174,6 +176,7 @@ found! {
     Mounts(Vec<MountInfo>),
     Guard(Option<Bytes>),
     OtherNames(Option<Vec<OtherName>>),
+    GroupIds(Vec<GroupId>),
 }
 
 impl Found {
@@ -228,6 +231,7 @@ impl Lookup {
             | Self::Export(_)
             | Self::Journal(..)
             | Self::NewClaims(..)
+            | Self::PossibleAnswerers(..)
             | Self::Frozen(_) => return None,
         })
     }
@@ -318,6 +322,9 @@ impl Lookup {
             Self::Mounts(now) => Found::Mounts(query.mounts(*now)?),
             Self::Guard(bucket, owner) => Found::Guard(query.guard(bucket, *owner)?),
             Self::OtherNames(bucket, file) => Found::OtherNames(query.other_names(bucket, file)?),
+            Self::PossibleAnswerers(route, tag) => {
+                Found::GroupIds(query.possible_answerers(route, *tag)?)
+            }
             Self::Frozen(bucket) => Found::Bucket(query.bucket(bucket)?),
         })
     }

@@ -74,7 +74,7 @@ pub use former::not_yet;
 pub use groups::{
     Arrival, Arrived, BucketSummary, Cursor, Declined, Enrolled, Export, FORMER_MS, GroupCommand,
     GroupState, Intent, IntentKind, Item, Located, Page, Pin, Prepare, ROOT, Route, Scope,
-    Selection, TransferId, finished, unfinished,
+    Selection, SessionSummary, TransferId, finished, unfinished,
 };
 pub use guards::GuardSwap;
 pub use invariants::check_invariants;

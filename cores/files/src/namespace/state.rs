@@ -12,7 +12,7 @@ use onefold_table_core::{KEY_BYTES_MAX, Overlay, SpaceView, TableError, View};
 use onefold_types::{ClusterTime, GroupId, Term, Timestamp};
 
 use super::command::{Command, DECLINED, Reply, encode_answer};
-use super::groups::{Access, Declined, GroupState, ROOT, is_internal};
+use super::groups::{Access, Declined, GroupState, ROOT, SessionSummary, is_internal};
 use super::keys;
 use super::load::Fence;
 use super::records::{BucketRecord, Counters, corrupt, decode, encode};
@@ -382,7 +382,10 @@ impl StateMachine for Namespace {
 
 impl StateMachine for NamespaceGroup {
     fn apply(&mut self, context: &mut Apply<'_, '_>, command: &Bytes) -> Result<Bytes, TableError> {
-        let answer = apply_in(self.0, (context.term, context.time), context.table, command)?;
+        let mut answer = apply_in(self.0, (context.term, context.time), context.table, command)?;
+        if let Ok(Reply::Summary(summary)) = &mut answer {
+            *summary = SessionSummary::of(context.sessions)?;
+        }
         Ok(encode_answer(&answer))
     }
 

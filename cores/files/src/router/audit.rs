@@ -7,6 +7,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use futures_util::future::join_all;
 use onefold_table_core::SpaceView;
 use onefold_types::{ChunkId, GroupId};
 
@@ -40,6 +41,7 @@ impl Auditor {
         if Query(&root).group_state()?.is_recovering {
             return recover(router, &groups).await;
         }
+        summarize_former_groups(router, &root).await?;
         let due = router.0.wall_time().0.saturating_sub(FORMER_MS);
         let routes = Query(&root).routes()?.into_iter();
         let old = routes.filter(|(_, route)| route.former.iter().any(|(_, left)| left.0 < due));
@@ -66,6 +68,24 @@ impl Auditor {
         }
         outcome
     }
+}
+
+/// Has the groups summarized that a bucket has left since their last summary.
+async fn summarize_former_groups(router: Router<'_>, root: &SpaceView) -> Result<(), FilesError> {
+    let mut due = BTreeSet::new();
+    let mut as_of = 0;
+    for (_, route) in Query(root).routes()? {
+        as_of = as_of.max(route.generation);
+        for &(group, _) in &route.former {
+            if !Query(root).has_summary(group, &route)? {
+                due.insert(group);
+            }
+        }
+    }
+    let summarize = |group| router.glance(group, router.summarize(group, as_of));
+    // One that does not answer is asked again in the next round.
+    join_all(due.into_iter().map(summarize)).await;
+    Ok(())
 }
 
 /// A writer may have died between pinning and entering, or a leader between collecting and unpinning.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! requests   finds a bucket's group, follows it when it has moved, and carries a command out once
+//! former     asks the groups that a bucket has left about a command that may be repeated
 //! all        what concerns every group: listing buckets, totals, closing the namespace
 //! pins       pins chunks for a group, and closes the pins of a chunk that is sealed
 //! transfer   a command whose source is in another group
@@ -18,6 +19,7 @@
 mod all;
 mod audit;
 mod balance;
+mod former;
 mod moves;
 mod pins;
 mod requests;
@@ -35,7 +37,7 @@ use core::time::Duration;
 
 use futures_util::future::{BoxFuture, Either, select};
 use onefold_replica_core::Consistency;
-use onefold_types::{ClusterTime, GroupId, SessionTag, Timestamp};
+use onefold_types::{ClusterTime, Feature, GroupId, SessionTag, Timestamp};
 
 pub use self::audit::Auditor;
 pub use self::balance::{Balancer, Rates};
@@ -78,6 +80,9 @@ pub trait Groups: Send + Sync {
 
     /// Whether this process has heard of a group beside the root.
     fn has_several(&self) -> bool;
+
+    /// Whether the cluster's level has a feature, as far as this process has heard.
+    fn has(&self, feature: Feature) -> bool;
 
     /// The route that was cached for a bucket, and when.
     fn cached_route(&self, bucket: &str) -> Option<(Located, Duration)>;

@@ -80,10 +80,13 @@ impl Router<'_> {
             Move { router: self, bucket, source, id: self.open_move(source, target).await? };
         let moved = moving.run().await;
         self.conclude(source, moving.id).await?;
-        match (moved, self.locate(bucket).await?.group == target) {
-            (Err(setback), false) => Err(not_carried_out(setback.into())),
-            _ => Ok(()),
+        let route = self.locate(bucket).await?;
+        if route.group != target {
+            return moved.map_err(|setback| not_carried_out(setback.into()));
         }
+        // The root's leader makes up for a failure.
+        let _ = self.glance(source, self.summarize(source, route.generation)).await;
+        Ok(())
     }
 
     async fn open_move(self, source: GroupId, target: GroupId) -> Result<TransferId, FilesError> {

@@ -12,7 +12,7 @@ use onefold_replica_core::Consistency;
 use onefold_types::{GroupId, SessionTag};
 
 use super::pins::{in_doubt, not_carried_out};
-use super::{Name, PATIENCE, Router, Setback, Step};
+use super::{Name, PATIENCE, Router, Setback};
 use crate::api::FilesError;
 use crate::api::image::LoadStep;
 use crate::namespace::{
@@ -201,17 +201,6 @@ impl Router<'_> {
             }
             _ => Box::pin(self.locate(bucket)).await,
         }
-    }
-
-    /// What a group that the bucket has left answered to the command of this name.
-    async fn earlier_answer(self, route: &Route, tag: SessionTag) -> Step<Option<Reply>> {
-        for (group, _) in &route.former {
-            match self.0.propose(*group, &GroupCommand::Probe.into(), tag).await? {
-                Reply::Declined(_) => {}
-                reply => return Ok(Some(reply)),
-            }
-        }
-        Ok(None)
     }
 
     /// A declined command leaves its name unused, so a copy that was delayed could still be carried out.

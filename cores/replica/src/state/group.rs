@@ -18,7 +18,7 @@ use super::records::read_state;
 use super::records::{
     Generation, HOST, MACHINE, REVERSIBLE, STATE, State, encode, generation_space,
 };
-use super::sessions::{Admission, SessionBounds, Sessions};
+use super::sessions::{Admission, SessionBounds, SessionTable, Sessions};
 use super::{Checkpoint, Generations, Staged, StateHash};
 use crate::replicated_time::steady_after;
 use crate::{Apply, ProposeError, ReplicaError, SessionTag, StateMachine};
@@ -367,7 +367,8 @@ impl GroupState {
         round: &mut Round<'_>,
     ) -> Result<Bytes, ReplicaError> {
         let term = self.state.term;
-        let mut context = Apply { index, term, time, table: &mut round.machine };
+        let sessions = SessionTable::new(self.id(), &round.host, self.state.session_time);
+        let mut context = Apply { index, term, time, table: &mut round.machine, sessions };
         Ok(self.machine.apply(&mut context, command)?)
     }
 

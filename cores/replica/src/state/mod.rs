@@ -38,5 +38,7 @@ pub use group::{Applied, GroupState, Logged};
 pub use hash::{CHECKPOINT_EVERY, Checkpoint, StateHash};
 pub use presence::{StoredGroups, stored_groups};
 pub use records::{decode, encode};
-pub use sessions::{SESSION_ANSWERS_MAX, SESSION_IDLE_MS_MIN, SESSIONS_MAX, SessionBounds};
+pub use sessions::{
+    SESSION_ANSWERS_MAX, SESSION_IDLE_MS_MIN, SESSIONS_MAX, SessionBounds, SessionTable,
+};
 pub use staging::{PieceError, Staged, Staging};

@@ -17,6 +17,8 @@
 //! would diverge.
 
 use alloc::borrow::ToOwned;
+use alloc::collections::BTreeMap;
+use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -93,6 +95,53 @@ struct Session {
     floor: u64,
     /// The sequences that have an answer, ascending, all at least the floor.
     answered: Vec<u64>,
+}
+
+/// What a state machine can read of its group's sessions. The default stands for a store that is no group.
+#[derive(Clone, Copy, Default)]
+pub struct SessionTable<'a> {
+    group: GroupId,
+    table: Option<&'a dyn View>,
+    time: Timestamp,
+}
+
+impl<'a> SessionTable<'a> {
+    pub(crate) fn new(group: GroupId, table: &'a dyn View, time: Timestamp) -> Self {
+        Self { group, table: Some(table), time }
+    }
+
+    /// The last answered sequence of every session that was used within `idle_ms`, and of some older ones.
+    /// Nothing if there are more than `count_max`.
+    ///
+    /// # Errors
+    /// When the table can't be read, or a session in it is damaged.
+    pub fn last_sequences(
+        self,
+        idle_ms: u64,
+        count_max: usize,
+    ) -> Result<Option<BTreeMap<SessionId, u64>>, TableError> {
+        let Some(table) = self.table else { return Ok(None) };
+        let mut sequences = BTreeMap::new();
+        for row in table.scan(KeyRange::prefix(b"t"), Order::Descending) {
+            let Some((touched, id)) = parse_touch_key(&row?.0) else { continue };
+            if touched.get() + TOUCH_STEP_MS + idle_ms < self.time.get() {
+                break;
+            }
+            if sequences.len() == count_max {
+                return Ok(None);
+            }
+            let stored = table.get(&session_key(id))?.unwrap_or_default();
+            let session: Session =
+                decode(self.group, "a session in the table", &stored).map_err(|error| {
+                    TableError::Corrupt {
+                        file: "(sessions of a group)".into(),
+                        reason: error.to_string(),
+                    }
+                })?;
+            sequences.insert(id, session.answered.last().copied().unwrap_or(session.floor));
+        }
+        Ok(Some(sequences))
+    }
 }
 
 /// The sessions of a group. Holds only what saves reads; the table holds the sessions.
@@ -288,11 +337,15 @@ impl Sessions {
 fn oldest_touched(table: &Overlay<'_>) -> Result<Option<(Timestamp, SessionId)>, TableError> {
     let mut touched = table.scan(KeyRange::prefix(b"t"), Order::Ascending);
     let Some((key, _)) = touched.next().transpose()? else { return Ok(None) };
+    Ok(parse_touch_key(&key))
+}
+
+fn parse_touch_key(key: &[u8]) -> Option<(Timestamp, SessionId)> {
     let number = |at: usize| {
         let bytes = key.get(at..)?.first_chunk::<8>()?;
         Some(u64::from_be_bytes(*bytes))
     };
-    Ok(number(1).zip(number(9)).map(|(time, id)| (Timestamp(time), SessionId(id))))
+    Some((Timestamp(number(1)?), SessionId(number(9)?)))
 }
 
 fn session_key(id: SessionId) -> Bytes {

@@ -317,6 +317,10 @@ impl Groups for NamespaceGroups {
         self.has_several.load(Ordering::Relaxed)
     }
 
+    fn has(&self, feature: Feature) -> bool {
+        Self::has(self, feature)
+    }
+
     fn cached_route(&self, bucket: &str) -> Option<(Located, Duration)> {
         self.has_several().then(|| self.routes.get(bucket)).flatten()
     }

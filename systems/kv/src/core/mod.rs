@@ -206,7 +206,13 @@ mod tests {
         let mut responses = Vec::new();
         for (index, command) in (1..).zip(commands) {
             let (index, time) = (LogIndex(index), Timestamp::ZERO);
-            let mut context = Apply { index, term, time: time.into(), table: &mut overlay };
+            let mut context = Apply {
+                index,
+                term,
+                time: time.into(),
+                table: &mut overlay,
+                sessions: Default::default(),
+            };
             responses.push(response(&store.apply(&mut context, &command).unwrap()).unwrap());
         }
         store.committed(LogIndex(3));

@@ -104,7 +104,13 @@ impl ScratchStore {
         let mut table = Overlay::new(&view);
         self.index = self.index.next();
         let (index, time) = (self.index, Timestamp(self.index.get()));
-        let mut context = Apply { index, term: Term::ZERO, time: time.into(), table: &mut table };
+        let mut context = Apply {
+            index,
+            term: Term::ZERO,
+            time: time.into(),
+            table: &mut table,
+            sessions: Default::default(),
+        };
         let answer = self.machine.apply(&mut context, &command)?;
         let batch = table.into_batch(&[]);
         self.space.write(batch)?;

@@ -11,7 +11,7 @@ use onefold_files_core::namespace::{Command, Found, GroupCommand, Located, Looku
 use onefold_files_core::router::{Groups, Router};
 use onefold_replica_core::Consistency;
 use onefold_table_core::Overlay;
-use onefold_types::{GroupId, SessionTag, Timestamp};
+use onefold_types::{Feature, GroupId, SessionTag, Timestamp};
 use parking_lot::Mutex;
 
 use super::coverage::Branch;
@@ -109,6 +109,10 @@ impl Groups for Node {
 
     fn has_several(&self) -> bool {
         self.shared.lock().groups.len() > 1
+    }
+
+    fn has(&self, _: Feature) -> bool {
+        true
     }
 
     fn cached_route(&self, bucket: &str) -> Option<(Located, Duration)> {

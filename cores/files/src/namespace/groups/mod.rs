@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! routes     in the root: which groups there are, and which of them has a bucket
+//! summaries  in the root: which commands a group may have answered before a bucket left it
 //! pins       a group's right to refer to a chunk
 //! transfers  intents at the source and arrivals at the target: files or a bucket change their group
 //! access     what a command touches: it waits for intents, and enters the journal of a move
@@ -21,6 +22,7 @@ mod export;
 mod import;
 mod pins;
 mod routes;
+mod summaries;
 mod transfers;
 
 use alloc::boxed::Box;
@@ -39,6 +41,7 @@ pub use self::export::{Cursor, Export, Item, Page, Selection};
 pub use self::pins::Pin;
 pub(super) use self::pins::pins_of;
 pub use self::routes::{BucketSummary, Enrolled, FORMER_MS, Located, Route};
+pub use self::summaries::SessionSummary;
 pub use self::transfers::{Arrival, Arrived, Intent, IntentKind, Prepare, TransferId};
 pub(super) use self::transfers::{INTERNAL, is_internal};
 use super::command::{Command, Reply};
@@ -111,6 +114,11 @@ pub enum GroupCommand {
     Probe,
     /// Answers an error, unless a command of its name was carried out. Declined if the group lacks `bucket`.
     Refuse { bucket: Option<String>, error: FilesError },
+
+    /// Answers a summary of the group's sessions.
+    Summarize,
+    /// Root: a group's summary, taken after the root had given out the number `as_of`.
+    KeepSummary { group: GroupId, as_of: u64, summary: SessionSummary },
 }
 
 /// Why a group has not carried out a command or a read. Sessions do not keep it, so the command may come again.
@@ -207,6 +215,9 @@ impl Change<'_> {
             C::Sweep { limit } => return self.sweep(limit).map(|more| Reply::Progress { more }),
             C::Probe => return Err(Declined::Busy(String::new()).into()),
             C::Refuse { error, .. } => return Err(error.into()),
+            // Sessions are not in this key space; the state machine fills it in.
+            C::Summarize => return Ok(Reply::Summary(None)),
+            C::KeepSummary { group, as_of, summary } => self.keep_summary(group, as_of, summary)?,
         }
         Ok(Reply::Done)
     }

@@ -200,6 +200,9 @@ impl Change<'_> {
         let mut groups = enrolled(&self.table)?;
         groups.retain(|it| !lost.contains(&it.group));
         self.table.put(keys::GROUPS, encode(&groups));
+        for group in lost {
+            self.drop_summary(*group)?;
+        }
         for (bucket, mut route) in Query(&self.table).routes()? {
             if lost.contains(&route.group) {
                 (route.group, route.generation) = (ROOT, self.next_id());

@@ -46,6 +46,7 @@ fn a_bare_store_answers_commands_and_reads() {
         term: Term(1),
         time: Timestamp::ZERO.into(),
         table: &mut table,
+        sessions: Default::default(),
     };
     let answer = KvStore::new(()).apply(&mut context, &PutRequest::new("key", "value").encode());
     assert!(matches!(Answer::decode(&answer.unwrap()), Ok(Answer::Put(_))));

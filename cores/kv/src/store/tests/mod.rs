@@ -89,7 +89,13 @@ impl Fixture {
         for command in commands {
             self.index = self.index.next();
             let (index, time) = (self.index, Timestamp(self.index.get()));
-            let mut context = Apply { index, term: Term(1), time: time.into(), table: &mut table };
+            let mut context = Apply {
+                index,
+                term: Term(1),
+                time: time.into(),
+                table: &mut table,
+                sessions: Default::default(),
+            };
             let answer = self.machine.apply(&mut context, command).unwrap();
             outcomes.push(Answer::decode(&answer));
         }
