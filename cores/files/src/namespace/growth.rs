@@ -22,9 +22,9 @@ impl Command {
             | Self::Append { .. }
             | Self::WriteAt { .. }
             | Self::Group(GroupCommand::Import { .. }) => true,
-            Self::Keeping(command) | Self::Group(GroupCommand::Commit { command, .. }) => {
-                command.adds_data()
-            }
+            Self::Keeping(command)
+            | Self::Guarded { command, .. }
+            | Self::Group(GroupCommand::Commit { command, .. }) => command.adds_data(),
             Self::Load(load) => load
                 .steps
                 .iter()

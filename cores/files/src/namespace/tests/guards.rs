@@ -5,6 +5,16 @@ use crate::api::image::LoadStep;
 use crate::namespace::GuardSwap;
 use crate::namespace::guards::GUARDS_MAX;
 
+fn put(text: &'static str) -> Command {
+    Command::PutFile {
+        bucket: BUCKET.into(),
+        key: "out".into(),
+        content: Content::inline(text.into()),
+        etag: "e".into(),
+        options: CreateOptions::default(),
+    }
+}
+
 /// Writes `next` into the file `out`, and into the owner's guard.
 fn write(
     store: &mut Store,
@@ -12,16 +22,9 @@ fn write(
     expected: Option<&'static str>,
     next: &'static str,
 ) -> Result<Reply, FilesError> {
-    let put = Command::PutFile {
-        bucket: BUCKET.into(),
-        key: "out".into(),
-        content: Content::inline(next.into()),
-        etag: "e".into(),
-        options: CreateOptions::default(),
-    };
     let expected = expected.map(Bytes::from);
     let swap = GuardSwap { bucket: BUCKET.into(), owner, expected, next: next.into() };
-    store.run(Command::Guarded { swap, command: put.into() })
+    store.run(Command::Guarded { swap, command: put(next).into() })
 }
 
 #[test]
@@ -70,4 +73,19 @@ fn the_guard_that_was_unused_for_longest_gives_way() {
     write(&mut store, u64::MAX, None, "1").unwrap();
     let is_there = |owner| store.query().guard(BUCKET, owner).unwrap().is_some();
     assert_eq!([0, 1, 2].map(is_there), [true, false, true]);
+}
+
+#[test]
+fn a_full_group_refuses_a_guarded_write_and_takes_a_guarded_removal() {
+    let adds_data = |command: Command| {
+        let swap = GuardSwap { bucket: BUCKET.into(), owner: 7, expected: None, next: "1".into() };
+        Command::Guarded { swap, command: command.into() }.adds_data()
+    };
+    assert!(adds_data(put("1")));
+    let keys = vec!["out".to_owned()];
+    assert!(!adds_data(Command::Remove {
+        bucket: BUCKET.into(),
+        keys,
+        removal: Removal::Undoable
+    }));
 }
