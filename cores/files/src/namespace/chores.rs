@@ -1,11 +1,15 @@
 //! Work that a group's leader has done in the background, a bounded step at a time.
 
+use alloc::vec;
+use alloc::vec::Vec;
 use core::time::Duration;
 
+use bytes::Bytes;
+use onefold_table_core::{KeyRange, Order, TableError, View};
 use onefold_types::{ClusterTime, Timestamp};
 
 use super::redate::Dated;
-use super::{COMMAND_CHUNKS_MAX, Command, GroupCommand, Query};
+use super::{COMMAND_CHUNKS_MAX, Command, GroupCommand, Query, keys};
 use crate::api::FilesError;
 
 /// What one command does at most.
@@ -16,10 +20,26 @@ pub(super) fn grace_began_before(now: ClusterTime, grace_ms: u64) -> Timestamp {
     if grace_ms == 0 { now.latest() } else { Timestamp(now.earliest().0.saturating_sub(grace_ms)) }
 }
 
-/// Unused chunks go by the time that dates them. Their grace only spares readers and writers an error, which is no
-/// reason to keep a full cluster waiting for as long as its clocks are in doubt.
-pub(super) fn unused_before(now: ClusterTime, grace_ms: u64) -> Timestamp {
-    Timestamp(now.latest().0.saturating_sub(grace_ms))
+/// The rows of up to `limit` unused chunks that have had their grace.
+///
+/// Each goes by the time that dated it: the steady one, or clocks that are ahead of that. So a jump takes no chunk
+/// from a reader or writer, and a full cluster does not wait for the end of a probation.
+pub(super) fn due_garbage(
+    view: &dyn View,
+    now: ClusterTime,
+    grace_ms: u64,
+    limit: usize,
+) -> Result<Vec<Bytes>, TableError> {
+    let due_by = |time: Timestamp| Timestamp(time.0.saturating_sub(grace_ms));
+    let (start, end) = keys::garbage_until(due_by(now.steady));
+    let mut ranges = vec![KeyRange::half_open(start, end)];
+    if due_by(now.clocks) > now.steady {
+        let (_, start) = keys::garbage_until(Timestamp(now.steady.0 + 1));
+        let (_, end) = keys::garbage_until(due_by(now.clocks));
+        ranges.push(KeyRange::half_open(start, end));
+    }
+    let rows = ranges.into_iter().flat_map(|range| view.scan(range, Order::Ascending));
+    rows.take(limit).map(|row| row.map(|(key, _)| key)).collect()
 }
 
 /// A kind of such work. Each leaves work for those after it.
@@ -65,7 +85,8 @@ impl Chore {
             Self::Reclaim => (query.has_ownerless()?, Command::Reclaim { limit }),
             Self::Merge => (query.has_merges()?, Command::Merge { limit }),
             Self::Collect(_) => (
-                query.has_garbage(unused_before(now, grace_ms))? || has_misdated(Dated::Garbage)?,
+                !due_garbage(query.0, now, grace_ms, 1)?.is_empty()
+                    || has_misdated(Dated::Garbage)?,
                 Command::Collect { grace_ms, limit },
             ),
         };

@@ -9,11 +9,11 @@ use alloc::format;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use onefold_table_core::{KeyRange, Order, TableError, View};
+use onefold_table_core::{TableError, View};
 use onefold_types::limits::{CHUNK_BYTES_MAX, CHUNK_REPLICAS};
 use onefold_types::{ChunkId, ChunkVersion, NodeId, Timestamp};
 
-use super::chores::unused_before;
+use super::chores::due_garbage;
 use super::command::{COMMAND_CHUNKS_MAX, Reply};
 use super::files::invalid;
 use super::groups::ROOT;
@@ -243,12 +243,9 @@ impl Change<'_> {
             return Ok(Reply::Collected(Vec::new()));
         }
         self.redate_garbage()?;
-        let before = unused_before(self.cluster_time, grace_ms);
-        let (start, end) = keys::garbage_until(before);
         let limit = (limit as usize).min(COMMAND_CHUNKS_MAX);
         let mut due = Vec::new();
-        for pair in self.table.scan(KeyRange::half_open(start, end), Order::Ascending).take(limit) {
-            let (key, _) = pair?;
+        for key in due_garbage(&self.table, self.cluster_time, grace_ms, limit)? {
             due.push(keys::trailing_chunk(&key).ok_or_else(|| corrupt("garbage", "short key"))?);
         }
         let mut collected = Vec::new();

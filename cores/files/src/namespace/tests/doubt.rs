@@ -41,12 +41,20 @@ fn with_leftovers(date_ms: u64) -> Store {
 }
 
 #[test]
-fn a_removed_file_stays_until_both_times_say_so_and_an_unused_chunk_until_one_does() {
+fn a_removed_file_stays_until_both_times_say_so_and_an_unused_chunk_until_the_steady_one_does() {
     let mut store = with_leftovers(TODAY_MS);
     assert_eq!(tidy(&mut store, time(TODAY_MS + 100, TODAY_MS + HOUR_MS / 2)), (1, 1));
-    assert_eq!(tidy(&mut store, time(TODAY_MS + 100, NEXT_YEAR_MS)), (1, 0));
+    assert_eq!(tidy(&mut store, time(TODAY_MS + 100, NEXT_YEAR_MS)), (1, 1));
     assert_eq!(tidy(&mut store, time(NEXT_YEAR_MS, TODAY_MS + 100)), (1, 0));
     assert_eq!(tidy(&mut store, time(TODAY_MS + 2 * HOUR_MS, NEXT_YEAR_MS)), (0, 0));
+}
+
+#[test]
+fn a_chunk_that_became_unused_during_a_doubt_waits_one_grace_and_no_probation() {
+    let mut store = with_leftovers(NEXT_YEAR_MS);
+    let after = |passed_ms: u64| time(TODAY_MS + passed_ms, NEXT_YEAR_MS + passed_ms);
+    assert_eq!(tidy(&mut store, after(HOUR_MS / 2)), (1, 1));
+    assert_eq!(tidy(&mut store, after(2 * HOUR_MS)), (1, 0));
 }
 
 #[test]
