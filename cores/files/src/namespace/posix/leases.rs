@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use onefold_table_core::{KeyRange, Order, TableError, View};
-use onefold_types::Timestamp;
+use onefold_types::{ClusterTime, Timestamp};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -281,6 +281,21 @@ impl Change<'_> {
         )
     }
 
+    /// Ends a lease that is in another mount's way, if it has run out. One that wrong clocks have dated in the future
+    /// runs from now: a mount that died meanwhile would else keep its locks until that date.
+    fn review_lease(&mut self, bucket: &str, mount: MountId) -> Applied<Outcome> {
+        let lease = self.find_lease(bucket, mount)?;
+        let Some(lease) = lease.filter(|lease| lease.info.until >= self.time) else {
+            return self.end_lease(bucket, mount);
+        };
+        let left_ms = lease.info.until.0 - self.time.0;
+        let left_ms_max = u64::from(lease.info.mounted.lease_ms) + ClusterTime::TOLERANCE_MS;
+        if self.cluster_time.is_reversible && left_ms > left_ms_max {
+            return self.put_lease(bucket, lease);
+        }
+        Ok(Outcome::Done)
+    }
+
     /// Gives a mount the locks `held` in place of those it has, if no other mount's are in the way of `wanted`.
     pub(super) fn set_locks(
         &mut self,
@@ -301,10 +316,8 @@ impl Change<'_> {
                 .map(|it| Some(*it)),
         };
         for holder in self.row_or_none::<Vec<Holder>>(&row)?.unwrap_or_default() {
-            if obstacle(&holder).is_some()
-                && self.find_lease(bucket, holder.mount)?.is_none_or(|it| it.info.until < self.time)
-            {
-                self.end_lease(bucket, holder.mount)?;
+            if obstacle(&holder).is_some() {
+                self.review_lease(bucket, holder.mount)?;
             }
         }
 

@@ -1,5 +1,7 @@
 //! What mounts do to versions, images and other commands. The simulator's world `mounts` has the rest.
 
+use onefold_types::ClusterTime;
+
 use super::*;
 use crate::api::image::LoadStep;
 use crate::api::lock::{HOLD_HEADER, ON};
@@ -381,4 +383,38 @@ fn a_name_with_an_acl_of_its_own_is_told_apart() {
     let names = store.query().other_names(BUCKET, &store.target("d/f")).unwrap().unwrap();
     let names = Vec::from_iter(names.iter().map(|name| (&name.key[..], name.has_same_access)));
     assert_eq!(names, [("plain", true), ("public", false)]);
+}
+
+#[test]
+fn the_lock_of_a_mount_that_died_under_wrong_clocks_ends_one_lease_after_their_correction() {
+    const TODAY_MS: u64 = 1 << 40;
+    const LATER_YEAR_MS: u64 = TODAY_MS + (1 << 35);
+    let mut store = with_bucket();
+    store.put("f", Content::default()).unwrap();
+    let file = store.target("f");
+    let operate = |token: Token, time_ms: u64, operation: Operation| {
+        let command = MountCommand { bucket: BUCKET.into(), token, now: 0, operation };
+        let command = Command::Mount(command.into()).encode();
+        let time = ClusterTime::new(Timestamp(time_ms), Timestamp(time_ms), true);
+        let mut overlay = Overlay::new(&store.table);
+        let reply = state::apply_in(crate::namespace::ROOT, (TERM, time), &mut overlay, &command);
+        store.table.write(overlay.into_batch(b"")).unwrap();
+        let Ok(Ok(Reply::Mount(outcome))) = reply else { panic!("{reply:?}") };
+        *outcome
+    };
+    let mounted = Mounted { lease_ms: 30_000, ..Mounted::default() };
+    let begin = || Operation::Begin { mounted: mounted.clone(), before: None };
+    let whole = Lock { is_flock: true, is_exclusive: true, start: 0, last: u64::MAX };
+    let lock = || Operation::Lock {
+        file: file.clone(),
+        held: vec![whole],
+        probe: None,
+        wants_delegation: false,
+    };
+    operate(Token(1), LATER_YEAR_MS, begin());
+    operate(Token(1), LATER_YEAR_MS, lock());
+    operate(Token(2), TODAY_MS, begin());
+    assert!(matches!(operate(Token(2), TODAY_MS, lock()), Outcome::Conflict(_)));
+    assert!(matches!(operate(Token(2), TODAY_MS + 29_000, lock()), Outcome::Conflict(_)));
+    assert!(matches!(operate(Token(2), TODAY_MS + 31_000, lock()), Outcome::Locked { .. }));
 }
