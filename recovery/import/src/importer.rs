@@ -6,11 +6,12 @@ use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::Instant;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use onefold_files::Setting;
 use onefold_files_core::chunk::Throttle;
 use onefold_image::Cluster;
-use onefold_s3_client::Client;
+use onefold_s3_client::{Client, Listed};
 use onefold_transport::Sessions;
 use onefold_worker::boxed;
 use parking_lot::Mutex;
@@ -165,14 +166,15 @@ impl Job {
 impl Pass {
     async fn reconcile_all(self: Arc<Self>) -> Result<(), Error> {
         let (mut histories, listing) = Histories::new(&self.job, self.mode.has_versions);
+        let mut first_file: Option<Listed> = None;
         let reconciling = async {
-            let (mut tasks, mut knows_rights) = (JoinSet::new(), false);
+            let mut tasks = JoinSet::new();
             while let Some(history) = histories.next().await? {
-                if !knows_rights
+                if first_file.is_none()
                     && let Some(file) = history.source.iter().find(|it| it.etag.is_some())
                 {
                     self.job.check_rights(file, self.mode.has_locks).await;
-                    knows_rights = true;
+                    first_file = Some(file.clone());
                 }
                 join_until(&mut tasks, self.job.options.parallel - 1).await?;
                 let pass = self.clone();
@@ -181,7 +183,7 @@ impl Pass {
             join_until(&mut tasks, 0).await
         };
         tokio::try_join!(reconciling, listing)?;
-        self.settle_removals().await;
+        self.settle_removals(first_file.as_ref()).await;
         let mut report = self.job.report.lock();
         if let keys @ 1.. = report.unlisted.saturating_sub(report.listed_late) {
             let reason = format!(
@@ -192,10 +194,21 @@ impl Pass {
         Ok(())
     }
 
+    /// Whether the source says that it lacks a file which it has listed in this pass.
+    async fn has_vanished(&self, file: &Listed) -> bool {
+        let version = file.version.as_deref().filter(|_| self.mode.has_versions);
+        matches!(self.job.is_gone(&file.key, version).boxed().await, Ok(true))
+    }
+
     /// Submits the removals of a pass that has seen the whole bucket, or reports why it does not.
-    async fn settle_removals(&self) {
+    async fn settle_removals(&self, first_file: Option<&Listed>) {
         let removals = std::mem::take(&mut *self.removals.lock());
         let Removals { present, missing, .. } = removals;
+        // A source that loses everything during a pass seems to lack only what was not yet listed.
+        let is_outdated = match first_file {
+            Some(file) if missing > 0 => self.has_vanished(file).await,
+            _ => false,
+        };
         {
             let mut report = self.job.report.lock();
             let mut present_at_stop = self.job.present_at_stop.lock();
@@ -204,6 +217,10 @@ impl Pass {
                 present_at_stop.get_or_insert(present);
                 report.surplus += missing;
                 report.is_removal_stopped = true;
+                return;
+            }
+            if is_outdated {
+                report.differences += missing;
                 return;
             }
             *present_at_stop = None;

@@ -61,6 +61,12 @@ class Store(BaseHTTPRequestHandler):
         elif "throttled" in faults:
             faults.remove("throttled")
             self.refuse(503, "SlowDown")
+        elif "emptying" in faults and "continuation-token" in query:
+            faults.remove("emptying")
+            OBJECTS.popitem()
+            page = listing(False)
+            OBJECTS.clear()
+            self.answer(200, f"<L>{page}</L>".encode())
         elif "list-type" in query:
             self.answer(200, f"<L>{listing('continuation-token' not in query)}</L>".encode())
         elif query:
@@ -135,6 +141,12 @@ garbled.update(ENCRYPTED)
 run(0, target="/last")
 for key in ENCRYPTED:
     assert subprocess.check_output(["onefold", "fs", "cat", f"/last/{key}"]) == OBJECTS[key], key
+
+# The source loses its volume just before the end of a listing.
+faults, saved = {"emptying"}, OBJECTS.copy()
+report = json.loads(run(1, target="/last"))
+assert (report["removed"], report["surplus"]) == (0, 12), report
+OBJECTS.update(saved)
 
 # The source loses its volume while it is followed.
 endpoint = f"--s3-endpoint=http://127.0.0.1:{server.server_port}"
