@@ -51,7 +51,7 @@ impl Removals {
         let is_several = self.missing >= SURPRISE_VERSIONS_MIN;
         match deletions {
             Deletions::Keep | Deletions::Always => false,
-            Deletions::UnlessSourceIsEmpty => listed == 0 && is_several,
+            Deletions::UnlessSourceIsEmpty => listed == 0 && self.missing > 1,
             Deletions::UnlessMany => {
                 let is_everything = self.missing > 1 && self.missing >= present;
                 is_everything || is_several && self.missing > present / 4
@@ -85,6 +85,7 @@ mod tests {
     #[test]
     fn who_asks_for_deletions_is_stopped_only_by_an_empty_source() {
         assert!(stops(Deletions::UnlessSourceIsEmpty, 100, 100, None));
+        assert!(stops(Deletions::UnlessSourceIsEmpty, 2, 2, None));
         assert!(!stops(Deletions::UnlessSourceIsEmpty, 99, 100, None));
         assert!(!stops(Deletions::Always, 100, 100, None));
     }
