@@ -177,7 +177,7 @@ impl LocalNode for LocalStatus {
     fn namespace_contents(&self) -> BoxFuture<'_, Contents> {
         Box::pin(async move {
             let survey = self.files.groups().survey().await.unwrap_or_default();
-            Contents { bytes: survey.bytes, bucket_moves: survey.moves }
+            Contents { bytes: survey.bytes, bucket_moves: survey.moves, parity: survey.parity }
         })
     }
 

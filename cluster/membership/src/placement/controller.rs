@@ -48,7 +48,7 @@ pub struct ControllerConfig {
     pub replace_dead_after: Duration,
     /// How many groups the namespace has beside `files`; without it, as many as the nodes call for.
     pub namespace_groups: Option<u8>,
-    /// How many replicas each of them has; without it, as many as the setting `auto` needs.
+    /// How many replicas each of them has; without it, as many as the buckets' storage settings need.
     pub namespace_replicas: Option<u8>,
 }
 
@@ -107,6 +107,12 @@ async fn round(
     };
     let is_sizing = term.rounds.is_multiple_of(SIZE_ROUNDS);
     let contents = if is_sizing { contents(placement, &world).await } else { Contents::default() };
+    if let Some(parity) = contents.parity
+        && replicas.as_ref().is_some_and(|chosen| chosen.parity != parity)
+        && let Err(error) = counts::write_parity(member, parity).await
+    {
+        return vec![Err(error.into())];
+    }
     if term.rounds == 0 {
         term.controller.resume(&events::logged(member).await.unwrap_or_default());
     }

@@ -1,10 +1,11 @@
-//! The numbers of replicas that operators have chosen for keyspaces.
+//! The numbers of replicas that operators have chosen for keyspaces, or by the codes of buckets.
 //!
 //! ```text
 //! replicas/<keyspace>   the number, as text
+//! parity                the most parity fragments of any bucket's code, as the controller has last found it
 //! ```
 //!
-//! These keys stand beside the catalog because they belong to the keyspace and not to its nodes: backups and a
+//! The former stand beside the catalog because they belong to the keyspace and not to its nodes: backups and a
 //! standby carry them along.
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use crate::level::unavailable;
 use crate::member::Membership;
 
 const PREFIX: &str = "replicas/";
+const PARITY_KEY: &str = "parity";
 
 /// What was chosen, by this node's replica; nothing while the cluster's level fixes the numbers.
 pub(super) async fn read(
@@ -40,7 +42,19 @@ pub(super) async fn read(
         Some((name.to_owned(), count))
     };
     let keyspaces = found.kvs.iter().filter_map(decode).collect();
-    Ok(Some(ChosenReplicas { namespace, keyspaces }))
+    Ok(Some(ChosenReplicas { namespace, parity: read_parity(member).await?, keyspaces }))
+}
+
+async fn read_parity(member: &Membership) -> Result<usize, KvError> {
+    let request = RangeRequest { serializable: true, ..RangeRequest::key(PARITY_KEY) };
+    let found = member.system.range(request).await?;
+    let decode = |record: &KeyValue| str::from_utf8(&record.value).ok()?.parse().ok();
+    Ok(found.kvs.first().and_then(decode).unwrap_or(0))
+}
+
+/// Records it, so that a new controller gives up no replica while a group cannot be asked.
+pub(super) async fn write_parity(member: &Membership, parity: usize) -> Result<(), KvError> {
+    member.system.put(PutRequest::new(PARITY_KEY, parity.to_string())).await.map(drop)
 }
 
 /// Forgets the number of a keyspace that is deleted, so that the next one of its name does not inherit it.

@@ -105,6 +105,8 @@ pub enum Lookup {
     OtherNames(String, Target),
     /// Those former groups of a route that may have answered a command of this name.
     PossibleAnswerers(Route, SessionTag),
+    /// The most parity fragments that the code of a bucket in one group has.
+    GreatestParity,
 }
 
 /// What the root knows of all buckets, at one moment.
@@ -177,6 +179,7 @@ found! {
     Guard(Option<Bytes>),
     OtherNames(Option<Vec<OtherName>>),
     GroupIds(Vec<GroupId>),
+    Count(usize),
 }
 
 impl Found {
@@ -232,6 +235,7 @@ impl Lookup {
             | Self::Journal(..)
             | Self::NewClaims(..)
             | Self::PossibleAnswerers(..)
+            | Self::GreatestParity
             | Self::Frozen(_) => return None,
         })
     }
@@ -325,6 +329,7 @@ impl Lookup {
             Self::PossibleAnswerers(route, tag) => {
                 Found::GroupIds(query.possible_answerers(route, *tag)?)
             }
+            Self::GreatestParity => Found::Count(query.greatest_parity()?),
             Self::Frozen(bucket) => Found::Bucket(query.bucket(bucket)?),
         })
     }

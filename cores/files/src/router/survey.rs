@@ -5,15 +5,15 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use onefold_replica_core::Consistency;
 use onefold_table_core::SpaceView;
-use onefold_types::{GroupId, Timestamp};
+use onefold_types::{Feature, GroupId, Timestamp};
 
 use super::Router;
 use crate::api::FilesError;
 use crate::api::limits::INLINE_BYTES_MAX;
-use crate::namespace::{BucketSummary, Enrolled, Lookup, Query, ROOT, Route};
+use crate::namespace::{BucketSummary, Enrolled, Found, Lookup, Query, ROOT, Route};
 
 /// About what a file's name, attributes and extents take in the table.
 const RECORD_BYTES: u64 = 200;
@@ -28,6 +28,8 @@ pub struct Survey {
     pub bytes: BTreeMap<GroupId, u64>,
     /// The last move of each bucket that has moved lately: when, from where, and where to.
     pub moves: Vec<(Timestamp, GroupId, GroupId)>,
+    /// The most parity fragments that the code of any bucket has, if all groups have told.
+    pub parity: Option<usize>,
 }
 
 impl Router<'_> {
@@ -38,7 +40,7 @@ impl Router<'_> {
     pub async fn survey(self, root: SpaceView) -> Result<Survey, FilesError> {
         let (enrolled, routes) = (Query(&root).groups()?, Query(&root).routes()?);
         drop(root);
-        let held = self.held(&enrolled).await;
+        let (held, parity) = join(self.held(&enrolled), self.greatest_parity(&enrolled)).await;
         let size = |buckets: &[BucketSummary]| buckets.iter().map(table_bytes).sum();
         let last_move = |(name, route): &(String, Route)| {
             let &(left, time) = route.former.last()?;
@@ -48,15 +50,28 @@ impl Router<'_> {
         Ok(Survey {
             bytes: held.iter().map(|(group, buckets)| (*group, size(buckets))).collect(),
             moves: routes.iter().filter_map(last_move).collect(),
+            parity,
         })
     }
 
+    async fn greatest_parity(self, enrolled: &[Enrolled]) -> Option<usize> {
+        if !self.0.has(Feature::ReplicaCounts) {
+            return None;
+        }
+        let ask = |(group, _)| self.ask_nearest::<usize>(group, Lookup::GreatestParity);
+        let answers = join_all(with_root(enrolled).map(ask)).await;
+        answers.into_iter().try_fold(0, |greatest, parity| Some(parity?.max(greatest)))
+    }
+
+    async fn ask_nearest<T: TryFrom<Found>>(self, group: GroupId, lookup: Lookup) -> Option<T> {
+        let lookup = Arc::new(lookup);
+        let found = self.glance(group, self.0.look_up(group, &lookup, Consistency::Local)).await;
+        found.ok()?.try_into().ok()
+    }
+
     pub(super) async fn held(self, enrolled: &[Enrolled]) -> Held {
-        let ask = |(id, _)| async move {
-            let lookup = Arc::new(Lookup::Summaries);
-            let found = self.glance(id, self.0.look_up(id, &lookup, Consistency::Local)).await;
-            Some((id, found.ok()?.try_into().ok()?))
-        };
+        let ask =
+            |(id, _)| async move { Some((id, self.ask_nearest(id, Lookup::Summaries).await?)) };
         join_all(with_root(enrolled).map(ask)).await.into_iter().flatten().collect()
     }
 }

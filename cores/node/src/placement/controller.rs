@@ -44,6 +44,8 @@ pub struct Contents {
     pub bytes: BTreeMap<GroupId, u64>,
     /// Recent moves of buckets: when, from which group, and to which.
     pub bucket_moves: Vec<(Timestamp, GroupId, GroupId)>,
+    /// The most parity fragments that the code of any bucket has, if all groups have told.
+    pub parity: Option<usize>,
 }
 
 /// What a round does and tells.

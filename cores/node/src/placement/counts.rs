@@ -17,14 +17,17 @@ use crate::registry::Registry;
 
 /// The setting `auto` survives two nodes, and three in a cluster of this size or more.
 const LARGE_CLUSTER_NODES: usize = 9;
-const SURVIVES_TWO: usize = 5;
-const SURVIVES_THREE: usize = 7;
+
+const REPLICAS_MIN: usize = 5;
+const MORE_REPLICAS: [usize; 2] = [7, 9];
 
 /// The numbers of replicas that operators have chosen.
 #[derive(Clone, Debug, Default)]
 pub struct ChosenReplicas {
     /// Of each group of the namespace.
     pub namespace: Option<u8>,
+    /// The most parity fragments that the code of any bucket has.
+    pub parity: usize,
     /// Of keyspaces, by name.
     pub keyspaces: BTreeMap<String, u8>,
 }
@@ -32,7 +35,7 @@ pub struct ChosenReplicas {
 impl ChosenReplicas {
     /// The replicas of each group of the namespace beside `files`.
     pub fn of_namespace(&self, registry: &Registry) -> usize {
-        self.namespace.map_or_else(|| like_auto(registry), usize::from)
+        self.namespace.map_or_else(|| like_chunks(registry, self.parity), usize::from)
     }
 
     /// Enters into `world` how many voters each group shall have.
@@ -49,23 +52,23 @@ impl ChosenReplicas {
 }
 
 /// Silent nodes count, so that a failure never lowers the number.
-fn like_auto(registry: &Registry) -> usize {
+fn like_chunks(registry: &Registry, parity: usize) -> usize {
     let staying = registry.having(NodeState::is_staying).filter(|record| !record.is_learner);
     let nodes: Vec<NodeId> = staying.map(|record| record.id).collect();
-    if nodes.len() < LARGE_CLUSTER_NODES {
-        return SURVIVES_TWO;
-    }
+    let parity_of_auto = if nodes.len() < LARGE_CLUSTER_NODES { 2 } else { 3 };
+    let wanted = (2 * parity.max(parity_of_auto) + 1).min(nodes.len());
     let locations = registry.locations();
     let survives_one = |count: usize, domain: Distance| {
         let voters = locations.choose(&[], &nodes, count);
         locations.losses_survived(&voters, count / 2 + 1, domain) > 0
     };
-    // Two more voters in the largest zone or rack could give it the majority.
-    let would_lose =
-        |domain| survives_one(SURVIVES_TWO, domain) && !survives_one(SURVIVES_THREE, domain);
-    if would_lose(Distance::Zone) || would_lose(Distance::Rack) {
-        SURVIVES_TWO
-    } else {
-        SURVIVES_THREE
+    let mut count = REPLICAS_MIN;
+    for more in MORE_REPLICAS {
+        // More voters in the largest zone or rack could give it the majority.
+        let would_lose = |domain| survives_one(count, domain) && !survives_one(more, domain);
+        if more <= wanted && !would_lose(Distance::Zone) && !would_lose(Distance::Rack) {
+            count = more;
+        }
     }
+    count
 }

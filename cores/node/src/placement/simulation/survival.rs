@@ -112,6 +112,17 @@ fn more_voters_never_give_one_zone_the_majority() {
 }
 
 #[test]
+fn groups_follow_a_code_with_more_parity_as_far_as_there_are_nodes() {
+    let mut cluster = Cluster::upgraded(&["a"]);
+    cluster.observed.replicas = Some(ChosenReplicas { parity: 4, ..ChosenReplicas::default() });
+    for (nodes, survived) in [(6, 2), (7, 3), (8, 3), (9, 4), (10, 4)] {
+        cluster.add(nodes, &["a"]);
+        cluster.settle();
+        assert!(cluster.survives_any(survived, &BTreeSet::new()), "{nodes} nodes");
+    }
+}
+
+#[test]
 fn an_operator_chooses_fewer_replicas_for_the_namespace_alone() {
     let mut cluster = Cluster::upgraded(&["a"]);
     cluster.add(6, &["a"]);
