@@ -10,8 +10,9 @@ methods! {
     376 pub GetDisks "disk.list" NodeId => Vec<DiskInfo>, Monitor on Cluster;
     /// Makes a folder a disk; answers once it is in service.
     377 pub AddDisk "disk.add" DiskName => (), Administer on Cluster;
-    /// As [`AddDisk`], also for the disk of another node that does not serve it. Its replicas count again.
-    613 pub TakeOverDisk "disk.take_over" DiskName => (), Administer on Cluster;
+    /// As [`AddDisk`], also for the disk of another node that does not serve it. Its replicas count again. An
+    /// encrypted one needs the path of a file, on the same machine, with the key of its former node.
+    613 pub TakeOverDisk "disk.take_over" (DiskName, Option<String>) => (), Administer on Cluster;
     /// Begins to drain a disk or, with `true`, takes that back.
     378 pub DrainDisk "disk.drain" (DiskName, bool) => (), Administer on Cluster;
     /// Removes a disk that is drained or out of service; with `true`, any.

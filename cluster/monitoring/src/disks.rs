@@ -1,6 +1,7 @@
 //! The calls of `onefold disk`. They need no majority: each node keeps the list of its own disks.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,9 +31,10 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
         }
         local.disks.add(disk.path.into()).await.map_err(refused)
     });
-    router.answer(TakeOverDisk, local, async |local, disk| {
+    router.answer(TakeOverDisk, local, async |local, (disk, key_file)| {
         if disk.node != local.member.id {
-            return pass_on::<TakeOverDisk>(&local, disk.node, &disk, CHANGE_TIMEOUT).await;
+            return pass_on::<TakeOverDisk>(&local, disk.node, &(disk, key_file), CHANGE_TIMEOUT)
+                .await;
         }
         local.member.level.require(Feature::DiskTakeOver, "taking over a disk").await?;
         let in_service = gather(&local)
@@ -41,7 +43,12 @@ pub fn register(local: &Arc<LocalStatus>, router: &mut Router) {
             .flatten()
             .filter(|disk| !disk.state.is_out_of_service());
         let in_service = in_service.filter_map(|disk| u64::from_str_radix(&disk.id?, 16).ok());
-        local.disks.take_over(disk.path.into(), in_service.collect()).await.map_err(refused)
+        let key_file = key_file.map(PathBuf::from);
+        local
+            .disks
+            .take_over(disk.path.into(), in_service.collect(), key_file)
+            .await
+            .map_err(refused)
     });
     router.answer(DrainDisk, local, async |local, (disk, undo)| {
         if disk.node != local.member.id {

@@ -42,6 +42,9 @@ pub enum DiskCommand {
         /// Accept the disk of another node, such as a dead one, and use its replicas.
         #[arg(long)]
         take_over: bool,
+        /// For an encrypted disk: a file on the node's machine with the key of the disk's former node.
+        #[arg(long, value_name = "FILE", requires = "take_over")]
+        former_key_file: Option<String>,
     },
     /// Move all replicas off a disk, to the node's other disks or else to other nodes.
     Drain {
@@ -102,9 +105,9 @@ impl DiskArgs {
 pub async fn run(command: DiskCommand, client: &Client, format: Format) -> anyhow::Result<()> {
     match command {
         DiskCommand::List { node } => list(client, node.map(NodeId), format).await,
-        DiskCommand::Add { disk, take_over } => {
+        DiskCommand::Add { disk, take_over, former_key_file } => {
             if take_over {
-                client.take_over_disk(disk.name()).await?;
+                client.take_over_disk(disk.name(), former_key_file).await?;
             } else {
                 client.add_disk(disk.name()).await?;
             }

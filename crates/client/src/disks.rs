@@ -30,11 +30,16 @@ impl Client {
     }
 
     /// As [`add_disk`](Self::add_disk), for a disk that another node of the cluster had. Its replicas count again.
+    /// For an encrypted disk, `former_key_file` is a file on the new node's machine with the former node's key.
     ///
     /// # Errors
-    /// As for that; and when the other node still serves it, or its replicas are encrypted.
-    pub async fn take_over_disk(&self, disk: DiskName) -> Result<(), ClientError> {
-        self.ask_with::<TakeOverDisk>(&disk, Bytes::new(), CHANGE_TIMEOUT).await
+    /// As for that; and when the other node still serves it, or its replicas cannot be read.
+    pub async fn take_over_disk(
+        &self,
+        disk: DiskName,
+        former_key_file: Option<String>,
+    ) -> Result<(), ClientError> {
+        self.ask_with::<TakeOverDisk>(&(disk, former_key_file), Bytes::new(), CHANGE_TIMEOUT).await
     }
 
     /// Begins to move all replicas off a disk; with `undo`, has it take new ones again.

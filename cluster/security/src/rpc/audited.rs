@@ -59,7 +59,7 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         RemoveNode(removal) => removal,
         Revive(lost) => lost,
         AddDisk(disk) => disk,
-        TakeOverDisk(disk) => disk,
+        TakeOverDisk((disk, _)) => disk,
         DrainDisk((disk, undo)) => json!({ "node": disk.node, "path": disk.path, "undo": undo }),
         RemoveDisk((disk, force)) => json!({ "node": disk.node, "path": disk.path, "force": force }),
         FinishUpgrade(()) => (),

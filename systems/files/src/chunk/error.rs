@@ -82,6 +82,9 @@ pub enum StoreError {
          the node with a --chunk-dir for each"
     )]
     List(PathBuf, io::Error),
+    /// The key for a disk that is taken over cannot be read.
+    #[error("cannot use the key file {0}: {1}; name a file that the node can read on its machine")]
+    KeyFile(PathBuf, io::Error),
     /// What an operator asked for cannot be done to this folder; with the reason and the remedy.
     #[error("the chunk folder {0} {1}")]
     Refused(PathBuf, &'static str),

@@ -9,10 +9,11 @@ use onefold_disk::Room;
 use onefold_types::{ChunkId, ClusterId, NodeId};
 
 use super::error::StoreError;
+use super::keys::WrappedKeys;
 use super::queue::Progress;
 
 /// The file that says whose folder it is.
-const MARKER: &str = "chunks.format";
+pub(super) const MARKER: &str = "chunks.format";
 
 /// The file that says how far the replicas are verified.
 pub(super) const SCRUB: &str = "scrub";
@@ -169,7 +170,12 @@ pub(super) fn set_aside(folder: &Path, owner: NodeId, progress: Progress<'_>) ->
 }
 
 /// Makes the folder a disk of a node, and keeps the machine's other users out of it.
-pub(super) fn write_label(folder: &Path, cluster: ClusterId, label: Label) -> io::Result<()> {
+pub(super) fn write_label(
+    folder: &Path,
+    cluster: ClusterId,
+    label: Label,
+    keys: &WrappedKeys,
+) -> io::Result<()> {
     if fs::metadata(folder)?.mode() & 0o007 != 0
         && let Err(error) = fs::set_permissions(folder, Permissions::from_mode(0o700))
     {
@@ -178,7 +184,8 @@ pub(super) fn write_label(folder: &Path, cluster: ClusterId, label: Label) -> io
     let Label { disk, node, incarnation } = label;
     let text = format!(
         "onefold chunks {FOLDER_FORMAT}\ncluster {cluster}\ndisk {disk:016x}\nnode {node}\n\
-         incarnation {incarnation:016x}\n"
+         incarnation {incarnation:016x}\n{}",
+        keys.lines()
     );
     onefold_disk::replace(&folder.join(MARKER), text.as_bytes())
 }

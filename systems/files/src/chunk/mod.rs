@@ -7,6 +7,7 @@ mod error;
 mod file;
 mod files;
 mod folder;
+mod keys;
 pub(crate) mod methods;
 #[cfg(test)]
 mod power_loss;

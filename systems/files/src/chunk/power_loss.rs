@@ -14,6 +14,7 @@ use onefold_types::{ChunkId, ChunkVersion, ClusterId, NodeId};
 
 use super::files::Files;
 use super::folder::{Folder, Label, read_label, write_label};
+use super::keys::WrappedKeys;
 
 const WRITTEN: ChunkId = ChunkId(1);
 const COPIED: ChunkId = ChunkId(2);
@@ -31,7 +32,7 @@ fn open(vault: &Vault, root: &Path) -> Result<(Files, Replicas), Box<dyn Error>>
             0,
             "the label is durable before any replica"
         );
-        write_label(&path, cluster, label)?;
+        write_label(&path, cluster, label, &WrappedKeys::default())?;
     }
     let folder = Folder::open(&path, cluster, label)?;
     let chunks = folder.list(&|| ())?;

@@ -15,14 +15,15 @@ use super::StoreError;
 use super::disks::DiskList;
 use super::file::{Access, OnDisk, io_error};
 use super::folder::{path_of, read_label};
+use super::keys::WrappedKeys;
 use crate::content::Extent;
 use crate::namespace::Layout;
 
 /// One node's folders of chunks.
 #[derive(Clone)]
 pub struct StoredChunks {
-    vault: Vault,
-    folders: Vec<PathBuf>,
+    /// Each with what opens its files.
+    folders: Vec<(PathBuf, Vault)>,
     cluster: ClusterId,
     node: NodeId,
 }
@@ -51,7 +52,16 @@ impl StoredChunks {
             // Its replicas may have outlived its marker.
             matches!(problem, StoreError::Missing(_))
         });
-        Ok(Self { vault, folders, cluster, node })
+        let mut with_vaults = Vec::new();
+        for folder in folders {
+            // Its replicas may have outlived its marker here too.
+            let keys = WrappedKeys::read(&folder).unwrap_or_default();
+            match keys.vault(&folder, &vault) {
+                Ok(files_vault) => with_vaults.push((folder, files_vault)),
+                Err(problem) => tracing::error!("{problem}"),
+            }
+        }
+        Ok(Self { folders: with_vaults, cluster, node })
     }
 
     /// The durable bytes of a chunk here; zero without a replica whose header verifies. Every replica
@@ -125,13 +135,13 @@ impl StoredChunks {
 
     fn with_replica<T>(
         &self,
-        folder: &Path,
+        (folder, vault): &(PathBuf, Vault),
         chunk: ChunkId,
         read: impl FnOnce(&OnDisk<'_>, Image) -> Result<T, ChunkError>,
     ) -> Result<T, ChunkError> {
         let path = path_of(folder, chunk, "chunk");
         let failed = |error: io::Error| io_error(chunk, self.node, &path, &error);
-        let file = self.vault.open_file(&path).map_err(failed)?;
+        let file = vault.open_file(&path).map_err(failed)?;
         let file_bytes = file.size().map_err(failed)?;
         let identity = Identity { chunk, cluster: self.cluster, node: self.node };
         let mut medium = OnDisk { identity, path: &path, file: &file, access: Access::ReadOnly };

@@ -2,16 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
+use onefold_cipher::Vault;
 use onefold_disk::Room;
 use onefold_files_core::chunk::{ChunkError, Identity};
 use onefold_types::ChunkId;
 
-use super::list::Entry;
-use super::{Disks, DisksConfig, SlotId, State, overlap};
+use super::list::{Entry, data_dir};
+use super::{Disks, DisksConfig, SlotId, State, TakeOver, overlap};
 use crate::chunk::StoreError;
 use crate::chunk::file::ChunkFile;
 use crate::chunk::files::Files;
 use crate::chunk::folder::{self, Folder, Label};
+use crate::chunk::keys::WrappedKeys;
 use crate::chunk::queue::Progress;
 
 /// Headers that are read to tell whose a folder without a marker is.
@@ -31,7 +33,11 @@ impl Disks {
         if is_new {
             onefold_disk::create_folders(path).map_err(io)?;
         }
-        let found = self.identify(id, path, is_new, progress)?;
+        let taken_keys = if is_new { self.check_take_over(id, path, progress)? } else { None };
+        let found = match taken_keys {
+            Some(_) => None,
+            None => self.identify(path, is_new, progress)?,
+        };
         let label =
             Label { disk: found.map_or_else(rand::random, |it| it.disk), node, incarnation };
         let real_path = path.canonicalize().map_err(io)?;
@@ -39,18 +45,37 @@ impl Disks {
         if let Some(former) = found.filter(|found| found.incarnation != incarnation) {
             folder::set_aside(path, former.node, progress).map_err(io)?;
         }
-        if found != Some(label) {
-            folder::write_label(path, cluster, label).map_err(io)?;
-        }
+        let files_vault = if found == Some(label) {
+            self.refresh_keys(path, label)?.vault(path, vault)?
+        } else {
+            let keys = taken_keys.unwrap_or_default().with_key_of(data_dir(&self.config.default));
+            folder::write_label(path, cluster, label, &keys).map_err(io)?;
+            keys.vault(path, vault)?
+        };
         let folder = Folder::open(path, cluster, label)?;
         folder.probe()?;
         // Before its first chunk, or the next start could take its empty mount point for a new disk.
         self.state.lock().remember(id, label.disk);
         self.save()?;
         let (chunks, room) = (folder.list(progress)?, folder.room()?);
-        let files =
-            Files::new(vault.clone(), folder, cluster, node, self.store.histograms().clone());
+        let files = Files::new(files_vault, folder, cluster, node, self.store.histograms().clone());
         Ok((files, chunks, room))
+    }
+
+    /// The keys of one of the node's disks. Its marker follows the operator's key, or an old one would open it.
+    fn refresh_keys(&self, path: &Path, label: Label) -> Result<WrappedKeys, StoreError> {
+        let stored = WrappedKeys::read(path)?;
+        let current = stored.clone().with_key_of(data_dir(&self.config.default));
+        // A full disk has to serve all the same.
+        if current != stored
+            && let Err(error) = folder::write_label(path, self.config.cluster, label, &current)
+        {
+            tracing::warn!(
+                "the disk {} gets the node's current key at a later start: {error}",
+                path.display()
+            );
+        }
+        Ok(current)
     }
 
     /// Whether a folder without a label may get one. The default folder of a node without a list may
@@ -65,7 +90,6 @@ impl Disks {
     /// The label of a disk of this node; none for a folder that can become one.
     fn identify(
         &self,
-        id: SlotId,
         path: &Path,
         is_new: bool,
         progress: Progress<'_>,
@@ -77,9 +101,6 @@ impl Disks {
             }
             // It is the node's by where it lies.
             Ok(Some(_)) if is_new && is_default => Ok(None),
-            Ok(Some(label)) if is_new => {
-                self.check_take_over(id, path, label, progress).map(|()| None)
-            }
             Ok(Some(label)) => Err(StoreError::OtherNode(path.to_owned(), label.node)),
             Ok(None) | Err(StoreError::Foreign { .. }) if !is_new => {
                 Err(StoreError::Missing(path.to_owned()))
@@ -89,7 +110,7 @@ impl Disks {
                 if is_new =>
             {
                 let is_unmarked = matches!(problem, StoreError::Foreign { .. });
-                match self.sample(path, progress) {
+                match self.sample(&self.config.vault, path, progress) {
                     Some((0, 0)) if is_unmarked => Ok(None),
                     Some((own, _)) if own > 0 || is_unmarked && is_default => {
                         tracing::warn!(
@@ -105,39 +126,48 @@ impl Disks {
         }
     }
 
-    /// Checks that the disk of another node may become this node's.
+    /// The keys with which the disk of another node becomes this node's. Nothing if nobody has asked for that, or
+    /// it is no such disk.
     fn check_take_over(
         &self,
         id: SlotId,
         path: &Path,
-        label: Label,
         progress: Progress<'_>,
-    ) -> Result<(), StoreError> {
-        let in_service =
-            self.state.lock().slots.get(&id).and_then(|slot| slot.takes_over_except.clone());
-        let in_service =
-            in_service.ok_or_else(|| StoreError::OtherNode(path.to_owned(), label.node))?;
+    ) -> Result<Option<WrappedKeys>, StoreError> {
+        let order = self.state.lock().slots.get(&id).and_then(|slot| slot.take_over.clone());
+        let Some(TakeOver { in_service, key_file }) = order else { return Ok(None) };
+        let Ok(Some(label)) = folder::read_label(path, self.config.cluster) else {
+            return Ok(None);
+        };
+        if self.state.lock().incarnations.contains(&label.incarnation) {
+            return Ok(None);
+        }
         let refused = |reason| Err(StoreError::Refused(path.to_owned(), reason));
         if in_service.contains(&label.disk) {
             return refused("is in service at another node; run `onefold disk remove` there first");
         }
+        let node_vault = &self.config.vault;
+        let keys = match key_file {
+            Some(key_file) => WrappedKeys::read(path)?.handed_over(path, &key_file, node_vault)?,
+            None => WrappedKeys::default(),
+        };
         // Files under another key look damaged, and would be replaced or removed.
-        let is_readable =
-            self.sample(path, progress).is_some_and(|(whole, damaged)| whole >= damaged);
+        let sample = self.sample(&keys.vault(path, node_vault)?, path, progress);
+        let is_readable = sample.is_some_and(|(whole, damaged)| whole >= damaged);
         if !is_readable {
             return refused(
-                "has files that this node cannot read, as when they are encrypted with the other node's key; \
-                 bring that node back, or empty the disk and add it anew",
+                "has files that this node cannot read; if they are encrypted, give their node's key with \
+                 --former-key-file, and if they are plain, add the disk to a node without a key",
             );
         }
         tracing::warn!("the disk {} of node {} becomes this node's", path.display(), label.node);
-        Ok(())
+        Ok(Some(keys))
     }
 
     /// How many of the first files are whole replicas of this cluster, and how many are damaged; nothing
     /// if there are others.
-    fn sample(&self, path: &Path, progress: Progress<'_>) -> Option<(usize, usize)> {
-        let DisksConfig { ref vault, cluster, node, .. } = self.config;
+    fn sample(&self, vault: &Vault, path: &Path, progress: Progress<'_>) -> Option<(usize, usize)> {
+        let DisksConfig { cluster, node, .. } = self.config;
         let (mut own, mut damaged) = (0, 0);
         for name in folder::names(path).ok()?.take(SAMPLED_MAX) {
             let name = name.ok()?;

@@ -10,7 +10,7 @@ use onefold_files_core::chunk::{DiskEvent, Input};
 use onefold_worker::spawn;
 
 use super::list::Entry;
-use super::{Disks, SlotId, State, blocking, check_path};
+use super::{Disks, SlotId, State, TakeOver, blocking, check_path};
 use crate::chunk::StoreError;
 
 /// How long a removal waits for an empty disk to drop its label.
@@ -26,7 +26,8 @@ impl Disks {
     }
 
     /// As [`add`](Self::add), and the disk of another node of the cluster becomes this node's, with its replicas.
-    /// `in_service` has the identities of the disks that other nodes serve.
+    /// `in_service` has the identities of the disks that other nodes serve. An encrypted disk needs a
+    /// `key_file` with the operator's key of its former node.
     ///
     /// # Errors
     /// As for that; and when it is one of those, or this node cannot read its replicas.
@@ -34,24 +35,20 @@ impl Disks {
         self: &Arc<Self>,
         path: PathBuf,
         in_service: BTreeSet<u64>,
+        key_file: Option<PathBuf>,
     ) -> Result<(), StoreError> {
-        self.bring_in(path, Some(in_service)).await
+        self.bring_in(path, Some(TakeOver { in_service, key_file })).await
     }
 
     async fn bring_in(
         self: &Arc<Self>,
         path: PathBuf,
-        takes_over_except: Option<BTreeSet<u64>>,
+        take_over: Option<TakeOver>,
     ) -> Result<(), StoreError> {
         let disks = self.clone();
         self.change(async move {
             let (id, was_listed) = disks.enter(path.components().collect())?;
-            disks
-                .state
-                .lock()
-                .slots
-                .entry(id)
-                .and_modify(|slot| slot.takes_over_except = takes_over_except);
+            disks.state.lock().slots.entry(id).and_modify(|slot| slot.take_over = take_over);
             disks.watch(id).cancelled().await;
             let mut state = disks.state.lock();
             let Some(problem) = state.slots.get_mut(&id).and_then(|slot| slot.problem.take())

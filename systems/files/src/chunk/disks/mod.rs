@@ -109,8 +109,8 @@ struct Slot {
     stop: CancellationToken,
     /// The real path and the identity of the disk, from when it is recognized until nothing runs on it.
     claim: Option<(PathBuf, u64)>,
-    /// Set if it may be taken from another node: the disks that other nodes have in service, which may not.
-    takes_over_except: Option<BTreeSet<u64>>,
+    /// Set if it may be taken from another node.
+    take_over: Option<TakeOver>,
     /// While it is in service.
     disk: Option<Arc<Disk>>,
     /// Why it is not.
@@ -118,6 +118,15 @@ struct Slot {
     /// Where it was last.
     device: Option<u64>,
     room: Room,
+}
+
+/// An operator's order to accept the disk of another node.
+#[derive(Clone)]
+struct TakeOver {
+    /// The disks that other nodes have in service, which are refused.
+    in_service: BTreeSet<u64>,
+    /// Has the operator's key of the former node.
+    key_file: Option<PathBuf>,
 }
 
 impl Disks {
@@ -205,13 +214,11 @@ impl State {
 
     fn insert(&mut self, entry: Entry, shutdown: &CancellationToken) -> SlotId {
         let (queue, stop) = (Queue::new(), shutdown.child_token());
-        let (claim, takes_over_except, disk, problem, device, room) = Default::default();
+        let (claim, take_over, disk, problem, device, room) = Default::default();
         self.created += 1;
         let id = SlotId(self.created);
-        self.slots.insert(
-            id,
-            Slot { entry, queue, stop, claim, takes_over_except, disk, problem, device, room },
-        );
+        self.slots
+            .insert(id, Slot { entry, queue, stop, claim, take_over, disk, problem, device, room });
         id
     }
 

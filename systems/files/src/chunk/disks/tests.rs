@@ -271,3 +271,44 @@ async fn the_file_of_another_chunk_is_damage() {
     assert!(store.stat(ChunkId(2)).unwrap().damaged);
     assert!(matches!(store.read(ChunkId(2), V1, 0, 1).await, Err(ChunkError::Foreign { .. })));
 }
+
+/// A node with a key of its own, and the file of its operator's key.
+fn encrypted(root: &Path, number: u64) -> (Node, PathBuf) {
+    let (operator_key, node_key) = (Key::random(), Key::random());
+    let plain = Node::within(root, number);
+    fs::write(plain.default.with_file_name("data.key"), operator_key.wrap(&node_key)).unwrap();
+    let key_file = root.join(format!("key{number}"));
+    fs::write(&key_file, operator_key.reveal()).unwrap();
+    (Node { vault: Vault::new(node_key), ..plain }, key_file)
+}
+
+#[tokio::test]
+async fn an_encrypted_disk_goes_from_node_to_node_with_the_key_of_the_last_one() {
+    let root = scratch_folder();
+    let disk = root.path().join("disk");
+    let (mut former, mut former_key_file) = encrypted(root.path(), 1);
+    let disks = former.start(&[&disk]).await.unwrap();
+    put(&disks, &[1, 2]).await;
+    stop(&disks).await;
+
+    for number in [2, 3] {
+        fs::remove_dir_all(data_dir(&former.default)).unwrap();
+        let (node, key_file) = encrypted(root.path(), number);
+        let disks = node.start(&[]).await.unwrap();
+        let wrong_keys = [(None, "--former-key-file"), (Some(key_file.clone()), "does not open")];
+        for (given, words) in wrong_keys {
+            let refusal = disks.take_over(disk.clone(), BTreeSet::new(), given).await.unwrap_err();
+            assert!(refusal.to_string().contains(words), "{refusal}");
+        }
+        disks.take_over(disk.clone(), BTreeSet::new(), Some(former_key_file)).await.unwrap();
+        stop(&disks).await;
+
+        let disks = node.start(&[]).await.unwrap();
+        assert_eq!(readable(&disks).await, 2);
+        stop(&disks).await;
+        let stored =
+            StoredChunks::open(node.vault.clone(), &node.default, node.cluster, NodeId(number));
+        assert_eq!(stored.unwrap().length(ChunkId(1)).unwrap(), LENGTH as u64);
+        (former, former_key_file) = (node, key_file);
+    }
+}
