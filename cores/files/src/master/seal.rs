@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use futures_util::future::join_all;
 use onefold_types::limits::CHUNK_REPLICAS;
-use onefold_types::{ChunkId, NodeId};
+use onefold_types::{ChunkId, ChunkVersion, NodeId};
 
 use super::retries::Retries;
 use super::servers::DEAD_AFTER_MS;
@@ -16,8 +16,9 @@ use crate::api::FilesError;
 use crate::api::storage::{Code, Storage};
 use crate::chunk::{At, ChunkError, FenceRequest, LEASE_MS, ReplicaReport, Request, SealRequest};
 use crate::content::{Content, Extent, pieces};
+use crate::erasure::chunk_of;
 use crate::host::Host;
-use crate::namespace::{ChunkRecord, ChunkState, Command, Layout, Query, Reply};
+use crate::namespace::{ChunkRecord, ChunkState, Coded, Command, Layout, Query, Reply};
 use crate::read;
 
 /// Most chunks that are sealed at once: so many, or so many for each node if that is more. At most half
@@ -46,7 +47,7 @@ pub(super) struct State {
     retries: Retries,
     /// Chunks that could be sealed on what answers, since when that is tried.
     answered: BTreeMap<ChunkId, u64>,
-    /// Nodes that have a replica of an unsealed chunk because they took over the disk of one of its nodes.
+    /// Nodes that have a replica or fragment of an unsealed chunk because they took over the disk of one of its nodes.
     stand_ins: BTreeMap<ChunkId, NodeId>,
 }
 
@@ -76,8 +77,8 @@ impl State {
         }
     }
 
-    pub(super) fn note_stand_in(&mut self, chunk: ChunkId, node: NodeId) {
-        self.stand_ins.insert(chunk, node);
+    pub(super) fn note_stand_in(&mut self, file: ChunkId, node: NodeId) {
+        self.stand_ins.insert(file, node);
     }
 
     /// A node came back: what failed for want of it may be tried at once.
@@ -154,7 +155,7 @@ impl<H: Host> Master<H> {
         // Forget what is not open any more; what was placed since the view was taken comes again.
         let mut state = self.state(term);
         state.seals.answered.retain(|chunk, _| open.contains(chunk));
-        state.seals.stand_ins.retain(|chunk, _| open.contains(chunk));
+        state.seals.stand_ins.retain(|file, _| open.contains(&chunk_of(*file)));
         state.seals.retries.retain(|chunk| open.contains(&chunk));
         let gone: Vec<_> =
             state.leases.keys().filter(|chunk| !open.contains(chunk)).copied().collect();
@@ -222,7 +223,9 @@ impl<H: Host> Master<H> {
             }
         }
         let finish = match layout.coded() {
-            Some(coded) => self.coded_seal(coded, &fenced, silent.len()).await?,
+            Some(coded) => {
+                self.coded_seal_with_stand_ins(term, coded, fenced, silent.len()).await?
+            }
             None => self.replicated_seal(term, &layout, &fenced, &silent).await?,
         };
         let finished = self.host.run(&finish).await?;
@@ -285,14 +288,51 @@ impl<H: Host> Master<H> {
         chunk: ChunkId,
         record: &ChunkRecord,
     ) -> Option<u64> {
-        let node = *self.state(term).seals.stand_ins.get(&chunk)?;
-        let at = At { chunk, version: record.version };
-        let fence = Request::Fence(FenceRequest { order: self.order(term), at });
-        let report = self.host.ask(node, fence).await.ok()?.fenced();
+        let (node, report) = self.fence_stand_in(term, chunk, record.version).await?;
         let is_whole = !report.damaged
             && report.length >= record.committed_end
             && self.is_readable(node, chunk, record, report.length).await;
         is_whole.then_some(report.length)
+    }
+
+    /// The command that ends the sealing of a coded chunk. If too few of its own nodes answer, fragments count
+    /// that came to others with their disks. They are adopted afterwards, as any whole fragment is.
+    async fn coded_seal_with_stand_ins(
+        &self,
+        term: u64,
+        coded: Coded<'_>,
+        mut fenced: Vec<(NodeId, ReplicaReport)>,
+        silent: usize,
+    ) -> Result<Command, FilesError> {
+        if let Ok(finish) = self.coded_seal(coded, &fenced, silent).await {
+            return Ok(finish);
+        }
+        for index in coded.indexes() {
+            let file = coded.file(index);
+            if fenced.iter().any(|(_, report)| report.chunk == file && !report.damaged) {
+                continue;
+            }
+            if let Some(stand_in) = self.fence_stand_in(term, file, coded.record.version).await {
+                // Each fragment counts once.
+                fenced.retain(|(_, report)| report.chunk != file);
+                fenced.push(stand_in);
+            }
+        }
+        self.coded_seal(coded, &fenced, silent).await
+    }
+
+    /// Fences a replica or fragment that came to another node with its disk, if there is one.
+    async fn fence_stand_in(
+        &self,
+        term: u64,
+        file: ChunkId,
+        version: ChunkVersion,
+    ) -> Option<(NodeId, ReplicaReport)> {
+        let node = *self.state(term).seals.stand_ins.get(&file)?;
+        let at = At { chunk: file, version };
+        let fence = Request::Fence(FenceRequest { order: self.order(term), at });
+        let report = self.host.ask(node, fence).await.ok()?.fenced();
+        Some((node, report))
     }
 
     /// Whether a copy of the only replica that answers gives a second one sooner than waiting does: the

@@ -26,14 +26,15 @@ impl<H: Host> Master<H> {
         silent: usize,
     ) -> Result<Command, FilesError> {
         let (chunk, code) = (coded.chunk, coded.coding.code);
-        let fenced = &Vec::from_iter(fenced.iter().map(|(_, report)| *report));
-        let Some(length) = plan::seal(coded, fenced, silent) else {
+        let reports = Vec::from_iter(fenced.iter().map(|(_, report)| *report));
+        let Some(length) = plan::seal(coded, &reports, silent) else {
             let reason = format!("fewer than {} fragments of chunk {chunk} answer", code.data());
             return Err(FilesError::Unavailable { reason });
         };
         let checksum = |index| async move {
-            let file = fenced.iter().find(|it| it.chunk == coded.file(index) && !it.damaged)?.chunk;
-            self.host.checksum(coded.holder(index), file, length / code.data() as u64).await.ok()
+            let file = coded.file(index);
+            let node = fenced.iter().find(|(_, report)| report.chunk == file && !report.damaged)?.0;
+            self.host.checksum(node, file, length / code.data() as u64).await.ok()
         };
         let checksums = join_all(coded.indexes().map(checksum)).await;
         let version = coded.record.version;

@@ -36,6 +36,7 @@ pub(in crate::master) fn examine(
         (true, false, false) => return Action::Close,
         (true, true, false) => return Action::Restore,
         (true, true, true) if !report.sealed => return Action::Seal { length },
+        (false, false, true) if layout.fragment(report.chunk).is_some() => return Action::StandIn,
         (true, _, true) | (false, false, _) => return Action::None,
         (false, true, _) => {}
     }

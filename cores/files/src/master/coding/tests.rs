@@ -4,11 +4,12 @@ use onefold_types::{ChunkId, Locations, NodeId};
 
 use super::plan;
 use crate::api::storage::{Code, Storage, Tolerance};
+use crate::chunk::ReplicaReport;
 use crate::erasure::CELL_BYTES;
-use crate::master::plan::Nodes;
+use crate::master::plan::{Action, Nodes};
 use crate::master::queue::Need;
 use crate::master::tests::sealed;
-use crate::namespace::{Coding, Layout, Wanted};
+use crate::namespace::{ChunkState, Coding, Layout, Wanted};
 
 fn ids(count: u64) -> Vec<NodeId> {
     (1..=count).map(NodeId).collect()
@@ -83,6 +84,21 @@ fn repair_waits_out_a_reboot_while_there_is_a_margin() {
     assert_eq!(plan::repair(coded, &nodes, &ids(8)[2..], false).unwrap().target, NodeId(7));
     nodes.alive.remove(&NodeId(3));
     assert_eq!(plan::repair(coded, &nodes, &ids(8)[3..], false), None);
+}
+
+#[test]
+fn a_fragment_on_a_moved_disk_stands_in_until_its_chunk_is_sealed() {
+    let (mut layout, mut nodes) = (four_and_two(&ids(6)), cluster(7, 1));
+    nodes.alive.remove(&NodeId(1));
+    let (chunk, length) = (layout.coded().unwrap().file(0), layout.file_bytes());
+    let version = layout.record.version;
+    let moved = ReplicaReport { chunk, version, length, sealed: false, damaged: false };
+    assert_eq!(plan::examine(NodeId(7), &moved, &layout, &nodes), Action::Adopt { length });
+
+    layout.record.state = ChunkState::Sealing;
+    assert_eq!(plan::examine(NodeId(7), &moved, &layout, &nodes), Action::StandIn);
+    let damaged = ReplicaReport { damaged: true, ..moved };
+    assert_eq!(plan::examine(NodeId(7), &damaged, &layout, &nodes), Action::None);
 }
 
 #[test]
