@@ -7,8 +7,9 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use onefold_types::ChunkId;
+use onefold_types::limits::CHUNK_REPLICAS;
 
-use super::{ChunkRecord, ChunkState};
+use super::{ChunkRecord, ChunkState, Layout};
 use crate::master::CompactionRoom;
 
 /// Most chunks that are emptied in one pass over all files.
@@ -43,13 +44,28 @@ impl Compaction {
         Self { room, candidates: Vec::new() }
     }
 
-    /// Takes up a chunk, whose record counts the bytes of all groups.
-    pub fn consider(&mut self, chunk: ChunkId, record: &ChunkRecord) {
+    /// Whether a chunk has enough dead bytes. Its record counts the bytes of all groups.
+    pub fn is_wasteful(&self, record: &ChunkRecord) -> bool {
         let live_bytes = record.referenced_bytes;
         let dead_bytes = record.length.saturating_sub(live_bytes);
         let is_used = record.state == ChunkState::Sealed && live_bytes > 0;
         let has_waste = is_used && dead_bytes > live_bytes / LIVE_FOR_ONE_DEAD;
-        if record.is_sparse() || self.room.is_full && has_waste {
+        record.is_sparse() || self.room.is_full && has_waste
+    }
+
+    /// Whether copies of a chunk's live bytes take less room than the chunk does. Compaction writes copies, and a
+    /// full cluster has no room to code them.
+    pub fn frees_room(layout: &Layout, live_bytes: u64) -> bool {
+        let copies = CHUNK_REPLICAS.min(layout.record.replicas.len()) as u64;
+        let stored_bytes = layout.file_bytes() * layout.files().len() as u64;
+        live_bytes * copies < stored_bytes
+    }
+
+    /// Takes up a chunk if it [is wasteful](Self::is_wasteful).
+    pub fn consider(&mut self, chunk: ChunkId, record: &ChunkRecord) {
+        if self.is_wasteful(record) {
+            let live_bytes = record.referenced_bytes;
+            let dead_bytes = record.length.saturating_sub(live_bytes);
             self.candidates.push(Candidate { chunk, live_bytes, dead_bytes });
         }
         if self.candidates.len() >= 2 * CHUNKS_MAX {
@@ -90,8 +106,13 @@ impl Compaction {
 
 #[cfg(test)]
 mod tests {
+    use onefold_types::NodeId;
+
     use super::*;
+    use crate::api::storage::Code;
+    use crate::erasure::CELL_BYTES;
     use crate::master::tests::sealed;
+    use crate::namespace::Coding;
 
     const MIB: u64 = 1 << 20;
 
@@ -110,6 +131,18 @@ mod tests {
     fn with_room_only_much_waste_in_mostly_empty_chunks_counts() {
         assert!(chosen(false, 10_000, &[10, 40, 40]).is_empty());
         assert_eq!(chosen(false, 10_000, &[10, 40, 10, 0]), [1, 3]);
+    }
+
+    #[test]
+    fn copies_of_a_coded_chunk_may_take_more_room_than_it_does() {
+        let holders = Vec::from_iter((1..=6).map(NodeId));
+        let copied = Layout::of_copies(ChunkId(1), sealed(&holders[..3]));
+        assert!(Compaction::frees_room(&copied, 56 * MIB));
+
+        let coding = Some(Coding::new(Code::new(4, 2).unwrap(), CELL_BYTES, &holders));
+        let coded = Layout { coding, ..Layout::of_copies(ChunkId(1), sealed(&holders)) };
+        assert!(Compaction::frees_room(&coded, 31 * MIB));
+        assert!(!Compaction::frees_room(&coded, 32 * MIB));
     }
 
     #[test]

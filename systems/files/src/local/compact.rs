@@ -125,7 +125,12 @@ impl LocalFiles {
                 let Some(last) = page.last() else { break };
                 after = Some(*last);
                 for (chunk, record) in self.records_of_all(&replica, &page).await? {
-                    if !in_vain.contains_key(&(group.id(), chunk)) {
+                    if in_vain.contains_key(&(group.id(), chunk))
+                        || !compaction.is_wasteful(&record)
+                    {
+                        continue;
+                    }
+                    if !room.is_full || self.frees_room(chunk, record.referenced_bytes).await? {
                         compaction.consider(chunk, &record);
                     }
                 }
@@ -153,6 +158,12 @@ impl LocalFiles {
             return Ok(None);
         }
         Ok(Some(CompactionRoom::of(&self.leader.usage().await?.servers)))
+    }
+
+    /// Whether the disks hold less once a chunk is emptied. Only the root knows its code.
+    async fn frees_room(&self, chunk: ChunkId, live_bytes: u64) -> Result<bool, FilesError> {
+        let layout = self.commands.chunk(chunk, false).await?;
+        Ok(layout.is_some_and(|layout| Compaction::frees_room(&layout, live_bytes)))
     }
 
     /// The records of chunks. Bytes that belong to another group are alive too.
