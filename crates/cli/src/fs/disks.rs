@@ -1,10 +1,13 @@
 //! How full the nodes' disks are, and whether what lies there is whole.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::bail;
+use futures::future::join_all;
 use onefold_client::Client;
 use onefold_files::{Scrub, ServerUsage};
+use onefold_types::NodeId;
 
 use super::Files;
 use crate::copying::copying;
@@ -47,7 +50,25 @@ pub(super) async fn scrub(client: &Client, no_wait: bool, format: Format) -> any
     })
 }
 
-pub(super) async fn df(files: &Files, format: Format) -> anyhow::Result<()> {
+/// The nodes that have no disk in service. To the master they look like those whose empty disks have no room.
+async fn diskless(client: &Client, servers: &[ServerUsage]) -> BTreeSet<NodeId> {
+    let mut asked = Vec::new();
+    for server in servers {
+        if server.is_full && server.used_bytes == 0 && server.free_bytes == 0 {
+            asked.push(server.node);
+        }
+    }
+    let answers = join_all(asked.iter().map(|node| client.disks(*node))).await;
+    let mut diskless = BTreeSet::new();
+    for (node, answer) in asked.into_iter().zip(answers) {
+        if answer.is_ok_and(|disks| disks.iter().all(|disk| disk.state.is_out_of_service())) {
+            diskless.insert(node);
+        }
+    }
+    diskless
+}
+
+pub(super) async fn df(client: &Client, files: &Files, format: Format) -> anyhow::Result<()> {
     let usage = files.usage().await?;
     if format == Format::Json {
         return print_json(&usage);
@@ -55,10 +76,12 @@ pub(super) async fn df(files: &Files, format: Format) -> anyhow::Result<()> {
     if usage.servers.is_empty() {
         bail!("no node has reported its disk yet; try again in a few seconds");
     }
+    let diskless = diskless(client, &usage.servers).await;
     print_rows(format, &["node", "state", "used", "free", "chunks"], &usage.servers, |server| {
         vec![
             server.node.to_string(),
             match server.alive {
+                true if diskless.contains(&server.node) => "no disk",
                 true if server.is_full => "full",
                 true => "alive",
                 false => "dead",

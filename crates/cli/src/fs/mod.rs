@@ -372,7 +372,7 @@ pub async fn run(mut command: FsCommand, client: &Client, format: Format) -> any
         }
         FsCommand::Storage { bucket: None, .. } => storage::of_cluster(client, format).await,
         FsCommand::Unavailable => storage::unavailable(client, format).await,
-        FsCommand::Df => disks::df(&files, format).await,
+        FsCommand::Df => disks::df(client, &files, format).await,
         FsCommand::Scrub { no_wait } => disks::scrub(client, no_wait, format).await,
     }
 }

@@ -108,6 +108,7 @@ fn the_only_disk_with_a_file_serves_it_from_another_node() {
     // A node that has lost its disk stands for a dead one, and leaves the cluster its majority.
     site.must("mv old moved");
     site.until(&sh("onefold disk list | grep missing"));
+    site.until(&sh("onefold fs df | grep 'no disk'"));
     site.start(2, "--join $PEER1 --chunk-dir own");
     site.until(&sh("onefold disk list 2 | grep active"));
 
