@@ -24,6 +24,12 @@ impl NamespaceGroups {
         self.routed.replica().blocked_by_full_among(|| self.holders(group))
     }
 
+    /// Whether the group would refuse new data even if all its nodes ran. One that is down may be back in a moment.
+    fn is_full_for_good(&self, group: GroupId) -> bool {
+        let full = self.blocked_by_full(group).len();
+        full > 0 && leaves_no_majority(full, self.holders(group).len())
+    }
+
     /// What is proposed in place of a command for which its group has no room. An earlier attempt may have been
     /// carried out, and only the group knows.
     pub(super) fn refusal(
@@ -49,6 +55,10 @@ impl NamespaceGroups {
     }
 }
 
+fn leaves_no_majority(full: usize, holders: usize) -> bool {
+    holders.saturating_sub(full) <= holders / 2
+}
+
 /// Whether a command goes to the group that has its bucket, which may be another one by now.
 fn is_routed(command: &Command) -> bool {
     !matches!(
@@ -71,7 +81,7 @@ pub(super) async fn purge_records(groups: &NamespaceGroups) {
                 })
             };
             let group = access.id();
-            if groups.blocked_by_full(group).is_empty() || !has_many() {
+            if !groups.is_full_for_good(group) || !has_many() {
                 continue;
             }
             tracing::warn!(%group, "data directories are full: the oldest removed files are purged before their time");
@@ -82,5 +92,16 @@ pub(super) async fn purge_records(groups: &NamespaceGroups) {
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_minority_is_no_reason_to_purge() {
+        assert!(!leaves_no_majority(1, 3) && !leaves_no_majority(2, 5));
+        assert!(leaves_no_majority(1, 1) && leaves_no_majority(2, 3) && leaves_no_majority(3, 5));
     }
 }
