@@ -82,6 +82,19 @@ fn a_log_that_has_spent_the_reserve_waits_for_room() {
 
 #[test]
 #[ignore = "mounts a file system, which takes root"]
+fn a_node_starts_without_a_free_byte_or_a_reserve_and_says_that_it_is_full() {
+    let mut site = Site::new();
+    let _disk = Tmpfs::mount(&site, "n1");
+    site.start(1, "");
+    site.until(&sh("onefold kv put key kept"));
+    site.kill(1);
+    site.must("rm -f n1/reserve/*; fails cp /dev/zero n1/other");
+    site.start(1, "");
+    site.until(&sh("onefold kv get key | grep kept; grep 'data directory is full' n1.log"));
+}
+
+#[test]
+#[ignore = "mounts a file system, which takes root"]
 fn a_full_disk_for_chunks_is_compacted_in_the_room_that_new_data_leaves() {
     let mut site = Site::new();
     let _disk = Tmpfs::mount(&site, "chunks");
