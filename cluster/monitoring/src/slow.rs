@@ -128,7 +128,9 @@ impl SlowWatch {
             Some(part(cause, Some(path.clone()), disk.detector.verdict()?))
         });
         let whole = state.own_verdict().map(|(cause, verdict)| part(cause, None, verdict));
-        whole.into_iter().chain(disks).collect()
+        // A process that hardly runs finds every disk slow.
+        let is_starved = whole.as_ref().is_some_and(|part| part.cause == SlowCause::Processor);
+        whole.into_iter().chain(disks.filter(|_| !is_starved)).collect()
     }
 
     /// What the probe of each disk has lately taken.
