@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -73,6 +73,8 @@ class Setup:
     data_dir: str
     base_port: int
     yields_to_clients: bool = True
+    # Is entered with the cluster's folder before the nodes start, and left when they have ended.
+    prepare: Callable[[Path], AbstractContextManager[object]] = nullcontext
 
 
 class Cluster:
@@ -130,7 +132,10 @@ class Cluster:
 @contextmanager
 def running(setup: Setup, size: int, **settings: str) -> Iterator[Cluster]:
     """A new cluster, which is stopped and deleted afterwards. `settings` are the nodes' variables."""
-    with tempfile.TemporaryDirectory(prefix="onefold-bench-", dir=setup.data_dir) as name:
+    with (
+        tempfile.TemporaryDirectory(prefix="onefold-bench-", dir=setup.data_dir) as name,
+        setup.prepare(Path(name)),
+    ):
         folder, log = Path(name), Path(name, "dev.log")
         variables = {k: v for k, v in os.environ.items() if not k.startswith("ONEFOLD_")}
         variables |= {"XDG_CONFIG_HOME": name, "XDG_CACHE_HOME": name, **settings}

@@ -48,6 +48,8 @@ def measure_loads(setup: Setup, given: argparse.Namespace) -> dict[str, list[Sam
     samples: dict[str, list[Sample]] = {name: [] for name in given.loads}
 
     def run(names: list[str], size: int, **settings: str) -> None:
+        if given.namespace_replicas:
+            settings["ONEFOLD_NAMESPACE_REPLICAS"] = given.namespace_replicas
         each = NODES_MIN if given.method == "separate" else size
         ports = [setup.base_port + PORTS_PER_NODE * first for first in range(0, size, each)]
         with ExitStack() as stack:
@@ -157,6 +159,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=float, help="of each load on three nodes, or of idling")
     parser.add_argument("--rounds", type=int, default=1, help="of all loads; medians are shown")
     parser.add_argument("--quota", type=float, default=0.1, help="cores for each node")
+    parser.add_argument("--namespace-replicas", help="default: as the nodes choose")
     parser.add_argument("--base-port", type=int, default=18000, help="ten ports for each node")
     parser.add_argument("--data-dir", default=tempfile.gettempdir())
     parser.add_argument("--plot", type=Path, help="an SVG file to write")

@@ -1,6 +1,9 @@
 #!/usr/bin/env bash
-# Grows a cluster under load, and measures the space that its data takes. Arguments go to growth.py. Settings: bench/common/record.sh.
+# Measures a cluster that grows, has a slow part, or churns: run.sh [growth|slow|churn] [ARGUMENT…], by default growth.
+# The arguments go to the program of that name. Settings: bench/common/record.sh.
 set -euo pipefail
 cd "$(dirname "$0")"
 . ../common/record.sh
-PYTHONPATH=../common TMPDIR=$data record storage-growth python3 growth.py "$(onefold_program)" "$@" $extra
+name=growth
+case ${1:-} in growth | slow | churn) name=$1 && shift ;; esac
+PYTHONPATH=../common TMPDIR=$data record "storage-$name" python3 -B "$name.py" "$(onefold_program)" "$@" $extra

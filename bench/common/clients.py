@@ -5,6 +5,7 @@ Each is one connection that keeps some requests in flight. `drive` serves all of
 
 import hashlib
 import hmac
+import http.client
 import os
 import selectors
 import socket
@@ -15,6 +16,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
+from functools import cache
 
 # The access key of `onefold dev`.
 ACCESS_KEY, SECRET_KEY = "onefold", "onefold-secret"
@@ -178,6 +180,46 @@ class Putter(Client):
         self.unread = unread[at:]
 
 
+@cache
+def signing_key(scope: str) -> bytes:
+    key = b"AWS4" + SECRET_KEY.encode()
+    for part in scope.split("/"):
+        key = hmac.digest(key, part.encode(), "sha256")
+    return key
+
+
+def signed_headers(address: str, method: str, target: str) -> dict[str, str]:
+    """Signature version 4, without the payload, as clients sign over TLS. A query has to be sorted."""
+    now, payload = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), "UNSIGNED-PAYLOAD"
+    scope = f"{now[:8]}/us-east-1/s3/aws4_request"
+    path, _, query = target.partition("?")
+    headers = {"host": address, "x-amz-content-sha256": payload, "x-amz-date": now}
+    lines, names = [f"{k}:{v}" for k, v in headers.items()], ";".join(headers)
+    canonical = "\n".join([method, path, query, *lines, "", names, payload])
+    digest = hashlib.sha256(canonical.encode()).hexdigest()
+    text = "\n".join(["AWS4-HMAC-SHA256", now, scope, digest])
+    signature = hmac.digest(signing_key(scope), text.encode(), "sha256").hex()
+    parts = f"Credential={ACCESS_KEY}/{scope}, SignedHeaders={names}, Signature={signature}"
+    return headers | {"authorization": f"AWS4-HMAC-SHA256 {parts}"}
+
+
+class BlockingS3:
+    """One request at a time, for clients that time each one or look at its answer."""
+
+    def __init__(self, address: str) -> None:
+        self.address = address
+        self.connection = http.client.HTTPConnection(address, timeout=SILENCE_SECONDS_MAX)
+
+    def request(self, method: str, target: str, body: bytes = b"") -> bytes:
+        """The body of the answer. A request that fails ends the program."""
+        self.connection.request(method, target, body, signed_headers(self.address, method, target))
+        response = self.connection.getresponse()
+        answer = response.read()
+        if response.status >= 300:
+            raise SystemExit(f"{method} {target}: status {response.status}, {answer[:400]!r}")
+        return answer
+
+
 class ObjectClient(Client):
     """Puts or gets one object after the other, and notes the paths at which that worked."""
 
@@ -188,31 +230,14 @@ class ObjectClient(Client):
         self.method, self.next_path, self.content = method, next_path, content
         self.paths_done: list[str] = []
         self.path, self.head, self.bytes_left, self.is_good = "", b"", 0, False
-        self.scope = time.strftime("%Y%m%d/us-east-1/s3/aws4_request", time.gmtime())
-        self.key = b"AWS4" + SECRET_KEY.encode()
-        for part in self.scope.split("/"):
-            self.key = hmac.digest(self.key, part.encode(), "sha256")
-
-    def signed_headers(self) -> dict[str, str]:
-        """Signature version 4, without the payload, as clients sign over TLS."""
-        now, payload = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), "UNSIGNED-PAYLOAD"
-        headers = {"host": self.address, "x-amz-content-sha256": payload, "x-amz-date": now}
-        lines, names = [f"{k}:{v}" for k, v in headers.items()], ";".join(headers)
-        canonical = "\n".join([self.method, self.path, "", *lines, "", names, payload])
-        digest = hashlib.sha256(canonical.encode()).hexdigest()
-        text = "\n".join(["AWS4-HMAC-SHA256", now, self.scope, digest])
-        signature = hmac.digest(self.key, text.encode(), "sha256").hex()
-        parts = (
-            f"Credential={ACCESS_KEY}/{self.scope}, SignedHeaders={names}, Signature={signature}"
-        )
-        return headers | {"authorization": f"AWS4-HMAC-SHA256 {parts}"}
 
     def begin(self, tally: Tally) -> None:
         if self.path:
             return
         self.path = self.next_path()
         body = self.content if self.method == "PUT" else b""
-        headers = self.signed_headers() | {"content-length": str(len(body))}
+        headers = signed_headers(self.address, self.method, self.path)
+        headers["content-length"] = str(len(body))
         lines = [f"{self.method} {self.path} HTTP/1.1", *(f"{k}: {v}" for k, v in headers.items())]
         self.unsent += [memoryview("\r\n".join([*lines, "", ""]).encode()), memoryview(body)]
         tally.begun += 1
