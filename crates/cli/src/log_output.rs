@@ -2,6 +2,7 @@
 //! delays no request. What does not fit into the queue is dropped and counted, and the count is
 //! written as soon as there is room.
 
+use std::fmt;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +10,11 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread;
 use std::time::Duration;
 
-use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::field::RecordFields;
+use tracing_subscriber::fmt::format::{DefaultFields, Writer};
+use tracing_subscriber::fmt::{FormatFields, MakeWriter};
+
+use crate::terminal::escaped;
 
 /// Lines that wait to be written.
 const LINES_WAITING_MAX: usize = 4096;
@@ -19,6 +24,22 @@ const LINE_BYTES_MAX: usize = 8 << 10;
 
 /// How long the end of the process waits for its last lines.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Formats the message and the fields of a line, which may quote what users have named, so that no terminal obeys
+/// them. The finished line cannot be escaped, since it has colours of its own.
+pub struct EscapedFields;
+
+impl<'writer> FormatFields<'writer> for EscapedFields {
+    fn format_fields<R: RecordFields>(
+        &self,
+        mut writer: Writer<'writer>,
+        fields: R,
+    ) -> fmt::Result {
+        let mut text = String::new();
+        DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
+        writer.write_str(&escaped(&text))
+    }
+}
 
 /// Where lines are handed in. Cheap to clone; never waits.
 #[derive(Clone)]
@@ -192,5 +213,21 @@ mod tests {
             output.flush();
         }
         assert_eq!(pipe.text().len(), LINE_BYTES_MAX + 1);
+    }
+
+    #[test]
+    fn a_name_in_a_field_stays_text() {
+        let pipe = Pipe::default();
+        pipe.open();
+        let written = pipe.clone();
+        let subscriber = tracing_subscriber::fmt()
+            .fmt_fields(EscapedFields)
+            .with_writer(move || written.clone())
+            .with_ansi(false)
+            .finish();
+        let name = "a\u{1b}[2Jb";
+        tracing::subscriber::with_default(subscriber, || tracing::error!(%name, "refused"));
+        let text = pipe.text();
+        assert!(text.contains(r"refused name=a\u{1b}[2Jb"), "{text:?}");
     }
 }

@@ -58,7 +58,7 @@ use std::sync::OnceLock;
 use anyhow::Context;
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use log_output::LogOutput;
+use log_output::{EscapedFields, LogOutput};
 use onefold_client::Client;
 use output::{Format, Output};
 use reach::Endpoints;
@@ -404,12 +404,17 @@ fn start_logging(is_node: bool) -> std::io::Result<LogOutput> {
         line.target().starts_with("onefold") && *line.level() <= tracing::Level::INFO
     };
     let for_bundles = onefold_node::RecentLog::default.with_filter(is_harmless);
+    let bundled = tracing_subscriber::fmt::layer()
+        .fmt_fields(EscapedFields)
+        .with_ansi(false)
+        .with_writer(for_bundles);
     tracing_subscriber::fmt()
+        .fmt_fields(EscapedFields)
         .with_env_filter(filter)
         .with_writer(output.clone())
         .with_ansi(color)
         .finish()
-        .with(tracing_subscriber::fmt::layer().with_ansi(false).with_writer(for_bundles))
+        .with(bundled)
         .init();
     Ok(output)
 }
