@@ -7,7 +7,7 @@ use onefold_admin::*;
 use onefold_files::Request;
 use onefold_files::methods::{Call, EvictMount, MoveBucket, SetStorage};
 use onefold_image::methods::{Claim as ClaimLoad, Take};
-use onefold_import::methods::{BeginImport, ImportSetting};
+use onefold_import::methods::{BeginImport, ImportSetting, SettingOutcome};
 use onefold_kv::methods::{ChangeAuth, Import, KeyspaceRequest};
 use onefold_kv::{AuthChange, ImportStep};
 use onefold_mapreduce::methods::{CancelMethod, SubmitMethod};
@@ -34,6 +34,9 @@ impl Audited {
 
 /// Nothing for a call that is recorded only if it is refused.
 pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Audited> {
+    if call.method == ImportSetting::ID {
+        return describe_setting(call);
+    }
     macro_rules! of {
         ($($method:ident($request:pat) => $target:expr,)*) => {
             match call.method {
@@ -98,12 +101,31 @@ pub(super) fn describe(control: &AccessControl, call: &PendingCall) -> Option<Au
         Take(is_routine) => (!is_routine).then_some(())?,
         ClaimLoad(()) => (),
         BeginImport(beginning) => (beginning.bucket, beginning.source),
-        ImportSetting(change) => change.document.or(change.replaces).map(|_| (change.bucket, change.setting))?,
         Follow(following) => following.primary.addresses,
         GiveWay(following) => following.primary.addresses,
         Switch(_) => (),
         Promote(is_forced) => is_forced,
         Forget(standby) => standby.to_string(),
+    }
+}
+
+/// An imported setting may be left out without an error, which [`Response`] would take for a success.
+fn describe_setting(call: &PendingCall) -> Option<Audited> {
+    let change = call.request::<ImportSetting>().ok()?;
+    if change.document.is_none() && change.replaces.is_none() {
+        return None;
+    }
+    let failure_in =
+        |answer: &EncodedAnswer| why_not_imported(answer.response::<ImportSetting>().ok()?);
+    Some(Audited { target: json!((change.bucket, change.setting)), failure_in })
+}
+
+fn why_not_imported(response: Result<SettingOutcome, String>) -> Option<String> {
+    match response {
+        Ok(SettingOutcome::Imported(..)) => None,
+        Ok(SettingOutcome::Kept) => Some("the bucket keeps the setting that it had".to_owned()),
+        Ok(SettingOutcome::Withheld) => Some("the setting was only compared".to_owned()),
+        Err(reason) => Some(reason),
     }
 }
 
@@ -175,3 +197,15 @@ trait Success: Sized {
 }
 
 impl<T> Success for Response<T> {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_is_done_only_if_the_bucket_has_it() {
+        assert_eq!(why_not_imported(Ok(SettingOutcome::Imported(None, None))), None);
+        assert!(why_not_imported(Ok(SettingOutcome::Kept)).is_some());
+        assert!(why_not_imported(Ok(SettingOutcome::Withheld)).is_some());
+    }
+}
