@@ -48,6 +48,11 @@ pub trait Host: Clone + Send + Sync + 'static {
     /// The date and time of day, as well as this node knows them.
     fn wall_time(&self) -> Timestamp;
 
+    /// What this node's own clock shows, whatever the cluster takes for the time.
+    fn own_time(&self) -> Timestamp {
+        self.wall_time()
+    }
+
     /// The time that the root would stamp on a command now.
     fn cluster_time(&self) -> ClusterTime {
         self.wall_time().into()

@@ -83,6 +83,10 @@ impl Host for NodeHost {
         self.cluster_time().latest()
     }
 
+    fn own_time(&self) -> Timestamp {
+        crate::chunk::wall_time()
+    }
+
     fn cluster_time(&self) -> ClusterTime {
         self.0.commands.root().recent_time()
     }

@@ -117,7 +117,8 @@ impl<H: Host> Master<H> {
 
     /// The nodes whose maintenance lasts.
     pub(super) fn in_maintenance(&self) -> BTreeSet<NodeId> {
-        let time = self.host.wall_time();
+        // A node's own clock has set the end, and the controller judges it by its own too.
+        let time = self.host.own_time();
         let all = self.maintenance.lock();
         all.iter().filter(|(_, until)| time < **until).map(|(node, _)| *node).collect()
     }

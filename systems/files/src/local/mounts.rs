@@ -46,9 +46,12 @@ pub struct MountMetrics {
 impl LocalFiles {
     /// What this node does for mounts.
     pub fn mount_metrics(&self) -> MountMetrics {
-        let (now, led) = (crate::chunk::wall_time(), self.groups().led());
-        let lists = led.iter().filter_map(|(_, group)| Query(&group.view()).mounts(now).ok());
-        let mounts = lists.map(|it| it.len() as u64).sum();
+        let mut mounts = 0;
+        for (_, group) in self.groups().led() {
+            let now = group.time_or_own_clock().latest();
+            let live = Query(&group.view()).mounts(now).unwrap_or_default();
+            mounts += live.len() as u64;
+        }
         MountMetrics { mounts, ..*self.mount_counts.lock() }
     }
 }
