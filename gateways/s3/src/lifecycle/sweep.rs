@@ -41,10 +41,7 @@ pub async fn expire(
             continue;
         }
         let _busy = worker.busy();
-        let sweeping = async {
-            let now = files.time().await?.earliest();
-            sweep(&*files, now.get(), PAGE_PAUSE).await
-        };
+        let sweeping = sweep(&*files, 0, PAGE_PAUSE);
         let Some(swept) = shutdown.run_until_cancelled(sweeping).await else { return };
         worker.record(&swept);
         match swept {
@@ -55,13 +52,14 @@ pub async fn expire(
     }
 }
 
-/// One walk over all buckets with rules, as of a moment. Says how many versions and uploads went.
+/// One walk over all buckets with rules, as if it were `ahead_ms` later than the cluster's time. Says how many
+/// versions and uploads went.
 ///
 /// # Errors
 /// The first that a page meets; the next sweep begins anew.
 pub async fn sweep(
     files: &dyn VersionedFiles,
-    now_ms: u64,
+    ahead_ms: u64,
     pause: Duration,
 ) -> Result<u64, FilesError> {
     let mut removed = 0;
@@ -76,7 +74,7 @@ pub async fn sweep(
         match serde_json::from_slice::<Rules>(&bytes) {
             Ok(rules) => {
                 let bucket =
-                    Bucket { files, name: &bucket.name, stored: bytes, rules, now_ms, pause };
+                    Bucket { files, name: &bucket.name, stored: bytes, rules, ahead_ms, pause };
                 removed += bucket.sweep_versions().await? + bucket.sweep_uploads().await?;
             }
             Err(error) => {
@@ -93,7 +91,7 @@ struct Bucket<'a> {
     /// The rules as they were read.
     stored: Bytes,
     rules: Rules,
-    now_ms: u64,
+    ahead_ms: u64,
     pause: Duration,
 }
 
@@ -114,6 +112,12 @@ impl Bucket<'_> {
         Ok(stored.as_ref() == Some(&self.stored))
     }
 
+    /// Asked for each page, so that a correction of the clocks also saves what a running sweep has not reached.
+    async fn now_ms(&self) -> Result<u64, FilesError> {
+        let time = self.files.time().await?;
+        Ok(time.earliest().get().saturating_add(self.ahead_ms))
+    }
+
     async fn sweep_versions(&self) -> Result<u64, FilesError> {
         let mut removed = 0;
         let mut after = None;
@@ -128,10 +132,11 @@ impl Bucket<'_> {
                 ..VersionsRequest::default()
             };
             let page = self.files.list_versions(request).await?;
+            let now_ms = self.now_ms().await?;
             let mut targets = Vec::new();
             for entry in page.entries {
                 if let Some(before) = &waiting {
-                    targets.extend(self.judge(before, before.key == entry.key, &mut seen));
+                    targets.extend(self.judge(before, before.key == entry.key, &mut seen, now_ms));
                 }
                 waiting = Some(entry);
             }
@@ -140,7 +145,7 @@ impl Bucket<'_> {
             }
             removed += self.remove(targets).await?;
             let Some(next) = page.next else {
-                let last = waiting.and_then(|last| self.judge(&last, false, &mut seen));
+                let last = waiting.and_then(|last| self.judge(&last, false, &mut seen, now_ms));
                 return Ok(removed + self.remove(last.into_iter().collect()).await?);
             };
             after = Some(next);
@@ -153,6 +158,7 @@ impl Bucket<'_> {
         entry: &VersionEntry,
         is_followed: bool,
         seen: &mut Seen,
+        now_ms: u64,
     ) -> Option<RemoveTarget> {
         if entry.is_latest || entry.key != seen.key {
             *seen = Seen { key: entry.key.clone(), ..Seen::default() };
@@ -173,7 +179,7 @@ impl Bucket<'_> {
             noncurrent,
             is_alone: entry.is_latest && !is_followed,
         };
-        if !self.rules.has_expired(&candidate, self.now_ms) {
+        if !self.rules.has_expired(&candidate, now_ms) {
             return None;
         }
         let is_for_good = !entry.is_latest || entry.file.is_none();
@@ -212,8 +218,9 @@ impl Bucket<'_> {
             if !self.has_same_rules().await? {
                 return Ok(aborted);
             }
+            let now_ms = self.now_ms().await?;
             for upload in page.uploads {
-                if !self.rules.has_ended(&upload.key, upload.created.0, self.now_ms) {
+                if !self.rules.has_ended(&upload.key, upload.created.0, now_ms) {
                     continue;
                 }
                 match self.files.abort_upload(self.name, &upload.key, &upload.upload).await {

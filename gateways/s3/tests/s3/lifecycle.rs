@@ -1,4 +1,4 @@
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use crate::client::{Client, Request};
 use crate::server::Server;
@@ -11,9 +11,8 @@ async fn set(client: &Client, rules: &str) {
 
 /// What a sweep so many days from now removes.
 async fn sweep(server: &Server, days: u64) -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64;
-    let then = now + days * 24 * 60 * 60 * 1000;
-    onefold_s3::sweep(&*server.files, then, Duration::ZERO).await.unwrap()
+    let ahead_ms = days * 24 * 60 * 60 * 1000;
+    onefold_s3::sweep(&*server.files, ahead_ms, Duration::ZERO).await.unwrap()
 }
 
 async fn keys(client: &Client) -> Vec<String> {
