@@ -11,8 +11,26 @@ const DAY_MS: u64 = 86_400_000;
 /// The loss of fewer files or keys than this is no surprise.
 const SURPRISE_ITEMS_MIN: u64 = 10;
 
-/// For the moments of backups, oldest first, whether each stays.
+/// For the moments of backups, in the order in which they were made, whether each stays.
+///
+/// Where the moments go back, a clock was wrong, and its backups must not use up the periods of right ones. Nothing
+/// tells whether it was ahead before or behind afterwards, so what either reading selects stays too.
 pub(crate) fn kept(retention: Retention, moments: &[Timestamp]) -> Vec<bool> {
+    let mut if_ahead = moments.to_vec();
+    for at in (1..moments.len()).rev() {
+        if_ahead[at - 1] = if_ahead[at - 1].min(if_ahead[at]);
+    }
+    let mut if_behind = moments.to_vec();
+    for at in 1..moments.len() {
+        if_behind[at] = if_behind[at].max(if_behind[at - 1]);
+    }
+    let readings = [moments, if_ahead.as_slice(), if_behind.as_slice()];
+    let selections = readings.map(|reading| selected(retention, reading));
+    (0..moments.len()).map(|at| selections.iter().any(|selection| selection[at])).collect()
+}
+
+/// Which backups a retention selects if these moments are true.
+fn selected(retention: Retention, moments: &[Timestamp]) -> Vec<bool> {
     let mut kept = vec![false; moments.len()];
     let mut keep_newest_of = |count: u32, period: &dyn Fn(usize) -> u64| {
         // A period counts once, also if a wrong clock has put another one in between.
@@ -84,6 +102,15 @@ mod tests {
     fn a_clock_that_flaps_does_not_use_up_the_days() {
         let moments = [10, 11, 12, 400, 12, 400, 12].map(|day| Timestamp(day * DAY_MS));
         let kept = kept(Retention { last: 0, daily: 4, weekly: 0, monthly: 0 }, &moments);
-        assert_eq!(kept, [true, true, false, false, false, true, true]);
+        assert_eq!(kept, [true, true, true, false, false, true, true]);
+    }
+
+    #[test]
+    fn a_backup_under_a_wrong_date_pushes_out_no_right_one() {
+        let four_days = Retention { last: 0, daily: 4, weekly: 0, monthly: 0 };
+        for wrong in [0, 400] {
+            let moments = [9, 10, 11, 12, wrong, 13].map(|day| Timestamp(day * DAY_MS));
+            assert_eq!(kept(four_days, &moments), [false, true, true, true, true, true], "{wrong}");
+        }
     }
 }
