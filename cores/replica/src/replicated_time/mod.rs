@@ -21,8 +21,11 @@ pub use self::clocks::{CLOCK_HEARD_MICROS_MAX, Clocks, Reading};
 
 const TOLERANCE_MICROS: u64 = ClusterTime::TOLERANCE_MS * 1000;
 
-/// A jump forward of clocks that were right dates nothing until it has lasted so long.
+/// A jump forward of clocks that were right dates nothing until it has lasted so long, unless it may be a pause.
 const GLITCH_MICROS_MAX: u64 = 30_000_000;
+
+/// A jump forward of up to 30 days may be the end of a pause of all machines, which no monotonic clock has counted.
+const PAUSE_MICROS_MAX: u64 = 30 * 24 * 3_600_000_000;
 
 /// One group's time, as a node follows it and stamps it on commands when it leads.
 #[derive(Clone, Copy, Debug)]
@@ -94,7 +97,9 @@ impl ReplicatedTime {
         if is_new || is_close || has_passed_probation(reading, expected, shown) {
             return Some(self.settle(shown, now_micros));
         }
-        if shown > expected && is_glitch(reading, expected) {
+        // What is dated back by a pause expires that much early. With one time, following would expire data at once.
+        let may_be_pause = self.is_reversible && shown.abs_diff(expected) <= PAUSE_MICROS_MAX;
+        if shown > expected && !may_be_pause && is_glitch(reading, expected) {
             return Some(self.settle(expected, now_micros));
         }
         if !self.is_reversible {

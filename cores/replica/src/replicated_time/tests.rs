@@ -117,6 +117,18 @@ fn a_short_jump_forward_of_all_clocks_leaves_no_trace() {
 }
 
 #[test]
+fn after_a_pause_of_all_machines_dates_are_right_at_once() {
+    for voters in [1, 3] {
+        let mut group = Group::running(voters);
+        // The nodes see nothing of a pause but that their clocks jump.
+        group.set_all(WEEK);
+        assert_eq!(group.after(SECOND), (0, WEEK));
+        group.set_all(0);
+        assert_eq!(group.after(SECOND), (0, 0), "it was a wrong jump after all");
+    }
+}
+
+#[test]
 fn hours_of_wrong_clocks_expire_nothing_early_and_date_nothing_early() {
     for voters in [1, 3] {
         for error in [-YEAR, YEAR] {
