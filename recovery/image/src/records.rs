@@ -21,7 +21,7 @@ pub const CARRIED: [&str; 13] = [
     "mapreduce/split/",
     "mapreduce/state/",
     "mapreduce/token/",
-    "replicas/",
+    REPLICAS,
     "s3/",
     "security/user",
     "services/",
@@ -51,6 +51,8 @@ pub const SERVICES: &str = "services/entry/";
 /// Who serves a service.
 pub const VIEWS: &str = "services/view/";
 
+/// In front of a keyspace's name: the number of replicas that was chosen for it.
+pub(crate) const REPLICAS: &str = "replicas/";
 pub(crate) const USERS: &str = "security/users/";
 pub(crate) const COORDINATOR: &str = "mapreduce/coordinator";
 

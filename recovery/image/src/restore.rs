@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use onefold_admin::{KeyspaceLimits, NewKeyspace};
 use onefold_files::image::{HIDDEN, LoadStep as FilesStep};
-use onefold_kv::{LoadStep, TxnRequest};
+use onefold_kv::{Compare, LoadStep, Operation, PutRequest, TxnRequest};
 use onefold_types::{Revision, Timestamp};
 use serde::Serialize;
 
 use crate::admins::kept_records;
 use crate::plan::Wanted;
-use crate::records::Unfinished;
+use crate::records::{self, REPLICAS, Unfinished};
 use crate::take::is_blank;
 use crate::{
     Alike, Cluster, Copier, DEFAULT_KEYSPACE, Image, ImageError, Loader, Manifest, Part, Plan,
@@ -242,6 +242,7 @@ impl Restore<'_> {
         let closed = Image::look(self.target).await?;
         let checked = check(&closed);
         if checked.is_ok() {
+            self.choose_replicas(from, name).await?;
             self.plan(&closed).begin_keyspace(&wanted, &mut loader).await?;
             self.plan(&closed).fill_keyspace(&wanted, &mut loader).await?;
         }
@@ -249,6 +250,30 @@ impl Restore<'_> {
         closed.release().await;
         let keyspaces = [(name.to_owned(), wanted.keyspace.head.revision)].into();
         checked.map(|()| Loaded { keyspaces, as_of, ..Loaded::default() })
+    }
+
+    /// Gives the keyspace `name` the number of replicas that `from` had, unless one was chosen for it here.
+    async fn choose_replicas(&self, from: &str, name: &str) -> Result<(), ImageError> {
+        if name == DEFAULT_KEYSPACE {
+            return Ok(());
+        }
+        let mut carried = match records::read(self.source).await {
+            Ok(carried) => carried,
+            // Damage to another part of the backup must not keep the keys from coming back.
+            Err(error) => {
+                tracing::error!(
+                    "the keyspace {name:?} gets the default number of replicas: {error}"
+                );
+                return Ok(());
+            }
+        };
+        let chosen = carried.remove(format!("{REPLICAS}{from}").as_bytes());
+        let Some(count) = chosen else { return Ok(()) };
+        let key = format!("{REPLICAS}{name}");
+        let compare = vec![Compare::absent(key.clone())];
+        let success = vec![Operation::Put(PutRequest::new(key, count))];
+        self.target.system().txn(TxnRequest { compare, success, failure: Vec::new() }).await?;
+        Ok(())
     }
 
     async fn files(

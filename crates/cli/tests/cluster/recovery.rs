@@ -261,3 +261,20 @@ fn survivors_that_run_are_taken_along_with_their_chunks() {
     site.start(3, founders);
     site.until("grep '^error.*node 3.* was removed' n3.log");
 }
+
+#[test]
+fn a_keyspace_that_is_restored_alone_keeps_its_number_of_replicas() {
+    let (founders, mut site) = ("--join $PEER1,$PEER2,$PEER3,$PEER4", Site::new());
+    (1..=4).for_each(|node| site.start(node, founders));
+    site.until(&at(1, "onefold status; onefold upgrade status | grep 'uses level 4'"));
+    site.must(&at(
+        1,
+        "onefold kv keyspace create safe --replicas 5; onefold kv --keyspace safe put a 1
+         onefold backup create saved; onefold backup restore saved --keyspace safe --to again",
+    ));
+    // Three would be the default, and there is no fifth node.
+    site.until(&at(
+        1,
+        "onefold kv keyspace show again --output json | tr -d ' \\n' | grep '\\[1,2,3,4\\]'",
+    ));
+}
