@@ -14,7 +14,8 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use onefold_admin::{PlanRevival, Revival, Revive};
 use onefold_files::{Command, GroupCommand};
-use onefold_kv::LeaderCommand;
+use onefold_image::records::REVIVAL;
+use onefold_kv::{Kv, LeaderCommand, PutRequest};
 use onefold_membership::Membership;
 use onefold_membership::error::MembershipError;
 use onefold_membership::fan_out::ask_each;
@@ -94,6 +95,11 @@ impl Reviver {
             .change(|registry| Ok(change::give_up(registry, &lost)))
             .await
             .map_err(unavailable)?;
+
+        // Before the other groups serve again: until then no standby gets an image.
+        let numbers = Vec::from_iter(lost.iter().map(ToString::to_string));
+        let notice = PutRequest::new(REVIVAL, numbers.join(", "));
+        member.system.put(notice).await.map_err(unavailable)?;
 
         if let Some(root) = plan.groups.get_mut(&GroupId::NAMESPACE) {
             self.revive_group(GroupId::NAMESPACE, root).await?;

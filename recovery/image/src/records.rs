@@ -42,6 +42,10 @@ pub const EPOCH: &str = "image/epoch";
 /// Exists while the cluster follows another one.
 pub const ORDER: &str = "standby/order";
 
+/// Written before groups are revived in place, with the numbers of the lost nodes as text. It tells standbys that
+/// what the cluster lacks afterwards may not have been deleted.
+pub const REVIVAL: &str = "cluster/revival";
+
 /// What the keys of jobs and of services begin with, one for each.
 pub const WORK: [&str; 2] = ["mapreduce/spec/", SERVICES];
 

@@ -5,10 +5,15 @@ use std::collections::BTreeSet;
 
 use onefold_files::image::HIDDEN;
 use onefold_files::methods::ListGroups;
+use onefold_image::records::REVIVAL;
 use onefold_image::{Cluster, ImageError, KeyspaceImage, Manifest};
-use onefold_kv::StoreHead;
+use onefold_kv::{RangeRequest, StoreHead};
 use onefold_types::{GroupId, Revision};
 use serde::{Deserialize, Serialize};
+
+/// A revived keyspace skips twice as many revisions, less those that it has lost. No system keyspace writes so many
+/// between two rounds.
+const LEAP_REVISIONS_MIN: u64 = 500_000_000;
 
 /// How the primary was in a round: what the next one is compared with.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -44,7 +49,15 @@ impl Loss {
             let keyspaces = own.keyspaces.iter().map(|keyspace| keyspace.name.clone()).collect();
             return Ok(Some(Self { what, keyspaces }));
         }
+        let notice = primary.system().range(RangeRequest::key(REVIVAL)).await?;
+        let noticed = notice.kvs.first().map(|record| record.mod_revision);
         let mut what = None;
+        if was_revived(seen.revision, revision, noticed) {
+            what = Some(
+                "groups of it were revived without their majority, and may lack their last changes"
+                    .to_owned(),
+            );
+        }
         let mut keyspaces = BTreeSet::new();
         for here in &own.keyspaces {
             let there = source.keyspace(&here.name);
@@ -77,6 +90,19 @@ impl Loss {
             self.what
         ))
     }
+}
+
+/// Whether groups were revived while the primary's system keyspace went from the revision `seen` to `now`. The last
+/// revival was `noticed` at a revision, unless it broke off after that of `system` itself.
+///
+/// The images cannot tell: a revived keyspace looks like a new one of its name, and a lost file like a removed one.
+fn was_revived(seen: Revision, now: Revision, noticed: Option<Revision>) -> bool {
+    // A round of release 0.3.0 has left nothing to compare with.
+    if seen == Revision(0) {
+        return false;
+    }
+    let has_leapt = now.get().saturating_sub(seen.get()) >= LEAP_REVISIONS_MIN;
+    has_leapt || noticed.is_some_and(|noticed| noticed > seen)
 }
 
 /// The revision up to which the primary's history is the standby's, if the standby has later ones.
@@ -125,5 +151,14 @@ mod tests {
             "it was restored, and written since"
         );
         assert_eq!(judged(head(3, 1, None)), None, "it was deleted and created again");
+    }
+
+    #[test]
+    fn a_revival_counts_if_it_came_after_the_last_round() {
+        let judged = |now, noticed| was_revived(Revision(50), Revision(now), noticed);
+        assert!(!judged(60, None));
+        assert!(!judged(60, Some(Revision(50))), "it was given up, or the standby is younger");
+        assert!(judged(60, Some(Revision(51))));
+        assert!(judged(1_000_000_040, None), "`system` itself");
     }
 }
